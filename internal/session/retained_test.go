@@ -91,7 +91,7 @@ func TestManyWildcards(t *testing.T) {
 	for i := range subs {
 		subs[i].Filter = "#"
 	}
-	r := &retainedDelivery{c: &conn{m: n.m}, subs: subs, isReady: true}
+	r := &retainedDelivery{c: &conn{m: n.m, ctx: t.Context()}, subs: subs, isReady: true}
 	r.read()
 	ahead := 0
 	for _, list := range r.lists {
