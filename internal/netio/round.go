@@ -1,5 +1,7 @@
 package netio
 
+import "runtime"
+
 // Consumer has a source of data, such as a queue.
 type Consumer interface {
 	// Wake makes the consumer fetch new data. It does not block, may be called from any goroutine,
@@ -23,6 +25,40 @@ func (r *Round) Begin(own *Writer) {
 	if own != nil && own.reserve() {
 		r.own = own
 	}
+}
+
+// A round has at most MaxRound packets, and may be full from MinRound on. Each end of a round costs a write to each
+// connection, as much as handling 30 packets.
+const (
+	MinRound = 64
+	MaxRound = 4 * MinRound
+	// fewDue is the number of connections up to which a round grows beyond MinRound. With more of them it
+	// would delay other readers.
+	fewDue = 4
+)
+
+// IsFull reports whether a round has to end after this number of packets. queueLimit is the number of messages that
+// may wait for a connection, negative without a limit.
+func (r *Round) IsFull(packets, queueLimit int) bool {
+	return packets%MinRound == 0 && !r.canGrow(packets+MinRound, queueLimit)
+}
+
+// canGrow reports whether the round may have this number of packets. If all processors deliver such a round to one
+// connection, they must not fill more than half of its queue.
+func (r *Round) canGrow(packets, queueLimit int) bool {
+	return packets <= MaxRound && len(r.due) <= fewDue && (queueLimit < 0 || packets*processors <= queueLimit/2)
+}
+
+// processors is read once, as runtime.GOMAXPROCS takes a lock of the scheduler.
+var processors = runtime.GOMAXPROCS(0)
+
+// Restart ends a full round, lets other goroutines run, and begins the next round. s is the share of the reader.
+func (r *Round) Restart(own *Writer, s *Share) {
+	r.Flush()
+	if !s.Use(MinRound) {
+		runtime.Gosched()
+	}
+	r.Begin(own)
 }
 
 // Wake wakes a consumer. If that is a Writer, or embeds one, the reader writes at the end of the round.

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -160,16 +159,12 @@ func (c *conn) onReadError(err error) {
 	c.terminate(closeReason{code: packet.UnspecifiedError, cause: connectionLost})
 }
 
-// yieldAfter is the number of packets after which the reader lets writers run, so that a burst does
-// not exceed the limit of a queue.
-const yieldAfter = 64
-
 // handlePackets handles all complete packets in b and returns their size. open reports whether the
 // connection stays open.
 func (c *conn) handlePackets(b []byte) (size int, open bool) {
 	c.lockPackets()
 	defer c.unlockPackets()
-	for i := 1; ; i++ {
+	for handled := 0; ; {
 		if c.closed.Load() {
 			return size, false
 		}
@@ -189,12 +184,9 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 		if !ok {
 			return size, false
 		}
-		if i%yieldAfter == 0 {
-			c.round.Flush()
-			if !c.in.Share.Use(yieldAfter) {
-				runtime.Gosched()
-			}
-			c.round.Begin(&c.Writer)
+		if handled++; c.round.IsFull(handled, c.settings.MaxOnline) {
+			c.round.Restart(&c.Writer, &c.in.Share)
+			handled = 0
 		}
 	}
 }

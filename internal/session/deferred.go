@@ -1,10 +1,10 @@
 package session
 
 import (
-	"runtime"
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/latch"
+	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
@@ -147,7 +147,8 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 	c.round.Begin(&c.Writer)
 	defer c.releaseBatch()
 	defer c.round.Flush()
-	for i := 1; len(d.data) > 0 && !c.closed.Load(); i++ {
+	var share netio.Share
+	for handled := 0; len(d.data) > 0 && !c.closed.Load(); {
 		p, n, err := dec.Decode(d.data)
 		if err != nil || p == nil { // impossible, since the reader could decode it
 			c.fail(packet.UnspecifiedError, "")
@@ -178,10 +179,9 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 		if !c.handlePacket(p) {
 			break
 		}
-		if d.data = d.data[n:]; i%yieldAfter == 0 {
-			c.round.Flush()
-			runtime.Gosched()
-			c.round.Begin(&c.Writer)
+		if d.data, handled = d.data[n:], handled+1; c.round.IsFull(handled, c.settings.MaxOnline) {
+			c.round.Restart(&c.Writer, &share)
+			handled = 0
 		}
 	}
 	return changes, len(changes) == 0 || c.closed.Load()

@@ -41,7 +41,7 @@ func TestFloodUsesItsShare(t *testing.T) {
 	client, server := n.socketPair()
 	defer client.Close()
 	all := packet.Append(nil, 4, &packet.Connect{Version: 4, ClientID: "flood", CleanStart: true})
-	for range 10 * yieldAfter {
+	for range 10 * netio.MinRound {
 		all = packet.Append(all, 4, &packet.Publish{Topic: "t"})
 	}
 	if _, err := client.Write(all); err != nil {

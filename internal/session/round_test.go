@@ -9,6 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/hook"
 	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
@@ -51,7 +52,7 @@ func TestRoundReachesEverybodyInOrder(t *testing.T) {
 				subs[i].subscribe("t", qos)
 			}
 			pub := n.join(4, &packet.Connect{ClientID: "p", CleanStart: true})
-			const count = 3*yieldAfter + 5
+			const count = netio.MaxRound + 5
 			pub.burst("t", qos, count, 40)
 			for _, s := range subs {
 				s.numbers(count)
@@ -143,7 +144,7 @@ func TestNothingIsPutOffWhileAPluginWaits(t *testing.T) {
 func TestRingFullEndsTheRound(t *testing.T) {
 	n := newNode(t, sockets, with(func(s *Settings) { s.MaxPendingAcks = 3 }))
 	pub := n.join(4, &packet.Connect{ClientID: "p", CleanStart: true})
-	const count = 2 * yieldAfter
+	const count = 2 * netio.MinRound
 	pub.burst("t", 1, count, 4) // the reader waits for its own writer again and again
 	for i := 1; i <= count; i++ {
 		if a := expect[*packet.Ack](pub); a.PacketID != uint16(i) {
