@@ -2,7 +2,6 @@ package netio
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -294,72 +293,4 @@ func addrPortOf(sa unix.Sockaddr) netip.AddrPort {
 		return netip.AddrPortFrom(a, uint16(sa.Port))
 	}
 	return netip.AddrPort{}
-}
-
-// tcpListener accepts each connection as a Conn.
-type tcpListener struct {
-	*polled
-	address *net.TCPAddr
-}
-
-// Unpolled returns a listener in place of ln whose TCP connections are each a Conn. It returns ln itself if that is
-// not a TCP socket, and where the system has no Conn.
-func Unpolled(ln net.Listener) net.Listener {
-	tcp, ok := ln.(*net.TCPListener)
-	if !ok {
-		return ln
-	}
-	address, ok := tcp.Addr().(*net.TCPAddr)
-	file, err := tcp.File() // the same socket; that of a TCPListener can only be accepted from by package net
-	if !ok || err != nil {
-		return ln
-	}
-	raw, err := file.SyscallConn()
-	if err != nil {
-		file.Close()
-		return ln
-	}
-	_ = tcp.Close()
-	_ = raw.Control(func(fd uintptr) { setOptions(int(fd)) }) // without them connections still work
-	return &tcpListener{&polled{file, raw}, address}
-}
-
-// setOptions sets the options that package net sets on each connection. Accepted connections inherit them
-// from their listener. Without probes the connection of a client that has no keep-alive would stay for
-// ever after the client has lost its network.
-func setOptions(fd int) {
-	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
-	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1)
-	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, 15)
-	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, 15)
-	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, 9)
-}
-
-// Addr implements net.Listener.
-func (l *tcpListener) Addr() net.Addr { return l.address }
-
-// Accept implements net.Listener.
-func (l *tcpListener) Accept() (net.Conn, error) {
-	var fd int
-	var peer unix.Sockaddr
-	var err error
-	closed := l.raw.Read(func(listener uintptr) (done bool) {
-		for {
-			fd, peer, err = unix.Accept4(int(listener), unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
-			if err != unix.EINTR && err != unix.ECONNABORTED { //nolint:errorlint // system calls return it bare
-				return err != unix.EAGAIN //nolint:errorlint // as above
-			}
-		}
-	})
-	if closed != nil {
-		return nil, fmt.Errorf("accepting a connection: %w", net.ErrClosed)
-	}
-	if err != nil {
-		return nil, os.NewSyscallError("accept", err)
-	}
-	c := &Conn{peer: addrPortOf(peer), fd: int32(fd)}
-	if !l.address.IP.IsUnspecified() {
-		c.local = l.address
-	}
-	return c, nil
 }

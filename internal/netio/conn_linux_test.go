@@ -16,7 +16,12 @@ import (
 // connect returns both ends of a connection; the second one is a Conn.
 func connect(t testing.TB) (client net.Conn, c *Conn) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	return connectTo(t, "127.0.0.1:0")
+}
+
+func connectTo(t testing.TB, address string) (client net.Conn, c *Conn) {
+	t.Helper()
+	ln, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,5 +145,23 @@ func TestOptions(t *testing.T) {
 	}
 	if got, want := options(c), options(client); !slices.Equal(got, want) {
 		t.Errorf("options %v, those of package net are %v", got, want)
+	}
+}
+
+// TestAddresses: both ends agree on their addresses.
+func TestAddresses(t *testing.T) {
+	for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
+		t.Run(address, func(t *testing.T) {
+			if address[0] == '[' && !nettest.SupportsIPv6() {
+				t.Skip("the machine has no IPv6")
+			}
+			client, c := connectTo(t, address)
+			if got, want := c.RemoteAddr().String(), client.LocalAddr().String(); got != want {
+				t.Errorf("peer %s, want %s", got, want)
+			}
+			if got, want := c.LocalAddr().String(), client.RemoteAddr().String(); got != want {
+				t.Errorf("own address %s, want %s", got, want)
+			}
+		})
 	}
 }
