@@ -3,6 +3,7 @@ package packet
 import (
 	"errors"
 	"math"
+	"reflect"
 	"runtime"
 	"strings"
 	"testing"
@@ -217,5 +218,22 @@ func BenchmarkAppend(b *testing.B) {
 				fn()
 			}
 		})
+	}
+}
+
+// TestPlainAck: the short way for acknowledgements has the results of the general one, for each fixed header.
+func TestPlainAck(t *testing.T) {
+	for _, general := range []Decoder{{}, {Version: V31}, {Version: V311}, {Version: V5}, {Version: V5, Client: true}, {Version: V5, MaxSize: 3}} {
+		for first := range 256 {
+			for _, rest := range [][]byte{{2, 0, 0}, {2, 1, 7}, {2, 1}, {3, 0, 1, 0}, {1, 0, 1}} {
+				b, short := append([]byte{byte(first)}, rest...), general
+				short.Reuse = true
+				got, n, err := short.Decode(b)
+				want, wantN, wantErr := general.Decode(b)
+				if !reflect.DeepEqual(got, want) || n != wantN || !reflect.DeepEqual(err, wantErr) {
+					t.Errorf("version %d, % x: %v, %d, %v; want %v, %d, %v", general.Version, b, got, n, err, want, wantN, wantErr)
+				}
+			}
+		}
 	}
 }

@@ -1,6 +1,8 @@
 package packet
 
 import (
+	"encoding/binary"
+
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/mqadmin/mqadmin/internal/message"
@@ -112,6 +114,24 @@ func (p *properties) message(r *reader) *message.Properties {
 		}
 	}
 	return m
+}
+
+// plainAckSize is the size of an acknowledgement that has only a packet identifier.
+const plainAckSize = 4
+
+// plainAck decodes a valid acknowledgement without reason and properties into the reused Ack, and returns nil for all
+// other input. Up to three of four packets are such acknowledgements.
+func (d *Decoder) plainAck(b []byte) *Ack {
+	if len(b) < plainAckSize || b[1] != plainAckSize-2 || !d.Reuse || d.Version == 0 || d.MaxSize != 0 && d.MaxSize < plainAckSize {
+		return nil
+	}
+	kind, id := Type(b[0]>>4), binary.BigEndian.Uint16(b[2:])
+	if kind < TypePuback || kind > TypePubcomp || id == 0 || d.checkFlags(kind, b[0]&0x0F) != "" {
+		return nil
+	}
+	a := &d.ensureMemory().ack
+	*a = Ack{Kind: kind, PacketID: id}
+	return a
 }
 
 // acknowledgement decodes the body of PUBACK, PUBREC, PUBREL and PUBCOMP

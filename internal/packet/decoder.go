@@ -70,6 +70,9 @@ func (d *Decoder) Size(b []byte) (int, error) {
 // Errors are *Error; after one the connection is to be closed. Only
 // Publish.Payload aliases b.
 func (d *Decoder) Decode(b []byte) (p Packet, n int, err error) {
+	if a := d.plainAck(b); a != nil {
+		return a, plainAckSize, nil
+	}
 	h, err := d.header(b)
 	if err != nil {
 		return nil, 0, err
