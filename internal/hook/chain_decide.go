@@ -104,11 +104,14 @@ func (c *Chain) AuthOnPublish(ctx context.Context, p *Publish) (res Result) {
 		s := &t.authOnPublish[i]
 		asked = s.plugin
 		m, res := s.call.AuthOnPublish(ctx, p)
-		if res.Verdict == OK && m != nil {
-			if err := m.check(); err != nil {
-				return c.invalid(s.plugin, PointAuthOnPublish, err)
+		if res.Verdict == OK {
+			if m != nil {
+				if err := m.check(); err != nil {
+					return c.invalid(s.plugin, PointAuthOnPublish, err)
+				}
+				m.apply(p)
 			}
-			m.apply(p)
+			return Result{Verdict: OK}
 		}
 		if res.Verdict != Next {
 			return completeRefusal(res, s.plugin)

@@ -68,6 +68,7 @@ func (q *Queue) completeEntry(e *entry) {
 	if e.seq != 0 {
 		q.deleteStored(e.seq)
 	}
+	q.freeEntry(e)
 }
 
 // recordPubrec records the PUBREC of e and queues PUBREL, which waits until that is on disk.

@@ -45,7 +45,7 @@ func (newestFirst) makeRoom(q *Queue) bool {
 		if b.surplus.count > 0 { // e is one of them: the oldest message that is left takes its place
 			b.surplus.keep, b.surplus.end = b.onDisk, q.sequence.next
 		}
-		b.diskBytes = max(b.diskBytes-int64(e.msg.Size()), 0)
+		b.diskBytes = max(b.diskBytes-int64(e.size), 0)
 		b.searchFrom = e.seq + 1
 	case b.memory.Len() > 0:
 		e = b.memory.PopFront()

@@ -13,13 +13,17 @@ import (
 // durable) or is done with it (it has expired, or is not kept for an offline client), else with
 // ErrNoSession, ErrFull, ErrOffline or the error of the store. DESIGN.md lists the answers of the router to these errors.
 func (m *Manager) Deliver(id message.SessionID, d Delivery, done func(error)) {
-	q := m.find(id, d.Place)
-	d.Place = nil
-	if q == nil {
-		m.deliverWithoutQueue(id, d, done)
+	m.DeliverAt(new(Place), id, &d, done)
+}
+
+// DeliverAt is Deliver for a caller that delivers to a session again and again: at remembers the queue. The caller may
+// change d when DeliverAt has returned.
+func (m *Manager) DeliverAt(at *Place, id message.SessionID, d *Delivery, done func(error)) {
+	if q := m.find(id, at); q != nil {
+		q.deliverToSession(d, done)
 		return
 	}
-	q.deliverToSession(&d, done)
+	m.deliverWithoutQueue(id, *d, done)
 }
 
 // deliverToSession delivers d to the session, which may have several connections.
@@ -57,9 +61,9 @@ func (q *Queue) deliver(d *Delivery, done func(error)) {
 	}
 	q.mu.Lock()
 	e, _, err := q.receiveMessage(d, now, nil)
-	a := q.att
+	a, qos := q.att, e.acceptedQoS()
 	q.mu.Unlock()
-	q.reportDelivery(a, e, err, d)
+	q.reportDelivery(a, qos, err, d)
 	done(err)
 }
 
@@ -74,13 +78,11 @@ func (q *Queue) upgradesQoS() bool {
 func (q *Queue) deliverStored(d *Delivery, now int64, done func(error)) {
 	d.Round.Yield() // commit may block
 	var a *Attachment
-	var e *entry
 	var err error
-	onDisk := false // the store calls done
+	qos, onDisk := notAccepted, false // onDisk: the store calls done
 	q.commit(func(b *msgstore.Batch) func(error) {
-		var repeated bool
-		e, repeated, err = q.receiveMessage(d, now, b)
-		a = q.att
+		e, repeated, refusal := q.receiveMessage(d, now, b)
+		a, qos, err = q.att, e.acceptedQoS(), refusal
 		switch onDisk = repeated || e != nil && e.seq != 0; {
 		case !onDisk:
 			return nil
@@ -90,7 +92,7 @@ func (q *Queue) deliverStored(d *Delivery, now int64, done func(error)) {
 		}
 		return q.awaitEnqueued(e, d.Redispatched, done)
 	})
-	q.reportDelivery(a, e, err, d)
+	q.reportDelivery(a, qos, err, d)
 	if !onDisk {
 		done(err)
 	}
@@ -126,14 +128,25 @@ func (q *Queue) receiveMessage(d *Delivery, now int64, b *msgstore.Batch) (e *en
 	return e, false, nil
 }
 
-// reportDelivery wakes connection a for a new message e. Without a connection it reports that e is stored.
-// Without e it reports a message that exceeded a limit.
-func (q *Queue) reportDelivery(a *Attachment, e *entry, err error, d *Delivery) {
+// notAccepted stands for the QoS of a message that got no entry.
+const notAccepted = -1
+
+// acceptedQoS returns the QoS of e, which may be nil, for use after Queue.mu: by then the entry may be freed.
+func (e *entry) acceptedQoS() int {
+	if e == nil {
+		return notAccepted
+	}
+	return int(e.qos)
+}
+
+// reportDelivery wakes connection a for a message that was accepted with qos. Without a connection it reports that the
+// message is stored. It also reports a message that exceeded a limit.
+func (q *Queue) reportDelivery(a *Attachment, qos int, err error, d *Delivery) {
 	switch {
-	case e != nil && a != nil:
+	case qos != notAccepted && a != nil:
 		d.Round.Wake(a.consumer)
-	case e != nil && q.m.cfg.OnStored != nil:
-		q.m.cfg.OnStored(q.sessionID(), d.Message, e.qos)
+	case qos != notAccepted && q.m.cfg.OnStored != nil:
+		q.m.cfg.OnStored(q.sessionID(), d.Message, byte(qos))
 	case err == ErrFull && q.m.cfg.OnDropped != nil: //nolint:errorlint // acceptMessage returns it unwrapped
 		q.m.cfg.OnDropped(q.sessionID(), d.Message, d.QoS, loss.QueueFull.String())
 	}
@@ -183,9 +196,9 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 		return nil, ErrFull
 	}
 	q.groups.addWaiting(d.Group, d.Filter)
-	e := q.newEntry(qos)
-	e.msg, e.qos, e.retain, e.ready, e.owned = d.Message, qos, d.Retain, true, d.Owned && online
-	e.setOrigin(entryOrigin{ids: d.SubscriptionIDs, group: d.Group, filter: d.Filter, copy: d.Copy})
+	e := q.newEntry()
+	e.msg, e.size, e.qos, e.retain, e.ready, e.owned = d.Message, d.Message.Size(), qos, d.Retain, true, d.Owned && online
+	e.entryOrigin = originOf(d.SubscriptionIDs, d.Group, d.Filter, d.Copy)
 	return e, nil
 }
 

@@ -13,6 +13,8 @@ type entry struct {
 	seq      uint64 // sequence number in the store; 0 for messages in memory only
 	order    uint64 // position among the messages in flight, from PUBREC on among the PUBRECs
 	sentAt   int64  // when its last packet was sent, repetitions and PUBREL included, in Unix milliseconds; 0 while one is queued
+	size     int    // of msg, which another processor may have in its cache
+	queued   uint32 // at least the number of its packets in inflight.toSend
 	pid      uint16 // packet identifier; 0 outside the window
 	qos      byte
 	state    entryState
@@ -49,13 +51,11 @@ type entryOrigin struct {
 // plainOrigin is that of all messages without identifiers and shared subscription. It never changes.
 var plainOrigin entryOrigin
 
-func (e *entry) setOrigin(o entryOrigin) {
-	if o.ids == nil && o.group == "" && o.copy == nil {
-		e.entryOrigin = &plainOrigin
-		return
+func originOf(ids []uint32, group, filter string, c Copy) *entryOrigin {
+	if ids == nil && group == "" && c == nil {
+		return &plainOrigin
 	}
-	own := o // the address of o would move it to the heap for each message
-	e.entryOrigin = &own
+	return &entryOrigin{ids, group, filter, c}
 }
 
 // record returns the store's form of the entry.
@@ -73,7 +73,7 @@ func (e *entry) record() msgstore.Entry {
 // entryOf returns the entry of a stored message. If it may have been sent before, it is sent
 // with DUP [MQTT-3.3.1-1].
 func entryOf(s Stored) *entry {
-	e := &entry{msg: s.Message, seq: s.Seq, qos: s.Entry.QoS, retain: s.Entry.Retain, pid: s.Entry.PacketID, order: s.Entry.Order, ready: true}
+	e := &entry{msg: s.Message, size: s.Message.Size(), seq: s.Seq, qos: s.Entry.QoS, retain: s.Entry.Retain, pid: s.Entry.PacketID, order: s.Entry.Order, ready: true}
 	switch s.Entry.State {
 	case msgstore.Queued:
 	case msgstore.Sent:
@@ -81,7 +81,7 @@ func entryOf(s Stored) *entry {
 	case msgstore.Released:
 		e.state = entryReceived
 	}
-	e.setOrigin(entryOrigin{ids: s.Entry.SubscriptionIDs, group: s.Entry.Group, filter: s.Entry.Filter})
+	e.entryOrigin = originOf(s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, nil)
 	return e
 }
 

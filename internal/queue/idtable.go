@@ -19,7 +19,7 @@ type idSlot[T any] struct {
 const minSlots = 4
 
 // burstSlots is the number of slots that a table keeps when it becomes empty.
-const burstSlots = 64
+const burstSlots = 256
 
 func (t *idTable[T]) len() int { return t.count }
 

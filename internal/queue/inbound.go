@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"sync"
+
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/msgstore"
 )
@@ -20,6 +22,9 @@ type inboundMessage struct {
 	stored  bool          // the identifier has reached the disk
 	waiters []func(error) // callbacks of repeated PUBLISHes, which await the result of the routing
 }
+
+// inboundPool has empty messages. Only inbound.byID refers to one that is in use.
+var inboundPool = sync.Pool{New: func() any { return new(inboundMessage) }}
 
 // InboundState is the progress of a QoS 2 PUBLISH from the client.
 type InboundState byte
@@ -56,7 +61,8 @@ func (in *inbound) restoreID(pid uint16, stored msgstore.Inbound) {
 func (in *inbound) receivePublish(pid uint16, newID func() message.ID, durable bool, wait func(error)) (message.ID, InboundState) {
 	m := in.byID.find(pid)
 	if m == nil {
-		m = &inboundMessage{pid: pid, id: newID(), state: InboundRouting}
+		m = inboundPool.Get().(*inboundMessage)
+		m.pid, m.id, m.state = pid, newID(), InboundRouting
 		in.byID.set(pid, m)
 		return m.id, InboundNew
 	}
@@ -116,5 +122,7 @@ func (in *inbound) removeID(pid uint16) (id message.ID, found bool) {
 		return message.ID{}, false
 	}
 	in.byID.remove(pid)
-	return m.id, true
+	id, *m = m.id, inboundMessage{}
+	inboundPool.Put(m)
+	return id, true
 }

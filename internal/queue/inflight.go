@@ -38,12 +38,12 @@ type tally struct{ messages, bytes int }
 
 func (t *tally) add(e *entry) {
 	t.messages++
-	t.bytes += e.msg.Size()
+	t.bytes += e.size
 }
 
 func (t *tally) subtract(e *entry) {
 	t.messages--
-	t.bytes -= e.msg.Size()
+	t.bytes -= e.size
 }
 
 // packetOut is the next packet of an entry. It is stale, and skipped, once the entry has
@@ -71,6 +71,12 @@ type pull struct {
 const pullBytes = 256 << 10
 
 func (p *pull) isFull() bool { return len(p.packets) >= p.limit || p.bytes >= pullBytes }
+
+// addPacket appends an empty packet and returns it.
+func (p *pull) addPacket() *Out {
+	p.packets = append(p.packets, Out{})
+	return &p.packets[len(p.packets)-1]
+}
 
 // idsPerHalf is the number of packet identifiers that a queue draws from; the upper half has
 // one more.
@@ -176,7 +182,7 @@ func (w *inflight) addEntry(e *entry) {
 	delete(w.reservedIDs, e.pid)
 	w.byID.set(e.pid, e)
 	wasHeavy := w.isHeavy()
-	w.bytes += e.msg.Size()
+	w.bytes += e.size
 	if !wasHeavy && w.isHeavy() {
 		w.timesHeavy++
 	}
@@ -212,7 +218,7 @@ func (w *inflight) removeEntry(e *entry) {
 		return
 	}
 	w.byID.remove(e.pid)
-	w.bytes -= e.msg.Size()
+	w.bytes -= e.size
 	if e.sentHere {
 		w.sentHere.subtract(e)
 	}

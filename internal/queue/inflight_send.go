@@ -15,6 +15,7 @@ func (w *inflight) sendQueued(p *pull) {
 			w.sendPacket(next, p)
 		}
 		w.toSend.PopFront()
+		next.e.queued--
 	}
 }
 
@@ -57,13 +58,12 @@ func (w *inflight) sendPublish(e *entry, p *pull) {
 func (w *inflight) sendPacket(o packetOut, p *pull) {
 	e := o.e
 	e.sentAt = p.now
+	out := p.addPacket()
+	out.Pubrel, out.PacketID, out.QoS = o.pubrel, e.pid, e.qos
 	if o.pubrel {
-		p.packets = append(p.packets, Out{Pubrel: true, PacketID: e.pid, QoS: 2})
 		return
 	}
-	p.packets = append(p.packets, Out{
-		Dup: e.state == entrySent, QoS: e.qos, Retain: e.retain, PacketID: e.pid, Message: e.msg, SubscriptionIDs: e.ids, owned: e.owned,
-	})
+	out.Dup, out.Retain, out.Message, out.SubscriptionIDs, out.owned = e.state == entrySent, e.retain, e.msg, e.ids, e.owned
 	p.bytes += len(e.msg.Payload)
 	p.publishes++
 	if e.qos == 0 {
@@ -85,6 +85,7 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 // queuePacket queues the next packet of e: PUBREL after PUBREC, otherwise PUBLISH.
 func (w *inflight) queuePacket(e *entry) {
 	e.sentAt = 0
+	e.queued++
 	w.toSend.Push(packetOut{e: e, pubrel: e.state == entryReceived})
 }
 

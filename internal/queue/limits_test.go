@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -302,6 +303,27 @@ func TestRepetitionsPassAFullWindow(t *testing.T) {
 	if next := pullUntil(a, k, 1)[0]; next.PacketID == first.PacketID || next.Dup {
 		t.Errorf("%+v behind %+v", next, first)
 	}
+}
+
+// TestAckOfQueuedRepetition: the entry of an acknowledged message is not used for another one while its repetition
+// is queued. Otherwise that message would be sent without a packet identifier.
+func TestAckOfQueuedRepetition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, false)
+		defer r.stop()
+		a, k := r.attach(Options{MaxOnline: -1, RetryInterval: time.Second})
+		_, err := r.deliver(1)
+		r.must(err)
+		first := pullNext(a, k)
+		time.Sleep(time.Second)
+		synctest.Wait()
+		r.must(a.Puback(first.PacketID))
+		second, err := r.deliver(1)
+		r.must(err)
+		if out := a.Pull(nil, 10); len(out) != 1 || out[0].Message != second || out[0].Dup || out[0].PacketID == 0 {
+			t.Errorf("packets %+v, want the second message once", out)
+		}
+	})
 }
 
 // TestFullLifoQueueDropsSurplusOnce: a message over max_online_messages that a new one displaces leaves its place

@@ -137,9 +137,6 @@ type Delivery struct {
 	Owned bool
 	// Copy is set for a message of a clean session of which another node keeps a copy.
 	Copy Copy
-	// Place of the session, for a caller that delivers to it again and again; nil without. It is used
-	// only before Deliver returns.
-	Place *Place
 	// Round replaces Consumer.Wake for a series of deliveries, so that each connection is
 	// woken once. It is used only before Deliver returns; nil for a single delivery.
 	Round *netio.Round

@@ -36,11 +36,8 @@ type Place struct {
 	removals uint64 // of the manager, when the queue was found
 }
 
-// find returns the queue of a session, or nil. at, which may be nil, is the session's Place.
+// find returns the queue of a session, or nil. at is the session's Place.
 func (m *Manager) find(id message.SessionID, at *Place) *Queue {
-	if at == nil {
-		return m.Get(id)
-	}
 	if n := m.removals.Load(); at.queue == nil || at.removals != n {
 		at.queue, at.removals = m.Get(id), n
 	}

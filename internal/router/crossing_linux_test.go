@@ -49,7 +49,7 @@ type readers struct {
 	all [crossingClients]reader
 }
 
-func (q *readers) Deliver(id message.SessionID, d queue.Delivery, done func(error)) {
+func (q *readers) DeliverAt(_ *queue.Place, id message.SessionID, d *queue.Delivery, done func(error)) {
 	d.Round.Wake(&q.all[id.ClientID[0]-'0'])
 	done(nil)
 }

@@ -9,11 +9,17 @@ import (
 	"github.com/mqadmin/mqadmin/internal/queue"
 )
 
-// matchKey identifies the result of a match. isFrame: another node matched the message at index.
+// matchKey says for which sessions a message is matched. isFrame: another node matched it at index.
 type matchKey struct {
+	index   uint64
+	isFrame bool
+}
+
+// matchInput has all values on which the result of a match depends.
+type matchInput struct {
 	topic, publisher, mountpoint string
-	index, edition               uint64
-	isFrame                      bool
+	key                          matchKey
+	edition                      uint64
 }
 
 // findDestinations matches m in the memory of recent, and returns the result and the index of the tables.
@@ -27,8 +33,8 @@ func (r *Router) findDestinations(recent *recentMatches, m *message.Message, key
 // match collects the destinations of m in s. Publishers repeat their topics, so s keeps the result for
 // as long as the tables do not change.
 func (r *Router) match(s *scratch, m *message.Message, key matchKey) {
-	key.topic, key.publisher, key.mountpoint, key.edition = m.Topic, m.Publisher, m.Mountpoint, r.version.edition()
-	if s.isResultOf(key) {
+	edition := r.version.edition()
+	if s.isResultOf(m, key, edition) {
 		return
 	}
 	s.reset()
@@ -39,7 +45,7 @@ func (r *Router) match(s *scratch, m *message.Message, key matchKey) {
 			r.collectRemote(s, t, m)
 		}
 	}
-	s.cachedKey = key
+	s.input = matchInput{m.Topic, m.Publisher, m.Mountpoint, key, edition}
 }
 
 // collectSessions collects the sessions of this node. A message that another node matched at an index is
@@ -88,6 +94,8 @@ type recentMatches struct {
 	edition uint64 // of the tables for which there are results
 	// large is the only result with more than largeMatch hits that is kept, as it has much memory.
 	large *scratch
+	// delivery is the memory for each delivery of the goroutine.
+	delivery queue.Delivery
 }
 
 const (
@@ -103,7 +111,7 @@ func (m *recentMatches) find(topic string, edition uint64) *scratch {
 	if m.edition != edition {
 		m.edition = edition
 		for i := range m.byTopic {
-			if s := &m.byTopic[i]; s.cachedKey.topic != "" {
+			if s := &m.byTopic[i]; s.input.topic != "" {
 				s.reset()
 			}
 		}
@@ -124,11 +132,11 @@ func (m *recentMatches) limitMemory(s *scratch) {
 
 // scratch is the reusable memory of one match.
 type scratch struct {
-	hits      []hit
-	hitOf     map[message.SessionID]int // index into hits, used from linearMerge hits on
-	nodes     []message.NodeID
-	groups    []*group
-	cachedKey matchKey // identifies what hits, nodes and groups were collected for
+	hits   []hit
+	hitOf  map[message.SessionID]int // index into hits, used from linearMerge hits on
+	nodes  []message.NodeID
+	groups []*group
+	input  matchInput // for which hits, nodes and groups were collected
 	// hasNoLocal: the result depends on the publisher.
 	hasNoLocal bool
 	// separate creates one hit per subscription (Config.SeparateOverlapping).
@@ -140,12 +148,11 @@ func (s *scratch) isOwned(m *message.Message, w *netio.Round) bool {
 	return w != nil && len(s.hits)+len(s.nodes)+len(s.groups) == 1 && !m.Retain
 }
 
-// isResultOf reports whether s has the result for key.
-func (s *scratch) isResultOf(key matchKey) bool {
-	if !s.hasNoLocal {
-		key.publisher = s.cachedKey.publisher
-	}
-	return s.cachedKey == key
+// isResultOf reports whether s has the result for m in an edition of the tables.
+func (s *scratch) isResultOf(m *message.Message, key matchKey, edition uint64) bool {
+	in := &s.input
+	return in.edition == edition && in.key == key && in.topic == m.Topic && in.mountpoint == m.Mountpoint &&
+		(!s.hasNoLocal || in.publisher == m.Publisher)
 }
 
 // addUnlessOwn adds a hit, unless the session published m itself and has set No Local.
@@ -211,5 +218,5 @@ func (s *scratch) reset() {
 	clear(s.hitOf)
 	clear(s.groups)
 	s.hits, s.nodes, s.groups = s.hits[:0], s.nodes[:0], s.groups[:0]
-	s.cachedKey, s.hasNoLocal = matchKey{}, false
+	s.input, s.hasNoLocal = matchInput{}, false
 }

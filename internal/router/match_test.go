@@ -72,7 +72,7 @@ func TestMemoryOfLargeMatches(t *testing.T) {
 		for i := range sessions {
 			s.addHit(clientID(fmt.Sprint(i)), subOptions{})
 		}
-		s.cachedKey = matchKey{topic: topic}
+		s.input = matchInput{topic: topic}
 		m.limitMemory(s)
 		return s
 	}
@@ -85,7 +85,7 @@ func TestMemoryOfLargeMatches(t *testing.T) {
 		t.Error("a small result replaces a large one")
 	}
 	second := match(other, 2*largeMatch)
-	if cap(first.hits) > 0 || first.isResultOf(matchKey{topic: "a"}) || len(second.hits) != 2*largeMatch {
+	if cap(first.hits) > 0 || first.isResultOf(&message.Message{Topic: "a"}, matchKey{}, 0) || len(second.hits) != 2*largeMatch {
 		t.Errorf("%d sessions are kept of the first result, %d of the second", cap(first.hits), len(second.hits))
 	}
 	if m.find("c", 1); len(second.hits) > 0 {

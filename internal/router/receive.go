@@ -43,7 +43,7 @@ func (r *Router) receivePublish(from string, f *peer.Frame, done func(peer.Code)
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
 	s, _ := r.findDestinations(recent, f.Message, matchKey{index: f.Applied, isFrame: true})
-	r.deliverToSessions(s, f.Message, true, f.Repeated, f.Round, p)
+	r.deliverToSessions(s, &recent.delivery, f.Message, true, f.Repeated, f.Round, p)
 	p.finishDestination(nil)
 }
 

@@ -38,6 +38,8 @@ type Queues interface {
 	// Deliver adds d to the queue of session id. done is called once, when the queue has stored d:
 	// on disk for durable sessions.
 	Deliver(id message.SessionID, d queue.Delivery, done func(error))
+	// DeliverAt is Deliver without a search for the queue, which at remembers, and without a copy of d.
+	DeliverAt(at *queue.Place, id message.SessionID, d *queue.Delivery, done func(error))
 	// HasReceived reports whether this node has a record that the session received a QoS 2 message.
 	HasReceived(id message.SessionID, msg message.ID) bool
 	// HasGroupReceived reports whether a member of the shared group on this node received the message
@@ -256,7 +258,7 @@ func (r *Router) Publish(m *message.Message, o session.PublishOptions, done func
 	if m.Retain {
 		r.storeRetained(m, o.AllowNetsplit, p)
 	}
-	r.routeMessage(m, o, p)
+	r.routeMessage(m, &o, p)
 	p.finishDestination(nil)
 }
 
@@ -273,27 +275,33 @@ func (r *Router) recordLoss(reason loss.Reason, client message.SessionID, m *mes
 }
 
 // routeMessage matches m once and sends it to all destinations.
-func (r *Router) routeMessage(m *message.Message, o session.PublishOptions, p *pending) {
+func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *pending) {
 	phase := r.routing.enter()
 	defer r.routing.leave(phase)
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
 	s, index := r.findDestinations(recent, m, matchKey{})
-	r.deliverToSessions(s, m, false, o.Resumed, o.Round, p)
+	r.deliverToSessions(s, &recent.delivery, m, false, o.Resumed, o.Round, p)
 	r.forwardToNodes(s, m, index, o, p)
 	r.dispatchToGroups(s, m, o, p)
 }
 
 // newDelivery returns a delivery of m to a session that has subscribed with these options.
-func newDelivery(m *message.Message, sub *subOptions, ids []uint32) queue.Delivery {
-	return queue.Delivery{Message: m, QoS: sub.qos, Retain: m.Retain && sub.retainAsPublished, SubscriptionIDs: ids}
+func newDelivery(m *message.Message, sub *subOptions, ids []uint32) (d queue.Delivery) {
+	setDelivery(&d, m, sub, ids)
+	return d
 }
 
-// deliverToSessions delivers m to the matching sessions of this node.
+// setDelivery is newDelivery in place.
+func setDelivery(d *queue.Delivery, m *message.Message, sub *subOptions, ids []uint32) {
+	d.Message, d.QoS, d.Retain, d.SubscriptionIDs = m, sub.qos, m.Retain && sub.retainAsPublished, ids
+}
+
+// deliverToSessions delivers m to the matching sessions of this node. d is empty memory for the deliveries.
 //
 // A queue may have received m already if another node has forwarded it, because that node may send it
 // again, and if m is repeated: its publisher has sent it again.
-func (r *Router) deliverToSessions(s *scratch, m *message.Message, isForwarded, isRepeated bool, w *netio.Round, p *pending) {
+func (r *Router) deliverToSessions(s *scratch, d *queue.Delivery, m *message.Message, isForwarded, isRepeated bool, w *netio.Round, p *pending) {
 	n := len(s.hits)
 	if n == 0 {
 		return
@@ -301,12 +309,13 @@ func (r *Router) deliverToSessions(s *scratch, m *message.Message, isForwarded, 
 	r.counters.matchesLocal.Add(n)
 	p.addMatched(n)
 	owned := !isRepeated && s.isOwned(m, w)
+	d.Round = w
+	d.MayRepeat = isRepeated || isForwarded && !r.cfg.SeparateOverlapping // a queue would take separate copies for duplicates
 	for i := range s.hits {
 		h := &s.hits[i]
 		clean := h.sub.registration == nil
-		d := newDelivery(m, &h.sub, h.ids)
-		d.Round, d.Clean, d.Owned = w, clean, owned && clean
-		d.MayRepeat = isRepeated || isForwarded && !r.cfg.SeparateOverlapping // a queue would take separate copies for duplicates
+		setDelivery(d, m, &h.sub, h.ids)
+		d.Clean, d.Owned = clean, owned && clean
 		done := p.onDeliveredFunc
 		if !clean {
 			id := h.id
@@ -317,18 +326,18 @@ func (r *Router) deliverToSessions(s *scratch, m *message.Message, isForwarded, 
 				}
 				p.onDelivered(err)
 			}
-			if isRepeated && m.QoS == 2 && r.sendViaFormerOwners(id, d, done) {
+			if isRepeated && m.QoS == 2 && r.sendViaFormerOwners(id, *d, done) {
 				continue
 			}
 		}
-		d.Place = &h.place
-		r.cfg.Queues.Deliver(h.id, d, done)
+		r.cfg.Queues.DeliverAt(&h.place, h.id, d, done)
 	}
+	*d = queue.Delivery{}
 }
 
 // forwardToNodes sends one copy of m to every other node with a subscription that matched at index.
 // The receiving node matches m again among its own sessions.
-func (r *Router) forwardToNodes(s *scratch, m *message.Message, index uint64, o session.PublishOptions, p *pending) {
+func (r *Router) forwardToNodes(s *scratch, m *message.Message, index uint64, o *session.PublishOptions, p *pending) {
 	n := len(s.nodes)
 	if n == 0 {
 		return

@@ -41,6 +41,10 @@ type fakeQueues struct {
 	redispatchedFrom [][]message.SessionID // arguments of RedispatchSessions
 }
 
+func (f *fakeQueues) DeliverAt(_ *queue.Place, id message.SessionID, d *queue.Delivery, done func(error)) {
+	f.Deliver(id, *d, done)
+}
+
 func (f *fakeQueues) Deliver(id message.SessionID, d queue.Delivery, done func(error)) {
 	var err error
 	if f.tried != nil {
@@ -50,7 +54,6 @@ func (f *fakeQueues) Deliver(id message.SessionID, d queue.Delivery, done func(e
 		err = f.deliver(id, d)
 	}
 	if err == nil {
-		d.Place = nil // that of the router's own memory
 		f.mu.Lock()
 		f.got[id.ClientID] = append(f.got[id.ClientID], d)
 		f.mu.Unlock()

@@ -33,7 +33,7 @@ const (
 )
 
 // dispatchToGroups sends m to one member of each matching shared group.
-func (r *Router) dispatchToGroups(s *scratch, m *message.Message, o session.PublishOptions, p *pending) {
+func (r *Router) dispatchToGroups(s *scratch, m *message.Message, o *session.PublishOptions, p *pending) {
 	if len(s.groups) == 0 {
 		return
 	}

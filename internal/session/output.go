@@ -258,10 +258,9 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment) {
 		return
 	}
 	p := &s.pub
-	*p = packet.Publish{
-		Dup: o.Dup, Retain: o.Retain, QoS: o.QoS, PacketID: o.PacketID, Topic: m.Topic, Payload: m.Payload,
-		SubscriptionIDs: o.SubscriptionIDs, Properties: m.Properties,
-	}
+	*p = packet.Publish{}
+	p.Dup, p.Retain, p.QoS, p.PacketID, p.SubscriptionIDs = o.Dup, o.Retain, o.QoS, o.PacketID, o.SubscriptionIDs
+	p.Topic, p.Payload, p.Properties = m.Topic, m.Payload, m.Properties
 	if m.Expires != 0 { // the remaining time [MQTT-3.3.2-6]
 		left := m.Expires - time.Now().UnixMilli()
 		p.Expiry, p.HasExpiry = uint32(max(left+999, 1000)/1000), true

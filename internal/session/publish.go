@@ -58,8 +58,7 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 	}
 	h := c.currentBatch().hookOf(p)
 	c.yieldBeforeHook(hook.PointAuthOnPublish)
-	res := c.listener.Chain.AuthOnPublish(c.ctx, h)
-	if !res.Allowed() {
+	if res := c.listener.Chain.AuthOnPublish(c.ctx, h); res.Verdict != hook.OK {
 		c.reportDeniedPublish(h.Topic, res.Cause)
 		return h.Throttle, c.refusePublish(slot, res)
 	}

@@ -47,6 +47,10 @@ func (m metadata) Subscriptions(id message.SessionID) []message.Subscription {
 // queues accepts and counts all deliveries.
 type queues struct{ of *member }
 
+func (q queues) DeliverAt(_ *queue.Place, id message.SessionID, d *queue.Delivery, done func(error)) {
+	q.Deliver(id, *d, done)
+}
+
 func (q queues) Deliver(_ message.SessionID, _ queue.Delivery, done func(error)) {
 	q.of.got++
 	done(nil)
