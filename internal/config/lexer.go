@@ -18,7 +18,7 @@ import (
 //
 // There are no other escapes. Double quotes are part of the value.
 
-// maxWord bounds a key so that an error message stays readable.
+// maxKey bounds a key so that an error message stays readable.
 const maxKey = 256
 
 // statement is one setting or include as it stands in a file.

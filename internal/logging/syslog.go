@@ -34,8 +34,7 @@ type Syslog struct {
 	MaxPending int
 }
 
-// Facilities of RFC 5424 §6.2.1, by number; words of VerneMQ's that mean the
-// same number stand in facilityAliases.
+// facilities are those of RFC 5424 §6.2.1, by number. ParseFacility also accepts VerneMQ's "kernel".
 var facilities = []string{
 	"kern", "user", "mail", "daemon", "auth", "syslog", "lpr", "news", "uucp", "cron", "authpriv", "ftp", "ntp", "logaudit", "logalert", "clock",
 	"local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7",

@@ -99,7 +99,7 @@ const tracked = 400
 // Ledger counts the losses of a day. Its methods may be called from any goroutine, and under any
 // lock. A nil Ledger counts nothing.
 type Ledger struct {
-	// TopicLevels is how many levels of a topic make a row.
+	// topicLevels is the number of levels of a topic that make a row.
 	topicLevels int
 
 	mu      sync.Mutex // guards the fields below

@@ -51,7 +51,7 @@ type Settings struct {
 	DisconnectUnauthorizedV3 bool // disconnect_on_unauthorized_publish_v3
 
 	// Messages to the client.
-	queue.Options                         // for MQTT 3; chooseQueueOptions changes some of them for MQTT 5. Their Mode is not used
+	queue.Options                         // for MQTT 3; conn.openQueue changes some of them for MQTT 5. Their Mode is not used
 	ReceiveMaxClient    int               // receive_max_client, limits Options.MaxInflight for MQTT 5
 	TopicAliasMaxClient int               // topic_alias_max_client
 	DeliverMode         queue.DeliverMode // allow_multiple_sessions, queue_deliver_mode
