@@ -23,8 +23,8 @@ type gate struct {
 	router atomic.Pointer[router.Router]
 }
 
-// settled is meta.Config.Settled.
-func (g *gate) settled() bool {
+// hasCommittedRetained is meta.Config.HasCommittedRetained.
+func (g *gate) hasCommittedRetained() bool {
 	r := g.router.Load()
 	return r != nil && r.HasCommittedRetained()
 }

@@ -138,7 +138,7 @@ func (b *Broker) openMetadata() error {
 		Dial: func(ctx context.Context, node message.NodeID) (grpc.ClientConnInterface, error) {
 			return b.port.Conn(ctx, node)
 		},
-		Observer: &b.gate, HasCommittedRetained: b.gate.settled, Logger: b.log.With("part", "meta"), Metrics: b.metrics,
+		Observer: &b.gate, HasCommittedRetained: b.gate.hasCommittedRetained, Logger: b.log.With("part", "meta"), Metrics: b.metrics,
 		NetsplitGrace: b.cfg.Duration("netsplit_grace"), LeaderTimeout: b.cfg.Duration("metadata.leader_timeout"), MayContinueAlone: b.servesAlone, JoinTimeout: b.cfg.Duration("max_joining_time"), MaxPending: b.cfg.Int("metadata.max_pending_commands"),
 		SnapshotBytes: b.cfg.Bytes("metadata.snapshot_min_bytes"), MaxOverlay: b.cfg.Int("metadata.max_overlay_commands"),
 		MaxTombstones: b.cfg.Int("metadata.max_tombstones"),
