@@ -153,7 +153,7 @@ func (b *Broker) drain() {
 	if err := b.router.AwaitRedispatched(ctx); err != nil {
 		b.log.Warn("messages of shared groups that were their members' here are not all with others", "error", err)
 	}
-	b.cluster.AwaitReleases(ctx)
+	b.cluster.AwaitRecordedEnds(ctx)
 	if err := b.meta.Resign(ctx); err != nil && !b.hasLeft() {
 		b.log.Warn("the other nodes wait for this one for a moment", "error", err)
 	}

@@ -40,7 +40,7 @@ func (n *node) register(t *testing.T, r session.RegisterRequest) session.Registr
 
 func (n *node) end(reg session.Registration, r session.RegisterRequest) {
 	n.OnConnectionEnded(context.Background(), session.ConnectionEnd{ID: r.ID, Epoch: reg.Epoch, Durable: r.Durable, Expiry: r.Expiry, At: time.Now()})
-	n.AwaitReleases(context.Background())
+	n.AwaitRecordedEnds(context.Background())
 }
 
 func leaveRequest(n *node, kill bool, timeout time.Duration) *pb.LeaveClusterRequest {

@@ -41,7 +41,7 @@ func (c *Cluster) holdForMerge(on bool) {
 	if on {
 		c.cfg.Sessions.HoldPublishes(true, true)
 	} else {
-		c.lease.behind.Store(true) // the next check of watchLease releases them
+		c.lease.behind.Store(true) // the next check of watchLease resumes them
 	}
 }
 

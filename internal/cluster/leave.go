@@ -222,7 +222,7 @@ func (c *Cluster) closeConnections(ctx context.Context, interval, timeout time.D
 			if online := report(); err != nil || online > 0 {
 				return apierror.New(pb.ErrorReason_ERROR_REASON_SESSIONS_ONLINE, fmt.Sprintf("%d sessions are still online after %v; repeat the command, with a longer --timeout if need be", online, timeout))
 			}
-			c.AwaitReleases(ctx) // other members cannot take over a session before its release is recorded
+			c.AwaitRecordedEnds(ctx) // other members cannot take over a session before the end of its connection is recorded
 			return nil
 		case <-time.After(interval):
 			report()

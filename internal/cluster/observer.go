@@ -176,6 +176,6 @@ func (c *Cluster) registerOffline(ctx context.Context, rec *message.SessionRecor
 	if rec.OfflineSince != 0 {
 		at = time.UnixMilli(rec.OfflineSince)
 	}
-	_, err = c.cfg.Meta.Release(ctx, meta.ReleaseRequest{ID: rec.ID, Epoch: reg.Epoch, Durable: true, Expiry: rec.Expiry, At: at})
+	_, err = c.cfg.Meta.EndRegistration(ctx, meta.EndRegistrationRequest{ID: rec.ID, Epoch: reg.Epoch, Durable: true, Expiry: rec.Expiry, At: at})
 	return reg.Epoch, err
 }

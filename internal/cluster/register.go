@@ -45,7 +45,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		r.BeforeOpen()
 	}
 	opened, err := c.receiver.Open(ctx, queue.OpenRequest{ID: r.ID, Durable: r.Durable, Expiry: r.Expiry, Options: r.Options}, reg)
-	if errors.Is(err, handover.ErrEnded) { // this node owns the session already, so it has to be released if no client gets it
+	if errors.Is(err, handover.ErrEnded) { // this node owns the session already, so the registration has to end if no client gets it
 		r.CleanStart = true
 		var again session.Registration
 		if again, err = c.Register(ctx, r); err == nil {
@@ -103,7 +103,7 @@ func sessionError(err error) error {
 	return err
 }
 
-// OnConnectionEnded releases the session of a connection that has ended: a clean session is
+// OnConnectionEnded ends the registration of a connection that has ended: a clean session is
 // deleted, a durable one is offline from now on. It does not block.
 func (c *Cluster) OnConnectionEnded(_ context.Context, e session.ConnectionEnd) {
 	if !e.Durable {
@@ -116,7 +116,7 @@ func (c *Cluster) OnConnectionEnded(_ context.Context, e session.ConnectionEnd) 
 	c.unrecordedEnds.Add(1)
 	c.wg.Go(func() {
 		defer c.unrecordedEnds.Add(-1)
-		_, err := c.cfg.Meta.Release(c.ctx, meta.ReleaseRequest{ID: e.ID, Epoch: e.Epoch, Durable: kept, Expiry: e.Expiry, At: e.At})
+		_, err := c.cfg.Meta.EndRegistration(c.ctx, meta.EndRegistrationRequest{ID: e.ID, Epoch: e.Epoch, Durable: kept, Expiry: e.Expiry, At: e.At})
 		onRecorded(errors.Is(err, state.ErrStaleEpoch))
 		if err != nil && !isSessionGone(err) && c.ctx.Err() == nil {
 			c.log.Warn("the end of a connection could not be noted in the cluster", "client", e.ID.String(), "error", err)
@@ -124,8 +124,8 @@ func (c *Cluster) OnConnectionEnded(_ context.Context, e session.ConnectionEnd) 
 	})
 }
 
-// AwaitReleases waits until all ended connections are recorded in the metadata, or ctx ends.
-func (c *Cluster) AwaitReleases(ctx context.Context) {
+// AwaitRecordedEnds waits until all ended connections are recorded in the metadata, or ctx ends.
+func (c *Cluster) AwaitRecordedEnds(ctx context.Context) {
 	cadence.Await(ctx, 10*time.Millisecond, func() bool { return c.unrecordedEnds.Load() == 0 })
 }
 

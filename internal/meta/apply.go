@@ -185,8 +185,8 @@ func (s *Store) updateOwnMember(v *state.View) {
 	s.enqueue(&metapb.PutMember{Member: state.MemberToPB(&n)}, Options{})
 }
 
-// answerOp delivers the result of an op. If the caller of a registration has given up, the session
-// is released again; otherwise the registry would have an owner without a connection.
+// answerOp delivers the result of an op. If the caller of a registration has given up, the registration
+// is ended again; otherwise the registry would have an owner without a connection.
 func (s *Store) answerOp(o *op, r state.Result) {
 	s.proposer.mu.Lock()
 	awaited := s.proposer.finish(o, r)

@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/message"
 )
 
-// BenchmarkConnect registers and releases sessions of many clients at the same time, each of which waits for
+// BenchmarkConnect begins and ends registrations of many clients at the same time, each of which waits for
 // its answer before it goes on.
 func BenchmarkConnect(b *testing.B) {
 	for _, c := range []struct {
@@ -29,7 +29,7 @@ func BenchmarkConnect(b *testing.B) {
 						id := message.SessionID{ClientID: fmt.Sprint("client-", n%20_000)}
 						reg, err := s.Register(b.Context(), RegisterRequest{ID: id, CleanStart: !c.durable, Durable: c.durable, Expiry: 60}, Options{})
 						if err == nil {
-							_, err = s.Release(b.Context(), ReleaseRequest{ID: id, Epoch: reg.Epoch, Durable: c.durable, Expiry: 60, At: time.Now()})
+							_, err = s.EndRegistration(b.Context(), EndRegistrationRequest{ID: id, Epoch: reg.Epoch, Durable: c.durable, Expiry: 60, At: time.Now()})
 						}
 						if err != nil {
 							b.Error(err)

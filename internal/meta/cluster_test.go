@@ -114,9 +114,9 @@ func TestTakeoverNamesSources(t *testing.T) {
 	if !b.Present || !b.Connected || b.Previous != 1 || len(nodes[1].store.Subscriptions(sid("c"))) != 1 || cmp.Diff(want, b.Sources) != "" {
 		t.Fatalf("takeover: %+v", b)
 	}
-	_, err := nodes[0].store.Release(t.Context(), ReleaseRequest{ID: sid("c"), Epoch: a.Epoch, At: time.Now()})
+	_, err := nodes[0].store.EndRegistration(t.Context(), EndRegistrationRequest{ID: sid("c"), Epoch: a.Epoch, At: time.Now()})
 	if !errors.Is(err, state.ErrStaleEpoch) {
-		t.Errorf("release with the old epoch: %v", err)
+		t.Errorf("ending the registration with the old epoch: %v", err)
 	}
 	if !nodes[1].rec.hasRoute("f", 2) || nodes[1].rec.hasRoute("f", 1) {
 		t.Error("the route did not follow the session")
@@ -232,8 +232,8 @@ func TestTwoNodesOneStoppedAndBack(t *testing.T) {
 	if _, ok := a.store.Session(sid("no")); ok {
 		t.Error("a refused registration came back")
 	}
-	if _, err := a.store.Release(t.Context(), ReleaseRequest{ID: sid("c"), Epoch: reg2.Epoch, Durable: true, Expiry: 5, At: time.Now()}); err != nil {
-		t.Errorf("release with the overlay's epoch: %v", err)
+	if _, err := a.store.EndRegistration(t.Context(), EndRegistrationRequest{ID: sid("c"), Epoch: reg2.Epoch, Durable: true, Expiry: 5, At: time.Now()}); err != nil {
+		t.Errorf("ending the registration with the overlay's epoch: %v", err)
 	}
 }
 
@@ -321,7 +321,7 @@ func TestResignedMemberDelaysNobody(t *testing.T) {
 	}
 }
 
-func TestAbandonedRegistrationIsReleased(t *testing.T) {
+func TestAbandonedRegistrationIsEnded(t *testing.T) {
 	nodes := cluster(t, 2)
 	a, b := nodes[0], nodes[1]
 	b.crash()

@@ -157,27 +157,27 @@ func (j *journal) close() error {
 	return f.Close()
 }
 
-// reviveJournal returns ops for the journal of a former process. Each registered session also gets
-// a Release, because its connection ended with that process.
+// reviveJournal returns ops for the journal of a former process. Each registration also gets a command
+// that ends it, because its connection ended with that process.
 func reviveJournal(commands []*metapb.Command, wall int64) []*op {
 	var out []*op
 	for _, c := range commands {
 		out = append(out, &op{cmd: c, overlay: true, journalled: true})
 	}
-	released := map[message.SessionID]bool{}
+	ended := map[message.SessionID]bool{}
 	for _, c := range slices.Backward(commands) { // the last registration of each session counts
 		r := c.GetRegister()
 		id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
-		if r == nil || released[id] {
+		if r == nil || ended[id] {
 			continue
 		}
-		released[id] = true
-		release := state.NewCommand(&metapb.Release{
+		ended[id] = true
+		end := state.NewCommand(&metapb.Release{
 			Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: &metapb.Epoch{Index: state.OverlayIndex(c.GetStamp())},
 			Durable: r.GetDurable(), Expiry: r.GetExpiry(), At: wall,
 		})
-		release.Origin, release.Stamp, release.Wall, release.Overlay = c.GetOrigin(), c.GetStamp()+1, wall, true
-		out = append(out, &op{overlay: true, journalled: true, cmd: release})
+		end.Origin, end.Stamp, end.Wall, end.Overlay = c.GetOrigin(), c.GetStamp()+1, wall, true
+		out = append(out, &op{overlay: true, journalled: true, cmd: end})
 	}
 	return out
 }

@@ -78,12 +78,12 @@ func TestPartsOfLargeSessions(t *testing.T) {
 			return err
 		},
 		"end of the session": func(e message.Epoch) error {
-			_, err := n.store.Release(t.Context(), ReleaseRequest{ID: sid("c"), Epoch: e})
+			_, err := n.store.EndRegistration(t.Context(), EndRegistrationRequest{ID: sid("c"), Epoch: e})
 			return err
 		},
 		"end of a session that was resumed without expiry": func(message.Epoch) error {
 			r := mustRegister(t, n, RegisterRequest{ID: sid("c")}, Options{})
-			_, err := n.store.Release(t.Context(), ReleaseRequest{ID: sid("c"), Epoch: r.Epoch})
+			_, err := n.store.EndRegistration(t.Context(), EndRegistrationRequest{ID: sid("c"), Epoch: r.Epoch})
 			return err
 		},
 		"takeover of a session that was resumed without expiry": func(message.Epoch) error {

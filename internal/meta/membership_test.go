@@ -113,7 +113,7 @@ func TestDuringAMerge(t *testing.T) {
 			answers <- err
 		}()
 		go func() {
-			_, err := b.store.Release(t.Context(), ReleaseRequest{ID: sid("ends"), Epoch: ends.Epoch, Durable: true, Expiry: 60, At: time.Now()})
+			_, err := b.store.EndRegistration(t.Context(), EndRegistrationRequest{ID: sid("ends"), Epoch: ends.Epoch, Durable: true, Expiry: 60, At: time.Now()})
 			answers <- err
 		}()
 		time.Sleep(time.Second) // both calls were refused, because the cluster does not have the sessions yet

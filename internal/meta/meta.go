@@ -123,6 +123,6 @@ type Observer interface {
 // Options control a proposal. The zero value needs a quorum.
 type Options struct {
 	// WithoutQuorum allows the operation without a quorum; it is then recorded in the overlay journal.
-	// Release, DeleteSession and NodeUp are always allowed.
+	// EndRegistration, DeleteSession and NodeUp are always allowed.
 	WithoutQuorum bool
 }

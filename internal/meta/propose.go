@@ -103,7 +103,7 @@ type RegisterRequest struct {
 }
 
 // Register makes this node the owner of a session and gives it a new epoch. If ctx ends before the
-// result is known, the store releases the session again.
+// result is known, the store ends the registration again.
 func (s *Store) Register(ctx context.Context, r RegisterRequest, o Options) (state.Registration, error) {
 	if old, ok := s.Session(r.ID); ok && (r.CleanStart || !old.Durable) { // the registration deletes all subscriptions
 		s.removeExcessSubs(ctx, r.ID, message.Epoch{}, o)
@@ -119,8 +119,8 @@ func (s *Store) Register(ctx context.Context, r RegisterRequest, o Options) (sta
 	}
 }
 
-// ReleaseRequest describes the end of a session's connection.
-type ReleaseRequest struct {
+// EndRegistrationRequest describes the end of a session's connection.
+type EndRegistrationRequest struct {
 	ID    message.SessionID
 	Epoch message.Epoch
 	// Durable and Expiry are those at the end of the connection; a DISCONNECT may have changed
@@ -130,9 +130,9 @@ type ReleaseRequest struct {
 	At      time.Time
 }
 
-// Release records the end of a connection: a clean session is deleted, a durable one is offline. If
-// the session has a later epoch, it changes nothing and returns ErrStaleEpoch.
-func (s *Store) Release(ctx context.Context, r ReleaseRequest) (index uint64, err error) {
+// EndRegistration records the end of a connection: a clean session is deleted, a durable one is offline.
+// If the session has a later epoch, it changes nothing and returns ErrStaleEpoch.
+func (s *Store) EndRegistration(ctx context.Context, r EndRegistrationRequest) (index uint64, err error) {
 	if !r.Durable {
 		s.removeExcessSubs(ctx, r.ID, r.Epoch, Options{WithoutQuorum: true})
 	}

@@ -67,7 +67,7 @@ func newProposer(cfg *Config, c *clock) *proposer {
 // occupySlot waits for a free slot and gives it to the op.
 func (p *proposer) occupySlot(ctx context.Context, closed <-chan struct{}, o *op) error {
 	select {
-	case p.slots <- struct{}{}: // even if ctx has ended: a stopping node still releases its sessions
+	case p.slots <- struct{}{}: // even if ctx has ended: a stopping node still ends its registrations
 	default:
 		select {
 		case p.slots <- struct{}{}:

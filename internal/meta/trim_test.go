@@ -21,7 +21,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 		r := RegisterRequest{ID: sid(fmt.Sprint("c", i))}
 		reg, err := lead.store.Register(t.Context(), r, Options{})
 		if err == nil {
-			_, err = lead.store.Release(t.Context(), ReleaseRequest{ID: r.ID, Epoch: reg.Epoch, At: time.Now()})
+			_, err = lead.store.EndRegistration(t.Context(), EndRegistrationRequest{ID: r.ID, Epoch: reg.Epoch, At: time.Now()})
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -53,7 +53,7 @@ func TestWhatACrashMayTakeAlong(t *testing.T) {
 	ended := register(RegisterRequest{ID: sid("ended"), Durable: true, Expiry: 3600})
 	for range 10 {
 		e := register(RegisterRequest{ID: sid("passing"), CleanStart: true})
-		if _, err := n.store.Release(ctx, ReleaseRequest{ID: sid("passing"), Epoch: e}); err != nil {
+		if _, err := n.store.EndRegistration(ctx, EndRegistrationRequest{ID: sid("passing"), Epoch: e}); err != nil {
 			t.Fatal(err)
 		}
 		if !waits() {
@@ -64,7 +64,7 @@ func TestWhatACrashMayTakeAlong(t *testing.T) {
 	if waits() {
 		t.Error("a clean start that ended a durable session is not on disk")
 	}
-	if _, err := n.store.Release(ctx, ReleaseRequest{ID: sid("ended"), Epoch: ended}); err != nil {
+	if _, err := n.store.EndRegistration(ctx, EndRegistrationRequest{ID: sid("ended"), Epoch: ended}); err != nil {
 		t.Fatal(err)
 	}
 	if waits() {

@@ -43,8 +43,8 @@ func (m *Machine) Register(node message.NodeID, id message.SessionID, clean bool
 	return events
 }
 
-// Release ends the connection of a session.
-func (m *Machine) Release(node message.NodeID, id message.SessionID) []Event {
+// EndRegistration ends the connection of a session.
+func (m *Machine) EndRegistration(node message.NodeID, id message.SessionID) []Event {
 	_, events := m.apply(node, &metapb.Command{Op: &metapb.Command_Release{Release: &metapb.Release{Client: id.ClientID, Epoch: m.epoch(id), Durable: true, Expiry: 60}}})
 	return events
 }

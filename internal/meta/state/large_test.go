@@ -148,7 +148,7 @@ func TestWorkOfLargeSession(t *testing.T) {
 		}
 		for range rounds {
 			step("SUBSCRIBE", func() []state.Event { return machine.Subscribe(1, id, few) })
-			step("end of the connection", func() []state.Event { return machine.Release(1, id) })
+			step("end of the connection", func() []state.Event { return machine.EndRegistration(1, id) })
 			step("return to the same node", func() []state.Event { return machine.Register(1, id, false) })
 			step("move to another node", func() []state.Event { return machine.Register(2, id, false) })
 			step("move back", func() []state.Event { return machine.Register(1, id, false) })

@@ -131,8 +131,8 @@ func (s *State) findSession(mountpoint, client string, e *metapb.Epoch) (*Sessio
 	return cur, nil
 }
 
-// release records the end of a connection: a clean session is deleted, a durable one is offline.
-func (s *State) release(c *metapb.Command, r *metapb.Release) Result {
+// endRegistration records the end of a connection: a clean session is deleted, a durable one is offline.
+func (s *State) endRegistration(c *metapb.Command, r *metapb.Release) Result {
 	cur, err := s.findSession(r.GetMountpoint(), r.GetClient(), r.GetEpoch())
 	if err != nil {
 		return Result{Err: err}

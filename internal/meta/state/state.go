@@ -146,7 +146,7 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 	case *metapb.Command_Register:
 		return s.register(c, op.Register), nil
 	case *metapb.Command_Release:
-		return s.release(c, op.Release), nil
+		return s.endRegistration(c, op.Release), nil
 	case *metapb.Command_DeleteSession:
 		return s.deleteSession(c, op.DeleteSession), nil
 	case *metapb.Command_Subscribe:

@@ -237,7 +237,7 @@ func (s *stack) stop() {
 	ctx, end := context.WithTimeout(context.Background(), time.Minute)
 	defer end()
 	s.must(s.sessions.Shutdown(ctx, packet.ServerShuttingDown, ""))
-	s.cluster.AwaitReleases(ctx)
+	s.cluster.AwaitRecordedEnds(ctx)
 	s.cancel()
 	s.wg.Wait()
 	s.router.Close()
