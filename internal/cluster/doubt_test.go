@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// If the disk refuses the release of withheld messages, it is retried before the next CONNECT.
+// If the disk refuses the delivery of withheld messages, it is retried before the next CONNECT.
 func TestCertainIsTriedAgain(t *testing.T) {
 	a, b := startTwo(t)
 	r := durable("mover")

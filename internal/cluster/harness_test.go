@@ -100,8 +100,8 @@ type fakeQueues struct {
 	expected   map[message.SessionID]bool
 	inbound    map[uint16]msgstore.Inbound // of every session
 	onImport   func()
-	asked      atomic.Int32 // how often ReleaseWithheld was called
-	refuse     atomic.Bool  // lets the next ReleaseWithheld fail
+	asked      atomic.Int32 // how often DeliverWithheld was called
+	refuse     atomic.Bool  // lets the next DeliverWithheld fail
 	refuseOpen atomic.Bool  // lets the next Open fail
 	left       int
 }
@@ -228,7 +228,7 @@ func (f *fakeQueues) ImportProgress(message.SessionID, queue.ImportPart) (uint64
 	return 0, nil
 }
 func (f *fakeQueues) DeleteImportProgress(message.SessionID, queue.ImportPart) {}
-func (f *fakeQueues) ReleaseWithheld(message.SessionID, func(message.NodeID, message.Epoch) bool) error {
+func (f *fakeQueues) DeliverWithheld(message.SessionID, func(message.NodeID, message.Epoch) bool) error {
 	f.asked.Add(1)
 	if f.refuse.Swap(false) {
 		return errDisk

@@ -48,10 +48,10 @@ type Importer interface {
 	DeleteImportProgress(id message.SessionID, i queue.ImportPart)
 	// MergeHistory adds the history of the session on a source.
 	MergeHistory(id message.SessionID, h queue.History)
-	// ReleaseWithheld releases messages of QoS 2 that are withheld because their source might hand
+	// DeliverWithheld delivers messages of QoS 2 that are withheld because their source might hand
 	// them over to another owner, too. deleted reports whether a source no longer has them; node 0
 	// stands for all sources.
-	ReleaseWithheld(id message.SessionID, deleted func(message.NodeID, message.Epoch) bool) error
+	DeliverWithheld(id message.SessionID, deleted func(message.NodeID, message.Epoch) bool) error
 	// EndImport ends the import of a session whose client is offline, with or without all messages.
 	EndImport(id message.SessionID)
 }

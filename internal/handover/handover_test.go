@@ -212,7 +212,7 @@ func TestReplacedTransferHasFetchedNothing(t *testing.T) {
 	}
 }
 
-// Withheld messages are released once no other node can fetch them from their source.
+// Withheld messages are delivered once no other node can fetch them from their source.
 func TestWithheldUntilNoSource(t *testing.T) {
 	r := newWorld(t).nodes[2].receiver
 	epoch := message.Epoch{Index: 5}

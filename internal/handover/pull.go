@@ -36,7 +36,7 @@ func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.So
 		r.cfg.Queues.MergeHistory(s.ID, a.part.History)
 		onAnswer(a.state.isDrained())
 		if next > 0 && a.state != ended { // the source has deleted the confirmed messages
-			if err := r.cfg.Queues.ReleaseWithheld(s.ID, func(n message.NodeID, e message.Epoch) bool { return n == stay.Node && e == stay.Epoch }); err != nil {
+			if err := r.cfg.Queues.DeliverWithheld(s.ID, func(n message.NodeID, e message.Epoch) bool { return n == stay.Node && e == stay.Epoch }); err != nil {
 				return sending, err
 			}
 		}

@@ -76,7 +76,7 @@ func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Regi
 	case len(reg.Sources) > 0:
 		err = r.fetchForClient(ctx, &result, reg)
 	default:
-		err = r.releaseWithheld(o.ID, nil) // a former process may have ended before it did
+		err = r.deliverWithheld(o.ID, nil) // a former process may have ended before it did
 	}
 	if err != nil && result.Queue != nil { // no client attaches
 		result.Queue.SetOfflineSince(time.Now())

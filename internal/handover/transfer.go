@@ -149,7 +149,7 @@ func (t *transfer) reportAsked(a firstAnswers) {
 	}
 }
 
-// askSources asks each source once, and releases the messages that no other node can deliver. complete
+// askSources asks each source once, and delivers the messages that no other node can deliver. complete
 // reports that no source is left.
 func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool) (a firstAnswers, complete bool) {
 	complete = true
@@ -166,7 +166,7 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 			}
 		}
 	}
-	if err := t.r.releaseWithheld(t.id, a.missing); err != nil {
+	if err := t.r.deliverWithheld(t.id, a.missing); err != nil {
 		t.r.cfg.Logger.Error("messages that another node has handed over wait until they can be stored", "client", t.id.String(), "error", err)
 		complete = false
 	}
@@ -214,14 +214,14 @@ func (t *transfer) undrained(s *state.Session) (missing []message.NodeID) {
 	return missing
 }
 
-// releaseWithheld releases withheld messages whose sources can no longer hand over a copy. It releases
+// deliverWithheld delivers withheld messages whose sources can no longer hand over a copy. It delivers
 // none while a member is missing, which may have delivered them to the client.
-func (r *Receiver) releaseWithheld(id message.SessionID, missing []message.NodeID) error {
+func (r *Receiver) deliverWithheld(id message.SessionID, missing []message.NodeID) error {
 	s, ok := r.cfg.Metadata.Session(id)
 	if !ok || slices.ContainsFunc(missing, r.isMember) {
 		return nil
 	}
-	return r.cfg.Queues.ReleaseWithheld(id, r.isStruck(s))
+	return r.cfg.Queues.DeliverWithheld(id, r.isStruck(s))
 }
 
 func (r *Receiver) isMember(node message.NodeID) bool {

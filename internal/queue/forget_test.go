@@ -52,7 +52,7 @@ func testForget(t *testing.T, elsewhere, lifo bool) {
 	sent.Entry = msgstore.Entry{QoS: 2, PacketID: 9, State: msgstore.Released, Order: 1}
 	r.must(r.m.Import(t.Context(), sid, Part{Entries: []Stored{sent}, Inbound: map[uint16]msgstore.Inbound{8: {ID: id}}, Next: 9},
 		ImportPart{Source: 2, Next: 9, Inbound: true, SendAsNew: true}))
-	err = r.m.ReleaseWithheld(sid, func(message.NodeID, message.Epoch) bool { return true })
+	err = r.m.DeliverWithheld(sid, func(message.NodeID, message.Epoch) bool { return true })
 	r.must(err)
 	r.m.EndImport(sid)
 	c = newConsumer()

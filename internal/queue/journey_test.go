@@ -229,7 +229,7 @@ func (j *journey) pull(t *rapid.T, all []stay, src stay) error {
 			return errCut
 		}
 		if next > 0 {
-			r.must(r.m.ReleaseWithheld(sid, func(n message.NodeID, e message.Epoch) bool { return n == j.mark(at).Source && e == j.mark(at).Epoch }))
+			r.must(r.m.DeliverWithheld(sid, func(n message.NodeID, e message.Epoch) bool { return n == j.mark(at).Source && e == j.mark(at).Epoch }))
 		}
 		if empty {
 			if whole {
@@ -271,7 +271,7 @@ func (j *journey) move(t *rapid.T, previous int) {
 		j.identifiers(previous, missing)
 	}
 	if len(missing) == 0 {
-		j.at().must(j.at().m.ReleaseWithheld(sid, func(n message.NodeID, e message.Epoch) bool {
+		j.at().must(j.at().m.DeliverWithheld(sid, func(n message.NodeID, e message.Epoch) bool {
 			return !slices.ContainsFunc(j.sources, func(s stay) bool { return n == 0 || j.mark(s).Source == n && j.mark(s).Epoch == e })
 		}))
 	}

@@ -176,16 +176,16 @@ func parseUnconfirmed(v []byte) ([]*unconfirmedImport, error) {
 	return n.Doubts, nil
 }
 
-// ReleaseWithheld releases the withheld messages of sources for which deleted returns true: the
+// DeliverWithheld adds the withheld messages of a source to the backlog if deleted returns true: the
 // source has deleted the messages that it handed over, or is not a source any more. Source 0
 // stands for all sources: if none is left, the memory for duplicates between them is freed.
-func (m *Manager) ReleaseWithheld(id message.SessionID, deleted func(source message.NodeID, epoch message.Epoch) bool) error {
+func (m *Manager) DeliverWithheld(id message.SessionID, deleted func(source message.NodeID, epoch message.Epoch) bool) error {
 	q := m.Get(id)
 	if q == nil || !q.stored {
 		return nil
 	}
 	var err error
-	released := false
+	added := false
 	q.commit(func(b *msgstore.Batch) func(error) {
 		if err = q.loadExtent(); err != nil || q.closed {
 			return nil
@@ -196,20 +196,20 @@ func (m *Manager) ReleaseWithheld(id message.SessionID, deleted func(source mess
 		}
 		for _, u := range q.handover.unconfirmed {
 			if deleted(u.Source, u.Epoch) {
-				released = true
+				added = true
 				for _, seq := range u.Seqs {
 					q.backlog.insertStored(seq)
 				}
 				u.Seqs = nil
 			}
 		}
-		if released {
+		if added {
 			q.handover.unconfirmed = slices.DeleteFunc(q.handover.unconfirmed, func(u *unconfirmedImport) bool { return u.Seqs == nil })
 			q.saveUnconfirmed(b)
 		}
 		return nil // after a crash the source is asked again
 	})
-	if released {
+	if added {
 		q.wakeConsumer()
 	}
 	return err

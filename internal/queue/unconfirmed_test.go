@@ -15,7 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/msgstore"
 )
 
-// sources of a session, as ReleaseWithheld is told.
+// sources of a session, as DeliverWithheld is told.
 func withoutNodes(nodes ...message.NodeID) func(message.NodeID, message.Epoch) bool {
 	return func(n message.NodeID, _ message.Epoch) bool { return slices.Contains(nodes, n) }
 }
@@ -23,7 +23,7 @@ func withoutNodes(nodes ...message.NodeID) func(message.NodeID, message.Epoch) b
 // certain confirms all sources: none will hand over its messages again.
 func (r *rig) certain() {
 	r.t.Helper()
-	r.must(r.m.ReleaseWithheld(sid, func(message.NodeID, message.Epoch) bool { return true }))
+	r.must(r.m.DeliverWithheld(sid, func(message.NodeID, message.Epoch) bool { return true }))
 }
 
 // pull imports the next part of the queue of from, which is node, into r, and returns the
@@ -33,7 +33,7 @@ func (r *rig) pull(from *rig, node message.NodeID, confirmed uint64) uint64 {
 	h, err := from.m.HandOverPart(r.t.(*testing.T).Context(), sid, confirmed, 400, alwaysTheirs)
 	r.must(err)
 	if confirmed > 0 {
-		r.must(r.m.ReleaseWithheld(sid, withoutNodes(node)))
+		r.must(r.m.DeliverWithheld(sid, withoutNodes(node)))
 	}
 	r.must(r.m.Import(context.Background(), sid, h, ImportPart{Source: node, From: confirmed, Next: h.Next, SeveralSources: true, First: confirmed == 0}))
 	return h.Next
@@ -181,7 +181,7 @@ func TestSourceAnswersLate(t *testing.T) {
 		if got := r.drain(a, c, 1); got[0] != "4" || r.m.Get(sid).Waiting() != 0 {
 			t.Errorf("restart %v: sent %v, %d wait", restart, got, r.m.Get(sid).Waiting())
 		}
-		r.must(r.m.ReleaseWithheld(sid, withoutNodes(1)))
+		r.must(r.m.DeliverWithheld(sid, withoutNodes(1)))
 		if diff := cmp.Diff(numberRange(1, 3), r.drain(a, c, 3)); diff != "" {
 			t.Errorf("restart %v: sent late (-want +got):\n%s", restart, diff)
 		}
@@ -282,7 +282,7 @@ func TestCertainIsRefused(t *testing.T) {
 	s := &watchedStore{Store: r.store}
 	r.m.cfg.Store = s
 	s.refuse.Store(true)
-	r.must(r.m.ReleaseWithheld(sid, withoutNodes(1)))
+	r.must(r.m.DeliverWithheld(sid, withoutNodes(1)))
 	if n := r.m.Get(sid).Waiting(); n != 3 {
 		t.Fatalf("%d messages wait", n)
 	}
@@ -323,7 +323,7 @@ func TestCertainWhileReading(t *testing.T) {
 			t.Fatalf("sent %v", out)
 		}
 		certain := func() {
-			r.must(r.m.ReleaseWithheld(sid, withoutNodes(1)))
+			r.must(r.m.DeliverWithheld(sid, withoutNodes(1)))
 		}
 		var got []string
 		pull := func() {
@@ -438,7 +438,7 @@ func TestMessagesOfSeveralSourcesAreBounded(t *testing.T) {
 	}
 }
 
-// TestRedispatchWhileConfirmed: withheld messages of a group are released while others are being
+// TestRedispatchWhileConfirmed: withheld messages of a group are delivered while others are being
 // redispatched. Each goes to one member, once.
 func TestRedispatchWhileConfirmed(t *testing.T) {
 	source := newRig(t, true)
@@ -461,7 +461,7 @@ func TestRedispatchWhileConfirmed(t *testing.T) {
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		r.must(r.m.ReleaseWithheld(sid, withoutNodes(1)))
+		r.must(r.m.DeliverWithheld(sid, withoutNodes(1)))
 	}()
 	certain := <-s.batches
 	begins()
