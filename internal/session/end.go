@@ -53,7 +53,7 @@ func (c *conn) terminate(e closeReason) {
 	c.in.Stop()
 }
 
-// finish completes the end of the connection after the reader has returned: it leaves the session,
+// finish completes the end of the connection after the reader has returned: it detaches from the session,
 // releases all resources and closes the socket.
 func (c *conn) finish() {
 	c.terminate(closeReason{code: packet.UnspecifiedError, cause: connectionLost})
@@ -61,7 +61,7 @@ func (c *conn) finish() {
 	c.reportClose(e)
 	c.wg.Wait()                // a SUBSCRIBE in progress must not outlive the session
 	if c.epoch.Load() != nil { // registered
-		c.leaveSession(e)
+		c.detachSession(e)
 	}
 	if c.rate != nil && c.rate.user != nil {
 		c.m.users.release(c.rate.user)
@@ -71,9 +71,9 @@ func (c *conn) finish() {
 	c.nc.Close()
 }
 
-// leaveSession detaches from the queue, which publishes the will. For the last connection of the
+// detachSession detaches from the queue, which publishes the will. For the last connection of the
 // session it also reports the end to the Registrar and to plugins.
-func (c *conn) leaveSession(e *closeReason) {
+func (c *conn) detachSession(e *closeReason) {
 	isRefused := c.out.isConnackDue()
 	var filters []string
 	if c.expiry == 0 && c.listener.Chain.Has(hook.PointOnTopicUnsubscribed) {

@@ -219,7 +219,7 @@ func (m *Manager) runGuarded(c *conn, fn func()) {
 
 // Disconnect ends the connections of a session. It reports whether there was one. The will is
 // published, as after every end that the client did not request. When Disconnect returns, the
-// connections handle no more packets; unless the reason is 0x8E they have also left the queue.
+// connections handle no more packets; unless the reason is 0x8E they have also detached from the queue.
 func (m *Manager) Disconnect(id message.SessionID, o DisconnectOptions) bool {
 	if o.Reason == packet.SessionTakenOver && o.Only != nil {
 		m.mu.Lock()

@@ -9,9 +9,9 @@ import (
 
 // This file lets several connections use one session (allow_multiple_sessions).
 
-// joinSession waits until the closed connections of the session have left it: if the last one ended the session,
-// the Registrar must have that first. If c may share the session with the open ones, it becomes one of them, and
-// other is the newest. ok is false if c is closed before.
+// joinSession waits until the closed connections of the session have detached from it: if the last one ended the
+// session, the Registrar must have that first. If c may share the session with the open ones, it becomes one of them,
+// and other is the newest. ok is false if c is closed before.
 func (c *conn) joinSession() (other *conn, ok bool) {
 	for {
 		closed, other := c.m.addSharing(c)

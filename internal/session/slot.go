@@ -13,7 +13,7 @@ import (
 // slot has the connections of a client id on this node. Manager.mu guards all slots.
 type slot struct {
 	// conns are the connections of the session, the newest first. Each is here from its registration until the
-	// Registrar has the end of the session, or until it leaves the others.
+	// Registrar has the end of the session, or until it detaches while others remain.
 	conns []*conn
 	lock  *slotLock // nil while the slot is not locked
 }
@@ -64,23 +64,23 @@ func (m *Manager) lockSession(ctx context.Context, id message.SessionID, c *conn
 		if l.latest == c {
 			l.latest = nil // a CONNECT that has given up supersedes no other
 		}
-		m.leaveLock(id, s)
+		m.removeLockCaller(id, s)
 		return nil, err
 	case c != nil && l.latest != nil && l.latest != c:
 		<-l.held
-		m.leaveLock(id, s)
+		m.removeLockCaller(id, s)
 		return nil, errSuperseded
 	}
 	return func() {
 		<-l.held
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.leaveLock(id, s)
+		m.removeLockCaller(id, s)
 	}, nil
 }
 
-// leaveLock is called when a caller has released the lock, or has given up. m.mu is held.
-func (m *Manager) leaveLock(id message.SessionID, s *slot) {
+// removeLockCaller is called when a caller has released the lock, or has given up. m.mu is held.
+func (m *Manager) removeLockCaller(id message.SessionID, s *slot) {
 	if s.lock.callers--; s.lock.callers == 0 {
 		s.lock = nil
 		m.deleteIfVacant(id, s)
@@ -107,7 +107,7 @@ func (m *Manager) addRegistered(c *conn, e message.Epoch) {
 	}
 }
 
-// removeUnlessLast removes a connection that has left the queue from its session. The last one stays, and
+// removeUnlessLast removes a connection that has detached from the queue from its session. The last one stays, and
 // removeLast has to follow.
 func (m *Manager) removeUnlessLast(c *conn) (isLast bool) {
 	m.mu.Lock()
