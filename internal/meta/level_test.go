@@ -101,7 +101,7 @@ func TestDowngradeStopsTheNode(t *testing.T) {
 }
 
 // TestDroppedCommandsFreeTheirPlaces: commands that are dropped when the quorum is lost free their
-// slots.
+// permits.
 func TestDroppedCommandsFreeTheirPlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := cluster(t, 2, func(c *Config) { c.MaxPending = 1 })

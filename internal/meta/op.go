@@ -17,8 +17,8 @@ type op struct {
 	// if any, is durable. So it need not be on disk at once; see raftlog.Lazy.
 	volatile bool
 	session  message.SessionID
-	// slot: the command occupies one of proposer.slots.
-	slot bool
+	// hasPermit: the command holds one of proposer.permits.
+	hasPermit bool
 	// data is the encoding. It never changes, because the log of some member may have it already.
 	data []byte
 	// journalled: the command was applied to localState and answered.

@@ -52,7 +52,7 @@ func (s *Store) proposeOp(ctx context.Context, o *op) (state.Result, error) {
 		return state.Result{}, err
 	}
 	began := time.Now()
-	if err := s.proposer.occupySlot(ctx, s.ctx.Done(), o); err != nil {
+	if err := s.proposer.acquirePermit(ctx, s.ctx.Done(), o); err != nil {
 		return state.Result{}, err
 	}
 	done := make(chan state.Result, 1)

@@ -31,9 +31,9 @@ type proposer struct {
 	clock      *clock // of the Store, for stamps
 	log        *slog.Logger
 	maxOverlay int // Config.MaxOverlay
-	// slots bounds the commands that callers have proposed. Each occupies one until it is applied,
-	// journalled or dropped.
-	slots chan struct{}
+	// permits is a semaphore that bounds the commands that callers have proposed. Each holds one until it
+	// is applied, journalled or dropped.
+	permits chan struct{}
 
 	mu          sync.Mutex
 	incarnation uint32
@@ -59,34 +59,34 @@ type proposer struct {
 
 func newProposer(cfg *Config, c *clock) *proposer {
 	return &proposer{
-		node: cfg.NodeID, clock: c, log: cfg.Logger, maxOverlay: cfg.MaxOverlay, slots: make(chan struct{}, cfg.MaxPending),
+		node: cfg.NodeID, clock: c, log: cfg.Logger, maxOverlay: cfg.MaxOverlay, permits: make(chan struct{}, cfg.MaxPending),
 		incarnation: cfg.Incarnation, base: 1, batchReady: make(chan struct{}, 1), wakeLoop: make(chan struct{}, 1),
 	}
 }
 
-// occupySlot waits for a free slot and gives it to the op.
-func (p *proposer) occupySlot(ctx context.Context, closed <-chan struct{}, o *op) error {
+// acquirePermit waits for a free permit and gives it to the op.
+func (p *proposer) acquirePermit(ctx context.Context, closed <-chan struct{}, o *op) error {
 	select {
-	case p.slots <- struct{}{}: // even if ctx has ended: a stopping node still ends its registrations
+	case p.permits <- struct{}{}: // even if ctx has ended: a stopping node still ends its registrations
 	default:
 		select {
-		case p.slots <- struct{}{}:
+		case p.permits <- struct{}{}:
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-closed:
 			return ErrClosed
 		}
 	}
-	o.slot = true
+	o.hasPermit = true
 	return nil
 }
 
-// finish delivers the result of an op, and frees its slot. It reports whether a caller waited for the
+// finish delivers the result of an op, and frees its permit. It reports whether a caller waited for the
 // result. The caller holds mu.
 func (p *proposer) finish(o *op, r state.Result) (awaited bool) {
-	if o.slot {
-		o.slot = false
-		<-p.slots
+	if o.hasPermit {
+		o.hasPermit = false
+		<-p.permits
 	}
 	if o.done == nil {
 		return false
