@@ -148,7 +148,7 @@ type Cluster struct {
 	started time.Time
 	ctx     context.Context // ends with Run
 	stop    context.CancelFunc
-	wg      group        // all goroutines
+	wg      goroutineSet // all goroutines
 	tasks   serial.Tasks // see addTask
 
 	// Sessions.

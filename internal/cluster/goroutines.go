@@ -2,17 +2,17 @@ package cluster
 
 import "sync"
 
-// group is a set of goroutines that Close waits for. In contrast to sync.WaitGroup, functions may be
+// goroutineSet is a set of goroutines that Close waits for. In contrast to sync.WaitGroup, functions may be
 // added after that, because connections can end after the cluster has stopped.
-type group struct {
+type goroutineSet struct {
 	mu      sync.Mutex // guards closed, and precedes a wait for running
 	running sync.WaitGroup
 	closed  bool
 }
 
-// Go runs fn on a goroutine. Once the group is closed it runs fn at once, on the calling
+// Go runs fn on a goroutine. Once the set is closed it runs fn at once, on the calling
 // goroutine.
-func (g *group) Go(fn func()) {
+func (g *goroutineSet) Go(fn func()) {
 	g.mu.Lock()
 	if g.closed {
 		g.mu.Unlock()
@@ -24,7 +24,7 @@ func (g *group) Go(fn func()) {
 }
 
 // Close prevents new goroutines and waits for the running ones.
-func (g *group) Close() {
+func (g *goroutineSet) Close() {
 	g.mu.Lock()
 	g.closed = true
 	g.mu.Unlock()

@@ -8,9 +8,9 @@ import (
 )
 
 // Connections may end after the cluster has stopped.
-func TestGroupRunsAfterItsEnd(t *testing.T) {
+func TestGoroutineSetRunsAfterItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var g group
+		var g goroutineSet
 		var ran atomic.Int32
 		for range 10 {
 			g.Go(func() {
