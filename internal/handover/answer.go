@@ -132,7 +132,7 @@ func decodePart(resp *clusterpb.PullResponse) (queue.Part, error) {
 	}
 	for _, g := range resp.GetGiven() {
 		for _, m := range g.GetMarks() {
-			h.DedupKeys = append(h.DedupKeys, msgstore.Given{Origin: message.NodeID(g.GetOrigin()), Incarnation: g.GetIncarnation(), Mark: m})
+			h.DedupKeys = append(h.DedupKeys, msgstore.DedupKey{Origin: message.NodeID(g.GetOrigin()), Incarnation: g.GetIncarnation(), Mark: m})
 		}
 	}
 	for pid, raw := range resp.GetInbound() {

@@ -115,8 +115,8 @@ func (in *instance) operation(pb *pebble.Batch, o *op) error {
 		return in.logOperation(pb, o)
 	case opPutSubscriptions, opDeleteSubscriptions:
 		return in.subscriptions(pb, o)
-	case opGive, opForgetGiven:
-		return in.given(pb, o)
+	case opPutDedupKey, opDeleteDedupKeys:
+		return in.applyDedupKey(pb, o)
 	case opSettle:
 		in.key = appendSettledKey(in.key[:0], o.id, o.name)
 		return pb.Set(in.key, nil, nil)
@@ -297,14 +297,14 @@ func (in *instance) subscriptions(pb *pebble.Batch, o *op) error {
 	return err
 }
 
-func (in *instance) given(pb *pebble.Batch, o *op) error {
-	give := o.kind == opGive
-	h, err := in.header(o.sid, give)
+func (in *instance) applyDedupKey(pb *pebble.Batch, o *op) error {
+	isPut := o.kind == opPutDedupKey
+	h, err := in.header(o.sid, isPut)
 	if err != nil || h == nil {
 		return err
 	}
-	in.key = appendGivenRange(in.key[:0], h.queue, Given{Origin: o.id.Origin, Incarnation: o.id.Incarnation})
-	if !give {
+	in.key = appendDedupRange(in.key[:0], h.queue, DedupKey{Origin: o.id.Origin, Incarnation: o.id.Incarnation})
+	if !isPut {
 		return pb.DeleteRange(in.key, after(in.key), nil)
 	}
 	in.key = binary.BigEndian.AppendUint16(in.key, uint16(o.seq))

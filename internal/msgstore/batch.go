@@ -25,8 +25,8 @@ const (
 	opSettle
 	opUnsettle
 	opRename
-	opGive
-	opForgetGiven
+	opPutDedupKey
+	opDeleteDedupKeys
 	opPutSubscriptions
 	opDeleteSubscriptions
 )
@@ -120,16 +120,15 @@ func (b *Batch) Unsettle(id message.ID, destination string) {
 	b.add(op{kind: opUnsettle, id: id, name: destination}, len(destination), false)
 }
 
-// Give notes in a slot of the session that its queue was given a message. Two
-// bytes of slot are kept apart for each origin and incarnation.
-func (b *Batch) Give(sid message.SessionID, slot uint16, g Given) {
-	b.add(op{kind: opGive, sid: sid, seq: uint64(slot), id: message.ID{Origin: g.Origin, Incarnation: g.Incarnation, Sequence: g.Mark}}, 0, false)
+// PutDedupKey writes a dedup key of the session to a position, and replaces the key there. Each origin
+// and incarnation has positions of its own.
+func (b *Batch) PutDedupKey(sid message.SessionID, position uint16, k DedupKey) {
+	b.add(op{kind: opPutDedupKey, sid: sid, seq: uint64(position), id: message.ID{Origin: k.Origin, Incarnation: k.Incarnation, Sequence: k.Mark}}, 0, false)
 }
 
-// ForgetGiven empties all slots of the session that are g.Origin's and
-// g.Incarnation's.
-func (b *Batch) ForgetGiven(sid message.SessionID, g Given) {
-	b.add(op{kind: opForgetGiven, sid: sid, id: message.ID{Origin: g.Origin, Incarnation: g.Incarnation}}, 0, false)
+// DeleteDedupKeys deletes the session's dedup keys with the origin and incarnation of k.
+func (b *Batch) DeleteDedupKeys(sid message.SessionID, k DedupKey) {
+	b.add(op{kind: opDeleteDedupKeys, sid: sid, id: message.ID{Origin: k.Origin, Incarnation: k.Incarnation}}, 0, false)
 }
 
 // PutSession writes the session's record.

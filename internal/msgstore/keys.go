@@ -17,7 +17,7 @@ import (
 //	k key                     caller's metadata
 //	l len(name) name seq      record of a log
 //	m message-id              message shared by queues
-//	n queue origin inc. slot  message that a queue was given lately, see Given
+//	n queue origin inc. pos.  message that a queue has received lately, see DedupKey
 //	q queue seq               entry of a queue, see record
 //	r message-id queue seq    reference to a shared message
 //	s mountpoint NUL client   session record
@@ -35,7 +35,7 @@ const (
 	keyMeta    = 'k'
 	keyLog     = 'l'
 	keyMessage = 'm'
-	keyGiven   = 'n'
+	keyDedup   = 'n'
 	keyQueue   = 'q'
 	keyRef     = 'r'
 	keySession = 's'
@@ -82,11 +82,11 @@ func appendInboundKey(b []byte, queue uint64, packetID uint16) []byte {
 	return binary.BigEndian.AppendUint16(appendQueueRange(b, keyInbound, queue), packetID)
 }
 
-// appendGivenRange returns the common prefix of the messages that a queue received from one
+// appendDedupRange returns the common prefix of a queue's dedup keys for one
 // incarnation of a node.
-func appendGivenRange(b []byte, queue uint64, g Given) []byte {
-	b = binary.BigEndian.AppendUint64(appendQueueRange(b, keyGiven, queue), uint64(g.Origin))
-	return binary.BigEndian.AppendUint32(b, g.Incarnation)
+func appendDedupRange(b []byte, queue uint64, k DedupKey) []byte {
+	b = binary.BigEndian.AppendUint64(appendQueueRange(b, keyDedup, queue), uint64(k.Origin))
+	return binary.BigEndian.AppendUint32(b, k.Incarnation)
 }
 
 func appendMessageKey(b []byte, id message.ID) []byte {

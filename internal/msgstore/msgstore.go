@@ -162,9 +162,9 @@ type Inbound struct {
 	Settling bool
 }
 
-// Given identifies a message that a queue has received: an incarnation of a node, and a mark that
+// DedupKey identifies a message that a queue has received: an incarnation of a node, and a mark that
 // distinguishes its messages.
-type Given struct {
+type DedupKey struct {
 	Origin      message.NodeID
 	Incarnation uint32
 	Mark        uint64

@@ -71,7 +71,7 @@ func (in *instance) purgeRanges(pb *pebble.Batch, start, end []byte, queue uint6
 	if !last {
 		return nil
 	}
-	for _, kind := range []byte{keyInbound, keyGiven, keyFilter} {
+	for _, kind := range []byte{keyInbound, keyDedup, keyFilter} {
 		keys := appendQueueRange(nil, kind, queue)
 		if err := pb.DeleteRange(keys, after(keys), nil); err != nil {
 			return fmt.Errorf("dropping packet ids, subscriptions and what the queue was given: %w", err)

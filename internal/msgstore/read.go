@@ -256,21 +256,21 @@ func (s *Store) Inbound(sid message.SessionID) (map[uint16]Inbound, error) {
 	return ids, err
 }
 
-// Given calls fn with the received messages of the session's queue, by origin and incarnation,
+// DedupKeys calls fn with the dedup keys of the session's queue, by origin and incarnation,
 // until it returns false.
-func (s *Store) Given(sid message.SessionID, fn func(slot uint16, g Given) bool) error {
+func (s *Store) DedupKeys(sid message.SessionID, fn func(position uint16, k DedupKey) bool) error {
 	return s.read("reading what a queue was given", func(db *pebble.DB) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err
 		}
-		lower := appendQueueRange(nil, keyGiven, h.queue)
+		lower := appendQueueRange(nil, keyDedup, h.queue)
 		return each(db, lower, after(lower), func(key, v []byte) (bool, error) {
 			at := key[len(lower):]
 			if len(at) != 14 || len(v) != 8 {
 				return false, ErrCorrupt
 			}
-			return fn(binary.BigEndian.Uint16(at[12:]), Given{
+			return fn(binary.BigEndian.Uint16(at[12:]), DedupKey{
 				Origin: message.NodeID(binary.BigEndian.Uint64(at)), Incarnation: binary.BigEndian.Uint32(at[8:]), Mark: binary.BigEndian.Uint64(v),
 			}), nil
 		})

@@ -154,7 +154,7 @@ func TestKeyFormat(t *testing.T) {
 	}
 	golden(t, "keys-v1", all)
 	golden(t, "keys-settled", appendSettledKey(nil, id, "destination"))
-	golden(t, "keys-given", appendGivenRange(nil, 300, Given{Origin: id.Origin, Incarnation: id.Incarnation}))
+	golden(t, "keys-given", appendDedupRange(nil, 300, DedupKey{Origin: id.Origin, Incarnation: id.Incarnation}))
 	golden(t, "keys-subscription", append(appendQueueRange(nil, keyFilter, 300), "a/#"...))
 	if got, err := parseSessionKey(keys[1]); got != s || err != nil {
 		t.Errorf("%v %v", got, err)

@@ -161,27 +161,27 @@ func TestWithinOneBatch(t *testing.T) {
 
 // The received messages of a queue are stored by slot for each incarnation of a node, until they
 // are forgotten or the session ends.
-func TestGiven(t *testing.T) {
+func TestDedupKeys(t *testing.T) {
 	s := openMem(t)
-	old, now := Given{Origin: 7, Incarnation: 1, Mark: 10}, Given{Origin: 7, Incarnation: 2, Mark: 20}
-	read := func() map[Given]uint16 {
-		got := map[Given]uint16{}
-		if err := s.Given(sid("c"), func(slot uint16, g Given) bool { got[g] = slot; return true }); err != nil {
+	old, now := DedupKey{Origin: 7, Incarnation: 1, Mark: 10}, DedupKey{Origin: 7, Incarnation: 2, Mark: 20}
+	read := func() map[DedupKey]uint16 {
+		got := map[DedupKey]uint16{}
+		if err := s.DedupKeys(sid("c"), func(slot uint16, k DedupKey) bool { got[k] = slot; return true }); err != nil {
 			t.Fatal(err)
 		}
 		return got
 	}
 	commit(t, s, func(b *Batch) {
-		b.Give(sid("c"), 3, Given{Origin: 7, Incarnation: 1, Mark: 9})
-		b.Give(sid("c"), 3, old)
-		b.Give(sid("c"), 3, now)
-		b.Give(sid("ca"), 1, old)
+		b.PutDedupKey(sid("c"), 3, DedupKey{Origin: 7, Incarnation: 1, Mark: 9})
+		b.PutDedupKey(sid("c"), 3, old)
+		b.PutDedupKey(sid("c"), 3, now)
+		b.PutDedupKey(sid("ca"), 1, old)
 	})
-	if got := read(); !maps.Equal(got, map[Given]uint16{old: 3, now: 3}) {
+	if got := read(); !maps.Equal(got, map[DedupKey]uint16{old: 3, now: 3}) {
 		t.Errorf("%v", got)
 	}
-	commit(t, s, func(b *Batch) { b.ForgetGiven(sid("c"), old) })
-	if got := read(); !maps.Equal(got, map[Given]uint16{now: 3}) {
+	commit(t, s, func(b *Batch) { b.DeleteDedupKeys(sid("c"), old) })
+	if got := read(); !maps.Equal(got, map[DedupKey]uint16{now: 3}) {
 		t.Errorf("without the former incarnation: %v", got)
 	}
 	commit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })

@@ -82,9 +82,9 @@ func dedupKey(id message.ID, group, filter string) uint64 {
 }
 
 // dedupRecord returns the stored form of the dedup key of a queued message.
-func dedupRecord(s Stored) msgstore.Given {
+func dedupRecord(s Stored) msgstore.DedupKey {
 	id := s.Message.ID
-	return msgstore.Given{Origin: id.Origin, Incarnation: id.Incarnation, Mark: dedupKey(id, s.Entry.Group, s.Entry.Filter)}
+	return msgstore.DedupKey{Origin: id.Origin, Incarnation: id.Incarnation, Mark: dedupKey(id, s.Entry.Group, s.Entry.Filter)}
 }
 
 // subscriptionTag returns the tag of a shared subscription, and 0 for the session's own
@@ -210,7 +210,7 @@ func (d *dedup) removeKey(q *Queue, id message.ID, key uint64) {
 		ring.keys[at], ring.keepUntil[at] = 0, 0
 		delete(ring.slots, key)
 		q.pendingCorrections = append(q.pendingCorrections, func(b *msgstore.Batch) {
-			b.Give(q.id, uint16(at), msgstore.Given{Origin: id.Origin, Incarnation: id.Incarnation})
+			b.PutDedupKey(q.id, uint16(at), msgstore.DedupKey{Origin: id.Origin, Incarnation: id.Incarnation})
 		})
 	}
 }
@@ -232,9 +232,9 @@ func (q *Queue) recordKey(b *msgstore.Batch, id message.ID, key uint64, keepUnti
 		return
 	}
 	if deleted != nil {
-		b.ForgetGiven(q.id, msgstore.Given{Origin: deleted.origin, Incarnation: deleted.incarnation})
+		b.DeleteDedupKeys(q.id, msgstore.DedupKey{Origin: deleted.origin, Incarnation: deleted.incarnation})
 	}
-	b.Give(q.id, uint16(slot), msgstore.Given{Origin: id.Origin, Incarnation: id.Incarnation, Mark: key})
+	b.PutDedupKey(q.id, uint16(slot), msgstore.DedupKey{Origin: id.Origin, Incarnation: id.Incarnation, Mark: key})
 }
 
 // checkDuplicate reports whether the session has already received the message of d. It
@@ -257,18 +257,18 @@ func (q *Queue) checkDuplicate(d *Delivery) bool {
 // dedupRecords returns the dedup keys for the new owner of the session, which then drops
 // repetitions of these messages. They include messages that only a destination list has.
 // q.mu is held.
-func (q *Queue) dedupRecords() (records []msgstore.Given) {
+func (q *Queue) dedupRecords() (records []msgstore.DedupKey) {
 	for _, ring := range q.dedup.rings {
 		for i := range ring.keys { // the oldest first
 			if key := ring.keys[(ring.nextSlot+i)%len(ring.keys)]; key>>keySequenceShift != 0 {
-				records = append(records, msgstore.Given{Origin: ring.origin, Incarnation: ring.incarnation, Mark: key})
+				records = append(records, msgstore.DedupKey{Origin: ring.origin, Incarnation: ring.incarnation, Mark: key})
 			}
 		}
 	}
 	for _, id := range q.m.destinations.messagesOf(destinationSession + q.id.Key()) {
 		key := dedupKey(id, "", "")
 		if has, _ := q.dedup.findKey(id, key); !has {
-			records = append(records, msgstore.Given{Origin: id.Origin, Incarnation: id.Incarnation, Mark: key | keyElsewhere})
+			records = append(records, msgstore.DedupKey{Origin: id.Origin, Incarnation: id.Incarnation, Mark: key | keyElsewhere})
 		}
 	}
 	return records
@@ -276,7 +276,7 @@ func (q *Queue) dedupRecords() (records []msgstore.Given) {
 
 // importDedup adds the dedup keys of a former owner. whole: that node has handed over all
 // its messages, so the client has received those that are not here. q.mu is held.
-func (q *Queue) importDedup(b *msgstore.Batch, list []msgstore.Given, whole bool, keepUntil uint32) {
+func (q *Queue) importDedup(b *msgstore.Batch, list []msgstore.DedupKey, whole bool, keepUntil uint32) {
 	for _, g := range list {
 		id := message.ID{Origin: g.Origin, Incarnation: g.Incarnation}
 		if !whole {
@@ -328,7 +328,7 @@ func (d *dedup) unpinKeys(latest uint32) {
 // loadDedup reads the dedup keys from the store. They stay protected, as imports from former
 // owners may have been interrupted. q.mu is held.
 func (q *Queue) loadDedup() error {
-	return q.m.cfg.Store.Given(q.id, func(slot uint16, g msgstore.Given) bool {
+	return q.m.cfg.Store.DedupKeys(q.id, func(slot uint16, g msgstore.DedupKey) bool {
 		id := message.ID{Origin: g.Origin, Incarnation: g.Incarnation}
 		ring := q.dedup.findRing(id)
 		if ring == nil {

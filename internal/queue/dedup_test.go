@@ -66,7 +66,7 @@ func TestDedupRingsAreBounded(t *testing.T) {
 		r.foreign(message.ID{Origin: 7, Incarnation: n + 1, Sequence: 1}, Delivery{})
 	}
 	var got []uint32
-	r.must(r.store.Given(sid, func(_ uint16, g msgstore.Given) bool {
+	r.must(r.store.DedupKeys(sid, func(_ uint16, g msgstore.DedupKey) bool {
 		got = append(got, g.Incarnation)
 		return true
 	}))

@@ -20,7 +20,7 @@ type Part struct {
 	Unconfirmed []uint64
 	// DedupKeys are the dedup keys of QoS 2 messages that the session has received; in the first
 	// and the last part.
-	DedupKeys []msgstore.Given
+	DedupKeys []msgstore.DedupKey
 	// Next is the first sequence number of the following part. More reports whether there is
 	// one at present.
 	Next uint64
@@ -64,13 +64,13 @@ func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confir
 	q.stopTimers()
 	q.mu.Unlock()
 	a.close(packet.SessionTakenOver)
-	given, err := q.deleteConfirmed(ctx, confirmed, isTheirs)
+	keys, err := q.deleteConfirmed(ctx, confirmed, isTheirs)
 	if err != nil {
 		return Part{}, err
 	}
 	h, err := q.readPart(confirmed, limit)
 	if confirmed == 0 || !h.More && h.Next != confirmed {
-		h.DedupKeys = given
+		h.DedupKeys = keys
 	}
 	return h, err
 }
@@ -112,7 +112,7 @@ func (q *Queue) readPart(from uint64, limit int) (h Part, err error) {
 // deleteConfirmed deletes the messages before upTo, which the new owner has stored. It
 // returns the dedup keys at that time; when it returns, the messages behind them are on
 // disk. See HandOverPart for isTheirs.
-func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func() bool) (keys []msgstore.Given, err error) {
+func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func() bool) (keys []msgstore.DedupKey, err error) {
 	err = q.commitAndWait(ctx, func(b *msgstore.Batch) error {
 		err := q.loadExtent() // otherwise the deleted messages would be counted later
 		switch {

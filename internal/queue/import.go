@@ -19,7 +19,7 @@ type handover struct {
 	hadConnection bool
 	// importedIDs are the dedup keys of the QoS 2 messages imported so far, while the session has several
 	// sources: two of them may have the same message.
-	importedIDs map[msgstore.Given]struct{}
+	importedIDs map[msgstore.DedupKey]struct{}
 	// unconfirmed are imported messages that their source may send to another owner, too. The store has a
 	// record of them, if there are any.
 	unconfirmed []*unconfirmedImport
@@ -164,7 +164,7 @@ func (q *Queue) recordImported(s Stored) bool {
 		return false
 	}
 	if q.handover.importedIDs == nil {
-		q.handover.importedIDs = map[msgstore.Given]struct{}{}
+		q.handover.importedIDs = map[msgstore.DedupKey]struct{}{}
 	}
 	key := dedupRecord(s)
 	_, before := q.handover.importedIDs[key]

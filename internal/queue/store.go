@@ -20,7 +20,7 @@ type Store interface {
 	Queue(id message.SessionID) (msgstore.QueueInfo, error)
 	InFlight(id message.SessionID, fn func(pid uint16, seq uint64)) error
 	Inbound(id message.SessionID) (map[uint16]msgstore.Inbound, error)
-	Given(id message.SessionID, fn func(slot uint16, g msgstore.Given) bool) error
+	DedupKeys(id message.SessionID, fn func(position uint16, g msgstore.DedupKey) bool) error
 	Subscriptions(id message.SessionID) ([]message.Subscription, error)
 	Meta(key string) ([]byte, error)
 	Restorer

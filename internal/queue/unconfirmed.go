@@ -73,7 +73,7 @@ func (q *Queue) addUnconfirmed(b *msgstore.Batch, m ImportPart, seqs, atSource [
 // dropDuplicates deletes unconfirmed messages that the source of part h has as well: it
 // hands them over itself, or knows that the client has received them. q.mu is held.
 func (q *Queue) dropDuplicates(b *msgstore.Batch, h Part, m ImportPart) error {
-	var atSource map[msgstore.Given]bool
+	var atSource map[msgstore.DedupKey]bool
 	for _, u := range q.handover.unconfirmed {
 		if u.Source == m.Source && u.Epoch == m.Epoch {
 			if m.From > 0 { // this source handed them over earlier in the same pull
@@ -104,8 +104,8 @@ func (q *Queue) dropDuplicates(b *msgstore.Batch, h Part, m ImportPart) error {
 
 // sourceMessages returns the QoS 2 messages that the source of the part has, or that the
 // client received there.
-func (h Part) sourceMessages() map[msgstore.Given]bool {
-	list := make(map[msgstore.Given]bool, len(h.DedupKeys)+len(h.Entries))
+func (h Part) sourceMessages() map[msgstore.DedupKey]bool {
+	list := make(map[msgstore.DedupKey]bool, len(h.DedupKeys)+len(h.Entries))
 	for _, g := range h.DedupKeys {
 		if g.Mark&keyElsewhere == 0 {
 			list[g] = true
