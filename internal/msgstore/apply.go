@@ -43,7 +43,7 @@ func (in *instance) write(pb *pebble.Batch, sync bool) error {
 	if cause := in.db.Err(); cause != nil {
 		return unavailable(cause)
 	}
-	in.settle()
+	in.finishBatch()
 	return nil
 }
 
@@ -117,11 +117,11 @@ func (in *instance) operation(pb *pebble.Batch, o *op) error {
 		return in.subscriptions(pb, o)
 	case opPutDedupKey, opDeleteDedupKeys:
 		return in.applyDedupKey(pb, o)
-	case opSettle:
-		in.key = appendSettledKey(in.key[:0], o.id, o.name)
+	case opPutDestination:
+		in.key = appendDestinationKey(in.key[:0], o.id, o.name)
 		return pb.Set(in.key, nil, nil)
-	case opUnsettle:
-		in.key = appendSettledKey(in.key[:0], o.id, o.name)
+	case opDeleteDestination:
+		in.key = appendDestinationKey(in.key[:0], o.id, o.name)
 		return pb.Delete(in.key, nil)
 	}
 	return fmt.Errorf("operation %d is unknown", o.kind)

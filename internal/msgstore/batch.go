@@ -22,8 +22,8 @@ const (
 	opPutMeta
 	opAppendLog
 	opTruncateLog
-	opSettle
-	opUnsettle
+	opPutDestination
+	opDeleteDestination
 	opRename
 	opPutDedupKey
 	opDeleteDedupKeys
@@ -108,16 +108,16 @@ func (b *Batch) DeleteInbound(sid message.SessionID, packetID uint16) {
 	b.add(op{kind: opDeleteInbound, sid: sid, seq: uint64(packetID)}, 0, false)
 }
 
-// Settle notes that a destination, named as the caller likes, has the message
-// of that id and must not get it again, until Unsettle. In the batch of the
-// Enqueue it is true whenever the process ends.
-func (b *Batch) Settle(id message.ID, destination string) {
-	b.add(op{kind: opSettle, id: id, name: destination}, len(destination), true)
+// PutDestination adds a destination, named as the caller likes, to the destination list of a message:
+// the destination has the message and must not get it again. In the batch of the Enqueue, the list is
+// right whenever the process ends.
+func (b *Batch) PutDestination(id message.ID, destination string) {
+	b.add(op{kind: opPutDestination, id: id, name: destination}, len(destination), true)
 }
 
-// Unsettle removes the note: the message cannot come again.
-func (b *Batch) Unsettle(id message.ID, destination string) {
-	b.add(op{kind: opUnsettle, id: id, name: destination}, len(destination), false)
+// DeleteDestination removes a destination from the destination list of a message.
+func (b *Batch) DeleteDestination(id message.ID, destination string) {
+	b.add(op{kind: opDeleteDestination, id: id, name: destination}, len(destination), false)
 }
 
 // PutDedupKey writes a dedup key of the session to a position, and replaces the key there. Each origin

@@ -19,9 +19,9 @@ import (
 // model is the expected content of a store. Each batch is one step from one model to the next, and
 // a crash may occur between any two.
 type model struct {
-	queues  map[string]map[uint64]message.ID
-	inbound map[string]map[uint16]Inbound
-	settled map[string]bool // id, destination
+	queues       map[string]map[uint64]message.ID
+	inbound      map[string]map[uint16]Inbound
+	destinations map[string]bool // id, destination
 }
 
 func newModel() model {
@@ -36,7 +36,7 @@ func (m model) clone() model {
 	for k, v := range m.inbound {
 		c.inbound[k] = maps.Clone(v)
 	}
-	c.settled = maps.Clone(m.settled)
+	c.destinations = maps.Clone(m.destinations)
 	return c
 }
 
@@ -76,14 +76,14 @@ func (m model) step(rng *rand.Rand, b *Batch, next *uint64) {
 			id := uint16(1 + rng.IntN(5))
 			if in, ok := m.inbound[name][id]; ok && in.Routed {
 				b.DeleteInbound(sid(name), id)
-				b.Unsettle(in.ID, name)
+				b.DeleteDestination(in.ID, name)
 				delete(m.inbound[name], id)
-				delete(m.settled, in.ID.String()+name)
+				delete(m.destinations, in.ID.String()+name)
 			} else {
 				if !ok {
 					in = Inbound{ID: message.ID{Sequence: *next, Origin: message.NodeID(id)}, Settling: true}
-					b.Settle(in.ID, name)
-					m.settled[in.ID.String()+name] = true
+					b.PutDestination(in.ID, name)
+					m.destinations[in.ID.String()+name] = true
 				} else {
 					in.Routed = true
 				}
@@ -121,13 +121,13 @@ func (m model) matches(s *Store) error {
 			return fmt.Errorf("%s: inbound %v, want %v", name, in, m.inbound[name])
 		}
 	}
-	settled := map[string]bool{}
-	err := s.Settled(func(id message.ID, destination string) bool {
-		settled[id.String()+destination] = true
+	destinations := map[string]bool{}
+	err := s.Destinations(func(id message.ID, destination string) bool {
+		destinations[id.String()+destination] = true
 		return true
 	})
-	if err == nil && !maps.Equal(settled, m.settled) {
-		err = fmt.Errorf("settled %v, want %v", settled, m.settled)
+	if err == nil && !maps.Equal(destinations, m.destinations) {
+		err = fmt.Errorf("destinations %v, want %v", destinations, m.destinations)
 	}
 	return err
 }

@@ -28,20 +28,20 @@ import (
 // Keys that end in a session are never the prefix of a range; ranges are made
 // of fixed-width parts or a length-prefixed name, so none runs into another.
 const (
-	keyStore   = 'a'
-	keySettled = 'd'
-	keyHeader  = 'h'
-	keyInbound = 'i'
-	keyMeta    = 'k'
-	keyLog     = 'l'
-	keyMessage = 'm'
-	keyDedup   = 'n'
-	keyQueue   = 'q'
-	keyRef     = 'r'
-	keySession = 's'
-	keyFilter  = 't'
-	keyWill    = 'w'
-	keyPurge   = 'x'
+	keyStore       = 'a'
+	keyDestination = 'd'
+	keyHeader      = 'h'
+	keyInbound     = 'i'
+	keyMeta        = 'k'
+	keyLog         = 'l'
+	keyMessage     = 'm'
+	keyDedup       = 'n'
+	keyQueue       = 'q'
+	keyRef         = 'r'
+	keySession     = 's'
+	keyFilter      = 't'
+	keyWill        = 'w'
+	keyPurge       = 'x'
 )
 
 // Store-wide keys.
@@ -93,8 +93,8 @@ func appendMessageKey(b []byte, id message.ID) []byte {
 	return id.AppendBinary(append(b, keyMessage))
 }
 
-func appendSettledKey(b []byte, id message.ID, destination string) []byte {
-	return append(id.AppendBinary(append(b, keySettled)), destination...)
+func appendDestinationKey(b []byte, id message.ID, destination string) []byte {
+	return append(id.AppendBinary(append(b, keyDestination)), destination...)
 }
 
 func appendRefKey(b []byte, id message.ID, queue, seq uint64) []byte {

@@ -156,7 +156,7 @@ type Inbound struct {
 	ID message.ID
 	// Routed: every destination has the message, it must not be routed again.
 	Routed bool
-	// Settling: the destinations that have it were noted with Batch.Settle, so
+	// Settling: the destinations that have it were noted with Batch.PutDestination, so
 	// that one without a note has never had it. Not so in records of the first
 	// format.
 	Settling bool

@@ -153,7 +153,7 @@ func TestKeyFormat(t *testing.T) {
 		}
 	}
 	golden(t, "keys-v1", all)
-	golden(t, "keys-settled", appendSettledKey(nil, id, "destination"))
+	golden(t, "keys-settled", appendDestinationKey(nil, id, "destination"))
 	golden(t, "keys-given", appendDedupRange(nil, 300, DedupKey{Origin: id.Origin, Incarnation: id.Incarnation}))
 	golden(t, "keys-subscription", append(appendQueueRange(nil, keyFilter, 300), "a/#"...))
 	if got, err := parseSessionKey(keys[1]); got != s || err != nil {

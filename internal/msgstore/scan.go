@@ -87,9 +87,9 @@ func (s *Store) AllInbound(fn func(Inbound) bool) error {
 	})
 }
 
-// Settled calls fn with each note of Batch.Settle until it returns false.
-func (s *Store) Settled(fn func(id message.ID, destination string) bool) error {
-	return s.scan("reading settled destinations", keySettled, func(key, _ []byte) (bool, error) {
+// Destinations calls fn with each entry of all destination lists until it returns false.
+func (s *Store) Destinations(fn func(id message.ID, destination string) bool) error {
+	return s.scan("reading settled destinations", keyDestination, func(key, _ []byte) (bool, error) {
 		id, rest, err := message.DecodeID(key[1:])
 		if err != nil {
 			return false, ErrCorrupt

@@ -220,9 +220,9 @@ func (in *instance) countRefs(id message.ID) (int, error) {
 	return n, it.Close()
 }
 
-// settle ends a batch that was applied: caches are trimmed and heads of queues
+// finishBatch ends a batch that was applied: caches are trimmed and heads of queues
 // caught up.
-func (in *instance) settle() {
+func (in *instance) finishBatch() {
 	if len(in.overlay) > keepOverlay { // clearing a large map costs its capacity each time
 		in.overlay = map[queueSeq]*record{}
 	}

@@ -121,7 +121,7 @@ func (l *destinationLists) closeList(id message.ID, b *msgstore.Batch) {
 	l.openCount.Add(-1)
 	for name, stored := range list {
 		if stored && b != nil {
-			b.Unsettle(id, name)
+			b.DeleteDestination(id, name)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func (q *Queue) recordDelivery(d *Delivery, b *msgstore.Batch) {
 	if q.m.destinations.openCount.Load() > 0 { // else no name is needed
 		if to := q.destinationOf(d.Group, d.Filter); q.m.destinations.addDestination(d.Message.ID, to, b != nil) {
 			if b != nil {
-				b.Settle(d.Message.ID, to)
+				b.PutDestination(d.Message.ID, to)
 			}
 			if !d.Redispatched {
 				return
@@ -174,7 +174,7 @@ func (q *Queue) revokeDelivery(e *entry, redispatched bool) {
 	id, to := e.msg.ID, q.destinationOf(e.group, e.filter)
 	if open, _ := q.m.destinations.findDestination(id, to); open {
 		q.m.destinations.removeDestination(id, to)
-		q.pendingCorrections = append(q.pendingCorrections, func(b *msgstore.Batch) { b.Unsettle(id, to) })
+		q.pendingCorrections = append(q.pendingCorrections, func(b *msgstore.Batch) { b.DeleteDestination(id, to) })
 		if !redispatched {
 			return
 		}
@@ -253,9 +253,9 @@ func (m *Manager) restoreDestinations() error {
 		return err
 	}
 	b := m.cfg.Store.NewBatch()
-	err = m.cfg.Store.Settled(func(id message.ID, destination string) bool {
+	err = m.cfg.Store.Destinations(func(id message.ID, destination string) bool {
 		if !m.destinations.addDestination(id, destination, true) {
-			b.Unsettle(id, destination)
+			b.DeleteDestination(id, destination)
 		}
 		if b.Len() >= maxDestinationBatch {
 			m.cfg.Store.Commit(b, m.logCommit)

@@ -33,7 +33,7 @@ func (r *rig) notes() []string {
 	r.store.Commit(b, func(err error) { done <- err })
 	r.must(<-done)
 	var out []string
-	r.must(r.store.Settled(func(id message.ID, destination string) bool {
+	r.must(r.store.Destinations(func(id message.ID, destination string) bool {
 		out = append(out, id.String()+" "+destination)
 		return true
 	}))
@@ -142,7 +142,7 @@ func TestNotesOfDestinations(t *testing.T) {
 	}
 
 	b := r.store.NewBatch()
-	b.Settle(message.ID{Sequence: 99}, "s\x00c")
+	b.PutDestination(message.ID{Sequence: 99}, "s\x00c")
 	r.store.Commit(b, func(err error) { done <- err })
 	r.must(<-done)
 	r.restart()

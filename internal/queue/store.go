@@ -33,7 +33,7 @@ type Restorer interface {
 	Queues(fn func(message.SessionID, msgstore.QueueInfo) bool) error
 	Wills(fn func(id message.SessionID, will []byte) bool) error
 	AllInbound(fn func(msgstore.Inbound) bool) error
-	Settled(fn func(id message.ID, destination string) bool) error
+	Destinations(fn func(id message.ID, destination string) bool) error
 }
 
 // Stored is one message of a queue as the store has it.

@@ -329,7 +329,7 @@ func finish(t *testing.T, n *node, s *sender, rs ...*receiver) {
 		}
 		return nil
 	})
-	err := n.store.Settled(func(id message.ID, destination string) bool {
+	err := n.store.Destinations(func(id message.ID, destination string) bool {
 		t.Errorf("it is still noted that %q has %v", destination, id)
 		return true
 	})
