@@ -237,7 +237,7 @@ func TestSessionMovesWithItsQueue(t *testing.T) {
 			return errors.New("it is still there")
 		}
 		if s, _ := a.meta.Session(r.ID); len(s.Sources) > 0 {
-			return errors.New("the source is not struck")
+			return errors.New("the source is not removed")
 		}
 		return nil
 	})

@@ -45,7 +45,7 @@ func TestAbsentMemberKeepsTheSource(t *testing.T) {
 		_, err := b.Leave(context.Background(), leaveRequest(c, false, time.Second), func(*pb.LeaveProgress) {})
 		return err
 	})
-	await(t, "the source is struck and everything is here", func() error {
+	await(t, "the source is removed and everything is here", func() error {
 		if s, _ := b.meta.Session(r.ID); len(s.Sources) != 0 || b.queues.len(r.ID) != 9 {
 			return fmt.Errorf("sources %+v, %d messages", s.Sources, b.queues.len(r.ID))
 		}

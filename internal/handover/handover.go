@@ -76,8 +76,8 @@ type Metadata interface {
 	// WaitApplied returns when this node has applied index, WaitVisible when every member has.
 	WaitApplied(ctx context.Context, index uint64) error
 	WaitVisible(ctx context.Context, index uint64) error
-	// StrikeSource removes a source from a session.
-	StrikeSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error)
+	// RemoveSource removes a source from a session.
+	RemoveSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error)
 	// SetHalf records which half of the packet identifiers the owner uses, and whether the client was
 	// told to discard its messages in flight.
 	SetHalf(ctx context.Context, id message.SessionID, e message.Epoch, upper, forgotten bool) (index uint64, err error)

@@ -116,7 +116,7 @@ func TestSessionEndedOnItsFormerNode(t *testing.T) {
 	}
 }
 
-// A member that is down may have spooled messages, so its mark is missing. If the source were struck
+// A member that is down may have spooled messages, so its mark is missing. If the source were removed
 // nevertheless, these messages would be lost.
 func TestMarkOfAnAbsentMember(t *testing.T) {
 	w := newWorld(t)
@@ -225,12 +225,12 @@ func TestWithheldUntilNoSource(t *testing.T) {
 	}{
 		"a source":               {1, epoch, false, false},
 		"any":                    {0, message.Epoch{}, false, false},
-		"struck":                 {1, message.Epoch{}, false, true},
+		"no source any more":     {1, message.Epoch{}, false, true},
 		"removed":                {99, epoch, false, true},
 		"this node has to leave": {1, epoch, true, true},
 	} {
 		r.SetLeaving(c.leaving)
-		if got := r.isStruck(s)(c.node, c.epoch); got != c.want {
+		if got := r.isSourceRemoved(s)(c.node, c.epoch); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

@@ -164,7 +164,7 @@ func (w *world) Members() []*state.Member { return w.members }
 func (w *world) WaitApplied(context.Context, uint64) error { return nil }
 func (w *world) WaitVisible(context.Context, uint64) error { return nil }
 
-func (w *world) StrikeSource(_ context.Context, _ message.SessionID, src state.Source) (uint64, error) {
+func (w *world) RemoveSource(_ context.Context, _ message.SessionID, src state.Source) (uint64, error) {
 	w.change(func(s *state.Session) {
 		s.Sources = slices.DeleteFunc(slices.Clone(s.Sources), func(o state.Source) bool { return o == src })
 	})

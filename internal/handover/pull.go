@@ -15,7 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/queue"
 )
 
-// pullQueue fetches the messages of a session from one source, part by part, and strikes the source once
+// pullQueue fetches the messages of a session from one source, part by part, and removes the source once
 // it has deleted its queue. It returns the last state of the source. onAnswer is called for each answer;
 // drained reports that the source has no further messages.
 func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.Source, onAnswer func(drained bool)) (sourceState, error) {
@@ -48,7 +48,7 @@ func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.So
 			}
 			return receiving, nil
 		case deleted:
-			return deleted, r.strikeSource(ctx, s, src)
+			return deleted, r.removeSource(ctx, s, src)
 		case spooled, ended:
 			return a.state, nil
 		}
@@ -98,9 +98,9 @@ func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
 	return last
 }
 
-// strikeSource removes a source that has deleted its queue from the session.
-func (r *Receiver) strikeSource(ctx context.Context, s *state.Session, src state.Source) error {
-	_, err := r.cfg.Metadata.StrikeSource(ctx, s.ID, src)
+// removeSource removes a source that has deleted its queue from the session.
+func (r *Receiver) removeSource(ctx context.Context, s *state.Session, src state.Source) error {
+	_, err := r.cfg.Metadata.RemoveSource(ctx, s.ID, src)
 	if err != nil && !errors.Is(err, state.ErrStaleEpoch) && !errors.Is(err, state.ErrNoSession) && !errors.Is(err, state.ErrSuperseded) {
 		return fmt.Errorf("striking a drained source: %w", err)
 	}

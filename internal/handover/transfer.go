@@ -100,7 +100,7 @@ func (t *transfer) end() {
 	}
 }
 
-// run asks all sources until each one is struck from the session, or the session has another
+// run asks all sources until each one is removed from the session, or the session has another
 // registration.
 func (t *transfer) run(ctx context.Context) {
 	defer t.reportAsked(firstAnswers{})
@@ -221,7 +221,7 @@ func (r *Receiver) deliverWithheld(id message.SessionID, missing []message.NodeI
 	if !ok || slices.ContainsFunc(missing, r.isMember) {
 		return nil
 	}
-	return r.cfg.Queues.DeliverWithheld(id, r.isStruck(s))
+	return r.cfg.Queues.DeliverWithheld(id, r.isSourceRemoved(s))
 }
 
 func (r *Receiver) isMember(node message.NodeID) bool {
@@ -229,10 +229,10 @@ func (r *Receiver) isMember(node message.NodeID) bool {
 	return ok
 }
 
-// isStruck returns a test for former owners of a session: true if no other node will pull from the
-// owner. For node 0 the test covers all owners. Removed nodes may never return, and a node that leaves
-// cannot wait, so both count as struck; a message may then be delivered twice.
-func (r *Receiver) isStruck(s *state.Session) func(message.NodeID, message.Epoch) bool {
+// isSourceRemoved returns a test for former owners of a session: true if no other node will pull from the
+// owner. For node 0 the test covers all owners. Former members may never return, and a node that leaves
+// cannot wait, so in both cases the source counts as removed; a message may then be delivered twice.
+func (r *Receiver) isSourceRemoved(s *state.Session) func(message.NodeID, message.Epoch) bool {
 	return func(node message.NodeID, epoch message.Epoch) bool {
 		return r.leaving.Load() || !slices.ContainsFunc(s.Sources, func(src state.Source) bool {
 			return (node == 0 || src.Node == node && src.Epoch == epoch) && r.isMember(src.Node)

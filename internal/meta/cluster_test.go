@@ -121,11 +121,11 @@ func TestTakeoverNamesSources(t *testing.T) {
 	if !nodes[1].rec.hasRoute("f", 2) || nodes[1].rec.hasRoute("f", 1) {
 		t.Error("the route did not follow the session")
 	}
-	if _, err := nodes[1].store.StrikeSource(t.Context(), sid("c"), want[0]); err != nil {
+	if _, err := nodes[1].store.RemoveSource(t.Context(), sid("c"), want[0]); err != nil {
 		t.Fatal(err)
 	}
 	if s, _ := nodes[1].store.Session(sid("c")); len(s.Sources) != 0 {
-		t.Errorf("sources after the strike: %v", s.Sources)
+		t.Errorf("sources after the removal: %v", s.Sources)
 	}
 	if _, err := nodes[1].store.DeleteSession(t.Context(), sid("c"), message.Epoch{}); err != nil {
 		t.Fatal(err)

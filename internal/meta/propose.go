@@ -240,8 +240,8 @@ func (s *Store) DeleteExpiredRetained(ctx context.Context, mountpoint, topic str
 	return s.proposeForOne(ctx, &metapb.DeleteRetained{Mountpoint: mountpoint, Topic: topic, ExpiredAt: at.UnixMilli()}, true)
 }
 
-// StrikeSource removes a source that has no more messages of a session.
-func (s *Store) StrikeSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error) {
+// RemoveSource removes a source that has no more messages of a session.
+func (s *Store) RemoveSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error) {
 	return s.proposeChange(ctx, &metapb.StrikeSource{Mountpoint: id.Mountpoint, Client: id.ClientID, Source: state.SourceToPB(src)}, Options{})
 }
 

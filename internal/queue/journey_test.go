@@ -198,7 +198,7 @@ func (j *journey) pull(t *rapid.T, all []stay, src stay) error {
 		if !whole {
 			return nil
 		}
-		j.strike(src)
+		j.removeSource(src)
 		return nil
 	}
 	if j.away[src.node] {
@@ -233,7 +233,7 @@ func (j *journey) pull(t *rapid.T, all []stay, src stay) error {
 		}
 		if empty {
 			if whole {
-				j.strike(src)
+				j.removeSource(src)
 			}
 			return nil
 		}
@@ -248,8 +248,8 @@ func (j *journey) pull(t *rapid.T, all []stay, src stay) error {
 	}
 }
 
-// strike removes a source whose queue is empty.
-func (j *journey) strike(src stay) {
+// removeSource removes a source whose queue is empty.
+func (j *journey) removeSource(src stay) {
 	j.t.Logf("  %d has nothing left", src.node)
 	j.sources = slices.DeleteFunc(slices.Clone(j.sources), func(s stay) bool { return s == src })
 	j.at().m.DeleteImportProgress(sid, j.mark(src))

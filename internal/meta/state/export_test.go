@@ -49,8 +49,8 @@ func (m *Machine) EndRegistration(node message.NodeID, id message.SessionID) []E
 	return events
 }
 
-// Strike removes the oldest source of a session.
-func (m *Machine) Strike(node message.NodeID, id message.SessionID) []Event {
+// RemoveSource removes the oldest source of a session.
+func (m *Machine) RemoveSource(node message.NodeID, id message.SessionID) []Event {
 	s, _ := m.state.sessions.Get(id.Key())
 	_, events := m.apply(node, &metapb.Command{Op: &metapb.Command_StrikeSource{StrikeSource: &metapb.StrikeSource{Client: id.ClientID, Source: SourceToPB(s.Sources[0])}}})
 	return events

@@ -152,7 +152,7 @@ func TestWorkOfLargeSession(t *testing.T) {
 			step("return to the same node", func() []state.Event { return machine.Register(1, id, false) })
 			step("move to another node", func() []state.Event { return machine.Register(2, id, false) })
 			step("move back", func() []state.Event { return machine.Register(1, id, false) })
-			step("end of the hand-over", func() []state.Event { return machine.Strike(1, id) })
+			step("end of the hand-over", func() []state.Event { return machine.RemoveSource(1, id) })
 			step("UNSUBSCRIBE", func() []state.Event { return machine.Unsubscribe(1, id, few) })
 		}
 		return steps
@@ -240,8 +240,8 @@ func TestRoutingOfLargeSession(t *testing.T) {
 			}
 		case 5:
 			if len(s.Sources) > 0 {
-				step = fmt.Sprintf("%d: source struck", i)
-				apply(machine.Strike(owner, id))
+				step = fmt.Sprintf("%d: source removed", i)
+				apply(machine.RemoveSource(owner, id))
 			} else {
 				step = fmt.Sprintf("%d: restart", i)
 				machine.Restart()

@@ -172,8 +172,8 @@ func (s *State) removeSession(cur *Session, st Stamp) {
 	s.emit(SessionChanged{Old: cur})
 }
 
-// strikeSource removes a source that has no more messages of the session.
-func (s *State) strikeSource(r *metapb.StrikeSource) Result {
+// removeSource removes a source that has no more messages of the session.
+func (s *State) removeSource(r *metapb.StrikeSource) Result {
 	id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
 	cur, ok := s.sessions.Get(id.Key())
 	if !ok {

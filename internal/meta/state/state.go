@@ -168,7 +168,7 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 	case *metapb.Command_DeleteRetained:
 		return s.deleteRetained(c, op.DeleteRetained), nil
 	case *metapb.Command_StrikeSource:
-		return s.strikeSource(op.StrikeSource), nil
+		return s.removeSource(op.StrikeSource), nil
 	case *metapb.Command_NoteUser:
 		return s.recordUser(op.NoteUser), nil
 	case *metapb.Command_SetHalf:

@@ -91,7 +91,7 @@ func moveIsCut(c *simulation.Cluster, cut time.Duration, on string) {
 }
 
 // TestBackAndForthWhileANodeIsAway moves a session between two nodes while the third is down, so
-// that neither can be struck as a source. Messages on the former node are neither lost nor
+// that neither can be removed as a source. Messages on the former node are neither lost nor
 // delivered twice, whatever was fetched from there before.
 func TestBackAndForthWhileANodeIsAway(t *testing.T) {
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3}, backAndForth)
