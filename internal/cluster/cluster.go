@@ -10,7 +10,7 @@
 //	members      join.go, leave.go, seek.go
 //	             members.go                 links, and members that are down
 //	             reassign.go, reroute.go    sessions and messages of a node that leaves
-//	recovery     recover.go, parted.go      a cluster without a majority, and the return of the lost nodes
+//	recovery     recover.go, separated.go   a cluster without a majority, and the return of the lost nodes
 //	netsplits    lease.go                   PUBLISHes wait while this node may lack subscriptions
 //	calls        service.go                 from other nodes
 package cluster
@@ -166,7 +166,7 @@ type Cluster struct {
 	cordoned     atomic.Bool // see Cordoned
 	links        links
 	lease        lease
-	parted       partedState // nodes that a recovery has separated from the cluster
+	separated    separatedState // nodes that a recovery has separated from the cluster
 
 	counters struct{ downs, ended *metrics.Counter }
 }
@@ -175,8 +175,8 @@ type Cluster struct {
 func New(cfg Config) *Cluster {
 	c := &Cluster{
 		cfg: cfg, log: cfg.Logger, started: time.Now(), reconciled: make(chan struct{}),
-		links:  links{states: map[message.NodeID]linkState{}},
-		parted: partedState{nodes: map[message.NodeID]partedNode{}, dueAt: map[message.NodeID]time.Time{}},
+		links:     links{states: map[message.NodeID]linkState{}},
+		separated: separatedState{nodes: map[message.NodeID]separatedNode{}, dueAt: map[message.NodeID]time.Time{}},
 	}
 	c.seeking.Store(cfg.Seeking)
 	c.ctx, c.stop = context.WithCancel(context.Background())
@@ -208,7 +208,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	c.wg.Go(c.watchMembers)
 	c.wg.Go(c.watchLease)
 	c.wg.Go(c.removeExpired)
-	c.wg.Go(c.watchParted)
+	c.wg.Go(c.watchSeparated)
 	<-ctx.Done()
 	c.stop()
 	c.wg.Close()

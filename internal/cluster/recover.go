@@ -199,8 +199,8 @@ func (s *service) Recover(req *clusterpb.RecoverRequest, stream grpc.ServerStrea
 // recoverHere begins a new generation without the unreachable members and distributes their
 // durable sessions to the remaining ones. The caller holds membershipMu.
 func (c *Cluster) recoverHere(ctx context.Context, name string, interval time.Duration, progress func(*pb.LeaveProgress)) error {
-	c.parted.recovering.Store(true)
-	defer c.parted.recovering.Store(false)
+	c.separated.recovering.Store(true)
+	defer c.separated.recovering.Store(false)
 	gone, _, err := c.findLost(ctx, name)
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ func (c *Cluster) Cordoned() bool { return c.cordoned.Load() }
 func (c *Cluster) Show() *pb.ShowClusterResponse {
 	st, diverged := c.cfg.Meta.Status(), c.cfg.Port.OtherGeneration()
 	out := &pb.ShowClusterResponse{
-		Node: c.cfg.Name, HasQuorum: st.Quorum, ClusterId: st.Cluster.String(), Generation: st.Generation.Number, Parted: c.partedNodes(),
+		Node: c.cfg.Name, HasQuorum: st.Quorum, ClusterId: st.Cluster.String(), Generation: st.Generation.Number, Parted: c.separatedNodes(),
 	}
 	for _, m := range sortMembers(c.cfg.Meta.Members()) {
 		link, role := c.linkTo(m.ID), pb.MemberRole_MEMBER_ROLE_NON_VOTER

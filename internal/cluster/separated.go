@@ -25,75 +25,75 @@ import (
 
 // Times of nodes that are of another generation.
 const (
-	partedTick     = 100 * time.Millisecond
-	calmPartedTick = 500 * time.Millisecond // while there is no such node
-	partedAgain    = 5 * time.Second        // until one is asked again
-	partedTimeout  = 2 * time.Second
-	// partedRetry is the pause after a node could be reached but not answer, as during its recovery.
+	separatedTick     = 100 * time.Millisecond
+	calmSeparatedTick = 500 * time.Millisecond // while there is no such node
+	separatedAgain    = 5 * time.Second        // until one is asked again
+	separatedTimeout  = 2 * time.Second
+	// separatedRetry is the pause after a node could be reached but not answer, as during its recovery.
 	// It is far below netsplit_grace, after which the new generation declares a member down that
 	// does not follow.
-	partedRetry = 250 * time.Millisecond
+	separatedRetry = 250 * time.Millisecond
 )
 
-// partedNode is a node that a forced recovery has separated from the cluster.
-type partedNode struct {
+// separatedNode is a node that a forced recovery has separated from the cluster.
+type separatedNode struct {
 	peer.Identity
 	kind pb.PartingKind
 }
 
-// partedState holds the known nodes of other generations.
-type partedState struct {
+// separatedState holds the known nodes of other generations.
+type separatedState struct {
 	recovering atomic.Bool // this node begins a new generation
 
 	mu    sync.Mutex // guards what follows
-	nodes map[message.NodeID]partedNode
+	nodes map[message.NodeID]separatedNode
 	dueAt map[message.NodeID]time.Time // when a node is to be asked next
 	// successors are the members of the cluster that was recovered without this node, while it is given up.
 	successors []peer.Member
 }
 
 // isDue reports whether a node has to be asked now.
-func (p *partedState) isDue(id message.NodeID, now time.Time) bool {
+func (p *separatedState) isDue(id message.NodeID, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !now.Before(p.dueAt[id])
 }
 
 // planQuery sets the time at which a node is asked next.
-func (p *partedState) planQuery(id message.NodeID, at time.Time) {
+func (p *separatedState) planQuery(id message.NodeID, at time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dueAt[id] = at
 }
 
 // add stores a node and reports whether it is new, has restarted or is of another kind.
-func (p *partedState) add(remote peer.Identity, kind pb.PartingKind) (changed bool) {
+func (p *separatedState) add(remote peer.Identity, kind pb.PartingKind) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old := p.nodes[remote.Node]
-	p.nodes[remote.Node] = partedNode{remote, kind}
+	p.nodes[remote.Node] = separatedNode{remote, kind}
 	return old.Incarnation != remote.Incarnation || old.kind != kind
 }
 
-func (p *partedState) forget(id message.NodeID) {
+func (p *separatedState) forget(id message.NodeID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.nodes, id)
 }
 
-// partedNodes returns the nodes separated from this one's cluster, ordered by name.
-func (c *Cluster) partedNodes() (out []*pb.PartedNode) {
-	c.parted.mu.Lock()
-	defer c.parted.mu.Unlock()
+// separatedNodes returns the nodes separated from this one's cluster, ordered by name.
+func (c *Cluster) separatedNodes() (out []*pb.PartedNode) {
+	c.separated.mu.Lock()
+	defer c.separated.mu.Unlock()
 	if c.cfg.Meta.IsGivenUp() {
 		_, g := c.cfg.Meta.View().Cluster()
 		p := &pb.PartedNode{Node: c.cfg.Name, Kind: pb.PartingKind_PARTING_KIND_GIVEN_UP, Generation: g.Number}
-		if len(c.parted.successors) > 0 {
-			p.DiscoveryNode = discoveryName(c.parted.successors[0].Name, c.parted.successors[0].Address)
+		if len(c.separated.successors) > 0 {
+			p.DiscoveryNode = discoveryName(c.separated.successors[0].Name, c.separated.successors[0].Address)
 		}
 		return []*pb.PartedNode{p}
 	}
-	for id, n := range c.parted.nodes {
+	for id, n := range c.separated.nodes {
 		if _, member := c.cfg.Meta.Member(id); !member {
 			out = append(out, &pb.PartedNode{Node: n.Name, Kind: n.kind, Generation: n.Generation.Number, DiscoveryNode: discoveryName(c.cfg.Name, c.cfg.Address)})
 		}
@@ -108,29 +108,29 @@ func discoveryName(name, address string) string {
 	return short + "@" + strings.TrimSuffix(address, ":"+DefaultPort)
 }
 
-// watchParted asks nodes of other generations for the standing of this node.
-func (c *Cluster) watchParted() {
+// watchSeparated asks nodes of other generations for the standing of this node.
+func (c *Cluster) watchSeparated() {
 	if c.cfg.Meta.IsGivenUp() {
 		c.refuseClients()
 	}
-	for wait := partedTick; cadence.Sleep(c.ctx, wait); {
-		candidates := c.partedCandidates()
-		if wait = partedTick; len(candidates) == 0 {
-			wait = calmPartedTick
+	for wait := separatedTick; cadence.Sleep(c.ctx, wait); {
+		candidates := c.separatedCandidates()
+		if wait = separatedTick; len(candidates) == 0 {
+			wait = calmSeparatedTick
 		}
 		for _, m := range candidates {
-			if now := time.Now(); m.ID != c.cfg.Self && c.parted.isDue(m.ID, now) {
-				c.parted.planQuery(m.ID, now.Add(partedAgain))
+			if now := time.Now(); m.ID != c.cfg.Self && c.separated.isDue(m.ID, now) {
+				c.separated.planQuery(m.ID, now.Add(separatedAgain))
 				c.wg.Go(func() { c.queryStanding(m) })
 			}
 		}
 	}
 }
 
-// partedCandidates returns the nodes that are or may be of another generation: members that refuse
+// separatedCandidates returns the nodes that are or may be of another generation: members that refuse
 // links for that reason, the successors of this node's cluster, and members that were given up. A node may be
 // there several times, first with its latest address.
-func (c *Cluster) partedCandidates() (out []peer.Member) {
+func (c *Cluster) separatedCandidates() (out []peer.Member) {
 	for _, id := range c.cfg.Port.OtherGeneration() {
 		if m, ok := c.cfg.Meta.Member(id); ok {
 			address, _ := c.cfg.Port.Address(id)
@@ -138,9 +138,9 @@ func (c *Cluster) partedCandidates() (out []peer.Member) {
 		}
 	}
 	if c.cfg.Meta.IsGivenUp() {
-		c.parted.mu.Lock()
-		out = append(out, c.parted.successors...)
-		c.parted.mu.Unlock()
+		c.separated.mu.Lock()
+		out = append(out, c.separated.successors...)
+		c.separated.mu.Unlock()
 	}
 	members := c.cfg.Meta.Members()
 	for _, p := range c.cfg.Meta.View().GenerationEnds() {
@@ -155,7 +155,7 @@ func (c *Cluster) partedCandidates() (out []peer.Member) {
 
 // queryStanding asks a node for the standing of this one, if it is reachable.
 func (c *Cluster) queryStanding(m peer.Member) {
-	ctx, cancel := context.WithTimeout(c.ctx, partedTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, separatedTimeout)
 	defer cancel()
 	conn, remote, err := c.cfg.Port.DialAddress(ctx, m.Address)
 	if err != nil {
@@ -164,12 +164,12 @@ func (c *Cluster) queryStanding(m peer.Member) {
 	defer conn.Close()
 	cluster, _ := c.cfg.Meta.View().Cluster()
 	if remote.Node != m.ID || remote.Cluster != cluster {
-		c.parted.forget(m.ID)
+		c.separated.forget(m.ID)
 		return
 	}
 	resp, err := c.askStanding(ctx, clusterpb.NewClusterServiceClient(conn))
 	if err != nil {
-		c.parted.planQuery(m.ID, time.Now().Add(partedRetry))
+		c.separated.planQuery(m.ID, time.Now().Add(separatedRetry))
 		return
 	}
 	c.applyStanding(remote, resp)
@@ -194,7 +194,7 @@ func (c *Cluster) applyStanding(remote peer.Identity, r *clusterpb.RecognizeResp
 		id.Generation = theirs
 		c.cfg.Port.SetIdentity(id)
 	case r.GetStanding() == clusterpb.Standing_STANDING_STRANGER && !c.cfg.Meta.View().HasFormerGeneration(theirs):
-		if c.parted.add(remote, pb.PartingKind_PARTING_KIND_DIVERGED) {
+		if c.separated.add(remote, pb.PartingKind_PARTING_KIND_DIVERGED) {
 			c.log.Warn("a former member went on by itself as well; neither is part of the other's cluster until one joins it", "node", remote.Name, "generation", remote.Generation.Number)
 		}
 	}
@@ -203,9 +203,9 @@ func (c *Cluster) applyStanding(remote peer.Identity, r *clusterpb.RecognizeResp
 // endService takes this node out of service until its next join, because the cluster was recovered
 // without it.
 func (c *Cluster) endService(by peer.Identity, r *clusterpb.RecognizeResponse) {
-	c.parted.mu.Lock()
-	c.parted.successors = peerMembers(r.GetMembers())
-	c.parted.mu.Unlock()
+	c.separated.mu.Lock()
+	c.separated.successors = peerMembers(r.GetMembers())
+	c.separated.mu.Unlock()
 	if c.cfg.Meta.IsGivenUp() {
 		return
 	}
@@ -232,7 +232,7 @@ func (c *Cluster) refuseClients() {
 // cluster begins to fetch the messages for its sessions from it.
 func (s *service) Recognize(ctx context.Context, req *clusterpb.RecognizeRequest) (*clusterpb.RecognizeResponse, error) {
 	remote, c := caller(ctx), s.c
-	if c.parted.recovering.Load() { // the metadata log is about to change
+	if c.separated.recovering.Load() { // the metadata log is about to change
 		return nil, toStatus(c.changeRunningError())
 	}
 	v := c.cfg.Meta.View()
@@ -254,7 +254,7 @@ func (s *service) Recognize(ctx context.Context, req *clusterpb.RecognizeRequest
 		resp.Standing = clusterpb.Standing_STANDING_BEHIND
 	default:
 		resp.Standing = clusterpb.Standing_STANDING_GIVEN_UP
-		if c.parted.add(remote, pb.PartingKind_PARTING_KIND_GIVEN_UP) {
+		if c.separated.add(remote, pb.PartingKind_PARTING_KIND_GIVEN_UP) {
 			c.log.Info("a node that was given up is back; its messages for sessions here are fetched", "node", remote.Name)
 			c.cfg.Port.AllowCalls(peer.Member{ID: remote.Node, Name: remote.Name, Address: remote.Address})
 			c.addTask(func() { c.receiver.FetchFrom(remote.Node) })

@@ -13,11 +13,11 @@ func TestStandingIsAskedAgainAfterARecovery(t *testing.T) {
 	a, b := startTwo(t)
 	there := peer.Member{ID: b.cfg.Self, Name: b.name, Address: b.cfg.Address}
 	for _, recovering := range []bool{true, false} {
-		b.parted.recovering.Store(recovering)
+		b.separated.recovering.Store(recovering)
 		asked := time.Now()
-		a.parted.planQuery(there.ID, asked.Add(partedAgain))
+		a.separated.planQuery(there.ID, asked.Add(separatedAgain))
 		a.queryStanding(there)
-		if soon := a.parted.isDue(there.ID, time.Now().Add(partedRetry)); soon != recovering {
+		if soon := a.separated.isDue(there.ID, time.Now().Add(separatedRetry)); soon != recovering {
 			t.Errorf("recovering %v: asked again soon: %v", recovering, soon)
 		}
 	}
