@@ -158,7 +158,7 @@ func (b *Broker) openMetadata() error {
 			b.log.Warn("the metadata store did not close cleanly", "error", err)
 		}
 	})
-	return store.CheckNamesake()
+	return store.CheckUniqueName()
 }
 
 // servesAlone reports whether the netsplit settings permit everything: then nothing

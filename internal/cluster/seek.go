@@ -144,7 +144,7 @@ func (c *Cluster) askSeed(ctx context.Context, address string) seedAnswer {
 // removeFormerSelf removes the unreachable member whose name the calling node has: the caller has
 // lost its disk and replaces it.
 func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error {
-	m := c.findNamesake(by.Name, by.Node)
+	m := c.findSameName(by.Name, by.Node)
 	if m == nil {
 		return nil
 	}
@@ -156,8 +156,8 @@ func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error 
 	return c.removeUnreachable(ctx, m, r, func(*pb.LeaveProgress) {})
 }
 
-// findNamesake returns another member with the name of a node, nil without one.
-func (c *Cluster) findNamesake(name string, id message.NodeID) *state.Member {
+// findSameName returns another member with the name of a node, nil without one.
+func (c *Cluster) findSameName(name string, id message.NodeID) *state.Member {
 	for _, m := range c.cfg.Meta.Members() {
 		if m.Name == name && m.ID != id {
 			return m

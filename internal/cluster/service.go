@@ -108,7 +108,7 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 	if level := c.cfg.Meta.View().Level(); m.GetLevel() < level {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("%s runs version %s, which does not know everything that this cluster's metadata may hold; upgrade it first", m.GetName(), m.GetVersion()))
 	}
-	if old := c.findNamesake(m.GetName(), message.NodeID(m.GetId())); old != nil {
+	if old := c.findSameName(m.GetName(), message.NodeID(m.GetId())); old != nil {
 		if old.Up && (old.ID == c.cfg.Self || c.cfg.Port.Up(old.ID)) {
 			return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running; set another nodename and restart", old.Name))
 		}

@@ -173,7 +173,7 @@ func (s *Store) readCommittedIfCurrent() {
 // after a start, a netsplit or a join, not when the level rises.
 func (s *Store) updateOwnMember(v *state.View) {
 	m, ok := v.Member(s.self())
-	if err := s.checkNamesake(v); err != nil {
+	if err := s.checkUniqueName(v); err != nil {
 		s.fatal(err)
 		return
 	}

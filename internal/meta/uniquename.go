@@ -6,12 +6,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/meta/state"
 )
 
-// CheckNamesake returns an error if another member already has the new name or address of this node. A
+// CheckUniqueName returns an error if another member already has the new name or address of this node. A
 // copied configuration file causes that, and a command for one of the two nodes could reach the other.
-func (s *Store) CheckNamesake() error { return s.checkNamesake(s.View()) }
+func (s *Store) CheckUniqueName() error { return s.checkUniqueName(s.View()) }
 
-// checkNamesake is CheckNamesake for one view.
-func (s *Store) checkNamesake(st *state.View) error {
+// checkUniqueName is CheckUniqueName for one view.
+func (s *Store) checkUniqueName(st *state.View) error {
 	own, ok := st.Member(s.self())
 	if !ok {
 		return nil
