@@ -31,8 +31,8 @@ func newProblemLog(log *slog.Logger, d Database) *problemLog {
 	return &problemLog{log: log.With("plugin", Name, "database", d.Kind, "address", d.Address()), kind: d.Kind, last: map[string]time.Time{}}
 }
 
-// isDue reports whether a problem has not been logged for a while.
-func (p *problemLog) isDue(what string) bool {
+// claimLogLine reports whether a problem has not been logged for logInterval, and if so records it as logged.
+func (p *problemLog) claimLogLine(what string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if time.Since(p.last[what]) < logInterval {
@@ -55,14 +55,14 @@ func (p *problemLog) onChange(err error) {
 
 // write logs errors of single queries.
 func (p *problemLog) write(e *database.Error) {
-	if e.Kind > database.NoDatabase && p.isDue(e.Kind.String()) { // onChange has logged all others
+	if e.Kind > database.NoDatabase && p.claimLogLine(e.Kind.String()) { // onChange has logged all others
 		p.log.Error("database "+e.Kind.String()+": clients are refused", "error", e.Err, "remedy", p.remedy(e))
 	}
 }
 
 // warn logs a problem with the row of one client.
 func (p *problemLog) warn(what string, c *hook.Client, remedy string, err error) {
-	if !p.isDue(what) {
+	if !p.claimLogLine(what) {
 		return
 	}
 	args := []any{"client", c.ID.String(), "user", c.Username, "remedy", remedy}

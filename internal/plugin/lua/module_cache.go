@@ -35,7 +35,7 @@ func (st *state) insertRights(L *gopher.LState) int {
 	}
 	acl, err := rights.Parse(st.aclList(4), st.aclList(5), c.Version)
 	if err != nil {
-		if more, ok := st.script.repeats.isDue(err.Error()); ok {
+		if more, ok := st.script.repeats.claimLogLine(err.Error()); ok {
 			st.script.log.Warn("auth_cache.insert: a part of the rights cannot be used and is left out", "client", c.ID.String(), "error", err, "repeated", more)
 		}
 	}

@@ -259,7 +259,7 @@ func (s *script) report(h hookid.ID, st *state, err error) {
 	case errors.Is(err, vm.ErrMemory):
 		text = "a script took too much memory: its call was ended; see vmq_diversity.max_state_memory"
 	}
-	if more, ok := s.repeats.isDue(err.Error()); ok {
+	if more, ok := s.repeats.claimLogLine(err.Error()); ok {
 		s.log.Error(text, "hook", h.String(), "error", err, "repeated", more)
 	}
 }
@@ -280,8 +280,9 @@ const (
 	maxRepeats  = 100 // errors that are remembered
 )
 
-// isDue reports whether an error is to be logged, and how often it was not.
-func (r *repeats) isDue(text string) (more int, ok bool) {
+// claimLogLine counts an error and reports whether the caller is to log it. more is the number of
+// repetitions that were not logged.
+func (r *repeats) claimLogLine(text string) (more int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.seen[text]
