@@ -45,7 +45,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	b.shared.take()
 	group.Go(func() error { b.shared.run(serve); return nil })
 	b.limits.warn(b.cfg, b.log)
-	if b.cluster.Seeking() {
+	if b.cluster.IsSeeking() {
 		if err := b.startListeners(false); err != nil {
 			return err
 		}

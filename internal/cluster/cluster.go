@@ -163,7 +163,7 @@ type Cluster struct {
 	// Members.
 	membershipMu sync.Mutex  // held during a join or leave
 	seeking      atomic.Bool // this node searches for a cluster
-	cordoned     atomic.Bool // see Cordoned
+	cordoned     atomic.Bool // see IsCordoned
 	links        links
 	lease        lease
 	separated    separatedState // nodes that a recovery has separated from the cluster

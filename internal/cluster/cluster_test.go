@@ -422,8 +422,8 @@ func TestLeaveTakenBack(t *testing.T) {
 		r := leaveRequest(b, kill, 100*time.Millisecond)
 		r.Cancel = cancel
 		got, err := a.Leave(t.Context(), r, func(*pb.LeaveProgress) {})
-		if apierror.ReasonOf(err) != fails || err == nil && got != want || b.Cordoned() != cordoned {
-			t.Errorf("%v: %v, %v; cordoned %v", r, got, err, b.Cordoned())
+		if apierror.ReasonOf(err) != fails || err == nil && got != want || b.IsCordoned() != cordoned {
+			t.Errorf("%v: %v, %v; cordoned %v", r, got, err, b.IsCordoned())
 		}
 	}
 	b.sessions.stay.Store(1)

@@ -59,8 +59,8 @@ func (c *Cluster) Seek(ctx context.Context, seeds []string, found func() error) 
 	}
 }
 
-// Seeking reports whether this node still searches for its cluster.
-func (c *Cluster) Seeking() bool { return c.seeking.Load() }
+// IsSeeking reports whether this node still searches for its cluster.
+func (c *Cluster) IsSeeking() bool { return c.seeking.Load() }
 
 // seekOnce asks all seeds once. Its error is the reason for another round.
 func (c *Cluster) seekOnce(ctx context.Context, seeds []string, found func() error) error {

@@ -11,8 +11,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/meta/state"
 )
 
-// Cordoned reports whether a leave, or a recovery without this node, has suspended its listeners.
-func (c *Cluster) Cordoned() bool { return c.cordoned.Load() }
+// IsCordoned reports whether a leave, or a recovery without this node, has suspended its listeners.
+func (c *Cluster) IsCordoned() bool { return c.cordoned.Load() }
 
 // Show returns the state of the cluster from the perspective of this node, without the figures that
 // only the members have.

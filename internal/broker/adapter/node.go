@@ -39,7 +39,7 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 		QueueDrop: v["queue_message_drop"], QueueUnhandled: v["queue_message_unhandled"],
 		NumSubscriptions: v["router_subscriptions"], NumRetained: v["retain_messages"],
 		MatchesLocal: v["router_matches_local"], MatchesRemote: v["router_matches_remote"],
-		Applied: n.Meta.Applied(), Cordoned: n.Cluster.Cordoned(), Members: map[string]bool{},
+		Applied: n.Meta.Applied(), Cordoned: n.Cluster.IsCordoned(), Members: map[string]bool{},
 	}
 	for _, m := range n.Cluster.Show().GetMembers() {
 		st.Members[m.GetNode()] = m.GetRunning()

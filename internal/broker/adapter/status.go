@@ -28,7 +28,7 @@ type Readiness struct {
 // "not ready". A new one also goes into cli-output.md, console/problems.go and cluster.proto (ready).
 func (r Readiness) Node() []string {
 	var why []string
-	if r.Cluster.Seeking() {
+	if r.Cluster.IsSeeking() {
 		why = append(why, "Cluster is not found yet")
 	}
 	if !r.Router.Ready() {
