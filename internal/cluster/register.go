@@ -41,8 +41,8 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if err != nil {
 		return session.Registration{}, sessionError(err)
 	}
-	if r.BeforeOpen != nil {
-		r.BeforeOpen()
+	if r.OnOwned != nil {
+		r.OnOwned()
 	}
 	opened, err := c.receiver.Open(ctx, queue.OpenRequest{ID: r.ID, Durable: r.Durable, Expiry: r.Expiry, Options: r.Options}, reg)
 	if errors.Is(err, handover.ErrEnded) { // this node owns the session already, so the registration has to end if no client gets it

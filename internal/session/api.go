@@ -132,10 +132,10 @@ type RegisterRequest struct {
 	AllowNetsplit bool // accepts the client without quorum
 	User          message.User
 	Options       queue.Options // those of the session's queue
-	// BeforeOpen, if not nil, is called when this node owns the session, before the queue is opened. It
+	// OnOwned, if not nil, is called when this node owns the session, before the queue is opened. It
 	// ends the session's former connection on this node.
-	BeforeOpen func()
-	Imported   bool // no client has connected yet, see Manager.Import
+	OnOwned  func()
+	Imported bool // no client has connected yet, see Manager.Import
 }
 
 // Registration is the result of Register.

@@ -202,8 +202,8 @@ func (f *fakeRegistrar) Register(_ context.Context, r RegisterRequest) (Registra
 	if err != nil {
 		return reg, err
 	}
-	if r.BeforeOpen != nil {
-		r.BeforeOpen()
+	if r.OnOwned != nil {
+		r.OnOwned()
 	}
 	reg.Queue, err = f.router.queues.Open(queue.OpenRequest{
 		ID: r.ID, Epoch: reg.Epoch, Durable: r.Durable, Clean: !reg.Present, Expiry: r.Expiry, Options: r.Options,

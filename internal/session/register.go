@@ -76,7 +76,7 @@ func (c *conn) endFormer() []*conn {
 
 // openQueue registers the session and opens its queue. If c shares the session with other, the registration of
 // other applies.
-func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, beforeOpen func()) (Registration, error) {
+func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwned func()) (Registration, error) {
 	o := c.settings.Options
 	o.Mode = c.mode
 	if c.version == packet.V5 {
@@ -90,7 +90,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, befor
 	}
 	registration, err := c.m.cfg.Registrar.Register(c.ctx, RegisterRequest{
 		ID: c.client.ID, CleanStart: r.CleanStart, Expiry: c.expiry, Durable: c.durable, Will: c.will != nil, AllowNetsplit: c.settings.AllowRegister,
-		User: c.user(), Options: o, BeforeOpen: beforeOpen,
+		User: c.user(), Options: o, OnOwned: onOwned,
 	})
 	if err == nil {
 		c.sourceUnasked, c.handoverWait = registration.SourceUnasked, registration.HandoverWait
