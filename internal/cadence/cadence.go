@@ -33,9 +33,12 @@ func Await(ctx context.Context, d time.Duration, holds func() bool) bool {
 }
 
 // Sleep returns true at the next run of a task with interval d, and false when ctx ends before.
-func Sleep(ctx context.Context, d time.Duration) bool {
+func Sleep(ctx context.Context, d time.Duration) bool { return Pause(ctx, Until(d)) }
+
+// Pause returns true after d, and false when ctx ends before. It is for waits that are not periodic.
+func Pause(ctx context.Context, d time.Duration) bool {
 	select {
-	case <-time.After(Until(d)):
+	case <-time.After(d):
 		return true
 	case <-ctx.Done():
 		return false

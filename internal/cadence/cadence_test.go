@@ -42,3 +42,26 @@ func TestUntil(t *testing.T) {
 		t.Error("an hour has passed")
 	}
 }
+
+func TestPause(t *testing.T) {
+	const d = 17 * time.Millisecond
+	for name, c := range map[string]struct {
+		timeout, took time.Duration
+		want          bool
+	}{
+		"to its end":        {time.Hour, d, true},
+		"context ends":      {d / 2, d / 2, false},
+		"context has ended": {0, 0, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
+				defer cancel()
+				began := time.Now()
+				if got := Pause(ctx, d); got != c.want || time.Since(began) != c.took {
+					t.Errorf("%v after %v, want %v after %v", got, time.Since(began), c.want, c.took)
+				}
+			})
+		})
+	}
+}

@@ -3,6 +3,8 @@ package search
 import (
 	"context"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cadence"
 )
 
 // A search runs in slices. It reads a number of sessions in a row, for a tenth of a millisecond or
@@ -47,14 +49,7 @@ func (p *pace) step(ctx context.Context) bool {
 		return ctx.Err() == nil
 	}
 	p.next = p.next.Add(p.beat)
-	t := time.NewTimer(max(time.Until(p.next), shortestRest))
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return cadence.Pause(ctx, max(time.Until(p.next), shortestRest))
 }
 
 // isQuiet reports whether clients have sent and received nothing since the last slice.

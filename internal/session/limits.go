@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cadence"
 	"github.com/mqadmin/mqadmin/internal/hook"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
@@ -76,7 +77,7 @@ func (c *conn) pauseFrequentClient() bool {
 	}
 	c.m.count.slowed.Inc()
 	c.m.journal.write(c.newIncident(clientSlowed, "it connects again and again, more than max_connect_rate times in a minute"))
-	return c.pause(c.settings.ConnectPause)
+	return cadence.Pause(c.ctx, c.settings.ConnectPause)
 }
 
 // rateLimit counts the PUBLISHes of the current second, and has the limit of the user.
@@ -112,7 +113,7 @@ func (c *conn) throttleReader(d time.Duration) {
 		return
 	}
 	c.round.Yield()
-	c.pause(d)
+	cadence.Pause(c.ctx, d)
 }
 
 // userRates limit the PUBLISHes of all clients of a user on this node.
@@ -163,14 +164,4 @@ func (u *userRate) add(limit int) time.Duration {
 	}
 	u.next = u.next.Add(time.Second / time.Duration(limit))
 	return max(u.next.Sub(now)-time.Second, 0)
-}
-
-// pause returns true after d, and false if the connection ends before.
-func (c *conn) pause(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-c.ctx.Done():
-		return false
-	}
 }

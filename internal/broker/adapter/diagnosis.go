@@ -18,6 +18,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/apierror"
+	"github.com/mqadmin/mqadmin/internal/cadence"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/logging"
 	"github.com/mqadmin/mqadmin/internal/meta"
@@ -46,12 +47,7 @@ func (a Diagnosis) Profile(ctx context.Context, kind pb.ProfileKind, d time.Dura
 	if err := pprof.StartCPUProfile(&b); err != nil {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "another CPU profile is being taken")
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
+	cadence.Pause(ctx, d)
 	pprof.StopCPUProfile()
 	if ctx.Err() != nil {
 		return ctx.Err()

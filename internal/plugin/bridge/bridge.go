@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cadence"
 	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
@@ -124,7 +125,7 @@ func (b *bridge) run(ctx context.Context) {
 		if node := b.broker.RunsElsewhere(b.session()); node != "" {
 			b.enter(Standby, node)
 			b.setSubscribed()
-			pause(ctx, lookAgain+rand.N(lookAgain/4)) // of several nodes one is the first
+			cadence.Pause(ctx, lookAgain+rand.N(lookAgain/4)) // of several nodes one is the first
 			continue
 		}
 		began := time.Now()
@@ -133,7 +134,7 @@ func (b *bridge) run(ctx context.Context) {
 				wait = firstWait
 			}
 			b.failed(err)
-			pause(ctx, wait)
+			cadence.Pause(ctx, wait)
 			wait = min(2*wait, max(b.cfg.Retry, firstWait))
 		}
 	}
@@ -154,15 +155,6 @@ func (b *bridge) setSubscribed() {
 	}
 }
 
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
-
 // own runs the bridge on this node until something goes wrong here, as when another node takes
 // its session. Failures of the remote broker do not end it.
 func (b *bridge) own(ctx context.Context) error {
@@ -176,7 +168,7 @@ func (b *bridge) own(ctx context.Context) error {
 		for err != nil && held.Err() == nil {
 			b.failed(err)
 			b.enter(Waits, "")
-			pause(held, wait/2+rand.N(wait/2+1))
+			cadence.Pause(held, wait/2+rand.N(wait/2+1))
 			wait = min(2*wait, longestWait*b.cfg.Retry)
 			b.enter(Connecting, "")
 			remote, err = b.dial(held)
@@ -195,7 +187,7 @@ func (b *bridge) own(ctx context.Context) error {
 		if time.Since(began) > steady {
 			wait = b.cfg.Retry
 		}
-		pause(ctx, rand.N(wait/2+1))
+		cadence.Pause(ctx, rand.N(wait/2+1))
 	}
 }
 
