@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cadence"
 	"github.com/mqadmin/mqadmin/internal/message"
 )
 
@@ -25,23 +26,11 @@ type notices struct {
 	life  context.Context // of requests
 	kill  context.CancelFunc
 
-	mu       sync.Mutex // guards the fields below and all lanes
+	mu       sync.Mutex // guards the fields below
 	count    int
 	bytes    int64
 	ending   bool      // nothing is added, and unreachable endpoints are not awaited
 	fullSaid time.Time // time of the last log line about dropped notifications
-}
-
-// lane has the notifications about some clients, for one URL. A goroutine sends them while
-// there are any.
-type lane struct {
-	list    []notice
-	running bool
-}
-
-type notice struct {
-	endpoint *endpoint
-	body     []byte
 }
 
 func newNotices(p *Plugin) *notices {
@@ -53,7 +42,7 @@ func newNotices(p *Plugin) *notices {
 // add queues a notification about a session.
 func (n *notices) add(e *endpoint, id message.SessionID, body []byte) {
 	c := n.p.client.Load()
-	l := &e.target.lanes[maphash.String(n.seed, id.ClientID)%numLanes]
+	lane := &e.target.lanes[maphash.String(n.seed, id.ClientID)%numLanes]
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
@@ -65,11 +54,13 @@ func (n *notices) add(e *endpoint, id message.SessionID, body []byte) {
 	}
 	n.count++
 	n.bytes += int64(len(body))
-	l.list = append(l.list, notice{e, body})
-	if !l.running {
-		l.running = true
-		n.group.Go(func() { n.work(l) })
-	}
+	lane.Add(func() { // under n.mu, so that no goroutine starts after finish has begun to wait
+		n.send(e, body)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.count--
+		n.bytes -= int64(len(body))
+	})
 }
 
 // drop counts a notification for which there is no room; n.mu is held.
@@ -82,39 +73,16 @@ func (n *notices) drop(e *endpoint) {
 	}
 }
 
-// work sends the notifications of a lane.
-func (n *notices) work(l *lane) {
-	for {
-		n.mu.Lock()
-		if len(l.list) == 0 {
-			l.list, l.running = nil, false
-			n.mu.Unlock()
-			return
-		}
-		next := l.list[0]
-		n.mu.Unlock()
-		n.send(next)
-		n.mu.Lock()
-		l.list[0] = notice{}
-		l.list = l.list[1:]
-		n.count--
-		n.bytes -= int64(len(next.body))
-		n.mu.Unlock()
-	}
-}
-
 // send returns when the endpoint has the notification, or will not get it. One that does
 // not answer in time may have it.
-func (n *notices) send(x notice) {
+func (n *notices) send(e *endpoint, body []byte) {
 	for {
-		_, f := n.p.call(n.life, x.endpoint, x.body)
-		if f == nil || !f.away || f.slow || n.isEnding() || x.endpoint.target.removed.Load() {
+		_, f := n.p.call(n.life, e, body)
+		if f == nil || !f.away || f.slow || n.isEnding() || e.target.removed.Load() {
 			return
 		}
-		select {
-		case <-n.life.Done():
+		if !cadence.Pause(n.life, n.p.client.Load().RetryInterval) {
 			return
-		case <-time.After(n.p.client.Load().RetryInterval):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/serial"
 )
 
 // target is one URL, which may be registered for several hooks. Its circuit is open after
@@ -21,7 +22,8 @@ type target struct {
 	authorization string
 	// shown is the URL for logs and clients' refusals: no credentials, no query.
 	shown string
-	lanes [numLanes]lane // guarded by notices.mu
+	// lanes send the notifications, each those about some clients.
+	lanes [numLanes]serial.Tasks
 	// removed: no hook has it, so nothing waits for it.
 	removed atomic.Bool
 
@@ -35,8 +37,12 @@ type target struct {
 	lastAt   time.Time
 }
 
-func newTarget(u *url.URL) *target {
+// newTarget returns the target for a URL. spawn starts the goroutines of its lanes.
+func newTarget(u *url.URL, spawn func(run func())) *target {
 	t := &target{}
+	for i := range t.lanes {
+		t.lanes[i].Start(spawn)
+	}
 	plain := *u
 	if u.User != nil {
 		password, _ := u.User.Password()

@@ -153,7 +153,7 @@ func (p *Plugin) Register(e Endpoint) error {
 	}
 	t := p.targets[e.URL]
 	if t == nil {
-		t = newTarget(u)
+		t = newTarget(u, p.notices.group.Go)
 		p.targets[e.URL] = t
 	}
 	next[h] = append(slices.Clip(next[h]), &endpoint{Endpoint: e, hook: h, target: t})
