@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/latch"
 	"github.com/mqadmin/mqadmin/internal/message"
 )
 
@@ -70,14 +71,13 @@ type Log struct {
 	// clients has the events of clients, others all other ones, so that many reconnecting clients
 	// do not displace the loss of a member.
 	clients, others ring
-	next            uint64 // number of the next event; the first is 1
-	watched         bool
-	changed         chan struct{} // closed and replaced with the next event, while watched
+	next            uint64          // number of the next event; the first is 1
+	changed         latch.Broadcast // woken by each event
 }
 
 // New returns a Log that keeps the given number of events of clients, and as many others.
 func New(kept int) *Log {
-	return &Log{clients: ring{size: kept}, others: ring{size: kept}, next: 1, changed: make(chan struct{})}
+	return &Log{clients: ring{size: kept}, others: ring{size: kept}, next: 1}
 }
 
 // Add notes an event; its time is now.
@@ -94,11 +94,7 @@ func (l *Log) Add(e Event) {
 	}
 	r.put(numbered{l.next, e})
 	l.next++
-	if l.watched {
-		l.watched = false
-		close(l.changed)
-		l.changed = make(chan struct{})
-	}
+	l.changed.Wake()
 }
 
 // Read returns the events from a number on, oldest first, where to go on, and how many of
@@ -135,8 +131,7 @@ func (l *Log) Await(ctx context.Context, from uint64) (events []Event, next, los
 			l.mu.Unlock()
 			return events, next, lost
 		}
-		l.watched = true
-		changed := l.changed
+		changed := l.changed.Next()
 		l.mu.Unlock()
 		select {
 		case <-changed:

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/latch"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta/state"
 	"github.com/mqadmin/mqadmin/internal/metrics"
@@ -26,7 +27,7 @@ type Receiver struct {
 	opening       map[message.SessionID]bool // openExpected opens the queue
 	opened        *sync.Cond                 // opening has changed
 	transfers     map[message.SessionID]*transfer
-	nodeBack      chan struct{} // closed and replaced by Retry
+	nodeBack      latch.Broadcast // woken by Retry
 
 	moved, failures, forgotten *metrics.Counter
 }
@@ -36,7 +37,7 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 	r := &Receiver{
 		cfg: cfg, ctx: ctx,
 		registrations: map[message.SessionID]int{}, opening: map[message.SessionID]bool{},
-		transfers: map[message.SessionID]*transfer{}, nodeBack: make(chan struct{}),
+		transfers: map[message.SessionID]*transfer{},
 		moved:     cfg.Metrics.Counter("cluster_messages_moved", "Queued messages taken over from other nodes."),
 		failures:  cfg.Metrics.Counter("cluster_move_errors", "Attempts to take over a queue that failed; they are repeated."),
 		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Clients told that they have no session, though it goes on, as two former nodes of it could not be asked what they had in flight."),
@@ -160,8 +161,7 @@ func (r *Receiver) FetchFrom(node message.NodeID) {
 func (r *Receiver) Retry() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	close(r.nodeBack)
-	r.nodeBack = make(chan struct{})
+	r.nodeBack.Wake()
 }
 
 // Cancel stops fetching the messages of a session that was deleted or has moved to another node. It does

@@ -138,7 +138,7 @@ func (t *transfer) enter(s transferState) (nodeBack <-chan struct{}) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	t.state, t.served = s, t.served || s == incomplete
-	return t.r.nodeBack
+	return t.r.nodeBack.Next()
 }
 
 // reportAsked sends the first answers to the registration that waits for them. Later calls do nothing.

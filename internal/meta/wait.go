@@ -3,23 +3,22 @@ package meta
 import (
 	"context"
 	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/latch"
 )
 
 // watermark is an index that goroutines can wait for.
 type watermark struct {
 	mu      sync.Mutex
 	value   uint64
-	changed chan struct{}
+	changed latch.Broadcast
 }
 
 // get returns the value and a channel that closes at its next change.
 func (w *watermark) get() (uint64, <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.changed == nil {
-		w.changed = make(chan struct{})
-	}
-	return w.value, w.changed
+	return w.value, w.changed.Next()
 }
 
 // load returns the value.
@@ -49,15 +48,12 @@ func (w *watermark) reset(v uint64) {
 func (w *watermark) wake() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.set(w.value)
+	w.changed.Wake()
 }
 
 func (w *watermark) set(v uint64) {
 	w.value = v
-	if w.changed != nil {
-		close(w.changed)
-		w.changed = nil
-	}
+	w.changed.Wake()
 }
 
 // wait returns nil when the value has reached v, the error of ctx, or ErrClosed when stop closes.
