@@ -54,12 +54,12 @@ func TestLinesOfAClientThatCannotConnect(t *testing.T) {
 	if !ok {
 		t.Fatalf("%s does not show the search", page)
 	}
-	if *update {
+	if update {
 		writeFile(t, page, head+"$ grep client_id="+id+command+"\n"+found.String()+"```"+tail)
 		return
 	}
 	if d := cmp.Diff(timeless(shown), timeless(found.String())); d != "" {
-		t.Errorf("%s shows other lines (-update renews them): %s", page, d)
+		t.Errorf("%s shows other lines (UPDATE_GOLDEN=1 renews them): %s", page, d)
 	}
 }
 

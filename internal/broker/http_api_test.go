@@ -40,11 +40,11 @@ func key(t testing.TB, b *Broker, scope, role string) string {
 func compareFile(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
-	if *update {
+	if update {
 		writeFile(t, path, got)
 	}
 	if d := cmp.Diff(readFile(t, path), got); d != "" {
-		t.Errorf("%s (-update renews it): %s", path, d)
+		t.Errorf("%s (UPDATE_GOLDEN=1 renews it): %s", path, d)
 	}
 }
 

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,7 +16,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/peer"
 )
 
-var update = flag.Bool("update", os.Getenv("UPDATE_GOLDEN") != "", "write docs/metrics.md")
+// update makes the tests write docs/metrics.md.
+var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 // theirs is one of VerneMQ's metrics, a line of testdata/vernemq-metrics.tsv.
 type theirs struct {
@@ -134,7 +134,7 @@ func labelText(labels []metrics.Label) string {
 // hand, with text.
 func checkDoc(t *testing.T, text string) {
 	t.Helper()
-	const mark = "<!-- What follows is written by: go test ./internal/broker -run TestMetricsOfVerneMQ -update -->\n"
+	const mark = "<!-- What follows is written by: UPDATE_GOLDEN=1 go test ./internal/broker -run TestMetricsOfVerneMQ -->\n"
 	path := filepath.Join("..", "..", "docs", "metrics.md")
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -144,14 +144,14 @@ func checkDoc(t *testing.T, text string) {
 	if !ok {
 		t.Fatalf("%s has no line %q", path, mark)
 	}
-	if *update {
+	if update {
 		if err := os.WriteFile(path, []byte(intro+mark+text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
 	if d := cmp.Diff(text, rest); d != "" {
-		t.Errorf("%s is not up to date (-update renews it): %s", path, d)
+		t.Errorf("%s is not up to date (UPDATE_GOLDEN=1 renews it): %s", path, d)
 	}
 }
 

@@ -2,7 +2,6 @@ package config
 
 import (
 	"errors"
-	"flag"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,7 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/logging"
 )
 
-var update = flag.Bool("update", os.Getenv("UPDATE_GOLDEN") != "", "rewrite golden files and docs/configuration.md")
+// update makes the tests write golden files and docs/configuration.md.
+var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 // disk is a file system for Options.
 type disk map[string]string
@@ -194,7 +194,7 @@ func TestErrors(t *testing.T) {
 
 func golden(t *testing.T, file, got string) {
 	t.Helper()
-	if *update {
+	if update {
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -204,7 +204,7 @@ func golden(t *testing.T, file, got string) {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff(string(want), got); d != "" {
-		t.Errorf("%s (rewrite with -update):\n%s", file, d)
+		t.Errorf("%s (rewrite with UPDATE_GOLDEN=1):\n%s", file, d)
 	}
 }
 

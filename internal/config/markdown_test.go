@@ -158,7 +158,7 @@ Files with these start, unless the status says otherwise.
 
 `
 
-const markdownHead = "<!-- Generated from the table in internal/config: go test ./internal/config -update -->\n" + `# Configuration
+const markdownHead = "<!-- Generated from the table in internal/config: UPDATE_GOLDEN=1 go test ./internal/config -->\n" + `# Configuration
 
 The broker reads a file of ` + "`key = value`" + ` lines, VerneMQ's vernemq.conf among them. ` + "`broker chkconfig`" + ` checks
 it, ` + "`broker config effective`" + ` prints what holds, ` + "`broker config describe KEY`" + ` prints one entry of this page.

@@ -2,7 +2,6 @@ package console
 
 import (
 	"bytes"
-	"flag"
 	"image"
 	"image/color"
 	"image/png"
@@ -15,7 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/browser"
 )
 
-var update = flag.Bool("update", os.Getenv("UPDATE_GOLDEN") != "", "write the pictures of docs/operate.md")
+// update makes the tests write the pictures of docs/operate.md.
+var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 // TestPicturesOfDocs takes the pictures of docs/operate.md, of a cluster with names as on that page.
 func TestPicturesOfDocs(t *testing.T) {
@@ -32,7 +32,7 @@ func TestPicturesOfDocs(t *testing.T) {
 	} {
 		b.Picture("sample-"+p.name, p.path)
 		file := filepath.Join("..", "..", "docs", "console", p.name+".png")
-		if !*update {
+		if !update {
 			if info, err := os.Stat(file); err != nil || info.Size() > 100<<10 {
 				t.Errorf("%s is missing or larger than 100 KiB: %v", file, err)
 			}

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	update = flag.Bool("update", os.Getenv("UPDATE_GOLDEN") != "", "rewrite the golden files")
+	update = os.Getenv("UPDATE_GOLDEN") != ""
 	seeds  = flag.Uint64("seeds", 150, "crashes to try")
 )
 

@@ -3,7 +3,6 @@ package state
 import (
 	"bytes"
 	"encoding/hex"
-	"flag"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,7 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/meta/metapb"
 )
 
-var update = flag.Bool("update", os.Getenv("UPDATE_GOLDEN") != "", "rewrite the golden files")
+// update makes the tests write the golden files.
+var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 // samples returns one command of every kind.
 func samples() map[string]*metapb.Command {
@@ -78,7 +78,7 @@ func TestCommandsAreGolden(t *testing.T) {
 			t.Fatal(err)
 		}
 		path := filepath.Join("testdata", "command-v1-"+name+".hex")
-		if *update {
+		if update {
 			if err := os.MkdirAll("testdata", 0o755); err != nil {
 				t.Fatal(err)
 			}

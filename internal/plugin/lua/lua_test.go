@@ -3,7 +3,6 @@ package lua
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"strings"
@@ -21,7 +20,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 )
 
-var update = flag.Bool("update", os.Getenv("UPDATE_GOLDEN") != "", "write golden files")
+// update makes the tests write golden files.
+var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 // TestMistakes: each has one line in the log with file and line, and refuses its client alone.
 func TestMistakes(t *testing.T) {
@@ -255,7 +255,7 @@ func TestArguments(t *testing.T) {
 	p.chain.OnSessionExpired(id)
 	const golden = "testdata/arguments.golden"
 	got := strings.Join(lines, "\n") + "\n"
-	if *update {
+	if update {
 		if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
 		}

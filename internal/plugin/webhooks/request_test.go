@@ -2,7 +2,6 @@ package webhooks
 
 import (
 	"crypto/x509"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -21,7 +20,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 )
 
-var update = flag.Bool("update", os.Getenv("UPDATE_GOLDEN") != "", "write the golden files")
+// update makes the tests write the golden files.
+var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 // TestRequests compares the complete request of every hook with that of VerneMQ.
 func TestRequests(t *testing.T) {
@@ -60,7 +60,7 @@ func compareGolden(t *testing.T, got string) {
 	_, _ = fmt.Sscanln(got, &name)
 	got = got[len(name)+1:]
 	path := filepath.Join("testdata", "requests", name+".http")
-	if *update {
+	if update {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -2,7 +2,6 @@ package clustertest_test
 
 import (
 	"context"
-	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,7 +13,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-var updatePages = flag.Bool("update", os.Getenv("UPDATE_GOLDEN") != "", "write what the commands of docs/operate.md print into the page")
+// updatePages makes the tests write the output of the commands of docs/operate.md into the page.
+var updatePages = os.Getenv("UPDATE_GOLDEN") != ""
 
 // operatorPrelude is the reader's shell on one machine. The service is a process of the test, and
 // the directories of the package are those of the node.
@@ -152,7 +152,7 @@ func TestOperatePage(t *testing.T) {
 		}
 		return strings.Replace(block, m[3], fresh, 1)
 	})
-	if *updatePages {
+	if updatePages {
 		if err := os.WriteFile(page, []byte(now), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -171,7 +171,7 @@ func (o *operator) output(host, command, want string) (got string) {
 		return redrawn(text)
 	}
 	got = once()
-	if *updatePages {
+	if updatePages {
 		if strings.Contains(command, " show") { // earlier commands may still take effect
 			await(o.t, func() error { before := got; got = once(); return same(before, got) })
 		}

@@ -9,7 +9,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-var update = flag.Bool("update", os.Getenv("UPDATE_GOLDEN") != "", "write docs/conformance.md")
+// update makes the tests write docs/conformance.md.
+var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 func TestMain(m *testing.M) {
 	flag.Parse()
