@@ -194,9 +194,6 @@ func (c *Config) IsSet(key string) bool {
 	return c.Origin(key).Kind != FromDefault
 }
 
-// HasFile reports whether a file was read.
-func (c *Config) HasFile() bool { return c.hasFile }
-
 // LocalOnly reports that there is no file and no MQTT listener off loopback,
 // so that anonymous clients were allowed by default.
 func (c *Config) LocalOnly() bool { return c.local }

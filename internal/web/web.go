@@ -23,9 +23,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/rest"
 )
 
-// DefaultNamespace is the default of prometheus_namespace.
-const DefaultNamespace = "vernemq_"
-
 // Readiness says whether this node can serve.
 type Readiness interface {
 	// Node returns why this node cannot serve, such as "Node has not joined

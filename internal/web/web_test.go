@@ -17,6 +17,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// defaultNamespace is the default of prometheus_namespace.
+const defaultNamespace = "vernemq_"
+
 // fake is Readiness and Status.
 type fake struct {
 	node, offline []string
@@ -57,7 +60,7 @@ func TestMetrics(t *testing.T) {
 	reg.Counter("mqtt_publish_received", "another help", v5)
 	reg.Counter("mqtt_puback_sent", "PUBACK packets out", v5, metrics.Label{Name: "reason_code", Value: `a"b\`}).Inc()
 	reg.Gauge("retain_messages", "retained messages", func() int64 { return 7 })
-	h := newHandler(t, Config{Node: "VerneMQ@127.0.0.1", Namespace: DefaultNamespace, Metrics: reg, Readiness: &fake{}})
+	h := newHandler(t, Config{Node: "VerneMQ@127.0.0.1", Namespace: defaultNamespace, Metrics: reg, Readiness: &fake{}})
 	w := get(h, http.MethodGet, "/metrics")
 	want := `# HELP vernemq_mqtt_puback_sent PUBACK packets out
 # TYPE vernemq_mqtt_puback_sent counter
