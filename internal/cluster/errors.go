@@ -17,8 +17,8 @@ import (
 // same text.
 var errNoLeader = apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "the cluster has no leader with a majority, so its membership cannot change now; bring a majority of the members up first")
 
-// formerCodes are the status codes of nodes that neither send nor read google.rpc.ErrorInfo. They know no
-// other reasons.
+// formerCodes exists for nodes of the first release, which are members during a rolling upgrade. They neither
+// send nor read google.rpc.ErrorInfo, so the status code alone carries the reason. They know no other reasons.
 var formerCodes = map[pb.ErrorReason]codes.Code{
 	pb.ErrorReason_ERROR_REASON_NAME_TAKEN:        codes.AlreadyExists,
 	pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH:  codes.Unimplemented,

@@ -47,11 +47,13 @@ type Store struct {
 	modeSince time.Time
 	// node is the Raft instance with the committed state, nil for moments of a join.
 	node *node
-	// localState is read instead of the committed state while that may be outdated: from the start, and
-	// from the begin of a netsplit or a join. It ends in the mode following, when the committed state
-	// has all journalled commands and the index currentFrom, which the leader had applied when it
-	// answered.
-	localState  *state.State
+	// localState is a copy of the metadata that this node reads while the state that Raft has committed
+	// (node.state) may be outdated: after the start, and from the beginning of a netsplit, a join or a forced
+	// recovery. Changes that are accepted without a quorum are written to the journal and applied to this copy.
+	// It is nil otherwise. readCommittedIfCurrent drops it once the node follows a leader with a quorum, and
+	// the committed state has all commands of the journal and has reached currentFrom.
+	localState *state.State
+	// currentFrom is the index that the leader had applied when it confirmed its quorum to this node.
 	currentFrom uint64
 	// viewDelta has the changes since the provisional view.
 	viewDelta *viewDelta

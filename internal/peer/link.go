@@ -65,6 +65,16 @@ func newQueuedFrame(f *Frame, reply Reply) queuedFrame {
 }
 
 // link transfers frames to one member. Its buffer outlives connections.
+//
+// Each frame has a sequence number. While mu is free, these orders hold:
+//
+//	ackedSeq ≤ sentSeq < nextSeq
+//	firstSeq-1 ≤ writtenSeq < nextSeq
+//	ackedSeq < probeSeq ≤ sentSeq, unless probeSeq is 0
+//
+// ackedSeq, writtenSeq and nextSeq never fall. A new connection sets sentSeq back to the last frame that the
+// member has, so that later ones are sent again. ackedSeq and sentSeq may be below firstSeq: they begin at 0,
+// and the spool may hold frames of a former process.
 type link struct {
 	p      *Port
 	node   message.NodeID

@@ -14,6 +14,18 @@ import (
 
 // dispatch sends one message to one member of a shared group. Its mode says why, its pass which members
 // may get the message; DESIGN.md has a table of both.
+//
+// A dispatch is a loop that asks one member at a time, and continues in the callback with the answer:
+//
+//  1. findMember chooses a member. If none is left, finishRefused ends the dispatch.
+//  2. tryCurrent sends the message to the queue of that member, or over the link to its node. Before the
+//     first attempt, start checks whether a member has a resumed message already.
+//  3. onLocalAnswer or onRemoteAnswer ends the dispatch, or returns to step 1 through skipCurrent.
+//
+// The goroutine that calls the callback continues the loop: the sending one if the answer comes at once,
+// otherwise for example one of the message store or of the link. At most one answer is outstanding, so the
+// fields need no lock. Each step either leads to one further step or calls pending.finishDestination, so a
+// dispatch that has started finishes exactly once.
 type dispatch struct {
 	undelivered
 	router      *Router

@@ -10,12 +10,21 @@ import (
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
-// slot has the connections of a client id on this node. Manager.mu guards all slots.
+// slot has the connections of a client id on this node. Manager.mu guards all slots. The two fields
+// define the state:
+//
+//	state      conns  lock
+//	vacant     none   nil  the slot is deleted from Manager.slots
+//	reserved   none   set  a CONNECT or an administrative change runs for a session without a connection here
+//	connected  some   nil  the connections serve the session, or are ending
+//	changing   some   set  a CONNECT replaces or joins them, or completes; or an administrative change runs
+//
+// Only the holder of the lock adds a connection. A connection removes itself, without the lock.
 type slot struct {
 	// conns are the connections of the session, the newest first. Each is here from its registration until the
 	// Registrar has the end of the session, or until it detaches while others remain.
 	conns []*conn
-	lock  *slotLock // nil while the slot is not locked
+	lock  *slotLock // nil while no caller holds or awaits the lock
 }
 
 // slotLock serializes the CONNECTs of a client id and the administrative changes of its session. It is held for
