@@ -81,7 +81,7 @@ func (m model) step(rng *rand.Rand, b *Batch, next *uint64) {
 				delete(m.destinations, in.ID.String()+name)
 			} else {
 				if !ok {
-					in = Inbound{ID: message.ID{Sequence: *next, Origin: message.NodeID(id)}, Settling: true}
+					in = Inbound{ID: message.ID{Sequence: *next, Origin: message.NodeID(id)}, HasDestinationList: true}
 					b.PutDestination(in.ID, name)
 					m.destinations[in.ID.String()+name] = true
 				} else {

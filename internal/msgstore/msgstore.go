@@ -156,10 +156,9 @@ type Inbound struct {
 	ID message.ID
 	// Routed: every destination has the message, it must not be routed again.
 	Routed bool
-	// Settling: the destinations that have it were noted with Batch.PutDestination, so
-	// that one without a note has never had it. Not so in records of the first
-	// format.
-	Settling bool
+	// HasDestinationList: each destination that has the message was recorded with
+	// Batch.PutDestination, so any other has never had it. It is false in records of the first format.
+	HasDestinationList bool
 }
 
 // DedupKey identifies a message that a queue has received: an incarnation of a node, and a mark that

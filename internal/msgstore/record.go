@@ -161,16 +161,16 @@ func decodeHeader(b []byte) (header, error) {
 
 // Bits of the flags byte of an inbound record.
 const (
-	inboundRouted   = 0x01
-	inboundSettling = 0x02
+	inboundRouted  = 0x01
+	inboundHasList = 0x02
 )
 
 func (in Inbound) flags() (f byte) {
 	if in.Routed {
 		f |= inboundRouted
 	}
-	if in.Settling {
-		f |= inboundSettling
+	if in.HasDestinationList {
+		f |= inboundHasList
 	}
 	return f
 }
@@ -184,10 +184,10 @@ func decodeInbound(b []byte) (Inbound, error) {
 	d := decoder{b: b}
 	d.format(formatInbound)
 	flags := d.byte()
-	if flags&^(inboundRouted|inboundSettling) != 0 {
+	if flags&^(inboundRouted|inboundHasList) != 0 {
 		d.fail()
 	}
-	in := Inbound{Routed: flags&inboundRouted != 0, Settling: flags&inboundSettling != 0, ID: d.id()}
+	in := Inbound{Routed: flags&inboundRouted != 0, HasDestinationList: flags&inboundHasList != 0, ID: d.id()}
 	d.end()
 	if d.err != nil {
 		return Inbound{}, fmt.Errorf("inbound record: %w", d.err)

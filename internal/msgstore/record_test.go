@@ -91,7 +91,7 @@ func TestRecordFormat(t *testing.T) {
 func TestInboundFormat(t *testing.T) {
 	id := message.ID{Origin: 0xfeed, Incarnation: 3, Sequence: 9}
 	for name, in := range map[string]Inbound{
-		"inbound-v2-arrived": {ID: id, Settling: true},
+		"inbound-v2-arrived": {ID: id, HasDestinationList: true},
 		"inbound-v2-routed":  {ID: id, Routed: true},
 	} {
 		b := appendInbound(nil, in.flags(), in.ID)

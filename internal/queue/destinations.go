@@ -244,7 +244,7 @@ func (q *Queue) hasReceived(id message.ID, key uint64) bool {
 // list had ended.
 func (m *Manager) restoreDestinations() error {
 	err := m.cfg.Store.AllInbound(func(in msgstore.Inbound) bool {
-		if in.Settling {
+		if in.HasDestinationList {
 			m.destinations.openList(in.ID)
 		}
 		return true

@@ -115,7 +115,7 @@ func (q *Queue) importPart(b *msgstore.Batch, h Part, mark ImportPart) error {
 		q.m.inboundForgotten.Add(len(h.Inbound)) // see joinSession
 	default:
 		for pid, in := range h.Inbound {
-			in.Settling = false // its destination list is on the node that routed it
+			in.HasDestinationList = false // its destination list is on the node that routed it
 			b.PutInbound(q.id, pid, in)
 			q.inbound.restoreID(pid, in)
 		}

@@ -36,7 +36,7 @@ func (q *Queue) StoreInbound(pid uint16, id message.ID, done func(error)) {
 		if closed = q.closed; closed { // otherwise a new session with this id would inherit it
 			return nil
 		}
-		b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, Settling: true})
+		b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, HasDestinationList: true})
 		return func(err error) {
 			q.mu.Lock()
 			if m := q.inbound.findMessage(pid, id); m != nil && err == nil {
@@ -90,7 +90,7 @@ func (q *Queue) FinishRouting(pid uint16, id message.ID, r RoutingResult) {
 func (q *Queue) saveRouted(pid uint16, id message.ID) {
 	q.commit(func(b *msgstore.Batch) func(error) {
 		if q.inbound.isRouted(pid, id) && !q.closed {
-			b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, Routed: true, Settling: true})
+			b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, Routed: true, HasDestinationList: true})
 		}
 		return nil
 	})
