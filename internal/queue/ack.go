@@ -61,7 +61,7 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, complete bo
 // q.mu is held.
 func (q *Queue) completeEntry(e *entry) {
 	q.inflight.removeEntry(e)
-	e.releaseCopy()
+	e.deleteCopy()
 	if e.owned {
 		e.msg.Release()
 	}
@@ -82,7 +82,7 @@ func (q *Queue) recordPubrec(e *entry, b *msgstore.Batch) func(error) {
 	e.state = entryReceived
 	q.inflight.setOrder(e)
 	q.inflight.queuePacket(e)
-	e.releaseCopy()
+	e.deleteCopy()
 	if e.seq == 0 {
 		return nil
 	}

@@ -9,15 +9,15 @@ type Copy interface {
 	// reach another member after that. answer is called once; false means that another
 	// member has the message.
 	Ask(answer func(bool))
-	// Release reports that the copy is not needed: the client has the message, or no client
+	// Delete has the other node delete the copy, because the client has the message, or no client
 	// will get it.
-	Release()
+	Delete()
 }
 
-// releaseCopy releases the copy that another node keeps of e.
-func (e *entry) releaseCopy() {
+// deleteCopy deletes the copy that another node keeps of e.
+func (e *entry) deleteCopy() {
 	if e.copy != nil {
-		e.copy.Release()
+		e.copy.Delete()
 		e.copy = nil
 	}
 }

@@ -37,12 +37,12 @@ func (q *Queue) Deliver(d Delivery, done func(error)) { q.deliver(&d, done) }
 
 // deliver implements Deliver. It does not keep d.
 func (q *Queue) deliver(d *Delivery, done func(error)) {
-	if c := d.Copy; q.stored && c != nil { // the session has become durable: the copy is released once the message is on disk
+	if c := d.Copy; q.stored && c != nil { // the session has become durable: the copy is deleted once the message is on disk
 		d.Copy = nil
 		onStored := done
 		done = func(err error) {
 			if err == nil {
-				c.Release()
+				c.Delete()
 			}
 			onStored(err)
 		}
@@ -168,7 +168,7 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 		q.m.expired.Inc()
 		q.reportDrop(loss.Expired, d.Message)
 		if d.Copy != nil {
-			d.Copy.Release()
+			d.Copy.Delete()
 		}
 		return nil, nil
 	}

@@ -122,7 +122,7 @@ func (q *Queue) endMessages(redispatched bool) (forOthers []Delivery) {
 		case e.seq == 0 && e.group != "" && wasSent:
 			q.m.sharedLost.Inc()
 		}
-		e.releaseCopy()
+		e.deleteCopy()
 		q.m.unhandled.Inc()
 		q.reportLoss(loss.SessionEnded, e.msg)
 	}

@@ -123,7 +123,7 @@ func (q *Queue) dropEntry(e *entry) {
 // discardEntry deletes a message that is not in the backlog any more, and reports it. q.mu is held.
 func (q *Queue) discardEntry(e *entry, why loss.Reason) {
 	e.state = entryRemoved
-	e.releaseCopy()
+	e.deleteCopy()
 	if e.seq != 0 {
 		q.deleteStored(e.seq)
 	}

@@ -60,13 +60,13 @@ func (q *Queue) removeUnstored(report func(*message.Message)) {
 	for _, e := range q.inflight.entries() {
 		if e.seq == 0 && e.state < entrySent {
 			q.inflight.removeEntry(e)
-			e.releaseCopy()
+			e.deleteCopy()
 			report(e.msg)
 		}
 	}
 	q.backlog.memory.Filter(func(e *entry) bool {
 		if e.seq == 0 {
-			e.releaseCopy()
+			e.deleteCopy()
 			report(e.msg)
 		}
 		return e.seq != 0

@@ -126,15 +126,15 @@ func TestCleanSessionThatMoved(t *testing.T) {
 
 // copyOf is a Copy whose answer the test gives.
 type copyOf struct {
-	asked    func(bool)
-	released int
+	asked   func(bool)
+	deleted int
 }
 
 func (c *copyOf) Ask(answer func(bool)) { c.asked = answer }
-func (c *copyOf) Release()              { c.released++ }
+func (c *copyOf) Delete()               { c.deleted++ }
 
 // TestCopy: a QoS 2 message of which another node keeps a copy is sent after that node
-// agrees, and the copy is released when the client has the message.
+// agrees, and the copy is deleted when the client has the message.
 func TestCopy(t *testing.T) {
 	r := newRig(t, false)
 	defer r.stop()
@@ -156,12 +156,12 @@ func TestCopy(t *testing.T) {
 	}
 	r.must(a.Pubrec(out[0].PacketID, false))
 	r.must(a.Puback(out[1].PacketID))
-	if copies[0].released != 0 || copies[1].released != 1 || copies[2].released != 1 {
-		t.Errorf("released: %+v %+v %+v", copies[0], copies[1], copies[2])
+	if copies[0].deleted != 0 || copies[1].deleted != 1 || copies[2].deleted != 1 {
+		t.Errorf("deleted: %+v %+v %+v", copies[0], copies[1], copies[2])
 	}
 	r.must(a.Pubcomp(out[0].PacketID))
-	if copies[1].released != 1 {
-		t.Error("released twice")
+	if copies[1].deleted != 1 {
+		t.Error("deleted twice")
 	}
 }
 
@@ -176,7 +176,7 @@ func (c endingCopy) Ask(func(bool)) {
 	}()
 	<-done
 }
-func (endingCopy) Release() {}
+func (endingCopy) Delete() {}
 
 // TestCopyOfASessionThatEnds: a session may end while the nodes with its copies
 // are asked one after the other.

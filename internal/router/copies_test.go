@@ -131,8 +131,8 @@ func TestCopyUntilAcknowledged(t *testing.T) {
 		if !allowed {
 			t.Error("the message may not be written")
 		}
-		got[1].Copy.Release()
-		got[2].Copy.Release()
+		got[1].Copy.Delete()
+		got[2].Copy.Delete()
 		synctest.Wait()
 		if got := n.one.copies.Count(); got != 0 {
 			t.Errorf("%d copies are left", got)

@@ -145,13 +145,13 @@ func (r *Router) enqueueDirect(f peer.Frame, remote *copies.Remote, w *netio.Rou
 }
 
 // forwardToOwner sends a frame for one session to the session's owner. That is a durable session, which
-// stores the message, so the copy of the first sender is released then; remote may be nil.
+// stores the message, so the copy of the first sender is deleted then; remote may be nil.
 func (r *Router) forwardToOwner(f peer.Frame, remote *copies.Remote, done func(peer.Code)) {
 	phase := r.routing.enter()
 	defer r.routing.leave(phase)
 	onAnswer := func(code peer.Code) {
 		if remote != nil && code == peer.CodeAccepted {
-			remote.Release()
+			remote.Delete()
 		} else if remote != nil {
 			remote.Forget()
 		}

@@ -93,7 +93,7 @@ func (r *Router) Redispatch(except message.SessionID, d queue.Delivery, stored b
 	}
 	onEnd := func(err error) {
 		if err == nil && d.Copy != nil {
-			d.Copy.Release()
+			d.Copy.Delete()
 		}
 		r.redispatching.leave(phase)
 		done(err)

@@ -10,7 +10,7 @@
 //	Keep, then the message ─────────────▶ Track
 //	       ◀───────────────── AskToSend   Ask, only for QoS 2
 //	Allow, or after a redispatch Deny ──▶
-//	Remove ◀─────────────────── Release   Release, when the client has the message
+//	Remove ◀──────────────────── Delete   Delete, when the client has the message
 //
 //	Find ───────────────────────────────▶ after a lost answer or a restart
 //	redispatch ◀────────────── NotFound

@@ -20,7 +20,7 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 	remote, allowed := two.Track(peer.Identity{Node: 1}, &f), false
 	remote.Ask(func(ok bool) { allowed = ok })
-	remote.Release()
+	remote.Delete()
 	if !allowed || one.Count() != 0 || one.bytes[2] != 0 || len(two.remote) != 0 {
 		t.Errorf("allowed %v, %d copies of %d bytes, %d known to the other node", allowed, one.Count(), one.bytes[2], len(two.remote))
 	}
@@ -29,7 +29,7 @@ func TestNothingIsLeft(t *testing.T) {
 func TestNotesRoundTrip(t *testing.T) {
 	want := []Note{
 		{AskToSend, Key{message.ID{Origin: 1, Incarnation: 2, Sequence: 3}, "g", "a/#"}, 7},
-		{Release, Key{message.ID{Sequence: 1 << 60}, "", ""}, 0},
+		{Delete, Key{message.ID{Sequence: 1 << 60}, "", ""}, 0},
 	}
 	b := AppendNotes(nil, want)
 	got, err := DecodeNotes(b)

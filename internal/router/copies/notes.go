@@ -12,16 +12,16 @@ import (
 type Kind byte
 
 const (
-	// Release says that the client has received the message, or that nobody needs it any more. The receiver
+	// Delete says that the client has received the message, or that nobody needs it any more. The receiver
 	// deletes its copy.
-	Release Kind = 1
+	Delete Kind = 1
 	// AskToSend asks for permission to send a QoS 2 message to the client. The answer is Allow or Deny.
 	AskToSend Kind = 2
 	// Allow permits the receiver to send the message.
 	Allow Kind = 3
 	// Deny says that another member has the message.
 	Deny Kind = 4
-	// Find asks whether a node still has a message. It answers NotFound, or nothing: then Release
+	// Find asks whether a node still has a message. It answers NotFound, or nothing: then Delete
 	// follows later.
 	Find Kind = 5
 	// NotFound answers Find.
@@ -56,7 +56,7 @@ func (t *Table) OnNote(from message.NodeID, n Note) {
 		t.cfg.SendNote(from, Note{Kind: answer, Key: n.Key})
 	case n.Kind == Find && remote == nil:
 		t.cfg.SendNote(from, Note{Kind: NotFound, Key: n.Key})
-	case n.Kind == Release:
+	case n.Kind == Delete:
 		kept.Remove()
 	case n.Kind == NotFound:
 		kept.redispatch()

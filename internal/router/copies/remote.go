@@ -39,10 +39,10 @@ func (r *Remote) Forget() {
 	delete(r.table.remote, r.remoteKey)
 }
 
-// Release implements queue.Copy: the other node deletes its copy.
-func (r *Remote) Release() {
+// Delete implements queue.Copy: the other node deletes its copy.
+func (r *Remote) Delete() {
 	r.Forget()
-	r.table.cfg.SendNote(r.node, Note{Kind: Release, Key: r.Key})
+	r.table.cfg.SendNote(r.node, Note{Kind: Delete, Key: r.Key})
 }
 
 // Ask implements queue.Copy: it asks the other node for permission to send the message. If that node has
