@@ -188,7 +188,7 @@ func New(cfg Config) *Cluster {
 
 func (c *Cluster) initHandover() {
 	cfg := handover.Config{
-		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.Up, Client: c.clientOf, Streams: c.cfg.Router, Ending: &c.ending, NameOf: c.nameOf,
+		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.clientOf, Streams: c.cfg.Router, Ending: &c.ending, NameOf: c.nameOf,
 		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PartSize: queue.PartSize, Go: c.wg.Go, Schedule: c.addTask,
 		Metrics: c.cfg.Metrics, Logger: c.log,
 	}
@@ -199,7 +199,7 @@ func (c *Cluster) initHandover() {
 func (c *Cluster) Run(ctx context.Context) error {
 	c.refreshMembers()
 	for _, m := range c.cfg.Meta.Members() {
-		if m.ID != c.cfg.Self && !c.cfg.Port.Up(m.ID) {
+		if m.ID != c.cfg.Self && !c.cfg.Port.IsUp(m.ID) {
 			c.cfg.Meta.OnLinkChange(m.ID, false) // until OnLink reports the link
 		}
 	}

@@ -308,7 +308,7 @@ func TestDisconnectOnTheOwner(t *testing.T) {
 	}
 	a.stop()
 	await(t, "the link is down", func() error {
-		if b.port.Up(a.cfg.Self) {
+		if b.port.IsUp(a.cfg.Self) {
 			return errors.New("it is up")
 		}
 		return nil
@@ -497,7 +497,7 @@ func TestForgetLeader(t *testing.T) {
 	})
 	a.stop()
 	await(t, "the leader is gone", func() error { // another may be there already, or not
-		if b.port.Up(a.cfg.Self) {
+		if b.port.IsUp(a.cfg.Self) {
 			return errors.New("it is there")
 		}
 		return nil

@@ -23,7 +23,7 @@ func TestAbsentMemberKeepsTheSource(t *testing.T) {
 	a.queues.add(r.ID, 7)
 	c.stop()
 	await(t, "the dead node's links are down", func() error {
-		if a.port.Up(c.cfg.Self) || b.port.Up(c.cfg.Self) {
+		if a.port.IsUp(c.cfg.Self) || b.port.IsUp(c.cfg.Self) {
 			return errors.New("one is up")
 		}
 		return nil

@@ -85,7 +85,7 @@ func (c *Cluster) awaitFullMember(ctx context.Context) {
 	defer cancel()
 	cadence.Await(ctx, 10*time.Millisecond, func() bool {
 		voters := c.cfg.Meta.Status().Voters
-		isUnlinked := func(m *state.Member) bool { return m.ID != c.cfg.Self && m.Up && !c.cfg.Port.Up(m.ID) }
+		isUnlinked := func(m *state.Member) bool { return m.ID != c.cfg.Self && m.Up && !c.cfg.Port.IsUp(m.ID) }
 		return (slices.Contains(voters, c.cfg.Self) || len(voters) >= meta.MaxVoters) && !slices.ContainsFunc(c.cfg.Meta.Members(), isUnlinked)
 	})
 }

@@ -50,7 +50,7 @@ func (c *Cluster) Leave(ctx context.Context, r *pb.LeaveClusterRequest, progress
 		return pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN, c.startRecovery(ctx, r, progress)
 	case target.ID == c.cfg.Self:
 		return outcome, c.leaveSelf(ctx, r, progress)
-	case c.cfg.Port.Up(target.ID):
+	case c.cfg.Port.IsUp(target.ID):
 		return outcome, c.leaveRemote(ctx, target, r, progress)
 	}
 	return pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN, c.removeUnreachable(ctx, target, r, progress)
@@ -142,7 +142,7 @@ func (c *Cluster) awaitLeader(ctx context.Context) bool {
 		if st.Quorum {
 			return true
 		}
-		if !c.hasMajority(st.Voters, c.cfg.Port.Up) || !cadence.Sleep(ctx, electionPoll) {
+		if !c.hasMajority(st.Voters, c.cfg.Port.IsUp) || !cadence.Sleep(ctx, electionPoll) {
 			return false
 		}
 	}
@@ -250,7 +250,7 @@ func (c *Cluster) cancelLeave(ctx context.Context, target *state.Member) error {
 		defer c.membershipMu.Unlock()
 		return c.resumeService()
 	}
-	if !c.cfg.Port.Up(target.ID) {
+	if !c.cfg.Port.IsUp(target.ID) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, target.Name+" cannot be reached; it takes connections as soon as it is started")
 	}
 	_, err := c.clientOf(target.ID).Resume(ctx, &clusterpb.ResumeRequest{})

@@ -91,7 +91,7 @@ func (c *Cluster) takeOverUnowned() {
 func (c *Cluster) findNewOwners() []message.NodeID {
 	var out []message.NodeID
 	for _, m := range c.cfg.Meta.Members() {
-		if (m.ID == c.cfg.Self && !c.cordoned.Load()) || (m.ID != c.cfg.Self && c.cfg.Port.Up(m.ID)) {
+		if (m.ID == c.cfg.Self && !c.cordoned.Load()) || (m.ID != c.cfg.Self && c.cfg.Port.IsUp(m.ID)) {
 			out = append(out, m.ID)
 		}
 	}
@@ -177,7 +177,7 @@ func (c *Cluster) takeOver(ctx context.Context, id message.SessionID) (int64, er
 	case old.Owner == c.cfg.Self:
 		c.receiver.StartOrRetry(old)
 		return 0, nil
-	case old.IsConnected() && c.cfg.Port.Up(old.Owner):
+	case old.IsConnected() && c.cfg.Port.IsUp(old.Owner):
 		return 0, nil
 	}
 	defer c.receiver.BeginRegistration(id)()

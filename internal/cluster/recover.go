@@ -123,7 +123,7 @@ func (c *Cluster) probeMembers(ctx context.Context, members []*state.Member) (up
 			answers := err == nil && remote.Node == m.ID
 			mu.Lock()
 			defer mu.Unlock()
-			if up[m.ID] = answers || c.cfg.Port.Up(m.ID); answers && remote.Generation.Number > own.Number {
+			if up[m.ID] = answers || c.cfg.Port.IsUp(m.ID); answers && remote.Generation.Number > own.Number {
 				later = m.Name
 			}
 		})

@@ -181,7 +181,7 @@ func (c *Cluster) Disconnect(ctx context.Context, r *pb.DisconnectSessionRequest
 
 // disconnectOn closes the connection of a session on another member, through its admin API.
 func (c *Cluster) disconnectOn(ctx context.Context, owner message.NodeID, id message.SessionID) (*pb.DisconnectSessionResponse, error) {
-	if name := c.nameOf(owner); !c.cfg.Port.Up(owner) {
+	if name := c.nameOf(owner); !c.cfg.Port.IsUp(owner) {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
 			fmt.Sprintf("%s, which has the session of %s, cannot be reached", name, id), "client_id", id.ClientID, "node", name)
 	}

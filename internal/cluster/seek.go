@@ -148,7 +148,7 @@ func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error 
 	if m == nil {
 		return nil
 	}
-	if m.ID == c.cfg.Self || m.Up || c.cfg.Port.Up(m.ID) {
+	if m.ID == c.cfg.Self || m.Up || c.cfg.Port.IsUp(m.ID) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running, or was a moment ago; if it is another machine, set another nodename", m.Name))
 	}
 	c.log.Warn("a node has come back without its disk and takes the place of the former one", "node", m.Name, "former", m.ID, "new", by.Node)

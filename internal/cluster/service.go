@@ -59,7 +59,7 @@ func (s *service) Describe(context.Context, *clusterpb.DescribeRequest) (*cluste
 func (c *Cluster) describeMembers() (list []*clusterpb.Member) {
 	for _, m := range c.cfg.Meta.Members() {
 		list = append(list, &clusterpb.Member{
-			Id: uint64(m.ID), Name: m.Name, Address: m.Address, Version: m.Version, Running: m.ID == c.cfg.Self || c.cfg.Port.Up(m.ID),
+			Id: uint64(m.ID), Name: m.Name, Address: m.Address, Version: m.Version, Running: m.ID == c.cfg.Self || c.cfg.Port.IsUp(m.ID),
 		})
 	}
 	return list
@@ -109,7 +109,7 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("%s runs version %s, which does not know everything that this cluster's metadata may hold; upgrade it first", m.GetName(), m.GetVersion()))
 	}
 	if old := c.findSameName(m.GetName(), message.NodeID(m.GetId())); old != nil {
-		if old.Up && (old.ID == c.cfg.Self || c.cfg.Port.Up(old.ID)) {
+		if old.Up && (old.ID == c.cfg.Self || c.cfg.Port.IsUp(old.ID)) {
 			return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running; set another nodename and restart", old.Name))
 		}
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a former member named %s is still in the cluster (its disk was wiped or it is another machine); remove it first on a running member: mqadmin cluster leave node=%s", old.Name, old.Name))

@@ -85,7 +85,7 @@ func newWorld(t *testing.T) *world {
 		}
 		n.queues.Start()
 		cfg := Config{
-			Self: n.id, Queues: hookedQueues{n.queues, n}, Metadata: w, IsUp: n.Up, Client: n.client, Streams: n, Ending: new(EndingSessions), NameOf: func(id message.NodeID) string { return fmt.Sprintf("n%d", id) }, QueueOptions: unlimited,
+			Self: n.id, Queues: hookedQueues{n.queues, n}, Metadata: w, IsUp: n.IsUp, Client: n.client, Streams: n, Ending: new(EndingSessions), NameOf: func(id message.NodeID) string { return fmt.Sprintf("n%d", id) }, QueueOptions: unlimited,
 			Timeout: func() time.Duration { return n.timeout }, PartSize: 2, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
 		}
 		n.receiver, n.sender = NewReceiver(ctx, cfg), NewSender(cfg)
@@ -182,7 +182,7 @@ func (w *world) SetHalf(_ context.Context, _ message.SessionID, _ message.Epoch,
 
 var errDown = errors.New("the node is down")
 
-func (n *node) Up(to message.NodeID) bool {
+func (n *node) IsUp(to message.NodeID) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return !n.down[to]
@@ -199,7 +199,7 @@ func (n *node) client(to message.NodeID) clusterpb.ClusterServiceClient {
 }
 
 func (c calls) Pull(ctx context.Context, req *clusterpb.PullRequest, _ ...grpc.CallOption) (*clusterpb.PullResponse, error) {
-	if !c.from.Up(c.to.id) {
+	if !c.from.IsUp(c.to.id) {
 		return nil, errDown
 	}
 	if fn := c.to.onHandOver.Swap(nil); fn != nil {
@@ -209,7 +209,7 @@ func (c calls) Pull(ctx context.Context, req *clusterpb.PullRequest, _ ...grpc.C
 }
 
 func (c calls) Mark(ctx context.Context, req *clusterpb.MarkRequest, _ ...grpc.CallOption) (*clusterpb.MarkResponse, error) {
-	if !c.from.Up(c.to.id) {
+	if !c.from.IsUp(c.to.id) {
 		return nil, errDown
 	}
 	return &clusterpb.MarkResponse{}, c.to.SendMark(ctx, c.from.id, req.GetIndex())

@@ -28,7 +28,7 @@ func pair(t *testing.T, f *fabric, sender func(*testConfig)) (*Port, *inbox) {
 	two.SetMembers([]Member{member(1), member(2)})
 	one.SetMembers([]Member{member(1), member(2)})
 	pass(time.Second)
-	if !one.Up(2) {
+	if !one.IsUp(2) {
 		t.Fatal("link did not come up")
 	}
 	return one, in
@@ -234,7 +234,7 @@ func TestDeadPeerIsNoticed(t *testing.T) {
 		pass(time.Minute) // nothing happens: pings keep it up
 		began := time.Now()
 		f.freeze()
-		for one.Up(2) {
+		for one.IsUp(2) {
 			pass(10 * time.Millisecond)
 		}
 		if d := time.Since(began); d > 1500*time.Millisecond {
@@ -259,7 +259,7 @@ func TestLinkWithoutAcknowledgements(t *testing.T) {
 		out := newOutcomes()
 		began := time.Now()
 		one.Send(2, publish("a", 1), out.of("a"))
-		for one.Up(2) {
+		for one.IsUp(2) {
 			pass(10 * time.Millisecond)
 		}
 		if d := time.Since(began); d < 2*time.Second || d > 2700*time.Millisecond {
@@ -300,7 +300,7 @@ func TestReceiverHoldsTheSourceBack(t *testing.T) {
 		if n := len(in.topics()); n != receiveWindow>>20 {
 			t.Errorf("took %d frames of 1 MiB with a window of %d bytes", n, receiveWindow)
 		}
-		if !one.Up(2) {
+		if !one.IsUp(2) {
 			t.Error("a receiver that holds back was taken for dead")
 		}
 		for range 50 {

@@ -15,13 +15,13 @@ func TestMovedMemberIsDialledWhereItIs(t *testing.T) {
 		two := startPort(t, f, 2, func(c *testConfig) { c.Receiver, c.Identity.Address = newInbox(), moved })
 		one.SetMembers([]Member{member(1), member(2)})
 		pass(time.Second)
-		if one.Up(2) {
+		if one.IsUp(2) {
 			t.Fatal("reached without having heard of it")
 		}
 		two.SetMembers([]Member{member(1), member(2)})
 		pass(10 * time.Second)
-		if !one.Up(2) || !two.Up(1) {
-			t.Fatalf("up: %v %v", one.Up(2), two.Up(1))
+		if !one.IsUp(2) || !two.IsUp(1) {
+			t.Fatalf("up: %v %v", one.IsUp(2), two.IsUp(1))
 		}
 		if a, id := one.resolveTarget(nodeAddr(2)); a != moved || id != 2 {
 			t.Errorf("the former address leads to %s, node %v", a, id)
@@ -30,8 +30,8 @@ func TestMovedMemberIsDialledWhereItIs(t *testing.T) {
 		now.Address = moved
 		one.SetMembers([]Member{member(1), now})
 		pass(time.Second)
-		if a, id := one.resolveTarget(moved); a != moved || id != 2 || !one.Up(2) {
-			t.Errorf("with the members corrected: %s, node %v, up %v", a, id, one.Up(2))
+		if a, id := one.resolveTarget(moved); a != moved || id != 2 || !one.IsUp(2) {
+			t.Errorf("with the members corrected: %s, node %v, up %v", a, id, one.IsUp(2))
 		}
 		one.SetMembers([]Member{member(1)})
 		if _, ok := one.Address(2); ok {

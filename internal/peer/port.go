@@ -147,8 +147,8 @@ func (p *Port) SetReceiver(r Receiver) {
 	close(p.receiverReady)
 }
 
-// Up reports whether the link to the node is connected.
-func (p *Port) Up(node message.NodeID) bool {
+// IsUp reports whether the link to the node is connected.
+func (p *Port) IsUp(node message.NodeID) bool {
 	l := p.link(node)
 	return l != nil && l.isUp()
 }

@@ -184,7 +184,7 @@ func BenchmarkLink(b *testing.B) {
 	}
 	ctx, cancel := context.WithTimeout(b.Context(), 10*time.Second)
 	defer cancel()
-	for !one.Up(2) && ctx.Err() == nil {
+	for !one.IsUp(2) && ctx.Err() == nil {
 		time.Sleep(time.Millisecond)
 	}
 	b.ReportAllocs()

@@ -81,7 +81,7 @@ func (r *Router) awaitAllRetained() {
 		case from := <-answers:
 			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return n == from })
 		case <-time.After(linkCheckInterval):
-			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return !r.cfg.Links.Up(n) })
+			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return !r.cfg.Links.IsUp(n) })
 		case <-ctx.Done():
 			return
 		}

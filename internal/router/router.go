@@ -53,7 +53,7 @@ type Queues interface {
 type Links interface {
 	Send(to message.NodeID, f peer.Frame, done func(peer.Code, error))
 	Forward(to message.NodeID, f peer.Frame, reply peer.Reply)
-	Up(node message.NodeID) bool
+	IsUp(node message.NodeID) bool
 	// Linked lists the nodes whose link is up.
 	Linked() []message.NodeID
 	// OfferSpooled calls offer with the spooled frames for an unreachable node. written reports that the

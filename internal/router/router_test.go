@@ -85,7 +85,7 @@ func (f *fakeQueues) names() []string {
 type fakeLinks struct {
 	answer func(to message.NodeID, f peer.Frame) (peer.Code, error)
 	down   map[message.NodeID]bool
-	asked  int // number of calls of Up
+	asked  int // number of calls of IsUp
 	linked []message.NodeID
 	mu     sync.Mutex
 	sent   []peer.Frame
@@ -110,7 +110,7 @@ func (f *fakeLinks) Forward(to message.NodeID, fr peer.Frame, reply peer.Reply) 
 	f.Send(to, fr, func(code peer.Code, err error) { reply.Answer(code, err, nil) })
 }
 
-func (f *fakeLinks) Up(n message.NodeID) bool {
+func (f *fakeLinks) IsUp(n message.NodeID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.asked++

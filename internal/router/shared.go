@@ -201,7 +201,7 @@ func (r *Router) tierOf(k rankKey, policy Policy) (tier int, ok bool) {
 	if !k.online {
 		tier |= tierOffline
 	}
-	if !here && !r.cfg.Links.Up(k.node) {
+	if !here && !r.cfg.Links.IsUp(k.node) {
 		tier |= tierUnreachable
 	}
 	return tier, true

@@ -34,7 +34,7 @@ func (p Peers) Names() []string {
 func (p Peers) Conn(ctx context.Context, name string) (grpc.ClientConnInterface, error) {
 	for _, m := range p.Meta.Members() {
 		if m.Name == name {
-			if !p.Port.Up(m.ID) {
+			if !p.Port.IsUp(m.ID) {
 				return nil, errors.New("no link to the node")
 			}
 			return p.Port.Conn(ctx, m.ID)

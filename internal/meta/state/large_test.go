@@ -70,7 +70,7 @@ func (l links) Forward(to message.NodeID, f peer.Frame, reply peer.Reply) {
 func (l links) Send(to message.NodeID, f peer.Frame, done func(peer.Code, error)) {
 	l.of.all[to].Receive(peer.Identity{Node: l.of.id}, f, func(c peer.Code) { done(c, nil) })
 }
-func (links) Up(message.NodeID) bool { return true }
+func (links) IsUp(message.NodeID) bool { return true }
 
 // startRouters returns a state machine and the routers of its members 1 and 2 and of another node.
 func startRouters(t testing.TB) (*state.Machine, map[message.NodeID]*member) {
