@@ -18,7 +18,7 @@ import (
 func (b *Broker) exportMetrics(ctx context.Context, group *errgroup.Group) {
 	tree := systree.New(systree.Config{
 		Node: b.name, Settings: b.systreeSettings, Samples: b.metrics.Samples,
-		Ready: b.router.Ready, Publish: func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) }, Metrics: b.metrics, Logger: b.log.With("part", "systree"),
+		IsReady: b.router.IsReady, Publish: func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) }, Metrics: b.metrics, Logger: b.log.With("part", "systree"),
 	})
 	pusher := graphite.New(graphite.Config{
 		Settings: b.graphiteSettings, Samples: b.metrics.Samples,

@@ -115,7 +115,7 @@ func (b *Broker) awaitQuorum(ctx context.Context) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		if st := b.meta.Status(); st.Quorum && !st.Provisional && b.router.Ready() {
+		if st := b.meta.Status(); st.Quorum && !st.Provisional && b.router.IsReady() {
 			break
 		}
 		select {

@@ -234,8 +234,8 @@ func (r *Router) registerMetrics(m *metrics.Registry) {
 // filters.
 const bytesPerEntry = 180
 
-// Ready reports whether the routing tables were loaded.
-func (r *Router) Ready() bool { return r.ready.Load() }
+// IsReady reports whether the routing tables were loaded.
+func (r *Router) IsReady() bool { return r.ready.Load() }
 
 // Publish routes m. done is called exactly once, possibly before Publish returns, when every
 // destination has stored m or has dropped it because of a configured limit.

@@ -33,8 +33,8 @@ type Config struct {
 	Settings func() Settings
 	// Samples returns the metrics to publish.
 	Samples func() []metrics.Sample
-	// Ready reports whether messages can be routed yet.
-	Ready func() bool
+	// IsReady reports whether messages can be routed yet.
+	IsReady func() bool
 	// Publish routes a message, with or without a majority; done is called once.
 	Publish func(m *message.Message, done func(error))
 	Metrics *metrics.Registry
@@ -84,7 +84,7 @@ func (t *Tree) Run(ctx context.Context) {
 		}
 		s := t.cfg.Settings()
 		due := time.Until(last.Add(s.Interval))
-		if s.Enabled && due <= 0 && t.cfg.Ready() {
+		if s.Enabled && due <= 0 && t.cfg.IsReady() {
 			last, due = time.Now(), s.Interval
 			t.round(s)
 		}

@@ -63,7 +63,7 @@ func start(t *testing.T, s *sink, node string, reg *metrics.Registry) {
 	tree := New(Config{
 		Node: node, Samples: reg.Samples, Publish: s.publish, Metrics: reg,
 		Settings: func() Settings { s.mu.Lock(); defer s.mu.Unlock(); return s.settings },
-		Ready:    func() bool { s.mu.Lock(); defer s.mu.Unlock(); return s.ready },
+		IsReady:  func() bool { s.mu.Lock(); defer s.mu.Unlock(); return s.ready },
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

@@ -54,7 +54,7 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 
 // Ping implements admin.Node.
 func (n Node) Ping() *pb.PingNodeResponse {
-	return &pb.PingNodeResponse{Node: n.Name, Version: version.String(), Ready: n.Router.Ready()}
+	return &pb.PingNodeResponse{Node: n.Name, Version: version.String(), Ready: n.Router.IsReady()}
 }
 
 // answerTime is how long Stop waits after its call for the answer to be sent, which gRPC does not report.

@@ -31,7 +31,7 @@ func (r Readiness) Node() []string {
 	if r.Cluster.IsSeeking() {
 		why = append(why, "Cluster is not found yet")
 	}
-	if !r.Router.Ready() {
+	if !r.Router.IsReady() {
 		why = append(why, "Routing tables are not loaded")
 	}
 	if !r.Meta.Status().Quorum && !r.MayRegister() {

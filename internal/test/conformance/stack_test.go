@@ -130,7 +130,7 @@ func (s *stack) start() {
 	s.queues.Start()
 	<-s.cluster.Reconciled()
 	synctest.Wait()
-	if !s.router.Ready() {
+	if !s.router.IsReady() {
 		s.t.Fatal("the routing tables are not loaded")
 	}
 	s.running = true
