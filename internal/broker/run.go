@@ -45,7 +45,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	b.shared.take()
 	group.Go(func() error { b.shared.run(serve); return nil })
 	b.limits.warn(b.cfg, b.log)
-	if b.cluster.Seeking() {
+	if b.cluster.IsSeeking() {
 		if err := b.startListeners(false); err != nil {
 			return err
 		}
@@ -115,7 +115,7 @@ func (b *Broker) awaitQuorum(ctx context.Context) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		if st := b.meta.Status(); st.Quorum && !st.Provisional && b.router.Ready() {
+		if st := b.meta.Status(); st.Quorum && !st.Provisional && b.router.IsReady() {
 			break
 		}
 		select {
@@ -153,7 +153,7 @@ func (b *Broker) drain() {
 	if err := b.router.AwaitRedispatched(ctx); err != nil {
 		b.log.Warn("messages of shared groups that were their members' here are not all with others", "error", err)
 	}
-	b.cluster.AwaitReleases(ctx)
+	b.cluster.AwaitRecordedEnds(ctx)
 	if err := b.meta.Resign(ctx); err != nil && !b.hasLeft() {
 		b.log.Warn("the other nodes wait for this one for a moment", "error", err)
 	}

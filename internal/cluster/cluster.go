@@ -10,7 +10,7 @@
 //	members      join.go, leave.go, seek.go
 //	             members.go                 links, and members that are down
 //	             reassign.go, reroute.go    sessions and messages of a node that leaves
-//	recovery     recover.go, parted.go      a cluster without a majority, and the return of the lost nodes
+//	recovery     recover.go, separated.go   a cluster without a majority, and the return of the lost nodes
 //	netsplits    lease.go                   PUBLISHes wait while this node may lack subscriptions
 //	calls        service.go                 from other nodes
 package cluster
@@ -148,7 +148,7 @@ type Cluster struct {
 	started time.Time
 	ctx     context.Context // ends with Run
 	stop    context.CancelFunc
-	wg      group        // all goroutines
+	wg      goroutineSet // all goroutines
 	tasks   serial.Tasks // see addTask
 
 	// Sessions.
@@ -163,10 +163,10 @@ type Cluster struct {
 	// Members.
 	membershipMu sync.Mutex  // held during a join or leave
 	seeking      atomic.Bool // this node searches for a cluster
-	cordoned     atomic.Bool // see Cordoned
+	cordoned     atomic.Bool // see IsCordoned
 	links        links
 	lease        lease
-	parted       partedState // nodes that a recovery has separated from the cluster
+	separated    separatedState // nodes that a recovery has separated from the cluster
 
 	counters struct{ downs, ended *metrics.Counter }
 }
@@ -175,8 +175,8 @@ type Cluster struct {
 func New(cfg Config) *Cluster {
 	c := &Cluster{
 		cfg: cfg, log: cfg.Logger, started: time.Now(), reconciled: make(chan struct{}),
-		links:  links{states: map[message.NodeID]linkState{}},
-		parted: partedState{nodes: map[message.NodeID]partedNode{}, dueAt: map[message.NodeID]time.Time{}},
+		links:     links{states: map[message.NodeID]linkState{}},
+		separated: separatedState{nodes: map[message.NodeID]separatedNode{}, dueAt: map[message.NodeID]time.Time{}},
 	}
 	c.seeking.Store(cfg.Seeking)
 	c.ctx, c.stop = context.WithCancel(context.Background())
@@ -188,7 +188,7 @@ func New(cfg Config) *Cluster {
 
 func (c *Cluster) initHandover() {
 	cfg := handover.Config{
-		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.Up, Client: c.clientOf, Streams: c.cfg.Router, Ending: &c.ending, NameOf: c.nameOf,
+		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.clientOf, Streams: c.cfg.Router, Ending: &c.ending, NameOf: c.nameOf,
 		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PartSize: queue.PartSize, Go: c.wg.Go, Schedule: c.addTask,
 		Metrics: c.cfg.Metrics, Logger: c.log,
 	}
@@ -199,7 +199,7 @@ func (c *Cluster) initHandover() {
 func (c *Cluster) Run(ctx context.Context) error {
 	c.refreshMembers()
 	for _, m := range c.cfg.Meta.Members() {
-		if m.ID != c.cfg.Self && !c.cfg.Port.Up(m.ID) {
+		if m.ID != c.cfg.Self && !c.cfg.Port.IsUp(m.ID) {
 			c.cfg.Meta.OnLinkChange(m.ID, false) // until OnLink reports the link
 		}
 	}
@@ -208,7 +208,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	c.wg.Go(c.watchMembers)
 	c.wg.Go(c.watchLease)
 	c.wg.Go(c.removeExpired)
-	c.wg.Go(c.watchParted)
+	c.wg.Go(c.watchSeparated)
 	<-ctx.Done()
 	c.stop()
 	c.wg.Close()

@@ -40,7 +40,7 @@ func (n *node) register(t *testing.T, r session.RegisterRequest) session.Registr
 
 func (n *node) end(reg session.Registration, r session.RegisterRequest) {
 	n.OnConnectionEnded(context.Background(), session.ConnectionEnd{ID: r.ID, Epoch: reg.Epoch, Durable: r.Durable, Expiry: r.Expiry, At: time.Now()})
-	n.AwaitReleases(context.Background())
+	n.AwaitRecordedEnds(context.Background())
 }
 
 func leaveRequest(n *node, kill bool, timeout time.Duration) *pb.LeaveClusterRequest {
@@ -237,7 +237,7 @@ func TestSessionMovesWithItsQueue(t *testing.T) {
 			return errors.New("it is still there")
 		}
 		if s, _ := a.meta.Session(r.ID); len(s.Sources) > 0 {
-			return errors.New("the source is not struck")
+			return errors.New("the source is not removed")
 		}
 		return nil
 	})
@@ -308,7 +308,7 @@ func TestDisconnectOnTheOwner(t *testing.T) {
 	}
 	a.stop()
 	await(t, "the link is down", func() error {
-		if b.port.Up(a.cfg.Self) {
+		if b.port.IsUp(a.cfg.Self) {
 			return errors.New("it is up")
 		}
 		return nil
@@ -422,8 +422,8 @@ func TestLeaveTakenBack(t *testing.T) {
 		r := leaveRequest(b, kill, 100*time.Millisecond)
 		r.Cancel = cancel
 		got, err := a.Leave(t.Context(), r, func(*pb.LeaveProgress) {})
-		if apierror.ReasonOf(err) != fails || err == nil && got != want || b.Cordoned() != cordoned {
-			t.Errorf("%v: %v, %v; cordoned %v", r, got, err, b.Cordoned())
+		if apierror.ReasonOf(err) != fails || err == nil && got != want || b.IsCordoned() != cordoned {
+			t.Errorf("%v: %v, %v; cordoned %v", r, got, err, b.IsCordoned())
 		}
 	}
 	b.sessions.stay.Store(1)
@@ -497,7 +497,7 @@ func TestForgetLeader(t *testing.T) {
 	})
 	a.stop()
 	await(t, "the leader is gone", func() error { // another may be there already, or not
-		if b.port.Up(a.cfg.Self) {
+		if b.port.IsUp(a.cfg.Self) {
 			return errors.New("it is there")
 		}
 		return nil

@@ -23,7 +23,7 @@ func TestAbsentMemberKeepsTheSource(t *testing.T) {
 	a.queues.add(r.ID, 7)
 	c.stop()
 	await(t, "the dead node's links are down", func() error {
-		if a.port.Up(c.cfg.Self) || b.port.Up(c.cfg.Self) {
+		if a.port.IsUp(c.cfg.Self) || b.port.IsUp(c.cfg.Self) {
 			return errors.New("one is up")
 		}
 		return nil
@@ -45,7 +45,7 @@ func TestAbsentMemberKeepsTheSource(t *testing.T) {
 		_, err := b.Leave(context.Background(), leaveRequest(c, false, time.Second), func(*pb.LeaveProgress) {})
 		return err
 	})
-	await(t, "the source is struck and everything is here", func() error {
+	await(t, "the source is removed and everything is here", func() error {
 		if s, _ := b.meta.Session(r.ID); len(s.Sources) != 0 || b.queues.len(r.ID) != 9 {
 			return fmt.Errorf("sources %+v, %d messages", s.Sources, b.queues.len(r.ID))
 		}

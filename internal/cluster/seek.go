@@ -59,8 +59,8 @@ func (c *Cluster) Seek(ctx context.Context, seeds []string, found func() error) 
 	}
 }
 
-// Seeking reports whether this node still searches for its cluster.
-func (c *Cluster) Seeking() bool { return c.seeking.Load() }
+// IsSeeking reports whether this node still searches for its cluster.
+func (c *Cluster) IsSeeking() bool { return c.seeking.Load() }
 
 // seekOnce asks all seeds once. Its error is the reason for another round.
 func (c *Cluster) seekOnce(ctx context.Context, seeds []string, found func() error) error {
@@ -144,11 +144,11 @@ func (c *Cluster) askSeed(ctx context.Context, address string) seedAnswer {
 // removeFormerSelf removes the unreachable member whose name the calling node has: the caller has
 // lost its disk and replaces it.
 func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error {
-	m := c.findNamesake(by.Name, by.Node)
+	m := c.findSameName(by.Name, by.Node)
 	if m == nil {
 		return nil
 	}
-	if m.ID == c.cfg.Self || m.Up || c.cfg.Port.Up(m.ID) {
+	if m.ID == c.cfg.Self || m.Up || c.cfg.Port.IsUp(m.ID) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running, or was a moment ago; if it is another machine, set another nodename", m.Name))
 	}
 	c.log.Warn("a node has come back without its disk and takes the place of the former one", "node", m.Name, "former", m.ID, "new", by.Node)
@@ -156,8 +156,8 @@ func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error 
 	return c.removeUnreachable(ctx, m, r, func(*pb.LeaveProgress) {})
 }
 
-// findNamesake returns another member with the name of a node, nil without one.
-func (c *Cluster) findNamesake(name string, id message.NodeID) *state.Member {
+// findSameName returns another member with the name of a node, nil without one.
+func (c *Cluster) findSameName(name string, id message.NodeID) *state.Member {
 	for _, m := range c.cfg.Meta.Members() {
 		if m.Name == name && m.ID != id {
 			return m

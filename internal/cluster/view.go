@@ -11,15 +11,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/meta/state"
 )
 
-// Cordoned reports whether a leave, or a recovery without this node, has suspended its listeners.
-func (c *Cluster) Cordoned() bool { return c.cordoned.Load() }
+// IsCordoned reports whether a leave, or a recovery without this node, has suspended its listeners.
+func (c *Cluster) IsCordoned() bool { return c.cordoned.Load() }
 
 // Show returns the state of the cluster from the perspective of this node, without the figures that
 // only the members have.
 func (c *Cluster) Show() *pb.ShowClusterResponse {
 	st, diverged := c.cfg.Meta.Status(), c.cfg.Port.OtherGeneration()
 	out := &pb.ShowClusterResponse{
-		Node: c.cfg.Name, HasQuorum: st.Quorum, ClusterId: st.Cluster.String(), Generation: st.Generation.Number, Parted: c.partedNodes(),
+		Node: c.cfg.Name, HasQuorum: st.Quorum, ClusterId: st.Cluster.String(), Generation: st.Generation.Number, Parted: c.separatedNodes(),
 	}
 	for _, m := range sortMembers(c.cfg.Meta.Members()) {
 		link, role := c.linkTo(m.ID), pb.MemberRole_MEMBER_ROLE_NON_VOTER

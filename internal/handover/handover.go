@@ -48,10 +48,10 @@ type Importer interface {
 	DeleteImportProgress(id message.SessionID, i queue.ImportPart)
 	// MergeHistory adds the history of the session on a source.
 	MergeHistory(id message.SessionID, h queue.History)
-	// ReleaseWithheld releases messages of QoS 2 that are withheld because their source might hand
+	// DeliverWithheld delivers messages of QoS 2 that are withheld because their source might hand
 	// them over to another owner, too. deleted reports whether a source no longer has them; node 0
 	// stands for all sources.
-	ReleaseWithheld(id message.SessionID, deleted func(message.NodeID, message.Epoch) bool) error
+	DeliverWithheld(id message.SessionID, deleted func(message.NodeID, message.Epoch) bool) error
 	// EndImport ends the import of a session whose client is offline, with or without all messages.
 	EndImport(id message.SessionID)
 }
@@ -76,8 +76,8 @@ type Metadata interface {
 	// WaitApplied returns when this node has applied index, WaitVisible when every member has.
 	WaitApplied(ctx context.Context, index uint64) error
 	WaitVisible(ctx context.Context, index uint64) error
-	// StrikeSource removes a source from a session.
-	StrikeSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error)
+	// RemoveSource removes a source from a session.
+	RemoveSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error)
 	// SetHalf records which half of the packet identifiers the owner uses, and whether the client was
 	// told to discard its messages in flight.
 	SetHalf(ctx context.Context, id message.SessionID, e message.Epoch, upper, forgotten bool) (index uint64, err error)

@@ -100,7 +100,7 @@ func (t *transfer) end() {
 	}
 }
 
-// run asks all sources until each one is struck from the session, or the session has another
+// run asks all sources until each one is removed from the session, or the session has another
 // registration.
 func (t *transfer) run(ctx context.Context) {
 	defer t.reportAsked(firstAnswers{})
@@ -138,7 +138,7 @@ func (t *transfer) enter(s transferState) (nodeBack <-chan struct{}) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	t.state, t.served = s, t.served || s == incomplete
-	return t.r.nodeBack
+	return t.r.nodeBack.Next()
 }
 
 // reportAsked sends the first answers to the registration that waits for them. Later calls do nothing.
@@ -149,7 +149,7 @@ func (t *transfer) reportAsked(a firstAnswers) {
 	}
 }
 
-// askSources asks each source once, and releases the messages that no other node can deliver. complete
+// askSources asks each source once, and delivers the messages that no other node can deliver. complete
 // reports that no source is left.
 func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool) (a firstAnswers, complete bool) {
 	complete = true
@@ -166,7 +166,7 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 			}
 		}
 	}
-	if err := t.r.releaseWithheld(t.id, a.missing); err != nil {
+	if err := t.r.deliverWithheld(t.id, a.missing); err != nil {
 		t.r.cfg.Logger.Error("messages that another node has handed over wait until they can be stored", "client", t.id.String(), "error", err)
 		complete = false
 	}
@@ -214,14 +214,14 @@ func (t *transfer) undrained(s *state.Session) (missing []message.NodeID) {
 	return missing
 }
 
-// releaseWithheld releases withheld messages whose sources can no longer hand over a copy. It releases
+// deliverWithheld delivers withheld messages whose sources can no longer hand over a copy. It delivers
 // none while a member is missing, which may have delivered them to the client.
-func (r *Receiver) releaseWithheld(id message.SessionID, missing []message.NodeID) error {
+func (r *Receiver) deliverWithheld(id message.SessionID, missing []message.NodeID) error {
 	s, ok := r.cfg.Metadata.Session(id)
 	if !ok || slices.ContainsFunc(missing, r.isMember) {
 		return nil
 	}
-	return r.cfg.Queues.ReleaseWithheld(id, r.isStruck(s))
+	return r.cfg.Queues.DeliverWithheld(id, r.isSourceRemoved(s))
 }
 
 func (r *Receiver) isMember(node message.NodeID) bool {
@@ -229,10 +229,10 @@ func (r *Receiver) isMember(node message.NodeID) bool {
 	return ok
 }
 
-// isStruck returns a test for former owners of a session: true if no other node will pull from the
-// owner. For node 0 the test covers all owners. Removed nodes may never return, and a node that leaves
-// cannot wait, so both count as struck; a message may then be delivered twice.
-func (r *Receiver) isStruck(s *state.Session) func(message.NodeID, message.Epoch) bool {
+// isSourceRemoved returns a test for former owners of a session: true if no other node will pull from the
+// owner. For node 0 the test covers all owners. Former members may never return, and a node that leaves
+// cannot wait, so in both cases the source counts as removed; a message may then be delivered twice.
+func (r *Receiver) isSourceRemoved(s *state.Session) func(message.NodeID, message.Epoch) bool {
 	return func(node message.NodeID, epoch message.Epoch) bool {
 		return r.leaving.Load() || !slices.ContainsFunc(s.Sources, func(src state.Source) bool {
 			return (node == 0 || src.Node == node && src.Epoch == epoch) && r.isMember(src.Node)

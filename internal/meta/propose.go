@@ -52,7 +52,7 @@ func (s *Store) proposeOp(ctx context.Context, o *op) (state.Result, error) {
 		return state.Result{}, err
 	}
 	began := time.Now()
-	if err := s.proposer.occupySlot(ctx, s.ctx.Done(), o); err != nil {
+	if err := s.proposer.acquirePermit(ctx, s.ctx.Done(), o); err != nil {
 		return state.Result{}, err
 	}
 	done := make(chan state.Result, 1)
@@ -103,7 +103,7 @@ type RegisterRequest struct {
 }
 
 // Register makes this node the owner of a session and gives it a new epoch. If ctx ends before the
-// result is known, the store releases the session again.
+// result is known, the store ends the registration again.
 func (s *Store) Register(ctx context.Context, r RegisterRequest, o Options) (state.Registration, error) {
 	if old, ok := s.Session(r.ID); ok && (r.CleanStart || !old.Durable) { // the registration deletes all subscriptions
 		s.removeExcessSubs(ctx, r.ID, message.Epoch{}, o)
@@ -119,8 +119,8 @@ func (s *Store) Register(ctx context.Context, r RegisterRequest, o Options) (sta
 	}
 }
 
-// ReleaseRequest describes the end of a session's connection.
-type ReleaseRequest struct {
+// EndRegistrationRequest describes the end of a session's connection.
+type EndRegistrationRequest struct {
 	ID    message.SessionID
 	Epoch message.Epoch
 	// Durable and Expiry are those at the end of the connection; a DISCONNECT may have changed
@@ -130,9 +130,9 @@ type ReleaseRequest struct {
 	At      time.Time
 }
 
-// Release records the end of a connection: a clean session is deleted, a durable one is offline. If
-// the session has a later epoch, it changes nothing and returns ErrStaleEpoch.
-func (s *Store) Release(ctx context.Context, r ReleaseRequest) (index uint64, err error) {
+// EndRegistration records the end of a connection: a clean session is deleted, a durable one is offline.
+// If the session has a later epoch, it changes nothing and returns ErrStaleEpoch.
+func (s *Store) EndRegistration(ctx context.Context, r EndRegistrationRequest) (index uint64, err error) {
 	if !r.Durable {
 		s.removeExcessSubs(ctx, r.ID, r.Epoch, Options{WithoutQuorum: true})
 	}
@@ -240,8 +240,8 @@ func (s *Store) DeleteExpiredRetained(ctx context.Context, mountpoint, topic str
 	return s.proposeForOne(ctx, &metapb.DeleteRetained{Mountpoint: mountpoint, Topic: topic, ExpiredAt: at.UnixMilli()}, true)
 }
 
-// StrikeSource removes a source that has no more messages of a session.
-func (s *Store) StrikeSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error) {
+// RemoveSource removes a source that has no more messages of a session.
+func (s *Store) RemoveSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error) {
 	return s.proposeChange(ctx, &metapb.StrikeSource{Mountpoint: id.Mountpoint, Client: id.ClientID, Source: state.SourceToPB(src)}, Options{})
 }
 

@@ -22,11 +22,11 @@ const (
 	opPutMeta
 	opAppendLog
 	opTruncateLog
-	opSettle
-	opUnsettle
+	opPutDestination
+	opDeleteDestination
 	opRename
-	opGive
-	opForgetGiven
+	opPutDedupKey
+	opDeleteDedupKeys
 	opPutSubscriptions
 	opDeleteSubscriptions
 )
@@ -108,28 +108,27 @@ func (b *Batch) DeleteInbound(sid message.SessionID, packetID uint16) {
 	b.add(op{kind: opDeleteInbound, sid: sid, seq: uint64(packetID)}, 0, false)
 }
 
-// Settle notes that a destination, named as the caller likes, has the message
-// of that id and must not get it again, until Unsettle. In the batch of the
-// Enqueue it is true whenever the process ends.
-func (b *Batch) Settle(id message.ID, destination string) {
-	b.add(op{kind: opSettle, id: id, name: destination}, len(destination), true)
+// PutDestination adds a destination, named as the caller likes, to the destination list of a message:
+// the destination has the message and must not get it again. In the batch of the Enqueue, the list is
+// right whenever the process ends.
+func (b *Batch) PutDestination(id message.ID, destination string) {
+	b.add(op{kind: opPutDestination, id: id, name: destination}, len(destination), true)
 }
 
-// Unsettle removes the note: the message cannot come again.
-func (b *Batch) Unsettle(id message.ID, destination string) {
-	b.add(op{kind: opUnsettle, id: id, name: destination}, len(destination), false)
+// DeleteDestination removes a destination from the destination list of a message.
+func (b *Batch) DeleteDestination(id message.ID, destination string) {
+	b.add(op{kind: opDeleteDestination, id: id, name: destination}, len(destination), false)
 }
 
-// Give notes in a slot of the session that its queue was given a message. Two
-// bytes of slot are kept apart for each origin and incarnation.
-func (b *Batch) Give(sid message.SessionID, slot uint16, g Given) {
-	b.add(op{kind: opGive, sid: sid, seq: uint64(slot), id: message.ID{Origin: g.Origin, Incarnation: g.Incarnation, Sequence: g.Mark}}, 0, false)
+// PutDedupKey writes a dedup key of the session to a position, and replaces the key there. Each origin
+// and incarnation has positions of its own.
+func (b *Batch) PutDedupKey(sid message.SessionID, position uint16, k DedupKey) {
+	b.add(op{kind: opPutDedupKey, sid: sid, seq: uint64(position), id: message.ID{Origin: k.Origin, Incarnation: k.Incarnation, Sequence: k.Mark}}, 0, false)
 }
 
-// ForgetGiven empties all slots of the session that are g.Origin's and
-// g.Incarnation's.
-func (b *Batch) ForgetGiven(sid message.SessionID, g Given) {
-	b.add(op{kind: opForgetGiven, sid: sid, id: message.ID{Origin: g.Origin, Incarnation: g.Incarnation}}, 0, false)
+// DeleteDedupKeys deletes the session's dedup keys with the origin and incarnation of k.
+func (b *Batch) DeleteDedupKeys(sid message.SessionID, k DedupKey) {
+	b.add(op{kind: opDeleteDedupKeys, sid: sid, id: message.ID{Origin: k.Origin, Incarnation: k.Incarnation}}, 0, false)
 }
 
 // PutSession writes the session's record.

@@ -17,7 +17,7 @@ import (
 //	k key                     caller's metadata
 //	l len(name) name seq      record of a log
 //	m message-id              message shared by queues
-//	n queue origin inc. slot  message that a queue was given lately, see Given
+//	n queue origin inc. pos.  message that a queue has received lately, see DedupKey
 //	q queue seq               entry of a queue, see record
 //	r message-id queue seq    reference to a shared message
 //	s mountpoint NUL client   session record
@@ -28,20 +28,20 @@ import (
 // Keys that end in a session are never the prefix of a range; ranges are made
 // of fixed-width parts or a length-prefixed name, so none runs into another.
 const (
-	keyStore   = 'a'
-	keySettled = 'd'
-	keyHeader  = 'h'
-	keyInbound = 'i'
-	keyMeta    = 'k'
-	keyLog     = 'l'
-	keyMessage = 'm'
-	keyGiven   = 'n'
-	keyQueue   = 'q'
-	keyRef     = 'r'
-	keySession = 's'
-	keyFilter  = 't'
-	keyWill    = 'w'
-	keyPurge   = 'x'
+	keyStore       = 'a'
+	keyDestination = 'd'
+	keyHeader      = 'h'
+	keyInbound     = 'i'
+	keyMeta        = 'k'
+	keyLog         = 'l'
+	keyMessage     = 'm'
+	keyDedup       = 'n'
+	keyQueue       = 'q'
+	keyRef         = 'r'
+	keySession     = 's'
+	keyFilter      = 't'
+	keyWill        = 'w'
+	keyPurge       = 'x'
 )
 
 // Store-wide keys.
@@ -82,19 +82,19 @@ func appendInboundKey(b []byte, queue uint64, packetID uint16) []byte {
 	return binary.BigEndian.AppendUint16(appendQueueRange(b, keyInbound, queue), packetID)
 }
 
-// appendGivenRange returns the common prefix of the messages that a queue received from one
+// appendDedupRange returns the common prefix of a queue's dedup keys for one
 // incarnation of a node.
-func appendGivenRange(b []byte, queue uint64, g Given) []byte {
-	b = binary.BigEndian.AppendUint64(appendQueueRange(b, keyGiven, queue), uint64(g.Origin))
-	return binary.BigEndian.AppendUint32(b, g.Incarnation)
+func appendDedupRange(b []byte, queue uint64, k DedupKey) []byte {
+	b = binary.BigEndian.AppendUint64(appendQueueRange(b, keyDedup, queue), uint64(k.Origin))
+	return binary.BigEndian.AppendUint32(b, k.Incarnation)
 }
 
 func appendMessageKey(b []byte, id message.ID) []byte {
 	return id.AppendBinary(append(b, keyMessage))
 }
 
-func appendSettledKey(b []byte, id message.ID, destination string) []byte {
-	return append(id.AppendBinary(append(b, keySettled)), destination...)
+func appendDestinationKey(b []byte, id message.ID, destination string) []byte {
+	return append(id.AppendBinary(append(b, keyDestination)), destination...)
 }
 
 func appendRefKey(b []byte, id message.ID, queue, seq uint64) []byte {

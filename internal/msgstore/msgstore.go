@@ -156,15 +156,14 @@ type Inbound struct {
 	ID message.ID
 	// Routed: every destination has the message, it must not be routed again.
 	Routed bool
-	// Settling: the destinations that have it were noted with Batch.Settle, so
-	// that one without a note has never had it. Not so in records of the first
-	// format.
-	Settling bool
+	// HasDestinationList: each destination that has the message was recorded with
+	// Batch.PutDestination, so any other has never had it. It is false in records of the first format.
+	HasDestinationList bool
 }
 
-// Given identifies a message that a queue has received: an incarnation of a node, and a mark that
+// DedupKey identifies a message that a queue has received: an incarnation of a node, and a mark that
 // distinguishes its messages.
-type Given struct {
+type DedupKey struct {
 	Origin      message.NodeID
 	Incarnation uint32
 	Mark        uint64

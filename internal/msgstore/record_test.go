@@ -19,7 +19,7 @@ import (
 func golden(t *testing.T, name string, got []byte) {
 	t.Helper()
 	path := filepath.Join("testdata", name+".hex")
-	if *update {
+	if update {
 		if err := os.WriteFile(path, []byte(hex.EncodeToString(got)+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -91,7 +91,7 @@ func TestRecordFormat(t *testing.T) {
 func TestInboundFormat(t *testing.T) {
 	id := message.ID{Origin: 0xfeed, Incarnation: 3, Sequence: 9}
 	for name, in := range map[string]Inbound{
-		"inbound-v2-arrived": {ID: id, Settling: true},
+		"inbound-v2-arrived": {ID: id, HasDestinationList: true},
 		"inbound-v2-routed":  {ID: id, Routed: true},
 	} {
 		b := appendInbound(nil, in.flags(), in.ID)
@@ -153,8 +153,8 @@ func TestKeyFormat(t *testing.T) {
 		}
 	}
 	golden(t, "keys-v1", all)
-	golden(t, "keys-settled", appendSettledKey(nil, id, "destination"))
-	golden(t, "keys-given", appendGivenRange(nil, 300, Given{Origin: id.Origin, Incarnation: id.Incarnation}))
+	golden(t, "keys-settled", appendDestinationKey(nil, id, "destination"))
+	golden(t, "keys-given", appendDedupRange(nil, 300, DedupKey{Origin: id.Origin, Incarnation: id.Incarnation}))
 	golden(t, "keys-subscription", append(appendQueueRange(nil, keyFilter, 300), "a/#"...))
 	if got, err := parseSessionKey(keys[1]); got != s || err != nil {
 		t.Errorf("%v %v", got, err)

@@ -19,7 +19,7 @@ type handover struct {
 	hadConnection bool
 	// importedIDs are the dedup keys of the QoS 2 messages imported so far, while the session has several
 	// sources: two of them may have the same message.
-	importedIDs map[msgstore.Given]struct{}
+	importedIDs map[msgstore.DedupKey]struct{}
 	// unconfirmed are imported messages that their source may send to another owner, too. The store has a
 	// record of them, if there are any.
 	unconfirmed []*unconfirmedImport
@@ -115,7 +115,7 @@ func (q *Queue) importPart(b *msgstore.Batch, h Part, mark ImportPart) error {
 		q.m.inboundForgotten.Add(len(h.Inbound)) // see joinSession
 	default:
 		for pid, in := range h.Inbound {
-			in.Settling = false // its destination list is on the node that routed it
+			in.HasDestinationList = false // its destination list is on the node that routed it
 			b.PutInbound(q.id, pid, in)
 			q.inbound.restoreID(pid, in)
 		}
@@ -164,7 +164,7 @@ func (q *Queue) recordImported(s Stored) bool {
 		return false
 	}
 	if q.handover.importedIDs == nil {
-		q.handover.importedIDs = map[msgstore.Given]struct{}{}
+		q.handover.importedIDs = map[msgstore.DedupKey]struct{}{}
 	}
 	key := dedupRecord(s)
 	_, before := q.handover.importedIDs[key]

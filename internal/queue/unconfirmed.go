@@ -73,7 +73,7 @@ func (q *Queue) addUnconfirmed(b *msgstore.Batch, m ImportPart, seqs, atSource [
 // dropDuplicates deletes unconfirmed messages that the source of part h has as well: it
 // hands them over itself, or knows that the client has received them. q.mu is held.
 func (q *Queue) dropDuplicates(b *msgstore.Batch, h Part, m ImportPart) error {
-	var atSource map[msgstore.Given]bool
+	var atSource map[msgstore.DedupKey]bool
 	for _, u := range q.handover.unconfirmed {
 		if u.Source == m.Source && u.Epoch == m.Epoch {
 			if m.From > 0 { // this source handed them over earlier in the same pull
@@ -104,8 +104,8 @@ func (q *Queue) dropDuplicates(b *msgstore.Batch, h Part, m ImportPart) error {
 
 // sourceMessages returns the QoS 2 messages that the source of the part has, or that the
 // client received there.
-func (h Part) sourceMessages() map[msgstore.Given]bool {
-	list := make(map[msgstore.Given]bool, len(h.DedupKeys)+len(h.Entries))
+func (h Part) sourceMessages() map[msgstore.DedupKey]bool {
+	list := make(map[msgstore.DedupKey]bool, len(h.DedupKeys)+len(h.Entries))
 	for _, g := range h.DedupKeys {
 		if g.Mark&keyElsewhere == 0 {
 			list[g] = true
@@ -176,16 +176,16 @@ func parseUnconfirmed(v []byte) ([]*unconfirmedImport, error) {
 	return n.Doubts, nil
 }
 
-// ReleaseWithheld releases the withheld messages of sources for which deleted returns true: the
+// DeliverWithheld adds the withheld messages of a source to the backlog if deleted returns true: the
 // source has deleted the messages that it handed over, or is not a source any more. Source 0
 // stands for all sources: if none is left, the memory for duplicates between them is freed.
-func (m *Manager) ReleaseWithheld(id message.SessionID, deleted func(source message.NodeID, epoch message.Epoch) bool) error {
+func (m *Manager) DeliverWithheld(id message.SessionID, deleted func(source message.NodeID, epoch message.Epoch) bool) error {
 	q := m.Get(id)
 	if q == nil || !q.stored {
 		return nil
 	}
 	var err error
-	released := false
+	added := false
 	q.commit(func(b *msgstore.Batch) func(error) {
 		if err = q.loadExtent(); err != nil || q.closed {
 			return nil
@@ -196,20 +196,20 @@ func (m *Manager) ReleaseWithheld(id message.SessionID, deleted func(source mess
 		}
 		for _, u := range q.handover.unconfirmed {
 			if deleted(u.Source, u.Epoch) {
-				released = true
+				added = true
 				for _, seq := range u.Seqs {
 					q.backlog.insertStored(seq)
 				}
 				u.Seqs = nil
 			}
 		}
-		if released {
+		if added {
 			q.handover.unconfirmed = slices.DeleteFunc(q.handover.unconfirmed, func(u *unconfirmedImport) bool { return u.Seqs == nil })
 			q.saveUnconfirmed(b)
 		}
 		return nil // after a crash the source is asked again
 	})
-	if released {
+	if added {
 		q.wakeConsumer()
 	}
 	return err

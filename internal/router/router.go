@@ -55,7 +55,7 @@ type Queues interface {
 type Links interface {
 	Send(to message.NodeID, f peer.Frame, done func(peer.Code, error))
 	Forward(to message.NodeID, f peer.Frame, reply peer.Reply)
-	Up(node message.NodeID) bool
+	IsUp(node message.NodeID) bool
 	// Linked lists the nodes whose link is up.
 	Linked() []message.NodeID
 	// OfferSpooled calls offer with the spooled frames for an unreachable node. written reports that the
@@ -236,8 +236,8 @@ func (r *Router) registerMetrics(m *metrics.Registry) {
 // filters.
 const bytesPerEntry = 180
 
-// Ready reports whether the routing tables were loaded.
-func (r *Router) Ready() bool { return r.ready.Load() }
+// IsReady reports whether the routing tables were loaded.
+func (r *Router) IsReady() bool { return r.ready.Load() }
 
 // Publish routes m. done is called exactly once, possibly before Publish returns, when every
 // destination has stored m or has dropped it because of a configured limit.

@@ -51,7 +51,7 @@ type Settings struct {
 	DisconnectUnauthorizedV3 bool // disconnect_on_unauthorized_publish_v3
 
 	// Messages to the client.
-	queue.Options                         // for MQTT 3; chooseQueueOptions changes some of them for MQTT 5. Their Mode is not used
+	queue.Options                         // for MQTT 3; conn.openQueue changes some of them for MQTT 5. Their Mode is not used
 	ReceiveMaxClient    int               // receive_max_client, limits Options.MaxInflight for MQTT 5
 	TopicAliasMaxClient int               // topic_alias_max_client
 	DeliverMode         queue.DeliverMode // allow_multiple_sessions, queue_deliver_mode
@@ -219,7 +219,7 @@ func (m *Manager) runGuarded(c *conn, fn func()) {
 
 // Disconnect ends the connections of a session. It reports whether there was one. The will is
 // published, as after every end that the client did not request. When Disconnect returns, the
-// connections handle no more packets; unless the reason is 0x8E they have also left the queue.
+// connections handle no more packets; unless the reason is 0x8E they have also detached from the queue.
 func (m *Manager) Disconnect(id message.SessionID, o DisconnectOptions) bool {
 	if o.Reason == packet.SessionTakenOver && o.Only != nil {
 		m.mu.Lock()

@@ -28,10 +28,10 @@ type Readiness struct {
 // "not ready". A new one also goes into cli-output.md, console/problems.go and cluster.proto (ready).
 func (r Readiness) Node() []string {
 	var why []string
-	if r.Cluster.Seeking() {
+	if r.Cluster.IsSeeking() {
 		why = append(why, "Cluster is not found yet")
 	}
-	if !r.Router.Ready() {
+	if !r.Router.IsReady() {
 		why = append(why, "Routing tables are not loaded")
 	}
 	if !r.Meta.Status().Quorum && !r.MayRegister() {

@@ -74,7 +74,7 @@ func (l links) Forward(to message.NodeID, f peer.Frame, reply peer.Reply) {
 func (l links) Send(to message.NodeID, f peer.Frame, done func(peer.Code, error)) {
 	l.of.all[to].Receive(peer.Identity{Node: l.of.id}, f, func(c peer.Code) { done(c, nil) })
 }
-func (links) Up(message.NodeID) bool { return true }
+func (links) IsUp(message.NodeID) bool { return true }
 
 // startRouters returns a state machine and the routers of its members 1 and 2 and of another node.
 func startRouters(t testing.TB) (*state.Machine, map[message.NodeID]*member) {
@@ -152,11 +152,11 @@ func TestWorkOfLargeSession(t *testing.T) {
 		}
 		for range rounds {
 			step("SUBSCRIBE", func() []state.Event { return machine.Subscribe(1, id, few) })
-			step("end of the connection", func() []state.Event { return machine.Release(1, id) })
+			step("end of the connection", func() []state.Event { return machine.EndRegistration(1, id) })
 			step("return to the same node", func() []state.Event { return machine.Register(1, id, false) })
 			step("move to another node", func() []state.Event { return machine.Register(2, id, false) })
 			step("move back", func() []state.Event { return machine.Register(1, id, false) })
-			step("end of the hand-over", func() []state.Event { return machine.Strike(1, id) })
+			step("end of the hand-over", func() []state.Event { return machine.RemoveSource(1, id) })
 			step("UNSUBSCRIBE", func() []state.Event { return machine.Unsubscribe(1, id, few) })
 		}
 		return steps
@@ -244,8 +244,8 @@ func TestRoutingOfLargeSession(t *testing.T) {
 			}
 		case 5:
 			if len(s.Sources) > 0 {
-				step = fmt.Sprintf("%d: source struck", i)
-				apply(machine.Strike(owner, id))
+				step = fmt.Sprintf("%d: source removed", i)
+				apply(machine.RemoveSource(owner, id))
 			} else {
 				step = fmt.Sprintf("%d: restart", i)
 				machine.Restart()
