@@ -329,6 +329,6 @@ func publish(topic string, qos byte) Frame {
 func direct(topic string) Frame {
 	return Frame{
 		Kind: FrameDirect, Applied: 8, Message: &message.Message{Topic: topic, QoS: 2},
-		Session: message.SessionID{ClientID: "c"}, QoS: 1, Group: "g", Filter: "a/#", SubscriptionIDs: []uint32{1, 300}, OnlineOnly: true,
+		Session: message.SessionID{ClientID: "c"}, QoS: 1, Group: "g", Filter: "a/#", SubscriptionIDs: []uint32{1, 300}, RefuseIfOffline: true,
 	}
 }

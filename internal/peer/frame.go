@@ -39,9 +39,9 @@ type Frame struct {
 	// member if the session has left the group.
 	Group, Filter   string
 	SubscriptionIDs []uint32
-	// OnlineOnly requests CodeOffline instead of queueing while the client is offline. If the link
+	// RefuseIfOffline requests CodeOffline instead of queueing while the client is offline. If the link
 	// is down, Send fails with ErrLinkDown.
-	OnlineOnly bool
+	RefuseIfOffline bool
 	// Clean reports that the session ends with its connection. Such frames are never spooled.
 	Clean bool
 	// Spooled is set by the link on a frame from the spool. Its sender was already told
@@ -102,7 +102,7 @@ type Code byte
 const (
 	// CodeAccepted: the receiver has the message, for durable sessions on disk.
 	CodeAccepted Code = 0
-	// CodeOffline: the client of the session is offline, and the frame was OnlineOnly.
+	// CodeOffline: the client of the session is offline, and the frame was RefuseIfOffline.
 	CodeOffline Code = 1
 	// CodeNoSession: the receiver does not own the session.
 	CodeNoSession Code = 2

@@ -109,7 +109,7 @@ type link struct {
 	ackedSeq     uint64    // highest cumulative acknowledgement
 	ackWaitSince time.Time // last progress of acknowledgements, or first unacknowledged write after it
 	ackRequested bool      // by a ping, because the buffer is half full
-	// unconfirmed are OnlineOnly frames that were written and moved to the spool when the
+	// unconfirmed are RefuseIfOffline frames that were written and moved to the spool when the
 	// connection ended: the member may have refused them.
 	unconfirmed     map[uint64]*Frame
 	peerIncarnation uint32 // of the member on the last connection, 0 before the first
@@ -210,7 +210,7 @@ func (l *link) enqueue(f *Frame, reply Reply) error {
 		return ErrClosed
 	case e.size > l.p.cfg.MaxFrame:
 		return ErrTooLarge
-	case f.OnlineOnly && l.state == linkDown:
+	case f.RefuseIfOffline && l.state == linkDown:
 		return ErrLinkDown
 	case l.bytes+e.size > l.p.cfg.BufferSize:
 		if e.direct == nil && f.Message.QoS == 0 {

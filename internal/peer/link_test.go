@@ -102,7 +102,7 @@ func TestAnswersInAnyOrder(t *testing.T) {
 	})
 }
 
-// Frames for one session wait in the spool like all others, except OnlineOnly frames, which
+// Frames for one session wait in the spool like all others, except RefuseIfOffline frames, which
 // another session may get.
 func TestDirectsWhenTheLinkFails(t *testing.T) {
 	bubble(t, func(t *testing.T) {
@@ -118,7 +118,7 @@ func TestDirectsWhenTheLinkFails(t *testing.T) {
 			change(&fr)
 			one.Send(2, fr, out.of(name))
 		}
-		online, queue := func(*Frame) {}, func(fr *Frame) { fr.OnlineOnly = false }
+		online, queue := func(*Frame) {}, func(fr *Frame) { fr.RefuseIfOffline = false }
 		clean, qos0 := func(fr *Frame) { fr.Clean = true }, func(fr *Frame) { fr.Message.QoS = 0 }
 		send("online", online)
 		send("queue", queue)
@@ -175,7 +175,7 @@ func TestRefusalOfASpooledFrame(t *testing.T) {
 		if got := out.get("a"); got != "accepted" {
 			t.Fatalf("outcome %q", got)
 		}
-		if len(in.frames) != 2 || in.frames[1].OnlineOnly || !in.frames[1].Spooled {
+		if len(in.frames) != 2 || in.frames[1].RefuseIfOffline || !in.frames[1].Spooled {
 			t.Errorf("the node got %+v", in.frames)
 		}
 		f.cut(false) // it hears the refusal again

@@ -17,7 +17,7 @@ func (l *link) markDown() {
 		if spools := l.p.cfg.Spool != nil && l.ctx.Err() == nil; e.msg.QoS == 0 || !spools {
 			return true, nil
 		}
-		if e.direct != nil && e.direct.OnlineOnly {
+		if e.direct != nil && e.direct.RefuseIfOffline {
 			l.unconfirmed[e.seq] = e.direct
 		}
 		l.spoolFrame(*e)
@@ -35,7 +35,7 @@ func (l *link) errorOnLoss(e *queuedFrame) error {
 	}
 	volatile := e.direct.Clean || e.msg.QoS == 0
 	switch {
-	case e.seq > l.writtenSeq && (volatile || e.direct.OnlineOnly):
+	case e.seq > l.writtenSeq && (volatile || e.direct.RefuseIfOffline):
 		return ErrLinkDown
 	case volatile:
 		return ErrUnknownOutcome

@@ -198,7 +198,7 @@ func (l *link) resendSpooled(seq uint64) {
 // broke before the refusal, and the frame was spooled. Spooled obliges the member to store the
 // message.
 func (l *link) resendRefused(f Frame) {
-	f.OnlineOnly, f.Spooled = false, true
+	f.RefuseIfOffline, f.Spooled = false, true
 	l.send(&f, replyFunc(func(_ Code, err error) {
 		if err != nil {
 			l.p.counters.refused.Inc()

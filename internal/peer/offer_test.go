@@ -21,7 +21,7 @@ func TestOfferSpooled(t *testing.T) {
 		in.mu.Unlock()
 		send := func(name string, qos byte, group string) {
 			fr := direct(name)
-			fr.Message.QoS, fr.Group, fr.OnlineOnly = qos, group, false
+			fr.Message.QoS, fr.Group, fr.RefuseIfOffline = qos, group, false
 			one.Send(2, fr, nil)
 		}
 		send("written 1", 1, "g")

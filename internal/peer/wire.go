@@ -33,11 +33,11 @@ const (
 
 // Bits of the options of a Direct frame.
 const (
-	directQoS        = 0x03
-	directOnlineOnly = 0x04
-	directClean      = 0x08
-	directSpooled    = 0x10
-	directRepeated   = 0x20
+	directQoS             = 0x03
+	directRefuseIfOffline = 0x04
+	directClean           = 0x08
+	directSpooled         = 0x10
+	directRepeated        = 0x20
 )
 
 // beginFrame appends room for the length, and the type. It returns the position of the frame.
@@ -66,8 +66,8 @@ func (f *Frame) appendTarget(b []byte) []byte {
 	b = appendString(b, f.Session.Mountpoint)
 	b = appendString(b, f.Session.ClientID)
 	opts := f.QoS & directQoS
-	if f.OnlineOnly {
-		opts |= directOnlineOnly
+	if f.RefuseIfOffline {
+		opts |= directRefuseIfOffline
 	}
 	if f.Clean {
 		opts |= directClean
@@ -221,7 +221,7 @@ func (f *Frame) decode(typ byte, b []byte, d *message.Decoder) (err error) {
 func (f *Frame) decodeTarget(r *fieldReader) {
 	f.Kind, f.Session = FrameDirect, message.SessionID{Mountpoint: r.string(), ClientID: r.string()}
 	opts := byte(r.uvarint())
-	f.QoS, f.OnlineOnly = opts&directQoS, opts&directOnlineOnly != 0
+	f.QoS, f.RefuseIfOffline = opts&directQoS, opts&directRefuseIfOffline != 0
 	f.Clean, f.Spooled = opts&directClean != 0, opts&directSpooled != 0
 	f.Repeated = opts&directRepeated != 0
 	f.Group, f.Filter = r.string(), r.string()

@@ -165,7 +165,7 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 	}
 	online := q.att != nil
 	if !online {
-		if d.OnlineOnly {
+		if d.RefuseIfOffline {
 			return nil, ErrOffline
 		}
 		if qos == 0 || q.m.cfg.OnlineOnlyTopic != nil && q.m.cfg.OnlineOnlyTopic(d.Message.Topic) {

@@ -115,10 +115,10 @@ type Delivery struct {
 	// Group and Filter are the shared subscription that chose the session;
 	// empty for its own subscriptions.
 	Group, Filter string
-	// OnlineOnly refuses the message with ErrOffline instead of storing it, so that the router
+	// RefuseIfOffline refuses the message with ErrOffline instead of storing it, so that the router
 	// tries another member of the shared group. It is not lost by that, unlike one of
 	// Config.OnlineOnlyTopic.
-	OnlineOnly bool
+	RefuseIfOffline bool
 	// MayRepeat marks a message that may have been delivered before, because its routing was
 	// interrupted. The queue drops it if it has received the message.
 	MayRepeat bool

@@ -209,7 +209,7 @@ func (d *dispatch) tryCurrent(w *netio.Round) {
 	}
 	if m.owner() == d.router.cfg.Self {
 		t := newDelivery(d.message, &m.sub, m.ids)
-		t.Group, t.Filter, t.OnlineOnly = d.key.name, d.key.filter, d.pass == passOnline
+		t.Group, t.Filter, t.RefuseIfOffline = d.key.name, d.key.filter, d.pass == passOnline
 		t.MayRepeat, t.Redispatched = d.mode == modeResume, d.mode.isRedispatched()
 		t.DeletePrevious, t.Round = d.deletePrevious, w
 		d.router.cfg.Queues.Deliver(m.session, t, d.onLocalAnswer)
@@ -260,7 +260,7 @@ func (d *dispatch) newFrame() peer.Frame {
 	return peer.Frame{
 		Kind: peer.FrameDirect, Applied: d.router.cfg.Metadata.Applied(), Message: d.message, Session: m.session,
 		QoS: m.sub.qos, SubscriptionIDs: m.ids, Group: d.key.name, Filter: d.key.filter,
-		OnlineOnly: isOnline, Clean: isOnline && !m.durable, Spooled: !isOnline && d.mode.isResumed(),
+		RefuseIfOffline: isOnline, Clean: isOnline && !m.durable, Spooled: !isOnline && d.mode.isResumed(),
 	}
 }
 

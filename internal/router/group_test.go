@@ -132,7 +132,7 @@ func TestSpoolIsTheLastChoice(t *testing.T) {
 	}
 	w.queues.deliver = func(message.SessionID, queue.Delivery) error { return queue.ErrFull }
 	w.publish(t, &message.Message{Topic: "t", QoS: 1})
-	if len(w.links.sent) != 1 || w.links.sent[0].OnlineOnly {
+	if len(w.links.sent) != 1 || w.links.sent[0].RefuseIfOffline {
 		t.Errorf("sent %+v", w.links.sent)
 	}
 	w.links.sent = nil

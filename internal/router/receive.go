@@ -102,7 +102,7 @@ func (r *Router) deliverDirect(from peer.Identity, f peer.Frame, w *netio.Round,
 // deliveryOf converts a frame for one session into a delivery.
 func (r *Router) deliveryOf(f *peer.Frame) queue.Delivery {
 	d := newDelivery(f.Message, &subOptions{qos: f.QoS, retainAsPublished: f.Message.Retain && r.hasRetainAsPublished(f)}, f.SubscriptionIDs)
-	d.Group, d.Filter, d.OnlineOnly = f.Group, f.Filter, f.OnlineOnly
+	d.Group, d.Filter, d.RefuseIfOffline = f.Group, f.Filter, f.RefuseIfOffline
 	// A queue may have the message already, from another node or from before a restart. A redispatched
 	// message of a group may have been on any node before, so only a spooled frame of a group may be a
 	// duplicate.
@@ -168,7 +168,7 @@ func (r *Router) forwardToOwner(f peer.Frame, remote *copies.Remote, done func(p
 		return
 	}
 	f.Applied = max(f.Applied, r.cfg.Metadata.Applied(), s.Since)
-	f.OnlineOnly = f.OnlineOnly && !f.Spooled
+	f.RefuseIfOffline = f.RefuseIfOffline && !f.Spooled
 	r.cfg.Links.Send(s.Owner, f, func(code peer.Code, err error) {
 		if err != nil {
 			r.counters.remoteFailed.Inc()

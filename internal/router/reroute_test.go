@@ -37,7 +37,7 @@ func TestReroute(t *testing.T) {
 	if names := w.queues.names(); !slices.Equal(names, []string{"here"}) || len(w.queues.got["here"]) != 1 || !w.queues.got["here"][0].MayRepeat {
 		t.Errorf("delivered %v", w.queues.got)
 	}
-	if len(w.links.sent) != 1 || w.links.sent[0].Session != clientID("there") || w.links.sent[0].OnlineOnly {
+	if len(w.links.sent) != 1 || w.links.sent[0].Session != clientID("there") || w.links.sent[0].RefuseIfOffline {
 		t.Errorf("sent %+v", w.links.sent)
 	}
 	w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return 0, peer.ErrLinkDown }

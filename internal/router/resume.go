@@ -70,7 +70,7 @@ func (d *dispatch) tryUnreachable() {
 func newGroupQuery(m *message.Message, key groupKey, handed bool) peer.Frame {
 	return peer.Frame{
 		Kind: peer.FrameDirect, Message: &message.Message{ID: m.ID, Mountpoint: m.Mountpoint, Topic: m.Topic, QoS: 1},
-		Group: key.name, Filter: key.filter, OnlineOnly: true, Clean: true, Spooled: handed,
+		Group: key.name, Filter: key.filter, RefuseIfOffline: true, Clean: true, Spooled: handed,
 	}
 }
 

@@ -96,7 +96,7 @@ func (r *Router) awaitOwnRetained() { _ = r.retain.uncommitted.wait(r.ctx) } // 
 // It names neither session nor group, and is answered at once. Only if there are such messages, which
 // CodeOffline says, does the sender wait for them, with noteAwaitRetained.
 func newRetainedQuery() peer.Frame {
-	return peer.Frame{Kind: peer.FrameDirect, Message: &message.Message{QoS: 1}, OnlineOnly: true, Clean: true}
+	return peer.Frame{Kind: peer.FrameDirect, Message: &message.Message{QoS: 1}, RefuseIfOffline: true, Clean: true}
 }
 
 // onRetainedNote handles noteAwaitRetained and noteRetainedCommitted.

@@ -93,7 +93,7 @@ func TestSharedMessageFollowsItsMember(t *testing.T) {
 		}
 		w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return code, nil }
 		r := w.publish(t, &message.Message{Topic: "t", QoS: 1})
-		if len(w.links.sent) != 1 || w.links.sent[0].Session != clientID("d") || w.links.sent[0].OnlineOnly {
+		if len(w.links.sent) != 1 || w.links.sent[0].Session != clientID("d") || w.links.sent[0].RefuseIfOffline {
 			t.Errorf("sent %+v", w.links.sent)
 		}
 		if (r.Err == nil) != (code == peer.CodeAccepted) {
@@ -170,7 +170,7 @@ func TestSharedMessageResumedElsewhere(t *testing.T) {
 			if isQuery(&f) {
 				return c.answer, c.err
 			}
-			if f.OnlineOnly || !f.Spooled {
+			if f.RefuseIfOffline || !f.Spooled {
 				t.Errorf("%s: sent %+v", name, f)
 			}
 			return peer.CodeAccepted, nil
@@ -370,7 +370,7 @@ func TestSharedWaitsForANode(t *testing.T) {
 			(&neighbours{one: w}).addMember("away", other)
 		}
 		w.links.answer = func(_ message.NodeID, f peer.Frame) (peer.Code, error) {
-			if f.OnlineOnly {
+			if f.RefuseIfOffline {
 				return 0, peer.ErrLinkDown
 			}
 			return peer.CodeAccepted, nil
@@ -378,7 +378,7 @@ func TestSharedWaitsForANode(t *testing.T) {
 		if r := w.publish(t, &message.Message{Topic: "t", QoS: 1}); r.Err != nil {
 			t.Errorf("durable %v: %v", durable, r.Err)
 		}
-		if n := len(w.links.sent); n != 2 || w.links.sent[1].OnlineOnly || w.links.sent[1].Clean {
+		if n := len(w.links.sent); n != 2 || w.links.sent[1].RefuseIfOffline || w.links.sent[1].Clean {
 			t.Errorf("durable %v: sent %+v", durable, w.links.sent)
 		}
 		w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return 0, peer.ErrBufferFull }
@@ -415,7 +415,7 @@ func TestSharedOfflineMemberIsTheLastResort(t *testing.T) {
 	w := newWorld(t, nil)
 	w.joinGroup(self, true, "stale", "live")
 	w.queues.deliver = func(id message.SessionID, d queue.Delivery) error {
-		if id.ClientID == "stale" && d.OnlineOnly {
+		if id.ClientID == "stale" && d.RefuseIfOffline {
 			return queue.ErrOffline
 		}
 		return nil
@@ -424,7 +424,7 @@ func TestSharedOfflineMemberIsTheLastResort(t *testing.T) {
 		t.Errorf("%v", got)
 	}
 	w.queues.deliver = func(_ message.SessionID, d queue.Delivery) error {
-		if d.OnlineOnly {
+		if d.RefuseIfOffline {
 			return queue.ErrOffline
 		}
 		return nil
