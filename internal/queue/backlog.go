@@ -40,9 +40,9 @@ type order interface {
 	popLast(*entryList) *entry
 	// addNewest adds a new message of an online session, which is also on disk. q.mu is held.
 	addNewest(q *Queue, e *entry)
-	// makeRoom drops a message of a full queue for a new one. It returns false if the new one has to
+	// dropOldest drops a message of a full queue for a new one. It returns false if the new one has to
 	// be dropped. q.mu is held.
-	makeRoom(q *Queue) bool
+	dropOldest(q *Queue) bool
 }
 
 // len returns the number of waiting messages.

@@ -13,7 +13,7 @@ func (oldestFirst) readPage(q *Queue, behind uint64) ([]Stored, error) {
 func (oldestFirst) next(m *entryList) *entry    { return m.Front() }
 func (oldestFirst) popNext(m *entryList) *entry { return m.PopFront() }
 func (oldestFirst) popLast(m *entryList) *entry { return m.PopBack() }
-func (oldestFirst) makeRoom(*Queue) bool        { return false }
+func (oldestFirst) dropOldest(*Queue) bool      { return false }
 
 // addNewest sends the message at once if nothing is before it and the window has room.
 func (oldestFirst) addNewest(q *Queue, e *entry) {

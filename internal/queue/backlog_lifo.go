@@ -33,7 +33,7 @@ func (o newestFirst) addNewest(q *Queue, e *entry) {
 	b.memory.Push(e)
 }
 
-func (newestFirst) makeRoom(q *Queue) bool {
+func (newestFirst) dropOldest(q *Queue) bool {
 	var e *entry
 	b := &q.backlog
 	switch {

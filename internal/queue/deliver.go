@@ -186,7 +186,7 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 		return nil, nil
 	}
 	q.m.messagesIn.Inc()
-	if hasRoom, err := q.makeRoom(d.Message, qos); err != nil {
+	if hasRoom, err := q.admitMessage(d.Message, qos); err != nil {
 		return nil, err
 	} else if !hasRoom {
 		q.countDrop()

@@ -8,9 +8,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/message"
 )
 
-// makeRoom reports whether the limits of the queue admit m. A full lifo queue drops its oldest
+// admitMessage reports whether the limits of the queue admit m. A full lifo queue drops its oldest
 // messages for it. q.mu is held.
-func (q *Queue) makeRoom(m *message.Message, qos byte) (bool, error) {
+func (q *Queue) admitMessage(m *message.Message, qos byte) (bool, error) {
 	limit := q.opts.MaxOffline
 	if q.att != nil {
 		limit = q.opts.MaxOnline
@@ -22,15 +22,15 @@ func (q *Queue) makeRoom(m *message.Message, qos byte) (bool, error) {
 		}
 		full = q.countWaiting() >= limit
 	}
-	if full && (limit == 0 || !q.backlog.order.makeRoom(q)) {
+	if full && (limit == 0 || !q.backlog.order.dropOldest(q)) {
 		return false, nil
 	}
-	return q.makeRoomInBytes(m, qos), nil
+	return q.admitBytes(m, qos), nil
 }
 
-// makeRoomInBytes drops the oldest messages of a lifo queue until the limits in bytes admit m, and
+// admitBytes drops the oldest messages of a lifo queue until the limits in bytes admit m, and
 // reports whether they do. q.mu is held.
-func (q *Queue) makeRoomInBytes(m *message.Message, qos byte) bool {
+func (q *Queue) admitBytes(m *message.Message, qos byte) bool {
 	setting, checkFull := "max_online_bytes", q.isMemoryFull
 	switch {
 	case q.att == nil && q.stored && q.opts.MaxOfflineBytes > 0:
@@ -40,7 +40,7 @@ func (q *Queue) makeRoomInBytes(m *message.Message, qos byte) bool {
 	}
 	for checkFull() {
 		q.m.reportByteLimit(q.sessionID(), setting)
-		if q.stored && q.att != nil || !q.backlog.order.makeRoom(q) {
+		if q.stored && q.att != nil || !q.backlog.order.dropOldest(q) {
 			return false
 		}
 	}
@@ -79,7 +79,7 @@ func (m *Manager) reportByteLimit(id message.SessionID, setting string) {
 }
 
 // HasRoom reports whether the queue of an online client accepts all messages of list without
-// dropping any. It is for callers that can wait with them; makeRoom decides when they come.
+// dropping any. It is for callers that can wait with them; admitMessage decides when they come.
 func (q *Queue) HasRoom(list ...*message.Message) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
