@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/mqadmin/mqadmin/internal/latch"
 	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta/state"
@@ -93,7 +94,7 @@ func (r *Router) nextFormerOwner(s *state.Session, f *peer.Frame) (message.NodeI
 type marks struct {
 	mu        sync.Mutex
 	lastIndex map[message.NodeID]uint64
-	changed   chan struct{} // closed and replaced with each change
+	changed   latch.Broadcast
 }
 
 func (s *marks) recordMark(node message.NodeID, index uint64) {
@@ -103,14 +104,13 @@ func (s *marks) recordMark(node message.NodeID, index uint64) {
 		return
 	}
 	s.lastIndex[node] = index
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Wake()
 }
 
 func (s *marks) lastMark(node message.NodeID) (index uint64, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.lastIndex[node], s.changed
+	return s.lastIndex[node], s.changed.Next()
 }
 
 // LastMark returns the index of the last mark from a node. All messages that the node matched before

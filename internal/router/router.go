@@ -162,7 +162,7 @@ type counters struct {
 func New(cfg Config) *Router {
 	r := &Router{
 		cfg:               cfg,
-		marks:             marks{lastIndex: map[message.NodeID]uint64{}, changed: make(chan struct{})},
+		marks:             marks{lastIndex: map[message.NodeID]uint64{}},
 		members:           map[message.NodeID]*state.Member{},
 		notes:             notes{waiting: map[message.NodeID][]copies.Note{}},
 		backlogRedispatch: backlogRedispatch{runsLeft: map[*group]int{}},
