@@ -128,6 +128,9 @@ func packetLimit(remaining int) uint32 {
 	return uint32(remaining + header)
 }
 
+// isAttached reports whether CONNECT was accepted, so that the connection has the queue of its session.
+func (c *conn) isAttached() bool { return c.queue != nil }
+
 // protocolLevel returns the protocol level as session show prints it, with the bridge bit.
 func (c *conn) protocolLevel() int {
 	if c.bridge {
@@ -150,7 +153,7 @@ func (c *conn) onReadError(err error) {
 		return
 	}
 	switch {
-	case c.queue == nil && errors.Is(err, os.ErrDeadlineExceeded):
+	case !c.isAttached() && errors.Is(err, os.ErrDeadlineExceeded):
 		c.m.count.socketCloseTimeout.Inc()
 		c.fail(packet.NotAuthorized, "authentication took too long") // the client gets this only if it has sent CONNECT
 	case !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, io.ErrClosedPipe):
@@ -207,7 +210,7 @@ func (c *conn) refuseInvalidPacket(err error) {
 	if pe.Reason == packet.TopicNameInvalid || pe.Reason == packet.TopicFilterInvalid {
 		c.m.count.invalidTopic[c.versionIndex()].Inc()
 	}
-	if c.queue == nil && pe.Version != 0 {
+	if !c.isAttached() && pe.Version != 0 {
 		c.version = pe.Version
 		c.out.setConnackDue()
 	}
@@ -224,7 +227,7 @@ func (c *conn) fail(r packet.Reason, text string) bool {
 // handlePacket dispatches one packet to its handler; SUBSCRIBE and UNSUBSCRIBE are always deferred. It reports
 // whether the connection stays open.
 func (c *conn) handlePacket(p packet.Packet) bool {
-	if c.queue == nil {
+	if !c.isAttached() {
 		switch p.(type) {
 		case *packet.Connect, *packet.Auth, *packet.Disconnect:
 		default:

@@ -53,7 +53,7 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 	case *packet.Publish:
 		return d != nil || c.m.publishHold.Load().appliesTo(c)
 	case *packet.Subscribe, *packet.Unsubscribe:
-		return c.queue != nil
+		return c.isAttached()
 	case *packet.Ack:
 		return d != nil && p.Kind == packet.TypePubrel && d.pubrels[p.PacketID] > 0
 	case *packet.Pingreq:

@@ -32,7 +32,7 @@ func (c *conn) reportClose(e *closeReason) {
 	i.takeover = e.isTakeover()
 	connackDue := c.out.isConnackDue()
 	switch {
-	case c.queue == nil && !connackDue: // the client has not sent CONNECT
+	case !c.isAttached() && !connackDue: // the client has not sent CONNECT
 		if e.text == "" { // probably a port check
 			return
 		}
