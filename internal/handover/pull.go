@@ -87,7 +87,7 @@ func (r *Receiver) requestPart(ctx context.Context, s *state.Session, node messa
 }
 
 // lastStay returns the last source entry of a node. A node that owned the session several times has one
-// queue but several entries. The import mark belongs to the last one, because messages that the node
+// queue but several entries. The import progress belongs to the last one, because messages that the node
 // fetched later may have lower sequences than those pulled for an earlier entry.
 func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
 	for _, src := range s.Sources {
@@ -102,7 +102,7 @@ func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
 func (r *Receiver) removeSource(ctx context.Context, s *state.Session, src state.Source) error {
 	_, err := r.cfg.Metadata.RemoveSource(ctx, s.ID, src)
 	if err != nil && !errors.Is(err, state.ErrStaleEpoch) && !errors.Is(err, state.ErrNoSession) && !errors.Is(err, state.ErrSuperseded) {
-		return fmt.Errorf("striking a drained source: %w", err)
+		return fmt.Errorf("removing a drained source: %w", err)
 	}
 	r.cfg.Queues.DeleteImportProgress(s.ID, queue.ImportPart{Source: src.Node, Epoch: src.Epoch, Since: s.Since})
 	return nil

@@ -96,8 +96,8 @@ type SessionRecord struct {
 	Dropped uint64
 	// InGroups: the session may have subscriptions of shared groups.
 	InGroups bool
-	// Subscriptions are in the record only if an older version has written it. Since then the message
-	// store has a record for each subscription, so that a change writes one and not all.
+	// Subscriptions are in the record only in data of the first release. The message store has a
+	// record for each subscription, so that a change writes one and not all.
 	Subscriptions []Subscription
 }
 

@@ -89,7 +89,7 @@ func (s *Store) AllInbound(fn func(Inbound) bool) error {
 
 // Destinations calls fn with each entry of all destination lists until it returns false.
 func (s *Store) Destinations(fn func(id message.ID, destination string) bool) error {
-	return s.scan("reading settled destinations", keyDestination, func(key, _ []byte) (bool, error) {
+	return s.scan("reading destination lists", keyDestination, func(key, _ []byte) (bool, error) {
 		id, rest, err := message.DecodeID(key[1:])
 		if err != nil {
 			return false, ErrCorrupt

@@ -205,8 +205,8 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 // countWaiting returns the number of messages that were not sent. q.mu is held.
 func (q *Queue) countWaiting() int { return q.inflight.preassigned.messages + q.backlog.len() }
 
-// placeEntry puts an accepted entry into the window if no message is before it, else into
-// the backlog in memory, or leaves it on disk. q.mu is held.
+// placeEntry puts an accepted entry into the backlog in memory, from which the connection pulls it. A stored message
+// may stay on disk instead, and in a fifo queue it enters the window at once if no message is before it. q.mu is held.
 func (q *Queue) placeEntry(e *entry) {
 	switch {
 	case e.seq == 0:
