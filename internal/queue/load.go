@@ -67,7 +67,7 @@ func (q *Queue) loadInFlight() error {
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("reading what is in flight: %w", err)
+		return fmt.Errorf("reading the messages in flight: %w", err)
 	}
 	list, err := q.readMessages(seqs)
 	for _, s := range list {

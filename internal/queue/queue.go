@@ -50,8 +50,7 @@ var (
 // called from any goroutine.
 //
 // While mu is free, each accepted message is in one place: in the window, in the memory of the backlog, or only on
-// disk. Exactly those in the window have a packet identifier in memory. In a stored queue every message of QoS 1 or 2
-// has a sequence number, and is on disk or in a batch for the store.
+// disk. In a stored queue every message of QoS 1 or 2 has a sequence number, and is on disk or in a batch for the store.
 type Queue struct {
 	m      *Manager
 	id     message.SessionID
