@@ -18,6 +18,8 @@ const maxDue = 64
 type Round struct {
 	due []*Writer
 	own *Writer // of the reader's connection, if Begin has reserved it
+	// shortening is the largest one of the Writers that the round has woken.
+	shortening uint8
 }
 
 // Begin begins a round. All data for own, which may be nil, then waits for the end of the round.
@@ -37,16 +39,18 @@ const (
 	fewDue = 4
 )
 
-// IsFull reports whether a round has to end after this number of packets. queueLimit is the number of messages that
-// may wait for a connection, negative without a limit.
-func (r *Round) IsFull(packets, queueLimit int) bool {
-	return packets%MinRound == 0 && !r.canGrow(packets+MinRound, queueLimit)
+// IsFull reports whether a round has to end after this number of packets.
+func (r *Round) IsFull(packets int) bool {
+	return packets%MinRound == 0 && (packets+int(r.shortening) >= MaxRound || len(r.due) > fewDue)
 }
 
-// canGrow reports whether the round may have this number of packets. If all processors deliver such a round to one
-// connection, they must not fill more than half of its queue.
-func (r *Round) canGrow(packets, queueLimit int) bool {
-	return packets <= MaxRound && len(r.due) <= fewDue && (queueLimit < 0 || packets*processors <= queueLimit/2)
+// SetQueueLimit shortens the rounds that reach w, so that one round of each processor fills at most half of the
+// queue of its Source. messages is the limit of that queue, negative without one. No round may reach w meanwhile.
+func (w *Writer) SetQueueLimit(messages int) {
+	if w.shortening = 0; messages >= 0 {
+		packets := messages / 2 / processors / MinRound * MinRound
+		w.shortening = uint8(MaxRound - min(max(packets, MinRound), MaxRound))
+	}
 }
 
 // processors is read once, as runtime.GOMAXPROCS takes a lock of the scheduler.
@@ -65,7 +69,8 @@ func (r *Round) Restart(own *Writer, s *Share) {
 func (r *Round) Wake(c Consumer) {
 	if r != nil {
 		if c, ok := c.(interface{ writer() *Writer }); ok {
-			if w := c.writer(); w.claim() {
+			w := c.writer()
+			if r.shortening = max(r.shortening, w.shortening); w.claim() {
 				r.due = append(r.due, w)
 			}
 			return
@@ -102,6 +107,7 @@ func (r *Round) Flush() {
 }
 
 func (r *Round) end(now bool) {
+	r.shortening = 0
 	for i, w := range r.due {
 		r.due[i] = nil
 		w.writeClaimed(now)

@@ -3,20 +3,27 @@ package netio
 import "testing"
 
 func TestRoundIsFull(t *testing.T) {
+	long := 2 * processors * MaxRound
 	for _, c := range []struct {
-		name            string
-		queueLimit, due int
-		want            int // packets of the round
+		name   string
+		limits []int // of the queues that the round reaches
+		want   int   // packets of the round
 	}{
-		{"queues without a limit", -1, 1, MaxRound},
-		{"long queues", 2 * processors * MaxRound, fewDue, MaxRound},
-		{"all processors would fill more than half of a queue", 2*processors*MaxRound - 1, 1, MaxRound - MinRound},
-		{"short queues", 10, 1, MinRound},
-		{"no queues", 0, 1, MinRound},
-		{"many connections", -1, fewDue + 1, MinRound},
+		{"no receiver", nil, MaxRound},
+		{"a queue without a limit", []int{-1}, MaxRound},
+		{"long queues", []int{long, long, long, long}, MaxRound},
+		{"all processors would fill more than half of a queue", []int{long - 1}, MaxRound - MinRound},
+		{"a short queue among long ones", []int{long, 10, long}, MinRound},
+		{"many connections", []int{-1, -1, -1, -1, -1}, MinRound},
 	} {
-		r, packets := Round{due: make([]*Writer, c.due)}, 1
-		for packets <= MaxRound && !r.IsFull(packets, c.queueLimit) {
+		var r Round
+		for _, limit := range c.limits {
+			w := &Writer{}
+			w.SetQueueLimit(limit)
+			r.Wake(w)
+		}
+		packets := 1
+		for packets <= MaxRound && !r.IsFull(packets) {
 			packets++
 		}
 		if packets != c.want {

@@ -42,8 +42,10 @@ type Writer struct {
 	state  atomic.Uint32 // of the bits below
 	// Gathers is set if many readers write to the connection at the same time. Before one of them
 	// writes, it lets the others finish their rounds, so that one write has the data of all.
-	Gathers  bool
-	finished latch.Latch
+	Gathers bool
+	// shortening is the number of packets by which a round that reaches the Writer ends before MaxRound.
+	shortening uint8
+	finished   latch.Latch
 }
 
 // socket is a connection. Reader and Writer share it, to save memory.

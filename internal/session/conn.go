@@ -187,7 +187,7 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 		if !ok {
 			return size, false
 		}
-		if handled++; c.round.IsFull(handled, c.settings.MaxOnline) {
+		if handled++; c.round.IsFull(handled) {
 			c.round.Restart(&c.Writer, &c.in.Share)
 			handled = 0
 		}

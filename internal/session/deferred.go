@@ -179,7 +179,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 		if !c.handlePacket(p) {
 			break
 		}
-		if d.data, handled = d.data[n:], handled+1; c.round.IsFull(handled, c.settings.MaxOnline) {
+		if d.data, handled = d.data[n:], handled+1; c.round.IsFull(handled) {
 			c.round.Restart(&c.Writer, &share)
 			handled = 0
 		}

@@ -175,3 +175,17 @@ func TestConnectionsThatEndInARound(t *testing.T) {
 		}
 	}
 }
+
+// TestRoundFollowsTheQueueLimit: a round that reaches a client with a short queue is short.
+func TestRoundFollowsTheQueueLimit(t *testing.T) {
+	for limit, want := range map[int]bool{netio.MinRound: true, -1: false} {
+		n := newNode(t, sockets, with(func(s *Settings) { s.MaxOnline = limit }))
+		n.join(4, &packet.Connect{ClientID: "s", CleanStart: true})
+		var r netio.Round
+		r.Wake(n.m.newestConn(message.SessionID{ClientID: "s"}))
+		if got := r.IsFull(netio.MinRound); got != want {
+			t.Errorf("max_online_messages = %d: full after %d packets: %v", limit, netio.MinRound, got)
+		}
+		r.Flush()
+	}
+}
