@@ -1,9 +1,10 @@
 package peer
 
 import (
+	"slices"
+
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/metrics"
-	"slices"
 )
 
 // This file has the nodes that the port knows: a link to each other member, and the addresses of
