@@ -44,9 +44,9 @@ func (r *Round) IsFull(packets int) bool {
 	return packets%MinRound == 0 && (packets+int(r.shortening) >= MaxRound || len(r.due) > fewDue)
 }
 
-// SetQueueLimit shortens the rounds that reach w, so that one round of each processor fills at most half of the
+// FitRoundsToQueue shortens the rounds that reach w, so that one round of each processor fills at most half of the
 // queue of its Source. messages is the limit of that queue, negative without one. No round may reach w meanwhile.
-func (w *Writer) SetQueueLimit(messages int) {
+func (w *Writer) FitRoundsToQueue(messages int) {
 	if w.shortening = 0; messages >= 0 {
 		packets := messages / 2 / processors / MinRound * MinRound
 		w.shortening = uint8(MaxRound - min(max(packets, MinRound), MaxRound))

@@ -19,7 +19,7 @@ func TestRoundIsFull(t *testing.T) {
 		var r Round
 		for _, limit := range c.limits {
 			w := &Writer{}
-			w.SetQueueLimit(limit)
+			w.FitRoundsToQueue(limit)
 			r.Wake(w)
 		}
 		packets := 1

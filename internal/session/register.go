@@ -109,7 +109,7 @@ func (c *conn) attachToQueue(registration *Registration) (isNew bool, res hook.R
 			return false, res
 		}
 	}
-	c.SetQueueLimit(c.settings.MaxOnline)
+	c.FitRoundsToQueue(c.settings.MaxOnline)
 	att, err := registration.Queue.Attach(c)
 	if err == nil {
 		c.attachment, c.queue = att, registration.Queue
