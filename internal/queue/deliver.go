@@ -55,7 +55,7 @@ func (q *Queue) deliver(d *Delivery, done func(error)) {
 	if d.Message.Expires != 0 {
 		now = time.Now().UnixMilli()
 	}
-	if q.stored && d.QoS > 0 && (d.Message.QoS > 0 || q.upgradesQoS()) {
+	if q.stored && d.outgoingQoS(d.QoS > d.Message.QoS && q.upgradesQoS()) > 0 {
 		q.deliverStored(d, now, done)
 		return
 	}
@@ -159,11 +159,7 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 	if q.closed {
 		return nil, q.m.refuseDelivery(q.sessionID(), d)
 	}
-	qos := min(d.QoS, d.Message.QoS)
-	if q.opts.UpgradeQoS {
-		qos = d.QoS
-	}
-	online := q.att != nil
+	qos, online := d.outgoingQoS(q.opts.UpgradeQoS), q.att != nil
 	if !online {
 		if d.RefuseIfOffline {
 			return nil, ErrOffline

@@ -31,7 +31,7 @@ type Delivery struct {
 	// up since.
 	Redispatched bool
 	// DeletePrevious, if not nil, adds to the batch that stores the message the operations that
-	// delete it from its previous queue.
+	// delete it from its previous queue. A message that is not stored is deleted there after done.
 	DeletePrevious BatchFunc
 	// Clean marks a clean session. No other node has its queue, so a message for a session
 	// that has ended counts as lost.
@@ -39,11 +39,20 @@ type Delivery struct {
 	// Owned: when Deliver has returned, nothing but the queue refers to the message, so its memory can be used
 	// again after the client has it.
 	Owned bool
-	// Copy is set for a message of a clean session of which another node keeps a copy.
+	// Copy is set for a message of a clean session of which another node keeps a copy. None is kept
+	// of a message that is sent with QoS 0.
 	Copy Copy
 	// Round replaces Consumer.Wake for a series of deliveries, so that each connection is
 	// woken once. It is used only before Deliver returns; nil for a single delivery.
 	Round *netio.Round
+}
+
+// outgoingQoS returns the QoS with which the client gets the message. upgrade is Options.UpgradeQoS.
+func (d *Delivery) outgoingQoS(upgrade bool) byte {
+	if upgrade {
+		return d.QoS
+	}
+	return min(d.QoS, d.Message.QoS)
 }
 
 // BatchFunc adds operations to a batch of the message store. Only this package makes and calls it.

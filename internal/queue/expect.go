@@ -105,7 +105,7 @@ func (m *Manager) deliverWithoutQueue(id message.SessionID, d Delivery, done fun
 	s := m.shardOf(id)
 	s.Lock()
 	q, e := s.queues[id], s.expected[id]
-	kept := q == nil && e != nil && d.QoS > 0 && (d.Message.QoS > 0 || m.cfg.Defaults().UpgradeQoS)
+	kept := q == nil && e != nil && d.outgoingQoS(m.cfg.Defaults().UpgradeQoS) > 0
 	if kept {
 		d.Round = nil // valid only until Deliver returns
 		e.deliveries = append(e.deliveries, waitingDelivery{d, done})

@@ -96,6 +96,14 @@ func (q *Queue) HasRoom(list ...*message.Message) bool {
 	return int64(size) < q.opts.MaxOnlineBytes
 }
 
+// isOnlineWithRoom reports whether the queue has a connection, and admits d without dropping a message.
+func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	waitsOnDisk := q.stored && d.outgoingQoS(q.opts.UpgradeQoS) > 0
+	return q.att != nil && (q.opts.MaxOnline < 0 || q.countWaiting() < q.opts.MaxOnline) && (waitsOnDisk || !q.isMemoryFull())
+}
+
 // applyMaxOnline applies max_online_messages to the messages that arrived while the session
 // was offline: a fifo queue keeps the oldest, a lifo queue the newest. q.mu is held.
 func (q *Queue) applyMaxOnline() {

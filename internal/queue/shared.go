@@ -206,7 +206,7 @@ func (ss *sharedSession) deliverMessage(d Delivery, done func(error)) {
 	case len(ss.queues) == 0:
 		to = []*Queue{ss.sessionQueue}
 	case ss.mode == Balance:
-		to = []*Queue{ss.chooseQueue()}
+		to = []*Queue{ss.chooseQueue(&d)}
 	}
 	d.Owned = d.Owned && len(to) == 1
 	c := &answerCollector{missing: len(to) + 1, answer: ErrNoSession, done: done}
@@ -217,26 +217,19 @@ func (ss *sharedSession) deliverMessage(d Delivery, done func(error)) {
 	c.addAnswer(ErrNoSession) // ends the collection, without the lock
 }
 
-// chooseQueue returns the next queue in rotation that has a connection and room. ss.mu is
+// chooseQueue returns the next queue in rotation that has a connection and room for d. ss.mu is
 // held.
-func (ss *sharedSession) chooseQueue() *Queue {
+func (ss *sharedSession) chooseQueue(d *Delivery) *Queue {
 	n := len(ss.queues)
 	at := ss.nextTurn % n
 	for i := range n {
-		if k := (ss.nextTurn + i) % n; ss.queues[k].hasOnlineRoom() {
+		if k := (ss.nextTurn + i) % n; ss.queues[k].isOnlineWithRoom(d) {
 			at = k
 			break
 		}
 	}
 	ss.nextTurn = (at + 1) % n
 	return ss.queues[at]
-}
-
-// hasOnlineRoom reports whether the queue has a connection and is below its limit.
-func (q *Queue) hasOnlineRoom() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.att != nil && (q.opts.MaxOnline < 0 || q.countWaiting() < q.opts.MaxOnline)
 }
 
 func (q *Queue) isClosed() bool {

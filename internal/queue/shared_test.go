@@ -183,6 +183,19 @@ func TestShareBalancePassesOverTheFull(t *testing.T) {
 	}
 }
 
+func TestShareBalancePassesOverTheFullInBytes(t *testing.T) {
+	r := sharedRig(t, Balance)
+	defer r.stop()
+	a, _ := r.attach(Options{MaxOnline: -1, MaxOffline: -1, MaxOnlineBytes: 1})
+	b, _ := r.attach(wide)
+	for range 4 {
+		_, err := r.deliver(0)
+		r.must(err)
+	}
+	r.same([]string{"1"}, payloadsOf(pullAll(a)))
+	r.same([]string{"2", "3", "4"}, payloadsOf(pullAll(b)))
+}
+
 func TestShareMoves(t *testing.T) {
 	for _, mode := range []DeliverMode{Fanout, Balance} {
 		r := sharedRig(t, mode)
