@@ -63,7 +63,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		return session.Registration{}, sessionError(err)
 	}
 	return session.Registration{
-		Present: reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, SourceUnasked: opened.PreviousUnasked, ReportAsNew: opened.ReportAsNew,
+		Present: reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, PreviousIncomplete: opened.PreviousIncomplete, ReportAsNew: opened.ReportAsNew,
 		OtherUser: reg.Present && reg.User == nil, SubscriptionsRemoved: reg.SubscriptionsRemoved,
 		HandoverWait: opened.Wait,
 	}, nil

@@ -45,7 +45,7 @@ func TestSourceReturnsLater(t *testing.T) {
 	a.deliver("1", "2", "3")
 	w.setDown(a, true)
 	got, att, c := b.connect()
-	if diff := cmp.Diff(Result{PreviousUnasked: true}, got, cmpopts.IgnoreFields(Result{}, "Wait", "Queue")); diff != "" {
+	if diff := cmp.Diff(Result{PreviousIncomplete: true}, got, cmpopts.IgnoreFields(Result{}, "Wait", "Queue")); diff != "" {
 		t.Error(diff)
 	}
 	b.await(incomplete)
@@ -96,7 +96,7 @@ func TestMissingNodesUsedAllPacketIDs(t *testing.T) {
 	b.connect()
 	w.setDown(b, true)
 	got, _, _ := c.connect()
-	if diff := cmp.Diff(Result{ReportAsNew: true, PreviousUnasked: true}, got, cmpopts.IgnoreFields(Result{}, "Wait", "Queue")); diff != "" {
+	if diff := cmp.Diff(Result{ReportAsNew: true, PreviousIncomplete: true}, got, cmpopts.IgnoreFields(Result{}, "Wait", "Queue")); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/queue"
 )
 
-// This file opens the queues of sessions that have moved to this node. A registration opens the queue for its
-// client; openExpected does so for a session whose client has given up, or was moved by a leaving node.
+// This file opens the queues of sessions that have moved to this node. Receiver.Open (receiver.go) calls
+// openQueue for a client; openExpected does so for a session whose client has given up, or that a leaving node has moved.
 
 // BeginRegistration announces that this node is about to register a session, and will call Open or
 // FetchOffline. The returned function ends that. If the client gave up or the answer was lost, the

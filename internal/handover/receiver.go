@@ -57,9 +57,9 @@ type Result struct {
 	// ReportAsNew: the client has to be told that it has no session, so that it discards its messages
 	// in flight.
 	ReportAsNew bool
-	// PreviousUnasked: the former owner did not answer.
-	PreviousUnasked bool
-	Wait            *Wait // nil if there was no source
+	// PreviousIncomplete: the previous owner has not handed over all its messages in time, whether it answered or not.
+	PreviousIncomplete bool
+	Wait               *Wait // nil if there was no source
 }
 
 // Open opens the queue of a session for a client that is connecting: it waits until the former owner has
@@ -92,7 +92,7 @@ func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state
 	missing, err := r.awaitSources(ctx, t, time.After(r.cfg.Timeout()))
 	result.Wait = t.countWait()
 	if err == nil && len(missing) > 0 {
-		result.PreviousUnasked = slices.Contains(missing, reg.Previous)
+		result.PreviousIncomplete = slices.Contains(missing, reg.Previous)
 		result.ReportAsNew, err = r.choosePacketIDs(ctx, result.Queue, reg, missing)
 	}
 	return err

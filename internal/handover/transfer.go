@@ -141,7 +141,8 @@ func (t *transfer) enter(s transferState) (nodeBack <-chan struct{}) {
 	return t.r.nodeBack.Next()
 }
 
-// reportAsked sends the first answers to the registration that waits for them. Later calls do nothing.
+// reportAsked sends the first answers to the registration that waits for them. It does not block, and
+// only the first call has a receiver.
 func (t *transfer) reportAsked(a firstAnswers) {
 	select {
 	case t.asked <- a:

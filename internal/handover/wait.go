@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -35,11 +36,15 @@ func (t *transfer) countWait() *Wait {
 	requests := t.requests
 	t.r.mu.Unlock()
 	w, end := &Wait{}, time.Now()
-	var longest time.Duration
+	byNode := map[message.NodeID]time.Duration{} // a node that has owned the session twice is two sources
 	for _, q := range slices.Backward(requests) {
-		took, name := end.Sub(q.begin), t.r.cfg.NameOf(q.node)
+		byNode[q.node] += end.Sub(q.begin)
 		end = q.begin
-		if t.r.isMember(q.node) { // a removed one has no metrics any more
+	}
+	var longest time.Duration
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		took, name := byNode[node], t.r.cfg.NameOf(node)
+		if t.r.isMember(node) { // a removed one has no metrics any more
 			t.r.waitTimes(name).Observe(took.Microseconds())
 		}
 		if w.Duration += took; took >= longest {

@@ -143,9 +143,9 @@ type Registration struct {
 	Present bool // the session existed (CONNACK session present)
 	Epoch   message.Epoch
 	Queue   *queue.Queue // open, and no connection has attached to it
-	// SourceUnasked: a former owner has not handed over everything in time, so its record of routed QoS 2
+	// PreviousIncomplete: the previous owner has not handed over everything in time, so its record of routed QoS 2
 	// messages of the client may be missing.
-	SourceUnasked bool
+	PreviousIncomplete bool
 	// ReportAsNew: CONNACK has session present = 0, so that the client discards its messages in
 	// flight. The session itself continues.
 	ReportAsNew  bool

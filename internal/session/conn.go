@@ -72,17 +72,17 @@ type protocol struct {
 
 // sessionData is the part of a connection that belongs to its session. acceptClient and openSession set it.
 type sessionData struct {
-	mode          queue.DeliverMode // unless Exclusive, several connections may share the session
-	durable       bool
-	sourceUnasked bool                          // see Registration.SourceUnasked
-	expiry        uint32                        // session expiry interval in seconds
-	startedAt     int64                         // Unix nanoseconds
-	epoch         atomic.Pointer[message.Epoch] // of the registration; SetEpoch changes it
-	queue         *queue.Queue                  // nil before the connection is attached
-	attachment    *queue.Attachment
-	will          *queue.Will
-	handoverWait  *HandoverWait // see Registration.HandoverWait
-	sendFilter    sendFilter
+	mode               queue.DeliverMode // unless Exclusive, several connections may share the session
+	durable            bool
+	previousIncomplete bool                          // see Registration.PreviousIncomplete
+	expiry             uint32                        // session expiry interval in seconds
+	startedAt          int64                         // Unix nanoseconds
+	epoch              atomic.Pointer[message.Epoch] // of the registration; SetEpoch changes it
+	queue              *queue.Queue                  // nil before the connection is attached
+	attachment         *queue.Attachment
+	will               *queue.Will
+	handoverWait       *HandoverWait // see Registration.HandoverWait
+	sendFilter         sendFilter
 }
 
 // closeReason describes why and how a connection is closed.

@@ -166,7 +166,7 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 		c.m.cfg.Router.Publish(m, o, slot.routedFn)
 		return
 	}
-	if slot.repeated && c.sourceUnasked { // the former owner may have routed it, so it may arrive twice
+	if slot.repeated && c.previousIncomplete { // the former owner may have routed it, so it may arrive twice
 		c.m.count.inboundUnasked.Inc()
 	}
 	if !c.queue.IsStored() {

@@ -93,7 +93,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 		User: c.user(), Options: o, OnOwned: onOwned,
 	})
 	if err == nil {
-		c.sourceUnasked, c.handoverWait = registration.SourceUnasked, registration.HandoverWait
+		c.previousIncomplete, c.handoverWait = registration.PreviousIncomplete, registration.HandoverWait
 		c.m.addRegistered(c, registration.Epoch)
 	}
 	return registration, err
