@@ -135,6 +135,30 @@ func TestRetainedWaitsForRetainedOnly(t *testing.T) {
 	}
 }
 
+// TestSharedCommandWithoutQuorum: a SUBSCRIBE that needs a quorum does not succeed with the command of one that
+// needs none.
+func TestSharedCommandWithoutQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		w.Quorum(false)
+		w.meta.blockRoutes = make(chan struct{})
+		for _, c := range []struct {
+			allow bool
+			want  error
+		}{{true, nil}, {false, session.ErrNotReady}} {
+			go func() {
+				res, err := w.Subscribe(t.Context(), session.Subject{ID: clientID(fmt.Sprint(c.allow)), AllowNetsplit: c.allow}, []message.Subscription{{Filter: "t"}})
+				if err != nil || !errors.Is(res[0].Err, c.want) {
+					t.Errorf("allowed %v: %v, %v", c.allow, res, err)
+				}
+			}()
+			synctest.Wait()
+		}
+		close(w.meta.blockRoutes)
+		synctest.Wait()
+	})
+}
+
 // TestKnownRouteWithoutQuorum: without quorum a SUBSCRIBE that needs no command fails like one that
 // does, unless a setting allows it.
 func TestKnownRouteWithoutQuorum(t *testing.T) {

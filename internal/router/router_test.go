@@ -640,8 +640,8 @@ func TestNodeThatIsReachedAgainWaitsForMetadata(t *testing.T) {
 	waits := 0
 	w.meta.wait = func() error {
 		waits++
-		w.subscribe(t, "c", message.Subscription{Filter: "t", QoS: 1})
-		return nil
+		_, err := w.Subscribe(t.Context(), session.Subject{ID: clientID("c"), AllowNetsplit: true}, []message.Subscription{{Filter: "t", QoS: 1}})
+		return err
 	}
 	receive := func() {
 		w.Receive(peer.Identity{}, peer.Frame{Kind: peer.FramePublish, Applied: 99, Message: &message.Message{Topic: "t", QoS: 1}}, func(peer.Code) {})

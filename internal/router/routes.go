@@ -62,7 +62,7 @@ func (c *cleanTable) announceRoute(key routeKey, rt *route, allowOverlay bool) a
 	return func(ctx context.Context) routeResult {
 		select {
 		case res := <-done:
-			return res
+			return c.checkQuorum(res, allowOverlay) // another waiter may have allowed the command without one
 		case <-ctx.Done():
 			return routeResult{err: ctx.Err()}
 		}
@@ -70,16 +70,19 @@ func (c *cleanTable) announceRoute(key routeKey, rt *route, allowOverlay bool) a
 }
 
 // awaitVisible returns a function that waits until every member has applied index, and this node all that
-// others have acknowledged, because another node may have taken over the session. Without quorum it fails
-// like a command, unless allowOverlay is set.
+// others have acknowledged, because another node may have taken over the session.
 func (c *cleanTable) awaitVisible(index uint64, allowOverlay bool) awaitFunc {
 	return func(ctx context.Context) routeResult {
-		err := c.r.cfg.Metadata.WaitVisible(ctx, index)
-		if err == nil && !allowOverlay && !c.r.quorum.Load() {
-			err = meta.ErrNoQuorum
-		}
-		return routeResult{err: err}
+		return c.checkQuorum(routeResult{err: c.r.cfg.Metadata.WaitVisible(ctx, index)}, allowOverlay)
 	}
+}
+
+// checkQuorum turns a success without quorum into the failure of a command, unless allowOverlay is set.
+func (c *cleanTable) checkQuorum(res routeResult, allowOverlay bool) routeResult {
+	if res.err == nil && !allowOverlay && !c.r.quorum.Load() {
+		res.err = meta.ErrNoQuorum
+	}
+	return res
 }
 
 // startAnnouncers starts as many announcers as there are batches of unannounced routes. While
