@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,9 +44,9 @@ func TestStopDeletesPublishedWill(t *testing.T) {
 // connection, and over a restart.
 func TestDelayedWillOutlivesARegistration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		published := 0
+		var published atomic.Int32
 		r := &rig{t: t, headPage: 8, publishWill: func(_ message.SessionID, _ Will, done func(error)) {
-			published++
+			published.Add(1)
 			done(nil)
 		}}
 		r.disk()
@@ -60,12 +61,12 @@ func TestDelayedWillOutlivesARegistration(t *testing.T) {
 		r.restart()
 		defer r.stop()
 		time.Sleep(time.Hour - time.Second)
-		if published != 0 {
+		if published.Load() != 0 {
 			t.Error("published before its delay")
 		}
 		time.Sleep(2 * time.Second)
-		if published != 1 {
-			t.Errorf("published %d times", published)
+		if n := published.Load(); n != 1 {
+			t.Errorf("published %d times", n)
 		}
 	})
 }
