@@ -21,6 +21,7 @@ type flow struct {
 	subs      []*subscriber
 	published atomic.Int64
 	delivered atomic.Int64
+	senders   atomic.Int32 // goroutines that may still publish
 	measuring atomic.Bool
 	stopped   atomic.Bool
 	ending    atomic.Bool
@@ -54,11 +55,11 @@ func runFlow(ctx context.Context, s Spec) (Result, error) {
 	for _, p := range f.pubs {
 		f.wg.Go(func() { f.note(p.acks()) })
 		if s.Kind == Flow {
-			f.wg.Go(func() { f.note(p.run()) })
+			f.startSender(p.run)
 		}
 	}
 	if s.Kind == Rate {
-		f.wg.Go(func() { f.note(f.pace()) })
+		f.startSender(f.pace)
 	}
 	r, err := f.measure(ctx)
 	if err != nil {
@@ -74,6 +75,15 @@ func runFlow(ctx context.Context, s Spec) (Result, error) {
 	}
 	r.P50, r.P99 = all.quantile(0.50), all.quantile(0.99)
 	return r, nil
+}
+
+// startSender runs a function that publishes until the flow is stopped.
+func (f *flow) startSender(send func() error) {
+	f.senders.Add(1)
+	f.wg.Go(func() {
+		defer f.senders.Add(-1)
+		f.note(send())
+	})
 }
 
 // open connects all clients, subscribers first.
@@ -230,7 +240,7 @@ func (f *flow) complete(ctx context.Context) error {
 }
 
 func (f *flow) done() bool {
-	if f.delivered.Load() < f.published.Load()*f.copies() {
+	if f.senders.Load() > 0 || f.delivered.Load() < f.published.Load()*f.copies() {
 		return false
 	}
 	for _, p := range f.pubs {
