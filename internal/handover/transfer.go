@@ -14,7 +14,7 @@ import (
 type transferState int
 
 const (
-	// fetching: the sources are being asked. New messages wait behind theirs, and so does a client that
+	// fetching: the sources are being asked for the first time. New messages wait behind theirs, and so does a client that
 	// connects, for at most Config.Timeout.
 	fetching transferState = iota
 	// incomplete: a source did not answer, or may still get messages. It is asked again after a pause, or
@@ -34,8 +34,7 @@ type transfer struct {
 	// The fields below are guarded by Receiver.mu.
 
 	state    transferState
-	served   bool      // every source was asked, so a client has not to wait any longer
-	requests []request // to the sources until then, in the order of time
+	requests []request // to the sources while fetching, in the order of time
 	// drained are the sources that have handed over all their messages, though further ones may still
 	// reach them.
 	drained []message.NodeID
@@ -43,7 +42,7 @@ type transfer struct {
 
 // firstAnswers is the result of asking all sources of a session once.
 type firstAnswers struct {
-	missing []message.NodeID // have not handed over all their messages
+	missing []message.NodeID // sources whose pull has failed, there or here, so they may still have messages
 	ended   bool             // the client had ended the session on its former node
 }
 
@@ -54,7 +53,7 @@ const (
 	maxPause   = 2 * time.Minute
 )
 
-// countIncomplete returns the number of sessions with missing sources.
+// countIncomplete returns the number of sessions that still have a source after all were asked.
 func (r *Receiver) countIncomplete() (n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,7 +108,7 @@ func (t *transfer) run(ctx context.Context) {
 		if !ok || s.Owner != t.r.cfg.Self || !s.HasEpoch(t.epoch) {
 			return
 		}
-		nodeBack := t.enter(fetching)
+		nodeBack := t.r.nextRetry()
 		answers, complete := t.askSources(ctx, s, pause == firstPause)
 		isConnecting := t.r.isRegistering(t.id) // its client attaches, which ends the import
 		t.reportAsked(answers)
@@ -122,7 +121,7 @@ func (t *transfer) run(ctx context.Context) {
 		if complete {
 			return
 		}
-		t.enter(incomplete)
+		t.becomeIncomplete()
 		select {
 		case <-time.After(pause):
 		case <-nodeBack: // the node may not be the missing source
@@ -133,12 +132,18 @@ func (t *transfer) run(ctx context.Context) {
 	}
 }
 
-// enter sets the state. It returns the channel that the next Retry closes.
-func (t *transfer) enter(s transferState) (nodeBack <-chan struct{}) {
+// nextRetry returns the channel that the next Retry closes.
+func (r *Receiver) nextRetry() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.nodeBack.Next()
+}
+
+// becomeIncomplete follows each attempt after which a source is left. The state lasts during further attempts.
+func (t *transfer) becomeIncomplete() {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
-	t.state, t.served = s, t.served || s == incomplete
-	return t.r.nodeBack.Next()
+	t.state = incomplete
 }
 
 // reportAsked sends the first answers to the registration that waits for them. It does not block, and

@@ -25,7 +25,7 @@ type request struct {
 func (t *transfer) beginRequest(node message.NodeID) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
-	if !t.served {
+	if t.state == fetching {
 		t.requests = append(t.requests, request{node, time.Now()})
 	}
 }

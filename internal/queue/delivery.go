@@ -20,8 +20,7 @@ type Delivery struct {
 	// empty for its own subscriptions.
 	Group, Filter string
 	// RefuseIfOffline refuses the message with ErrOffline instead of storing it, so that the router
-	// tries another member of the shared group. It is not lost by that, unlike one of
-	// Config.OnlineOnlyTopic.
+	// tries another member of the shared group.
 	RefuseIfOffline bool
 	// MayRepeat marks a message that may have been delivered before, because its routing was
 	// interrupted. The queue drops it if it has received the message.

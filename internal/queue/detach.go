@@ -12,7 +12,7 @@ import (
 // absence is the time in which a session has no connection. It ends with a connection, or ends
 // the session. Guarded by Queue.mu.
 type absence struct {
-	since       time.Time // zero while there is a connection
+	since       time.Time // zero while a client is connected or connecting
 	reason      string    // why the last connection ended
 	will        *Will     // published after its delay; nil if there is none
 	willTimer   *time.Timer
