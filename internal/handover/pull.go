@@ -98,7 +98,8 @@ func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
 	return last
 }
 
-// removeSource removes a source that has deleted its queue from the session.
+// removeSource removes a source that has deleted its queue from the session. It is no error if the session has ended
+// or has another registration.
 func (r *Receiver) removeSource(ctx context.Context, s *state.Session, src state.Source) error {
 	_, err := r.cfg.Metadata.RemoveSource(ctx, s.ID, src)
 	if err != nil && !errors.Is(err, state.ErrStaleEpoch) && !errors.Is(err, state.ErrNoSession) && !errors.Is(err, state.ErrSuperseded) {

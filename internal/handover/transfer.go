@@ -72,7 +72,8 @@ func (r *Receiver) hasTransfer(id message.SessionID) bool {
 }
 
 // Start starts to fetch the messages of a session of this node, in the background. It replaces a
-// running transfer of the session.
+// running transfer of the session, so a hand-over has one transfer for each registration. Without sources the
+// transfer ends at once.
 func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 	ctx, cancel := context.WithCancel(r.ctx)
 	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), state: fetching}
@@ -112,7 +113,7 @@ func (t *transfer) run(ctx context.Context) {
 		answers, complete := t.askSources(ctx, s, pause == firstPause)
 		isConnecting := t.r.isRegistering(t.id) // its client attaches, which ends the import
 		t.reportAsked(answers)
-		if ctx.Err() != nil { // replaced by another transfer
+		if ctx.Err() != nil { // replaced by another transfer, cancelled, or the node stops
 			return
 		}
 		if !isConnecting {
@@ -156,7 +157,7 @@ func (t *transfer) reportAsked(a firstAnswers) {
 }
 
 // askSources asks each source once, and delivers the messages that no other node can deliver. complete
-// reports that no source is left.
+// reports that each source has deleted its queue, so that nothing is left to fetch.
 func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool) (a firstAnswers, complete bool) {
 	complete = true
 	for i, src := range s.Sources {
@@ -168,7 +169,7 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 			a.missing = append(a.missing, src.Node)
 			t.r.failures.Inc()
 			if first && ctx.Err() == nil {
-				t.r.cfg.Logger.Warn("a part of a session's queue cannot be fetched now; it will be when that node is back", "client", t.id.String(), "node", t.r.cfg.NameOf(src.Node), "error", err)
+				t.r.cfg.Logger.Warn("a part of a session's queue cannot be fetched now; the attempt is repeated", "client", t.id.String(), "node", t.r.cfg.NameOf(src.Node), "error", err)
 			}
 		}
 	}
@@ -179,13 +180,13 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 	return a, complete
 }
 
-// askSource fetches the messages of one source. With others, a source that does not answer only gets a
+// askSource fetches the messages of one source. With hasFurther, a source that does not answer only gets a
 // third of Config.Timeout, because the client waits and further sources have to be asked.
-func (t *transfer) askSource(ctx context.Context, s *state.Session, src state.Source, others bool) (sourceState, error) {
+func (t *transfer) askSource(ctx context.Context, s *state.Session, src state.Source, hasFurther bool) (sourceState, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	answered := func() bool { return true }
-	if others {
+	if hasFurther {
 		answered = time.AfterFunc(t.r.cfg.Timeout()/3, stop).Stop
 	}
 	return t.r.pullQueue(ctx, s, src, func(drained bool) {
