@@ -1,6 +1,8 @@
 package handover
 
 import (
+	"context"
+	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/message"
@@ -8,8 +10,74 @@ import (
 	"github.com/mqadmin/mqadmin/internal/queue"
 )
 
-// This file opens the queues of sessions that have moved to this node. Receiver.Open (receiver.go) calls
-// openQueue for a client; openExpected does so for a session whose client has given up, or that a leaving node has moved.
+// This file opens the queues of sessions that have moved to this node. Open does so for a client that is
+// connecting, openExpected for a session whose client has given up, or that a leaving node has moved.
+
+// Result is the result of Open.
+type Result struct {
+	Queue *queue.Queue
+	// ReportAsNew: the client has to be told that it has no session, so that it discards its messages
+	// in flight.
+	ReportAsNew bool
+	// PreviousIncomplete: the previous owner has not handed over all its messages in time, whether it answered or not.
+	PreviousIncomplete bool
+	Wait               *Wait // nil if there was no source
+}
+
+// Open opens the queue of a session for a client that is connecting: it waits until the former owner has
+// closed its connection, and fetches the messages. It returns when every source was asked, at the latest
+// after Config.Timeout; the transfer then continues in the background. See openQueue for o.
+func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Registration) (result Result, err error) {
+	if reg.Previous != 0 && reg.Previous != r.cfg.Self && reg.Connected {
+		if err := r.cfg.Metadata.WaitVisible(ctx, reg.Index); err != nil {
+			return result, err
+		}
+	}
+	result.Queue, err = r.openQueue(o, reg)
+	switch {
+	case err != nil || !reg.Present:
+	case len(reg.Sources) > 0:
+		err = r.fetchForClient(ctx, &result, reg)
+	default:
+		err = r.deliverWithheld(o.ID, nil) // a former process may have ended before it did
+	}
+	if err != nil && result.Queue != nil { // no client attaches
+		result.Queue.SetOfflineSince(time.Now())
+		r.cfg.Queues.EndImport(o.ID)
+	}
+	return result, err
+}
+
+// fetchForClient fetches the messages of all sources, as long as the client waits.
+func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state.Registration) error {
+	t := r.Start(result.Queue.ID(), reg.Epoch)
+	missing, err := r.awaitSources(ctx, t, time.After(r.cfg.Timeout()))
+	result.Wait = t.countWait()
+	if err == nil && len(missing) > 0 {
+		result.PreviousIncomplete = slices.Contains(missing, reg.Previous)
+		result.ReportAsNew, err = r.choosePacketIDs(ctx, result.Queue, reg, missing)
+	}
+	return err
+}
+
+// awaitSources waits until a transfer has asked every source, or limit fires. It returns the sources that have
+// not handed over all their messages.
+func (r *Receiver) awaitSources(ctx context.Context, t *transfer, limit <-chan time.Time) (missing []message.NodeID, err error) {
+	select {
+	case first := <-t.asked:
+		if first.ended {
+			return nil, ErrEnded
+		}
+		return first.missing, nil
+	case <-limit:
+		if s, ok := r.cfg.Metadata.Session(t.id); ok {
+			missing = t.undrained(s)
+		}
+		return missing, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
 
 // BeginRegistration announces that this node is about to register a session, and will call Open or
 // FetchOffline. The returned function ends that. If the client gave up or the answer was lost, the
