@@ -193,7 +193,7 @@ func (h bridgeHost) Dial(c *bridge.Config) net.Conn {
 	}})
 	near, far := bridge.Pipe()
 	go h.b.sessions.Serve(far, &session.ListenerInfo{
-		Listener: &session.Listener{Name: c.Name, Type: "bridge", Mountpoint: c.Mountpoint, AllowedVersions: []byte{packet.V5}}, Chain: hooks.Default(),
+		Listener: &session.Listener{Name: c.Name, Type: "bridge", Mountpoint: c.Mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{}}, Chain: hooks.Default(),
 	}, func() {}) // ends with the connection
 	return near
 }

@@ -6,6 +6,7 @@ import (
 	"container/heap"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/message"
@@ -101,6 +102,7 @@ const tracked = 400
 type Ledger struct {
 	// topicLevels is the number of levels of a topic that make a row.
 	topicLevels int
+	observer    atomic.Pointer[func(Loss)]
 
 	mu      sync.Mutex // guards the fields below
 	all     series
@@ -114,10 +116,23 @@ func New(topicLevels int) *Ledger {
 	return &Ledger{topicLevels: topicLevels, clients: newTable(), topics: newTable()}
 }
 
+// Observe lets fn see every further loss, in addition to earlier observers. fn is called under any lock
+// and must not block. Calls of Observe must not overlap.
+func (l *Ledger) Observe(fn func(Loss)) {
+	all := fn
+	if former := l.observer.Load(); former != nil {
+		all = func(x Loss) { (*former)(x); fn(x) }
+	}
+	l.observer.Store(&all)
+}
+
 // Add counts a loss.
 func (l *Ledger) Add(x Loss) {
 	if l == nil {
 		return
+	}
+	if fn := l.observer.Load(); fn != nil {
+		(*fn)(x)
 	}
 	n := uint64(max(x.Messages, 1))
 	now := minuteOf(time.Now())

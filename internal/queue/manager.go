@@ -47,6 +47,9 @@ type Config struct {
 	// Defaults are the options of sessions that have not connected since the
 	// start; nil means no limits.
 	Defaults func() Options
+	// BridgeOptions replaces the options of a bridge's session whenever its queue is opened, also at the start
+	// and when the session moves here. It must not block or call back into the queue; may be nil.
+	BridgeOptions func(id message.SessionID, o Options) Options
 	// OnlineOnlyTopic reports whether messages of a topic are not kept for sessions that are
 	// offline. It is asked for each message for such a session; nil means for none.
 	OnlineOnlyTopic func(name string) bool

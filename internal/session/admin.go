@@ -116,6 +116,9 @@ func (m *Manager) Purge(ctx context.Context, id message.SessionID) (int, error) 
 // those that plugins refuse, with their queued messages, and replaces those that plugins change. It
 // returns the former filters of both.
 func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, username string) (removed, replaced []string, err error) {
+	if id.IsBridge() { // its subscriptions come from its rules
+		return nil, nil, nil
+	}
 	s, unlock, err := m.lockSubject(ctx, id, m.cfg.Settings().AllowSubscribe)
 	if err != nil {
 		return nil, nil, err

@@ -56,6 +56,9 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 		return c.refuse(res)
 	}
 	c.client = r.Client
+	if c.client.ID.IsBridge() && c.listener.Internal == nil { // after the plugins, which may change the id
+		return c.refuse(deny(packet.ClientIdentifierNotValid, "%v", ErrReservedID))
+	}
 	if assigned != "" { // [MQTT-3.2.2-16]
 		assigned = c.client.ID.ClientID
 	}

@@ -13,7 +13,7 @@ import (
 
 // checkBan denies a banned client.
 func (c *conn) checkBan() hook.Result {
-	if c.m.cfg.Banned != nil {
+	if c.m.cfg.Banned != nil && c.listener.Internal == nil {
 		if cause := c.m.cfg.Banned(c.client.ID, c.client.Username, c.listener.Peer.Addr()); cause != "" {
 			return hook.Deny(packet.Banned, "").Because(cause)
 		}

@@ -264,6 +264,9 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment) {
 	if m.Expires != 0 { // the remaining time [MQTT-3.3.2-6]
 		left := m.Expires - time.Now().UnixMilli()
 		p.Expiry, p.HasExpiry = uint32(max(left+999, 1000)/1000), true
+		if left <= 0 && c.listener.Internal != nil {
+			p.Expiry = 0
+		}
 	}
 	hooked := c.listener.Chain.Has(hook.PointOnDeliver)
 	if hooked {

@@ -117,7 +117,8 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot) {
 	if h.HasExpiry {
 		m.Expires = expiryTime(h.Expiry)
 	}
-	o := PublishOptions{AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy, MustRetain: c.version == packet.V5 && h.QoS > 0, Round: &c.round}
+	mustRetain := c.version == packet.V5 && h.QoS > 0 && c.listener.Internal == nil // a bridge cannot pass a refusal on to the publisher
+	o := PublishOptions{AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Round: &c.round}
 	if slot != nil && slot.kind == packet.TypePubrec {
 		c.routeQoS2(m, o, slot)
 	} else {

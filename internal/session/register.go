@@ -110,7 +110,7 @@ func (c *conn) attachToQueue(registration *Registration) (isNew bool, res hook.R
 		}
 	}
 	c.FitRoundsToQueue(c.settings.MaxOnline)
-	att, err := registration.Queue.Attach(c)
+	att, err := c.listener.Internal.attach(c, registration.Queue)
 	if err == nil {
 		c.attachment, c.queue = att, registration.Queue
 		err = c.storeWill()
