@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -73,8 +74,8 @@ func (p *scriptPlugin) setBehind(c *config.Config) {
 
 func (p *scriptPlugin) load(paths []string) {
 	for _, path := range paths {
-		if err := p.engine.Load(path); err != nil && !errors.Is(err, lua.ErrLoaded) {
-			p.broker.log.Error("a script is not loaded, so its hooks decide nothing: mend it, then mqadmin script load path="+path,
+		if err := p.engine.Require(path); err != nil && !errors.Is(err, lua.ErrLoaded) {
+			p.broker.log.Error("a script is not loaded, so clients that reach it are refused: fix it and run mqadmin script reload path="+path,
 				"plugin", lua.Name, "error", err)
 		}
 	}
@@ -91,7 +92,11 @@ func scriptConfig(c *config.Config) lua.Config {
 
 // scriptPaths are the scripts of the settings in the order in which they are asked.
 func scriptPaths(c *config.Config) []string {
-	out, _ := lua.FolderScripts(c.String("vmq_diversity.script_dir")) // it need not exist
+	folder := c.String("vmq_diversity.script_dir")
+	out, err := lua.FolderScripts(folder)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		out = []string{folder} // it may have scripts, so it fails to load in their place
+	}
 	for _, name := range c.Names("vmq_diversity") {
 		key := "vmq_diversity." + name + ".file"
 		if s, ok := config.Lookup(key); ok && s.Key == "vmq_diversity.$script.file" && c.IsSet(key) {

@@ -11,8 +11,24 @@ import (
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
-// TestScriptOfManual: clients of both versions log in by the example of the manual, while
-// scripts beside it have mistakes.
+// loginToScript connects a client and returns the reason code of its CONNACK.
+func loginToScript(t *testing.T, b *Broker, version byte, id, user, password string) (*client, packet.Reason) {
+	t.Helper()
+	c := dialClient(t, "tcp", b.mqttAddresses())
+	c.v = version
+	c.write(&packet.Connect{
+		Version: version, ClientID: id, CleanStart: true, KeepAlive: 60, HasUsername: true, Username: user,
+		HasPassword: true, Password: []byte(password),
+	})
+	ack, ok := c.read().(*packet.Connack)
+	if !ok {
+		t.Fatal("no CONNACK")
+	}
+	return c, ack.Reason
+}
+
+// TestScriptOfManual: clients of both versions log in by the example of the manual, once the
+// script with a mistake that precedes it has been removed.
 func TestScriptOfManual(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "lua"), 0o700); err != nil {
@@ -27,19 +43,15 @@ func TestScriptOfManual(t *testing.T) {
 		"vmq_diversity.users.file = ../../docs/access/users.lua",
 	}
 	b := runBroker(t, testBrokerWith(t, logging.Options{Console: "file", ConsoleFile: logging.File{Path: log}}, func() []string { return lines }, dir))
+	if _, reason := loginToScript(t, b, 5, "laptop", "anna", "secret-of-anna"); reason != packet.ServerUnavailable {
+		t.Errorf("with a script that is not loaded: %v", reason)
+	}
+	if err := findRunning[*scriptPlugin](b).engine.Unload(filepath.Join(dir, "lua", "broken.lua")); err != nil {
+		t.Fatal(err)
+	}
 	for _, version := range []byte{4, 5} {
 		login := func(id, user, password string) (*client, packet.Reason) {
-			c := dialClient(t, "tcp", b.mqttAddresses())
-			c.v = version
-			c.write(&packet.Connect{
-				Version: version, ClientID: id, CleanStart: true, KeepAlive: 60, HasUsername: true, Username: user,
-				HasPassword: true, Password: []byte(password),
-			})
-			ack, ok := c.read().(*packet.Connack)
-			if !ok {
-				t.Fatal("no CONNACK")
-			}
-			return c, ack.Reason
+			return loginToScript(t, b, version, id, user, password)
 		}
 		if _, reason := login("x", "anna", "wrong"); reason != 4 && reason != packet.BadUserNameOrPassword {
 			t.Errorf("wrong password: %v", reason)

@@ -11,56 +11,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/hook"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 	"github.com/mqadmin/mqadmin/internal/plugin/modifier"
 )
 
 func compare(a, b string) int { return cmp.Compare(a, b) }
 
-// maxNesting of tables that leave a script.
-const maxNesting = 100
-
-// toGo brings a value into the form of JSON: a table with the keys 1 to n is a list, each
-// other one an object.
-func toGo(v gopher.LValue, depth int) (any, error) {
-	switch v := v.(type) {
-	case gopher.LString:
-		return string(v), nil
-	case gopher.LNumber:
-		return float64(v), nil
-	case gopher.LBool:
-		return bool(v), nil
-	case *gopher.LNilType:
-		return nil, nil
-	case *gopher.LTable:
-		if depth == maxNesting {
-			return nil, fmt.Errorf("a table is nested deeper than %d levels: does it hold itself?", maxNesting)
-		}
-		return tableToGo(v, depth)
-	}
-	return nil, fmt.Errorf("a %s cannot leave the script", v.Type())
-}
-
-func tableToGo(t *gopher.LTable, depth int) (any, error) {
-	entries, err := 0, error(nil)
-	t.ForEach(func(_, _ gopher.LValue) { entries++ })
-	if n := t.Len(); n > 0 && n == entries {
-		list := make([]any, n)
-		for i := range list {
-			if list[i], err = toGo(t.RawGetInt(i+1), depth+1); err != nil {
-				return nil, err
-			}
-		}
-		return list, nil
-	}
-	out := make(modifier.Table, entries)
-	t.ForEach(func(k, v gopher.LValue) {
-		value, e := toGo(v, depth+1)
-		out[vm.Text(k)] = value
-		err = cmp.Or(err, e)
-	})
-	return out, err
-}
+// toGo converts a value that leaves the script, within the limits of the call.
+func (st *state) toGo(v gopher.LValue) (any, error) { return value.ToGo(v, st.Budget().Spend) }
 
 // tableOf wants an object.
 func tableOf(v any) (modifier.Table, error) {

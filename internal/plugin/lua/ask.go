@@ -1,7 +1,6 @@
 package lua
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -11,19 +10,19 @@ import (
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
 )
 
 // argument returns the argument of a hook function.
 type argument func(*state) gopher.LValue
 
 // ask calls the scripts of a hook until one decides: true allows, false refuses, a table
-// allows with modifiers, and everything else leaves the decision to the next one.
+// allows with modifiers, and everything else leaves the decision to the next one. A script that fails refuses.
 func ask[M any](ctx context.Context, e *Engine, h hookid.ID, c *hook.Client, arg argument, modifiers func(any) (M, error)) (M, hook.Result) {
 	var none M
-	cause := ""
 	for _, s := range e.table.Load()[h] {
 		m, verdict := none, hook.Next
-		err := s.call(ctx, h, c, arg, func(v gopher.LValue) error {
+		err := s.call(ctx, h, c, arg, func(st *state, v gopher.LValue) error {
 			switch v := v.(type) {
 			case gopher.LBool:
 				verdict = hook.Refuse
@@ -31,9 +30,9 @@ func ask[M any](ctx context.Context, e *Engine, h hookid.ID, c *hook.Client, arg
 					verdict = hook.OK
 				}
 			case *gopher.LTable:
-				value, err := toGo(v, 0)
+				result, err := st.toGo(v)
 				if err == nil {
-					m, err = modifiers(value)
+					m, err = modifiers(result)
 				}
 				if err != nil {
 					return &answerError{err}
@@ -42,27 +41,44 @@ func ask[M any](ctx context.Context, e *Engine, h hookid.ID, c *hook.Client, arg
 			}
 			return nil
 		})
-		_, invalid := errors.AsType[*answerError](err)
 		switch {
-		case invalid:
-			return none, hook.Deny(packet.NotAuthorized, "").Because("script " + s.path + " returned what cannot be used: " + err.Error())
-		case errors.Is(err, errBusy):
-			return none, hook.Deny(packet.ServerBusy, "").Because(err.Error())
 		case err != nil:
-			cause = "script " + s.path + " failed: " + err.Error()
+			return none, hook.Deny(failureReason(h, err), "").Because("script " + s.path + " failed: " + err.Error())
 		case verdict == hook.OK:
 			return m, hook.Allow()
 		case verdict == hook.Refuse:
-			return none, hook.Deny(packet.NotAuthorized, "").Because("script " + s.path + " refuses it")
+			return none, hook.Deny(refusalReason(h), "").Because("script " + s.path + " refuses it")
 		}
 	}
-	return none, hook.Pass().Because(cause)
+	return none, hook.Pass()
+}
+
+// refusalReason returns the reason code for the result false.
+func refusalReason(h hookid.ID) packet.Reason {
+	if h == hookid.AuthOnRegister || h == hookid.AuthOnRegister5 {
+		return packet.BadUserNameOrPassword
+	}
+	return packet.NotAuthorized
+}
+
+// failureReason returns the reason code for a failed call. If the client is not the cause, the code makes it try again.
+func failureReason(h hookid.ID, err error) packet.Reason {
+	if _, invalid := errors.AsType[*answerError](err); invalid {
+		return refusalReason(h)
+	}
+	switch {
+	case errors.Is(err, errBusy):
+		return packet.ServerBusy
+	case errors.Is(err, errLoadFailed), errors.Is(err, vm.ErrTimeout), errors.Is(err, vm.ErrMemory):
+		return packet.ServerUnavailable
+	}
+	return packet.NotAuthorized
 }
 
 // notify calls all scripts of a hook. Their results are ignored.
 func (e *Engine) notify(h hookid.ID, c *hook.Client, arg argument) {
 	for _, s := range e.table.Load()[h] {
-		_ = s.call(e.life, h, c, arg, func(gopher.LValue) error { return nil }) // logged
+		_ = s.call(e.life, h, c, arg, func(*state, gopher.LValue) error { return nil }) // logged
 	}
 }
 
@@ -72,13 +88,8 @@ func (e *Engine) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 	m, res := ask(ctx, e, hookid.AuthOnRegister.Of(version), &r.Client,
 		func(st *state) gopher.LValue { return st.registering(r) },
 		func(v any) (*hook.RegisterModifiers, error) { return registerAnswer(v, version) })
-	if res.Verdict == hook.Refuse && res.Reason == packet.NotAuthorized {
-		res.Reason = packet.BadUserNameOrPassword
-	}
 	if h, ok := e.behind.Load().hooks.(hook.AuthOnRegister); ok && res.Verdict == hook.Next {
-		cause := res.Cause
-		m, res = h.AuthOnRegister(ctx, r)
-		res.Cause = cmp.Or(res.Cause, cause)
+		return h.AuthOnRegister(ctx, r)
 	}
 	return m, res
 }

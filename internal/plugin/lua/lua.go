@@ -4,7 +4,7 @@
 //
 // Each script has several interpreters, its states (package vm), of which each runs one call at a
 // time. Other calls wait in a queue with a limit. The error of a script is logged with file and
-// line, and the next script decides.
+// line, and the operation is refused: the script might have refused it.
 package lua
 
 import (
@@ -168,21 +168,35 @@ func FolderScripts(folder string) ([]string, error) {
 	return out, nil
 }
 
-// Load reads a script and asks it after those that are there.
-func (e *Engine) Load(path string) error {
+// Load reads a script and appends it to the loaded ones. After an error nothing has changed.
+func (e *Engine) Load(path string) error { return e.add(path, false) }
+
+// Require is Load for a script that the configuration names. If the script cannot be loaded, it keeps its place and
+// refuses every operation that reaches it, until Load, Reload or Unload succeeds for its path.
+func (e *Engine) Require(path string) error { return e.add(path, true) }
+
+func (e *Engine) add(path string, required bool) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.find(path) >= 0 {
-		return fmt.Errorf("%s: %w", path, ErrLoaded)
+	s, i := newScript(e, path), e.find(path)
+	if i >= 0 {
+		if s = e.scripts[i]; s.isLoaded() {
+			return fmt.Errorf("%s: %w", path, ErrLoaded)
+		}
 	}
-	s := newScript(e, path)
-	if err := s.load(); err != nil {
+	err := s.load()
+	if err != nil {
 		e.kv.drop(s)
-		return err
+		if !required {
+			return err
+		}
+		s.pool.Store(refusingPool())
 	}
-	e.scripts = append(e.scripts, s)
+	if i < 0 {
+		e.scripts = append(e.scripts, s)
+	}
 	e.update()
-	return nil
+	return err
 }
 
 // Reload reads a script again. After an error the version before stays.
@@ -247,13 +261,15 @@ type HookTime struct {
 	Mean time.Duration
 }
 
-// Scripts lists the scripts in the order in which they are asked.
+// Scripts lists the loaded scripts in the order in which they are asked.
 func (e *Engine) Scripts() []Info {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	out := make([]Info, len(e.scripts))
-	for i, s := range e.scripts {
-		out[i] = Info{Path: s.path, Hooks: s.times.means()}
+	var out []Info
+	for _, s := range e.scripts {
+		if s.isLoaded() {
+			out = append(out, Info{Path: s.path, Hooks: s.times.means()})
+		}
 	}
 	return out
 }

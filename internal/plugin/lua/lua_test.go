@@ -116,7 +116,7 @@ func TestOrder(t *testing.T) {
 	for _, c := range []struct{ first, second, asked, topic string }{
 		{"return nil", "return {topic = 'second'}", "12", "second"},
 		{"return next", "return 7", "12", "t"},
-		{"return 'text'", "error('x')", "12", "t"},
+		{"return 'text'", "error('x')", "12", ""},
 		{"return true, 'more'", "return false", "1", "t"},
 		{"return false", "return true", "1", ""},
 	} {

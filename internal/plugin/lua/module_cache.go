@@ -50,7 +50,7 @@ func (st *state) aclList(argument int) []any {
 	if v == gopher.LNil || v == jsonNull {
 		return nil
 	}
-	value, err := toGo(v, 0)
+	value, err := st.toGo(v)
 	if err != nil {
 		st.L.ArgError(argument, err.Error())
 	}

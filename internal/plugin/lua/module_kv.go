@@ -8,6 +8,7 @@ import (
 
 	gopher "github.com/yuin/gopher-lua"
 
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
 )
 
@@ -116,9 +117,9 @@ func (st *state) withTable(f func(*kvTable)) {
 
 // key reads a key, which is a string, a number or a boolean.
 func (st *state) key(argument int) any {
-	k, err := toGo(st.L.CheckAny(argument), 0)
+	k, err := st.toGo(st.L.CheckAny(argument))
 	switch k.(type) {
-	case string, float64, bool:
+	case string, int64, float64, bool:
 		if err == nil {
 			return k
 		}
@@ -133,10 +134,11 @@ func (st *state) insertRows(onlyNew bool) int {
 	L := st.L
 	var keys, values []any
 	var err error
+	budget := st.Budget()
 	L.CheckTable(2).ForEach(func(k, v gopher.LValue) {
-		key, e1 := toGo(k, 0)
-		value, e2 := toGo(v, 0)
-		keys, values, err = append(keys, key), append(values, value), cmp.Or(err, e1, e2)
+		key, e1 := value.ToGo(k, budget.Spend)
+		item, e2 := value.ToGo(v, budget.Spend)
+		keys, values, err = append(keys, key), append(values, item), cmp.Or(err, e1, e2)
 	})
 	if err != nil {
 		L.ArgError(2, err.Error())
@@ -201,6 +203,8 @@ func (st *state) toLua(v any) gopher.LValue {
 	switch v := v.(type) {
 	case string:
 		return gopher.LString(v)
+	case int64:
+		return gopher.LNumber(v)
 	case float64:
 		return gopher.LNumber(v)
 	case bool:

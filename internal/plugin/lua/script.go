@@ -14,6 +14,7 @@ import (
 	gopher "github.com/yuin/gopher-lua"
 
 	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/syntax"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
@@ -36,9 +37,22 @@ type pool struct {
 	source string
 	config Config
 	hooks  [hookid.Count]bool
-	idle   chan *state
+	idle   chan *state // nil if the script could not be loaded
 	keep   bool
 }
+
+// refusingPool returns the pool of a script that could not be loaded. The hooks of such a script are unknown, so the
+// pool has all hooks that authorize.
+func refusingPool() *pool {
+	p := &pool{}
+	for _, h := range []hookid.ID{hookid.AuthOnRegister, hookid.AuthOnPublish, hookid.AuthOnSubscribe} {
+		p.hooks[h], p.hooks[h.Of(packet.V5)] = true, true
+	}
+	p.hooks[hookid.OnAuth5] = true
+	return p
+}
+
+func (s *script) isLoaded() bool { return s.pool.Load().idle != nil }
 
 // state is an interpreter with the functions of its script.
 type state struct {
@@ -165,17 +179,23 @@ func (st *state) ready(p *pool) {
 	st.Ready()
 }
 
-// errBusy: too many calls wait for a state.
-var errBusy = errors.New("too many calls wait for the script")
+// Errors of calls that were not made.
+var (
+	errBusy       = errors.New("too many calls wait for the script")
+	errLoadFailed = errors.New("it could not be loaded: fix it and run mqadmin script reload, or remove it with mqadmin script unload")
+)
 
 // take returns an idle state and how long the call may still last.
 func (s *script) take(ctx context.Context, p *pool) (*state, time.Duration, error) {
-	select {
-	case st := <-p.idle:
-		return st, p.config.Timeout, nil
-	default:
+	if p.idle == nil {
+		return nil, 0, errLoadFailed
 	}
 	c := s.engine.config.Load()
+	select {
+	case st := <-p.idle:
+		return st, c.Timeout, nil
+	default:
+	}
 	if s.waiting.Add(1) > int64(c.Waiting) {
 		s.waiting.Add(-1)
 		s.engine.count.refused.Inc()
@@ -191,22 +211,24 @@ func (s *script) take(ctx context.Context, p *pool) (*state, time.Duration, erro
 	case <-ctx.Done():
 		return nil, 0, context.Cause(ctx)
 	case <-timer.C:
-		return nil, 0, fmt.Errorf("no state of the script was free for %s: set num_states in it", c.Timeout)
+		return nil, 0, fmt.Errorf("%w of %s while waiting for a free state: set num_states in the script", vm.ErrTimeout, c.Timeout)
 	}
 }
 
 // call calls the function of a hook: argument makes its argument, read takes its result.
-func (s *script) call(ctx context.Context, h hookid.ID, client *hook.Client, argument func(*state) gopher.LValue, read func(gopher.LValue) error) error {
+func (s *script) call(ctx context.Context, h hookid.ID, client *hook.Client, argument func(*state) gopher.LValue, read func(*state, gopher.LValue) error) error {
 	start := time.Now()
 	p := s.pool.Load()
 	s.engine.count.calls.Inc()
 	st, timeout, err := s.take(ctx, p)
 	if err == nil && st.functions[h] == nil { // a reload has taken the hook away
 		p.idle <- st
-		return read(gopher.LNil)
+		return nil
 	}
 	if err == nil {
-		err = s.run(ctx, p, st, client, func() error { return st.Call(ctx, timeout, st.functions[h], argument(st), read) })
+		err = s.run(ctx, p, st, client, func() error {
+			return st.Call(ctx, timeout, st.functions[h], argument(st), func(v gopher.LValue) error { return read(st, v) })
+		})
 	}
 	s.times.add(h, time.Since(start))
 	if err != nil && ctx.Err() == nil {
@@ -246,9 +268,9 @@ type answerError struct{ error }
 
 // report logs the error of a call. Repetitions are logged at intervals.
 func (s *script) report(h hookid.ID, st *state, err error) {
-	text := "a script failed: the decision is left to others; mend it, then mqadmin script reload"
+	text := "a script failed, and operations that it authorizes are refused"
 	if _, ok := errors.AsType[*answerError](err); ok {
-		text = "a script returned what cannot be used: the operation is refused; mend it, then mqadmin script reload"
+		text = "a script returned an invalid result, and the operation is refused; fix the script and run mqadmin script reload"
 		if f := st.functions[h]; f != nil && f.Proto != nil {
 			err = fmt.Errorf("%s:%d: %w", f.Proto.SourceName, f.Proto.LineDefined, err)
 		}

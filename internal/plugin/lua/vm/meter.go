@@ -90,7 +90,7 @@ func (m *meter) measure(more int64) {
 	if real := max(held-m.held, 1); more == 0 && m.grown > real { // most of it was garbage: look less often
 		m.allowed *= min(m.grown/real, maxEstimate)
 	}
-	m.grown, m.held = 0, held
+	m.grown, m.held = 0, held-more
 	if held > m.limit {
 		m.stop(m.tooMuch())
 	}
@@ -105,12 +105,44 @@ func (m *meter) stop(err error) { m.err, m.over = err, closed }
 
 // grow tells of memory that a function takes. It is called before the memory is taken.
 func (m *meter) grow(n int) {
-	if m.grown += int64(n); m.grown > m.allowed {
+	m.reserve(n)
+	m.raiseIfStopped()
+}
+
+// reserve counts n bytes, and stops the call if they do not fit.
+func (m *meter) reserve(n int) {
+	if m.grown += int64(n); m.grown > m.allowed || m.held+int64(n) > m.limit {
 		m.measure(int64(n))
 	}
+}
+
+func (m *meter) raiseIfStopped() {
 	if m.err != nil {
 		m.L.RaiseError("%s", m.err.Error())
 	}
+}
+
+// Budget bounds the work of a Go function that builds a value. Until the value is complete the script cannot reach it,
+// so a measurement of the state does not include it.
+type Budget struct {
+	meter           *meter
+	spent, reserved int
+}
+
+// budgetStep is the least number of bytes between two checks of a Budget.
+const budgetStep = 16 << 10
+
+// Spend adds bytes to the value. It returns an error if the call has exceeded its time or memory limit; the script
+// then fails at its next instruction.
+func (b *Budget) Spend(bytes int) error {
+	if b.spent += bytes; b.spent < b.reserved+budgetStep {
+		return nil
+	}
+	b.reserved = b.spent + b.spent/8
+	if b.meter.check(); b.meter.err == nil {
+		b.meter.reserve(b.reserved)
+	}
+	return b.meter.err
 }
 
 // text is a string in the making, whose memory is counted as it grows.
@@ -137,7 +169,6 @@ func (m *meter) wait(f func()) {
 	m.L.SetContext(m.blocking)
 	defer m.L.SetContext(m)
 	f()
-	if m.check(); m.err != nil {
-		m.L.RaiseError("%s", m.err.Error())
-	}
+	m.check()
+	m.raiseIfStopped()
 }

@@ -205,6 +205,9 @@ func (s *State) Wait(f func()) { s.meter.wait(f) }
 // Grow tells of memory that a module is about to take.
 func (s *State) Grow(bytes int) { s.meter.grow(bytes) }
 
+// Budget returns a Budget for one value that a module builds.
+func (s *State) Budget() *Budget { return &Budget{meter: &s.meter} }
+
 // Note must be called before a module changes a field of a table that it was given.
 func (s *State) Note(t *lua.LTable, key, value lua.LValue) { s.journal.note(t, key, value) }
 
