@@ -613,9 +613,11 @@ type Member struct {
 	Sessions *int64 `protobuf:"varint,12,opt,name=sessions,proto3,oneof" json:"sessions,omitempty"`
 	// Number of messages in its queues; absent when not known.
 	Queued *int64 `protobuf:"varint,13,opt,name=queued,proto3,oneof" json:"queued,omitempty"`
-	// Whether it takes clients: it knows who is subscribed, and has a majority or
-	// may take them without one; absent when not known.
-	Ready         *bool `protobuf:"varint,14,opt,name=ready,proto3,oneof" json:"ready,omitempty"`
+	// Whether a client can connect to it and publish; absent when not known.
+	Ready *bool `protobuf:"varint,14,opt,name=ready,proto3,oneof" json:"ready,omitempty"`
+	// Bytes of messages that wait for it on the disks of the members that have
+	// answered, because it could not be reached.
+	SpooledBytes  int64 `protobuf:"varint,15,opt,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -746,6 +748,13 @@ func (x *Member) GetReady() bool {
 		return *x.Ready
 	}
 	return false
+}
+
+func (x *Member) GetSpooledBytes() int64 {
+	if x != nil {
+		return x.SpooledBytes
+	}
+	return 0
 }
 
 // JoinClusterRequest names the cluster to join.
@@ -1545,7 +1554,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12%\n" +
-	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xde\x03\n" +
+	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\x83\x04\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12*\n" +
@@ -1561,7 +1570,8 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\bdiverged\x18\v \x01(\bR\bdiverged\x12\x1f\n" +
 	"\bsessions\x18\f \x01(\x03H\x02R\bsessions\x88\x01\x01\x12\x1b\n" +
 	"\x06queued\x18\r \x01(\x03H\x03R\x06queued\x88\x01\x01\x12\x19\n" +
-	"\x05ready\x18\x0e \x01(\bH\x04R\x05ready\x88\x01\x01B\n" +
+	"\x05ready\x18\x0e \x01(\bH\x04R\x05ready\x88\x01\x01\x12#\n" +
+	"\rspooled_bytes\x18\x0f \x01(\x03R\fspooledBytesB\n" +
 	"\n" +
 	"\b_appliedB\x06\n" +
 	"\x04_lagB\v\n" +

@@ -52,7 +52,8 @@ type ClusterServiceClient interface {
 	// stops new connections to it and the membership stays; with it, clients are
 	// sent elsewhere, queues move and the member is removed. A member that
 	// cannot be reached is removed and its durable sessions are given to the
-	// others. The last message has a result.
+	// others. With kill_sessions, the only member of a cluster stops and keeps its
+	// data. The last message has a result.
 	//
 	// With RISK_QUORUM_LOSS accepted the members that can be reached go on without
 	// all that cannot, though they are no majority. PlanRecovery tells before what
@@ -164,7 +165,8 @@ type ClusterServiceServer interface {
 	// stops new connections to it and the membership stays; with it, clients are
 	// sent elsewhere, queues move and the member is removed. A member that
 	// cannot be reached is removed and its durable sessions are given to the
-	// others. The last message has a result.
+	// others. With kill_sessions, the only member of a cluster stops and keeps its
+	// data. The last message has a result.
 	//
 	// With RISK_QUORUM_LOSS accepted the members that can be reached go on without
 	// all that cannot, though they are no majority. PlanRecovery tells before what

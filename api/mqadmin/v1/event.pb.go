@@ -264,7 +264,9 @@ type WatchEventsResponse struct {
 	// A member whose events are missing from now on.
 	MissingNode string `protobuf:"bytes,3,opt,name=missing_node,json=missingNode,proto3" json:"missing_node,omitempty"`
 	// The former events were sent; what follows happens now.
-	Live          bool `protobuf:"varint,4,opt,name=live,proto3" json:"live,omitempty"`
+	Live bool `protobuf:"varint,4,opt,name=live,proto3" json:"live,omitempty"`
+	// The member in missing_node runs a version without this call.
+	Outdated      bool `protobuf:"varint,5,opt,name=outdated,proto3" json:"outdated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -323,6 +325,13 @@ func (x *WatchEventsResponse) GetMissingNode() string {
 func (x *WatchEventsResponse) GetLive() bool {
 	if x != nil {
 		return x.Live
+	}
+	return false
+}
+
+func (x *WatchEventsResponse) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
 	}
 	return false
 }
@@ -474,12 +483,13 @@ const file_mqadmin_v1_event_proto_rawDesc = "" +
 	"\n" +
 	"local_only\x18\t \x01(\bR\tlocalOnlyB\b\n" +
 	"\x06_limitB\r\n" +
-	"\v_mountpoint\"\x89\x01\n" +
+	"\v_mountpoint\"\xa5\x01\n" +
 	"\x13WatchEventsResponse\x12'\n" +
 	"\x05event\x18\x01 \x01(\v2\x11.mqadmin.v1.EventR\x05event\x12\x12\n" +
 	"\x04lost\x18\x02 \x01(\x04R\x04lost\x12!\n" +
 	"\fmissing_node\x18\x03 \x01(\tR\vmissingNode\x12\x12\n" +
-	"\x04live\x18\x04 \x01(\bR\x04live\"\xa7\x02\n" +
+	"\x04live\x18\x04 \x01(\bR\x04live\x12\x1a\n" +
+	"\boutdated\x18\x05 \x01(\bR\boutdated\"\xa7\x02\n" +
 	"\x05Event\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12)\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x15.mqadmin.v1.EventTypeR\x04type\x12\x12\n" +

@@ -188,7 +188,12 @@ type ShowLossesResponse struct {
 	// From when on they were counted.
 	Since *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
 	// Members that did not answer, and whose losses are missing.
-	MissingNodes  []string `protobuf:"bytes,5,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
+	MissingNodes []string `protobuf:"bytes,5,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
+	// Those of missing_nodes that run a version without this call.
+	OutdatedNodes []string `protobuf:"bytes,6,rep,name=outdated_nodes,json=outdatedNodes,proto3" json:"outdated_nodes,omitempty"`
+	// Nodes whose queued messages were lost in that time, the oldest first. The
+	// number of these messages is unknown, so total does not include them.
+	LostDisks     []*LostDisk `protobuf:"bytes,7,rep,name=lost_disks,json=lostDisks,proto3" json:"lost_disks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,6 +263,85 @@ func (x *ShowLossesResponse) GetMissingNodes() []string {
 	return nil
 }
 
+func (x *ShowLossesResponse) GetOutdatedNodes() []string {
+	if x != nil {
+		return x.OutdatedNodes
+	}
+	return nil
+}
+
+func (x *ShowLossesResponse) GetLostDisks() []*LostDisk {
+	if x != nil {
+		return x.LostDisks
+	}
+	return nil
+}
+
+// LostDisk is a node that was removed while it could not be reached, or that was
+// started from an old copy of its data.
+type LostDisk struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the node.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Number of durable sessions that may have had messages on its disk.
+	Sessions uint64 `protobuf:"varint,2,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	// When the loss was recorded.
+	Time          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostDisk) Reset() {
+	*x = LostDisk{}
+	mi := &file_mqadmin_v1_loss_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostDisk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostDisk) ProtoMessage() {}
+
+func (x *LostDisk) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_loss_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostDisk.ProtoReflect.Descriptor instead.
+func (*LostDisk) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_loss_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *LostDisk) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *LostDisk) GetSessions() uint64 {
+	if x != nil {
+		return x.Sessions
+	}
+	return 0
+}
+
+func (x *LostDisk) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
 // Loss is a number of lost messages. Of the keys it has the one that was asked
 // for.
 type Loss struct {
@@ -287,7 +371,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_mqadmin_v1_loss_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_loss_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -299,7 +383,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_loss_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_loss_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -312,7 +396,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_loss_proto_rawDescGZIP(), []int{2}
+	return file_mqadmin_v1_loss_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Loss) GetReason() string {
@@ -391,7 +475,7 @@ type LossReason struct {
 
 func (x *LossReason) Reset() {
 	*x = LossReason{}
-	mi := &file_mqadmin_v1_loss_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_loss_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -403,7 +487,7 @@ func (x *LossReason) String() string {
 func (*LossReason) ProtoMessage() {}
 
 func (x *LossReason) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_loss_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_loss_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -416,7 +500,7 @@ func (x *LossReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LossReason.ProtoReflect.Descriptor instead.
 func (*LossReason) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_loss_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_loss_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LossReason) GetReason() string {
@@ -448,13 +532,20 @@ const file_mqadmin_v1_loss_proto_rawDesc = "" +
 	"mountpoint\x18\x05 \x01(\tR\n" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x06 \x01(\bR\tlocalOnly\"\xd5\x01\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnly\"\xb1\x02\n" +
 	"\x12ShowLossesResponse\x12(\n" +
 	"\x06losses\x18\x01 \x03(\v2\x10.mqadmin.v1.LossR\x06losses\x12(\n" +
 	"\x06others\x18\x02 \x01(\v2\x10.mqadmin.v1.LossR\x06others\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x04R\x05total\x120\n" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12#\n" +
-	"\rmissing_nodes\x18\x05 \x03(\tR\fmissingNodes\"\x9d\x02\n" +
+	"\rmissing_nodes\x18\x05 \x03(\tR\fmissingNodes\x12%\n" +
+	"\x0eoutdated_nodes\x18\x06 \x03(\tR\routdatedNodes\x123\n" +
+	"\n" +
+	"lost_disks\x18\a \x03(\v2\x14.mqadmin.v1.LostDiskR\tlostDisks\"j\n" +
+	"\bLostDisk\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
+	"\bsessions\x18\x02 \x01(\x04R\bsessions\x12.\n" +
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x9d\x02\n" +
 	"\x04Loss\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x1e\n" +
@@ -494,31 +585,34 @@ func file_mqadmin_v1_loss_proto_rawDescGZIP() []byte {
 }
 
 var file_mqadmin_v1_loss_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_mqadmin_v1_loss_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_mqadmin_v1_loss_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_mqadmin_v1_loss_proto_goTypes = []any{
 	(LossKey)(0),                  // 0: mqadmin.v1.LossKey
 	(*ShowLossesRequest)(nil),     // 1: mqadmin.v1.ShowLossesRequest
 	(*ShowLossesResponse)(nil),    // 2: mqadmin.v1.ShowLossesResponse
-	(*Loss)(nil),                  // 3: mqadmin.v1.Loss
-	(*LossReason)(nil),            // 4: mqadmin.v1.LossReason
-	(*durationpb.Duration)(nil),   // 5: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*LostDisk)(nil),              // 3: mqadmin.v1.LostDisk
+	(*Loss)(nil),                  // 4: mqadmin.v1.Loss
+	(*LossReason)(nil),            // 5: mqadmin.v1.LossReason
+	(*durationpb.Duration)(nil),   // 6: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 }
 var file_mqadmin_v1_loss_proto_depIdxs = []int32{
-	0, // 0: mqadmin.v1.ShowLossesRequest.by:type_name -> mqadmin.v1.LossKey
-	5, // 1: mqadmin.v1.ShowLossesRequest.since:type_name -> google.protobuf.Duration
-	3, // 2: mqadmin.v1.ShowLossesResponse.losses:type_name -> mqadmin.v1.Loss
-	3, // 3: mqadmin.v1.ShowLossesResponse.others:type_name -> mqadmin.v1.Loss
-	6, // 4: mqadmin.v1.ShowLossesResponse.since:type_name -> google.protobuf.Timestamp
-	4, // 5: mqadmin.v1.Loss.reasons:type_name -> mqadmin.v1.LossReason
-	6, // 6: mqadmin.v1.Loss.last:type_name -> google.protobuf.Timestamp
-	1, // 7: mqadmin.v1.LossService.ShowLosses:input_type -> mqadmin.v1.ShowLossesRequest
-	2, // 8: mqadmin.v1.LossService.ShowLosses:output_type -> mqadmin.v1.ShowLossesResponse
-	8, // [8:9] is the sub-list for method output_type
-	7, // [7:8] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	0,  // 0: mqadmin.v1.ShowLossesRequest.by:type_name -> mqadmin.v1.LossKey
+	6,  // 1: mqadmin.v1.ShowLossesRequest.since:type_name -> google.protobuf.Duration
+	4,  // 2: mqadmin.v1.ShowLossesResponse.losses:type_name -> mqadmin.v1.Loss
+	4,  // 3: mqadmin.v1.ShowLossesResponse.others:type_name -> mqadmin.v1.Loss
+	7,  // 4: mqadmin.v1.ShowLossesResponse.since:type_name -> google.protobuf.Timestamp
+	3,  // 5: mqadmin.v1.ShowLossesResponse.lost_disks:type_name -> mqadmin.v1.LostDisk
+	7,  // 6: mqadmin.v1.LostDisk.time:type_name -> google.protobuf.Timestamp
+	5,  // 7: mqadmin.v1.Loss.reasons:type_name -> mqadmin.v1.LossReason
+	7,  // 8: mqadmin.v1.Loss.last:type_name -> google.protobuf.Timestamp
+	1,  // 9: mqadmin.v1.LossService.ShowLosses:input_type -> mqadmin.v1.ShowLossesRequest
+	2,  // 10: mqadmin.v1.LossService.ShowLosses:output_type -> mqadmin.v1.ShowLossesResponse
+	10, // [10:11] is the sub-list for method output_type
+	9,  // [9:10] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_loss_proto_init() }
@@ -533,7 +627,7 @@ func file_mqadmin_v1_loss_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_loss_proto_rawDesc), len(file_mqadmin_v1_loss_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -195,7 +195,10 @@ type GetNodeStatusResponse struct {
 	// All members by name, and whether this node reaches them.
 	Members map[string]bool `protobuf:"bytes,17,rep,name=members,proto3" json:"members,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Listeners of the node, those of the cluster not included.
-	Listeners     []*NodeListener `protobuf:"bytes,18,rep,name=listeners,proto3" json:"listeners,omitempty"`
+	Listeners []*NodeListener `protobuf:"bytes,18,rep,name=listeners,proto3" json:"listeners,omitempty"`
+	// Bytes of messages that wait on this node's disk for other members, by the
+	// name of the member.
+	SpooledBytes  map[string]int64 `protobuf:"bytes,22,rep,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -373,6 +376,13 @@ func (x *GetNodeStatusResponse) GetMembers() map[string]bool {
 func (x *GetNodeStatusResponse) GetListeners() []*NodeListener {
 	if x != nil {
 		return x.Listeners
+	}
+	return nil
+}
+
+func (x *GetNodeStatusResponse) GetSpooledBytes() map[string]int64 {
+	if x != nil {
+		return x.SpooledBytes
 	}
 	return nil
 }
@@ -579,7 +589,7 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x10StopNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\x03R\bsessions\"\x16\n" +
-	"\x14GetNodeStatusRequest\"\xb5\x06\n" +
+	"\x14GetNodeStatusRequest\"\xd0\a\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -607,10 +617,14 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\aapplied\x18\x14 \x01(\x04R\aapplied\x12\x1a\n" +
 	"\bcordoned\x18\x15 \x01(\bR\bcordoned\x12H\n" +
 	"\amembers\x18\x11 \x03(\v2..mqadmin.v1.GetNodeStatusResponse.MembersEntryR\amembers\x126\n" +
-	"\tlisteners\x18\x12 \x03(\v2\x18.mqadmin.v1.NodeListenerR\tlisteners\x1a:\n" +
+	"\tlisteners\x18\x12 \x03(\v2\x18.mqadmin.v1.NodeListenerR\tlisteners\x12X\n" +
+	"\rspooled_bytes\x18\x16 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntryR\fspooledBytes\x1a:\n" +
 	"\fMembersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\"\xaf\x01\n" +
+	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\x1a?\n" +
+	"\x11SpooledBytesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaf\x01\n" +
 	"\fNodeListener\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
@@ -642,7 +656,7 @@ func file_mqadmin_v1_node_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_node_proto_rawDescData
 }
 
-var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_mqadmin_v1_node_proto_goTypes = []any{
 	(*StopNodeRequest)(nil),       // 0: mqadmin.v1.StopNodeRequest
 	(*StopNodeResponse)(nil),      // 1: mqadmin.v1.StopNodeResponse
@@ -652,23 +666,25 @@ var file_mqadmin_v1_node_proto_goTypes = []any{
 	(*PingNodeRequest)(nil),       // 5: mqadmin.v1.PingNodeRequest
 	(*PingNodeResponse)(nil),      // 6: mqadmin.v1.PingNodeResponse
 	nil,                           // 7: mqadmin.v1.GetNodeStatusResponse.MembersEntry
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+	nil,                           // 8: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
 }
 var file_mqadmin_v1_node_proto_depIdxs = []int32{
-	8, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	9, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
 	7, // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
 	4, // 2: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
-	2, // 3: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
-	0, // 4: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
-	5, // 5: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
-	3, // 6: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
-	1, // 7: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
-	6, // 8: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	8, // 3: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
+	2, // 4: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
+	0, // 5: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
+	5, // 6: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
+	3, // 7: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
+	1, // 8: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
+	6, // 9: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
+	7, // [7:10] is the sub-list for method output_type
+	4, // [4:7] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_node_proto_init() }
@@ -683,7 +699,7 @@ func file_mqadmin_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_node_proto_rawDesc), len(file_mqadmin_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1343,7 +1343,13 @@ type Register struct {
 	Durable    bool                   `protobuf:"varint,4,opt,name=durable,proto3" json:"durable,omitempty"`
 	Expiry     uint32                 `protobuf:"varint,5,opt,name=expiry,proto3" json:"expiry,omitempty"`
 	// Since level 8 it is kept with durable sessions.
-	User          *User `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	User *User `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	// Since level 11: the command has no effect unless the session has this epoch.
+	// Absent: it has no condition.
+	IfEpoch *Epoch `protobuf:"bytes,14,opt,name=if_epoch,json=ifEpoch,proto3" json:"if_epoch,omitempty"`
+	// Since level 11: the last index that the origin had applied when it answered
+	// the command without a quorum.
+	SeenIndex     uint64 `protobuf:"varint,15,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1418,6 +1424,20 @@ func (x *Register) GetUser() *User {
 		return x.User
 	}
 	return nil
+}
+
+func (x *Register) GetIfEpoch() *Epoch {
+	if x != nil {
+		return x.IfEpoch
+	}
+	return nil
+}
+
+func (x *Register) GetSeenIndex() uint64 {
+	if x != nil {
+		return x.SeenIndex
+	}
+	return 0
 }
 
 type Release struct {
@@ -3160,8 +3180,10 @@ type Session struct {
 	Absence Absence `protobuf:"varint,20,opt,name=absence,proto3,enum=mqadmin.meta.Absence" json:"absence,omitempty"`
 	// Since level 8: in whose name the subscriptions were allowed, and that some were
 	// taken away.
-	User          *User `protobuf:"bytes,21,opt,name=user,proto3" json:"user,omitempty"`
-	Narrowed      bool  `protobuf:"varint,22,opt,name=narrowed,proto3" json:"narrowed,omitempty"`
+	User     *User `protobuf:"bytes,21,opt,name=user,proto3" json:"user,omitempty"`
+	Narrowed bool  `protobuf:"varint,22,opt,name=narrowed,proto3" json:"narrowed,omitempty"`
+	// Since level 11: the last registration was answered without a quorum.
+	WithoutQuorum bool `protobuf:"varint,30,opt,name=without_quorum,json=withoutQuorum,proto3" json:"without_quorum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3350,6 +3372,13 @@ func (x *Session) GetNarrowed() bool {
 	return false
 }
 
+func (x *Session) GetWithoutQuorum() bool {
+	if x != nil {
+		return x.WithoutQuorum
+	}
+	return false
+}
+
 var File_command_proto protoreflect.FileDescriptor
 
 const file_command_proto_rawDesc = "" +
@@ -3448,7 +3477,7 @@ const file_command_proto_rawDesc = "" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"@\n" +
 	"\bNodeDown\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"\xbd\x01\n" +
+	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"\x8c\x02\n" +
 	"\bRegister\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -3458,7 +3487,10 @@ const file_command_proto_rawDesc = "" +
 	"cleanStart\x12\x18\n" +
 	"\adurable\x18\x04 \x01(\bR\adurable\x12\x16\n" +
 	"\x06expiry\x18\x05 \x01(\rR\x06expiry\x12&\n" +
-	"\x04user\x18\x06 \x01(\v2\x12.mqadmin.meta.UserR\x04user\"\xae\x01\n" +
+	"\x04user\x18\x06 \x01(\v2\x12.mqadmin.meta.UserR\x04user\x12.\n" +
+	"\bif_epoch\x18\x0e \x01(\v2\x13.mqadmin.meta.EpochR\aifEpoch\x12\x1d\n" +
+	"\n" +
+	"seen_index\x18\x0f \x01(\x04R\tseenIndex\"\xae\x01\n" +
 	"\aRelease\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -3603,7 +3635,7 @@ const file_command_proto_rawDesc = "" +
 	"\aexpires\x18\x04 \x01(\x03R\aexpires\x12\x18\n" +
 	"\acreated\x18\x05 \x01(\x03R\acreated\x12\x1d\n" +
 	"\n" +
-	"created_by\x18\x06 \x01(\tR\tcreatedBy\"\xbc\x05\n" +
+	"created_by\x18\x06 \x01(\tR\tcreatedBy\"\xe3\x05\n" +
 	"\aSession\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -3631,7 +3663,8 @@ const file_command_proto_rawDesc = "" +
 	"\tforgotten\x18\x13 \x01(\x04R\tforgotten\x12/\n" +
 	"\aabsence\x18\x14 \x01(\x0e2\x15.mqadmin.meta.AbsenceR\aabsence\x12&\n" +
 	"\x04user\x18\x15 \x01(\v2\x12.mqadmin.meta.UserR\x04user\x12\x1a\n" +
-	"\bnarrowed\x18\x16 \x01(\bR\bnarrowed*M\n" +
+	"\bnarrowed\x18\x16 \x01(\bR\bnarrowed\x12%\n" +
+	"\x0ewithout_quorum\x18\x1e \x01(\bR\rwithoutQuorum*M\n" +
 	"\aAbsence\x12\x17\n" +
 	"\x13ABSENCE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rABSENCE_ENDED\x10\x01\x12\x16\n" +
@@ -3730,34 +3763,35 @@ var file_command_proto_depIdxs = []int32{
 	7,  // 30: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
 	7,  // 31: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
 	3,  // 32: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	4,  // 33: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 34: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 35: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 36: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
-	4,  // 37: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 38: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 39: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	5,  // 40: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 41: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 42: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 43: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	42, // 44: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 45: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	41, // 46: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	40, // 47: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 48: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	39, // 49: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	38, // 50: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	38, // 51: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 52: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 53: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 54: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 55: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	4,  // 33: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 34: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 35: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 36: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 37: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
+	4,  // 38: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 39: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 40: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
+	5,  // 41: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 42: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 43: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 44: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	42, // 45: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 46: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	41, // 47: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	40, // 48: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 49: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	39, // 50: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	38, // 51: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	38, // 52: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 53: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 54: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 55: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 56: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
