@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"iter"
 	"maps"
 	"path/filepath"
@@ -27,23 +28,30 @@ type builder struct {
 	opts   *Options
 	report *report
 	c      *Config
+	// container is set if the broker stands in for VerneMQ's container image.
+	container *container
 }
 
 func (b *builder) build(statements []statement, file string) (*Config, error) {
 	b.c = &Config{entries: map[string]*entry{}, hasFile: file != ""}
-	for _, s := range statements {
-		if b.report.full() {
-			return nil, b.report.err()
-		}
-		b.set(s.key, s.value, s.at, s.valueAt)
-		if s.glued {
-			b.warn(s.key, s.at, "the value ends at #, which starts a comment; put it into 'quotes' to keep the #")
-		}
+	b.applyStatements(statements)
+	if b.report.full() {
+		return nil, b.report.err()
+	}
+	if b.container = b.detectContainer(); b.container != nil {
+		b.c.home = b.container.home
+		b.container.readFiles()
+	} else if file != "" {
+		b.c.home = findInstallation(file)
+		b.readErlangFiles(filepath.Dir(file))
 	}
 	b.environment()
 	for _, key := range sorted(maps.Keys(b.opts.Flags)) {
 		at := Origin{Kind: FromFlag}
 		b.set(key, b.opts.Flags[key], at, at)
+	}
+	if b.container != nil {
+		b.container.applyDefaults()
 	}
 	sub := substitution{reader: &reader{opts: b.opts, report: b.report}, raw: b.c.entries}
 	keys := sorted(maps.Keys(b.c.entries))
@@ -60,6 +68,7 @@ func (b *builder) build(statements []statement, file string) (*Config, error) {
 	}
 	b.defaultListeners()
 	b.listeners()
+	b.warnOfUnreachableNode()
 	b.syslog()
 	b.webhooks()
 	for _, key := range keys {
@@ -70,6 +79,32 @@ func (b *builder) build(statements []statement, file string) (*Config, error) {
 	}
 	b.exposed()
 	return b.c, nil
+}
+
+// applyStatements records the values of a file.
+func (b *builder) applyStatements(statements []statement) {
+	for _, s := range statements {
+		if b.report.full() {
+			return
+		}
+		b.set(s.key, s.value, s.at, s.valueAt)
+		if s.glued {
+			b.warn(s.key, s.at, "the value ends at #, which starts a comment; put it into 'quotes' to keep the #")
+		}
+		if !s.verbatim {
+			b.warnOfInvisible(s.key, s.value, s.at)
+		}
+	}
+}
+
+// warnOfInvisible reports a character in a value that the operator probably cannot see.
+func (b *builder) warnOfInvisible(key, value string, at Origin) {
+	for _, r := range value {
+		if isInvisible(r) {
+			b.warn(key, at, fmt.Sprintf("the value of %s contains the invisible character %U; delete it unless it is intended", key, r))
+			return
+		}
+	}
 }
 
 // set records one value; the last one for a key wins.
@@ -88,7 +123,7 @@ func (b *builder) directories(file string) {
 	c := b.c
 	given := func(key, otherwise string) string {
 		if e := c.entries[key]; e != nil && !e.bad && e.value != "" {
-			return e.value
+			return b.resolvePath(e, e.value)
 		}
 		return otherwise
 	}
@@ -96,6 +131,12 @@ func (b *builder) directories(file string) {
 		c.dirs = map[string]string{
 			"<data>": given("data_dir", "/var/lib/mqadmin"), "<run>": given("run_dir", "/run/mqadmin"),
 			"<log>": given("log_dir", "/var/log/mqadmin"), "<etc>": filepath.Dir(file), "<share>": "/usr/share/mqadmin",
+		}
+		if b.container != nil {
+			c.dirs["<etc>"] = b.container.path("etc")
+		}
+		if c.home != "" && b.opts.exists(filepath.Join(c.home, "share", "lua")) {
+			c.dirs["<share>"] = filepath.Join(c.home, "share")
 		}
 		return
 	}
@@ -119,6 +160,9 @@ func (b *builder) parse(e *entry) {
 		e.bad = true
 		b.report.add(e.valueAt, "%s: expected %s, found %s%s", e.key, err, e.shown(), e.hint())
 		return
+	}
+	if path, ok := v.(string); ok && (e.set.Type == TypeFile || e.set.Type == TypeDir) {
+		v = b.resolvePath(e, path)
 	}
 	e.parsed = b.c.place(e.set, v)
 }
@@ -201,7 +245,9 @@ func (b *builder) needed(e *entry) bool {
 }
 
 func (b *builder) warn(key string, at Origin, text string) {
-	b.c.warnings = append(b.c.warnings, Warning{Key: key, Origin: at, Text: text})
+	if w := (Warning{Key: key, Origin: at, Text: text}); !slices.Contains(b.c.warnings, w) {
+		b.c.warnings = append(slices.Clip(b.c.warnings), w) // a clone shares the array with its original
+	}
 }
 
 // mustExist demands that a file can be read and holds at least one PEM block.

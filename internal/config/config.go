@@ -14,8 +14,10 @@ import (
 
 // Config is one checked set of settings. It is immutable.
 type Config struct {
-	entries   map[string]*entry
-	dirs      map[string]string // placeholder → directory
+	entries map[string]*entry
+	dirs    map[string]string // placeholder → directory
+	// home is the directory of the VerneMQ installation that relative paths may refer to; "" without one.
+	home      string
 	hasFile   bool
 	local     bool
 	listeners []Listener

@@ -38,11 +38,21 @@ func (b *builder) variable(name, prefix, rest, value string) {
 	if _, known := lookup(key); !known {
 		key = foldedKey(key)
 	}
+	if s, known := lookup(key); prefix == dockerPrefix && (!known || !s.Secret) {
+		value = unquote(strings.TrimFunc(value, isBlank)) // VerneMQ's images write the value into a file
+	}
 	switch {
 	case prefix == dockerPrefix && rest == "DISCOVERY_NODE":
-		key = "cluster.seeds"
+		if key = seedsKey; value == "" {
+			return
+		}
 	case prefix == dockerPrefix && joins(rest):
-		b.warn(name, at, "does not make this node join a cluster; BROKER_CLUSTER__SEEDS, with the names of all nodes, does")
+		if b.container == nil {
+			b.warn(name, at, "has an effect only with the configuration file of the container image; BROKER_CLUSTER__SEEDS, with the names of all nodes, makes this node join a cluster")
+		}
+		return
+	case prefix == dockerPrefix && b.container != nil && b.container.ignoresVariable(key):
+		b.warn(name, at, "is ignored, as in VerneMQ, because "+b.container.path(localFile)+" exists")
 		return
 	case key == "":
 		b.warn(name, at, "fits no setting and is ignored; "+prefix+"LISTENER__TCP__DEFAULT sets listener.tcp.default")
@@ -51,6 +61,7 @@ func (b *builder) variable(name, prefix, rest, value string) {
 		value = "VerneMQ@" + value // the images take the host alone
 	}
 	b.set(key, value, at, at)
+	b.warnOfInvisible(key, value, at)
 }
 
 // joins reports a variable by which VerneMQ's images find the cluster that they join.

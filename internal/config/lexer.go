@@ -2,6 +2,7 @@ package config
 
 import (
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/mqadmin/mqadmin/internal/textfile"
@@ -208,7 +209,7 @@ func (l *lexer) bare() (text string, glued bool) {
 	if end < 0 {
 		end = len(rest)
 	}
-	text = strings.TrimRight(rest[:end], " \t\r")
+	text = strings.TrimRightFunc(rest[:end], isBlank)
 	glued = end < len(rest) && rest[end] == '#' && len(text) == end
 	l.pos += end
 	return text, glued
@@ -241,10 +242,16 @@ func shorten(s string) string {
 
 func (l *lexer) blanks() bool {
 	start := l.pos
-	for l.pos < len(l.text) && strings.IndexByte(" \t\r", l.text[l.pos]) >= 0 {
-		l.pos++
-	}
+	l.pos = len(l.text) - len(strings.TrimLeftFunc(l.text[start:], isBlank))
 	return l.pos > start
+}
+
+func isBlank(r rune) bool { return r == ' ' || r == '\t' || r == '\r' || isInvisible(r) }
+
+// isInvisible reports the characters that text from web pages brings along and that editors show
+// as a blank or not at all, such as the no-break space and the zero-width space.
+func isInvisible(r rune) bool {
+	return r > unicode.MaxASCII && (unicode.IsSpace(r) || unicode.Is(unicode.Cf, r))
 }
 
 func (l *lexer) peek() byte {

@@ -189,6 +189,7 @@ func (b *builder) listeners() {
 	slices.SortFunc(c.listeners, func(x, y Listener) int {
 		return cmp.Or(strings.Compare(x.Type, y.Type), strings.Compare(x.Name, y.Name))
 	})
+	b.dropCoveredListeners()
 	b.sameAddress()
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -67,6 +68,69 @@ func (b *builder) optionHasListener(key string, e *entry) {
 	}
 }
 
+// dropCoveredListeners leaves out a listener whose address another one of the same type serves
+// already. VerneMQ starts with such a pair too, and opens one of them. A listener with options of its
+// own stays, so that sameAddress refuses it: its clients would get the rules of the other one.
+func (b *builder) dropCoveredListeners() {
+	c := b.c
+	for i := len(c.listeners) - 1; i >= 0; i-- {
+		l := c.listeners[i]
+		by := slices.IndexFunc(c.listeners, func(o Listener) bool { return o.Type == l.Type && o.Name != l.Name && o.covers(l) })
+		if by < 0 || c.hasOptions(l.key()) {
+			continue
+		}
+		if o := c.listeners[by]; l.Origin.Kind != FromDefault {
+			b.warn(l.key(), l.Origin, fmt.Sprintf("%s is not opened: %s listens on %s and serves the clients of %s", l.key(), o.key(), o.Address, l.Address))
+		}
+		c.listeners = slices.Delete(c.listeners, i, i+1)
+	}
+}
+
+func (l Listener) key() string {
+	return "listener." + l.Type + "." + strings.ReplaceAll(l.Name, ".", `\.`)
+}
+
+// covers reports whether l accepts every connection to the address of other.
+func (l Listener) covers(other Listener) bool {
+	if l.Network != "tcp" || other.Network != "tcp" {
+		return l.Address == other.Address
+	}
+	host, port, _ := net.SplitHostPort(l.Address)
+	otherHost, otherPort, _ := net.SplitHostPort(other.Address)
+	return port == otherPort && port != "0" && (host == otherHost || isWildcard(host))
+}
+
+// hasOptions reports whether a listener has options of its own.
+func (c *Config) hasOptions(listener string) bool {
+	for key := range c.entries {
+		if strings.HasPrefix(key, listener+".") {
+			return true
+		}
+	}
+	return false
+}
+
+// warnOfUnreachableNode reports a node that has seeds on other machines, which cannot connect back to it.
+func (b *builder) warnOfUnreachableNode() {
+	c := b.c
+	seeds := c.entries[seedsKey]
+	isOpen := func(l Listener) bool { return l.Cluster() && !l.Loopback() }
+	if seeds == nil || seeds.bad || c.entries["cluster.announced_address"] != nil || slices.ContainsFunc(c.listeners, isOpen) {
+		return
+	}
+	for seed := range strings.SplitSeq(seeds.value, ",") {
+		host := strings.TrimSpace(seed[strings.LastIndexByte(seed, '@')+1:])
+		if h, _, err := net.SplitHostPort(host); err == nil {
+			host = h
+		}
+		if a, err := netip.ParseAddr(host); host != "localhost" && (err != nil || !a.IsLoopback()) {
+			b.warn(seedsKey, seeds.at, "this node cannot form a cluster with "+host+" while its cluster port is on loopback: "+
+				"set listener.vmq.clustering and nodename to an address that other machines reach, and set distributed_cookie")
+			return
+		}
+	}
+}
+
 // sameAddress finds two listeners that cannot both be opened: at one address, or at one
 // port of which one takes every address.
 func (b *builder) sameAddress() {
@@ -84,17 +148,18 @@ func (b *builder) sameAddress() {
 			switch {
 			case first.port != p.port:
 			case first.host == p.host:
-				b.report.add(at, "%s and %s both listen on %s", first.key, key, address)
+				b.report.add(at, "%s and %s both listen on %s; remove one or give it another port", first.key, key, address)
 				return
 			case p.port != "" && (isWildcard(first.host) || isWildcard(p.host)):
-				b.report.add(at, "%s and %s both listen on port %s, and %s is every address", first.key, key, p.port, wildcardOf(first.host, p.host))
+				b.report.add(at, "%s and %s both listen on port %s, and %s is every address; remove one or give it another port",
+					first.key, key, p.port, wildcardOf(first.host, p.host))
 				return
 			}
 		}
 		seen = append(seen, p)
 	}
 	for _, l := range b.c.listeners {
-		add("listener."+l.Type+"."+l.Name, l.Network, l.Address, l.Origin)
+		add(l.key(), l.Network, l.Address, l.Origin)
 	}
 	if e := b.c.entries["admin.listener"]; e != nil && !e.bad {
 		a, _ := e.parsed.(Address)

@@ -179,6 +179,9 @@ it, ` + "`broker config effective`" + ` prints what holds, ` + "`broker config d
 - ` + "`$name`" + ` in a key of this page is any word.
 - ` + "`<data>`, `<run>`, `<log>`" + ` are data_dir, run_dir, log_dir; ` + "`<etc>`" + ` is the directory of the file, ` + "`<share>`" + ` that of
   the installed scripts.
+- A relative path is relative to the working directory. In ` + "`DIR/etc/vernemq.conf`" + ` it is relative to DIR, as in VerneMQ,
+  unless it exists in the working directory.
+- The name, the cookie and the join in a ` + "`vm.args`" + ` next to the file are read, too: see [compat.md](compat.md#erlang-files).
 - A file that names no cluster port has listener.vmq.clustering = 127.0.0.1:44053. Without a file there are also
   MQTT on 127.0.0.1:1883 and HTTP on 127.0.0.1:8888, and as long as no MQTT listener leaves loopback, anonymous clients
   may do everything.

@@ -86,7 +86,7 @@ func TestDockerVariables(t *testing.T) {
 	for _, w := range c.Warnings() {
 		warned = append(warned, w.Key)
 	}
-	if d := cmp.Diff([]string{"DOCKER_VERNEMQ_DISCOVERY_KUBERNETES", "DOCKER_VERNEMQ_SERVICE_HOST"}, warned); d != "" {
+	if d := cmp.Diff([]string{"DOCKER_VERNEMQ_DISCOVERY_KUBERNETES", "DOCKER_VERNEMQ_SERVICE_HOST", "cluster.seeds"}, warned); d != "" {
 		t.Error(d)
 	}
 	if d := cmp.Diff(map[string]string{"alice": "a=b"}, DockerUsers(o.Environ)); d != "" {

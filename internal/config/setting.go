@@ -110,6 +110,8 @@ type Setting struct {
 	// Form describes the values where the type alone does not.
 	Form string
 
+	// minusOneIsDefault accepts -1, which VerneMQ's schema has for "not set", where nothing is inherited.
+	minusOneIsDefault bool
 	// check looks at a parsed value more closely, for Form.
 	check func(v any) bool
 	// hide takes the secret part out of a value.

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,8 +29,10 @@ type Options struct {
 	ReadFile func(name string) ([]byte, error)
 	// Glob expands include patterns; filepath.Glob when nil.
 	Glob func(pattern string) ([]string, error)
-	// Stat returns the permissions of files with secrets; nil for os.Stat.
+	// Stat finds files, and returns the permissions of those with secrets; nil for os.Stat.
 	Stat func(name string) (fs.FileInfo, error)
+	// Addresses returns the addresses of a network interface, or of all for ""; nil asks the system.
+	Addresses func(device string) ([]net.Addr, error)
 	// Environ holds NAME=value pairs; BROKER_LISTENER__TCP__DEFAULT=… sets
 	// listener.tcp.default. Usually os.Environ().
 	Environ []string
@@ -48,6 +51,30 @@ func (o *Options) defaults() {
 	if o.Stat == nil {
 		o.Stat = os.Stat
 	}
+	if o.Addresses == nil {
+		o.Addresses = deviceAddresses
+	}
+}
+
+// exists reports whether there is such a file.
+func (o *Options) exists(path string) bool {
+	_, err := o.Stat(path)
+	return err == nil
+}
+
+// getenv returns the value of a variable of the environment, "" if it is not set.
+func (o *Options) getenv(name string) string {
+	value, _ := o.lookupEnv(name)
+	return value
+}
+
+func (o *Options) lookupEnv(name string) (string, bool) {
+	for _, pair := range o.Environ {
+		if value, ok := strings.CutPrefix(pair, name+"="); ok {
+			return value, true
+		}
+	}
+	return "", false
 }
 
 // reader expands includes into one list of statements.

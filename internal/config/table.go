@@ -39,6 +39,7 @@ func nodeSettings() []Setting {
 		{Key: "run_dir", Type: TypeDir, Default: "<run>", Doc: "Directory of the pid file and the admin socket. Without a file it is run inside data_dir, with one /run/mqadmin. <run> in other settings."},
 		{Key: "log_dir", Aliases: []string{"setup.log_dir"}, Type: TypeDir, Default: "<log>", Doc: "Directory of log files that name no other. Without a file it is log inside data_dir, with one /var/log/mqadmin. <log> in other settings."},
 		{Key: "accept_eula", Doc: "Yes to the licence agreement of VerneMQ's packages, which stands in their files. There is none here, so any value does."},
+		{Key: containerKey, Type: TypeDir, Doc: "Where VerneMQ's container image has its files; the configuration file of our image sets it to /vernemq. If a DOCKER_VERNEMQ_ variable other than a user is set, or something is mounted there, the broker takes its node name, listeners, files and cluster from the container, as VerneMQ's image does. The empty value turns that off."},
 		{Key: "shutdown_timeout", Type: TypeDuration, Unit: Seconds, Default: "30s", Doc: "How long a stopping broker waits for connections to end and queues to reach the disk."},
 	}
 }

@@ -136,7 +136,7 @@ func tlsOptions() []option {
 		{Setting{Key: "tls_version", Type: TypeList, Default: "tlsv1.2,tlsv1.3", Form: "tlsv1.2, tlsv1.3 or both (older versions are broken and not offered)", check: checkTLSVersions, Doc: "TLS versions that are accepted: tlsv1.2, tlsv1.3 or both."}, tlsTypes, both},
 		{Setting{Key: "require_certificate", Type: TypeFlag, Default: off, Doc: "demand a client certificate signed by the cafile."}, tlsTypes, both},
 		{Setting{Key: "use_identity_as_username", Type: TypeFlag, Default: off, Doc: "the user name is the common name of the client certificate; needs require_certificate."}, []string{"ssl", "wss"}, both},
-		{Setting{Key: "tls_handshake_timeout", Type: TypeDuration, Words: []string{infinity}, Default: "5000", Doc: "how long the TLS handshake may take. -1 inherits."}, tlsTypes, both},
+		{Setting{Key: "tls_handshake_timeout", Type: TypeDuration, Words: []string{infinity}, Default: "5000", minusOneIsDefault: true, Doc: "how long the TLS handshake may take. -1 is the same as not setting it."}, tlsTypes, both},
 	}
 }
 

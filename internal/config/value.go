@@ -31,6 +31,9 @@ func (s *Setting) parse(text string) (any, error) {
 	if n := len(text); n >= 2 && text[0] == '"' && text[n-1] == '"' && (!s.Secret || n == 2) {
 		text = text[1 : n-1]
 	}
+	if text == "-1" && s.minusOneIsDefault && s.Inherits == "" {
+		text = s.Default
+	}
 	if s.Type != TypeEnum && slices.Contains(s.Words, text) {
 		return s.word(text), nil
 	}

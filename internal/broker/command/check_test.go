@@ -26,10 +26,10 @@ func TestChkconfigRefusesWhatTheStartRefuses(t *testing.T) {
 		ssl + key + "\nlistener.ssl.a.ciphers = NOPE":                "listener.ssl.a.ciphers",
 		ssl + key + "\nlistener.ssl.a.use_identity_as_username = on": "needs require_certificate",
 		ssl + key + "\nlistener.ssl.a.cafile = " + key:               "listener.ssl.a.cafile",
-		admin + foreign:                                            "admin.certfile: no certificate",
-		"listener.vmq.clustering = 0.0.0.0:0":                      "set distributed_cookie",
-		"cluster.announced_address = 0.0.0.0:44053":                "cluster.announced_address",
-		"listener.tcp.a = 0.0.0.0:7\nlistener.tcp.b = 127.0.0.1:7": "both listen on port 7",
+		admin + foreign:                                           "admin.certfile: no certificate",
+		"listener.vmq.clustering = 0.0.0.0:0":                     "set distributed_cookie",
+		"cluster.announced_address = 0.0.0.0:44053":               "cluster.announced_address",
+		"listener.tcp.a = 0.0.0.0:7\nlistener.ws.b = 127.0.0.1:7": "both listen on port 7",
 	} {
 		file, data := filepath.Join(dir, "broker.conf"), filepath.Join(dir, "data")
 		if err := os.WriteFile(file, []byte("plugins.vmq_acl = off\nplugins.vmq_passwd = off\n"+text+"\n"), 0o600); err != nil {

@@ -1,0 +1,50 @@
+package config
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+)
+
+// findInstallation returns DIR for a configuration file DIR/etc/vernemq.conf, and "" for any other.
+// VerneMQ's start script changes into that directory.
+func findInstallation(file string) string {
+	if filepath.Base(file) != "vernemq.conf" {
+		return ""
+	}
+	etc, err := filepath.Abs(filepath.Dir(file))
+	if err != nil {
+		return ""
+	}
+	if filepath.Base(etc) != "etc" { // /etc/vernemq is often a link to it
+		if etc, err = filepath.EvalSymlinks(etc); err != nil || filepath.Base(etc) != "etc" {
+			return ""
+		}
+	}
+	return filepath.Dir(etc)
+}
+
+// resolvePath makes a relative path refer to VerneMQ's installation, unless it works in the working
+// directory, where earlier releases have looked for it.
+func (b *builder) resolvePath(e *entry, path string) string {
+	isOurs := e.at.Kind == FromFlag || strings.HasPrefix(e.at.Name, envPrefix) || e.key == "run_dir" || e.key == "admin.socket"
+	if b.c.home == "" || isOurs || e.set.Status != Works || path == "" || path[0] == '<' || filepath.IsAbs(path) {
+		return path
+	}
+	installed := filepath.Join(b.c.home, path)
+	local, err := filepath.Abs(path)
+	if err != nil || local == installed {
+		return path
+	}
+	isLocal, isInstalled := b.opts.exists(path), b.opts.exists(installed)
+	switch {
+	case isLocal && isInstalled:
+		b.warn(e.key, e.at, fmt.Sprintf("%s is %s here, and would be %s in VerneMQ; both exist, so write the absolute path", e.key, local, installed))
+		return path
+	case isLocal:
+		return path
+	case !isInstalled && b.opts.exists(filepath.Dir(path)) && !b.opts.exists(filepath.Dir(installed)):
+		return path // a file that the broker creates
+	}
+	return installed
+}
