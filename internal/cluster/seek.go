@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -83,6 +84,9 @@ func (c *Cluster) seekOnce(ctx context.Context, seeds []string, found func() err
 			return fmt.Errorf("none of the seeds that answer has a cluster, and %s does not answer: %w", s.address, s.err)
 		}
 	}
+	if len(answers) == 0 {
+		return errors.New("DNS knows none of the seeds")
+	}
 	first := slices.MinFunc(answers, func(a, b seedAnswer) int {
 		return cmp.Or(strings.Compare(a.name, b.name), cmp.Compare(a.node, b.node))
 	})
@@ -102,7 +106,8 @@ func (c *Cluster) endSearch(found func() error) error {
 	return nil
 }
 
-// askSeeds returns the answers of all seeds, in their order.
+// askSeeds returns the answers of the seeds, in their order. It leaves out an optional seed, which
+// ends in "?", if DNS says that there is no such host. Any other failure may hide a running cluster.
 func (c *Cluster) askSeeds(ctx context.Context, seeds []string) []seedAnswer {
 	ctx, cancel := context.WithTimeout(ctx, seekTimeout)
 	defer cancel()
@@ -112,12 +117,18 @@ func (c *Cluster) askSeeds(ctx context.Context, seeds []string) []seedAnswer {
 		wg.Go(func() { answers[i] = c.askSeed(ctx, seedAddress(s)) })
 	}
 	wg.Wait()
-	return answers
+	var present []seedAnswer
+	for i, a := range answers {
+		if dns, ok := errors.AsType[*net.DNSError](a.err); !ok || !dns.IsNotFound || !strings.HasSuffix(seeds[i], "?") {
+			present = append(present, a)
+		}
+	}
+	return present
 }
 
 // seedAddress returns host:port for a seed written as host, host:port or name@host:port.
 func seedAddress(s string) string {
-	_, address, _ := ParseNode("seed@" + s[strings.LastIndexByte(s, '@')+1:])
+	_, address, _ := ParseNode("seed@" + strings.TrimSuffix(s[strings.LastIndexByte(s, '@')+1:], "?"))
 	return address
 }
 
