@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/listener"
 	"github.com/mqadmin/mqadmin/internal/logging"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua"
+	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )
 
 // configError is a fault of the configuration that only the parts of the broker see.
@@ -15,10 +18,10 @@ type configError struct{ error }
 
 func (e configError) Unwrap() []error { return []error{e.error, config.ErrConfig} }
 
-// CheckConfig refuses every configuration with which New or Run would fail. It opens no
-// socket and writes nothing.
+// CheckConfig refuses every configuration with which New or Run would fail for any user, whatever
+// else runs on the machine; CheckMachine has the rest. It opens no socket and writes nothing.
 func CheckConfig(cfg *config.Config) error {
-	errs := []error{checkClusterPorts(cfg), syslogDial(cfg, &logging.Syslog{})}
+	errs := []error{checkClusterPorts(cfg), syslogDial(cfg, &logging.Syslog{}), checkPluginSettings(cfg), checkPaths(cfg)}
 	if set := cfg.String("cluster.announced_address"); set != "" {
 		errs = append(errs, checkAnnounced(set))
 	}
@@ -26,7 +29,7 @@ func CheckConfig(cfg *config.Config) error {
 		switch {
 		case !l.Cluster():
 			c := listenerConfig(cfg, l)
-			errs = append(errs, c.Check(os.ReadFile))
+			errs = append(errs, c.Check(os.ReadFile), checkChains(c))
 		case l.TLS != nil:
 			_, err := listener.OpenSecrets("listener."+l.Type+"."+l.Name, peerFiles(l), os.ReadFile)
 			errs = append(errs, err)
@@ -49,13 +52,41 @@ func checkClusterPorts(cfg *config.Config) error {
 	for _, l := range cfg.Listeners() {
 		secured = secured || l.Cluster() && l.TLS != nil
 		if l.Cluster() && !l.Loopback() && !secured {
-			return fmt.Errorf("listener.%s.%s = %s is reachable from other machines: set distributed_cookie (the same on every node) or certificates for listener.vmqs first", l.Type, l.Name, l.Address)
+			return fmt.Errorf("listener.%s.%s = %s is reachable from other machines: set distributed_cookie (the same on every node; "+
+				"in a container DOCKER_VERNEMQ_DISTRIBUTED_COOKIE) or certificates for listener.vmqs first", l.Type, l.Name, l.Address)
 		}
 	}
 	return nil
 }
 
-// CheckPlugins returns the errors in the settings and files of plugins. The broker starts nevertheless, and
+// checkPluginSettings returns the errors with which plugins cannot be opened.
+func checkPluginSettings(cfg *config.Config) error {
+	var errs []error
+	for _, k := range []struct {
+		name  string
+		check func(*config.Config) error
+	}{{lua.Name, loginsKind().check}, {webhooks.Name, webhooksKind().check}, {bridgeName, bridgeKind().check}} {
+		if cfg.LocalOnly() || !cfg.Flag("plugins."+k.name) {
+			continue
+		}
+		if err := k.check(cfg); err != nil {
+			errs = append(errs, fmt.Errorf("plugin %s: %w", k.name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkChains refuses a listener that asks a plugin without hooks about its clients.
+func checkChains(c listener.Config) error {
+	for _, name := range slices.Concat(c.AuthPlugins, c.AuthzPlugins) {
+		if k, ok := findPlugin(name); ok && k.hooks == nil {
+			return fmt.Errorf("%s: the plugin %s does not authenticate or authorize clients; remove it from auth_plugins and authz_plugins", c.Key, name)
+		}
+	}
+	return nil
+}
+
+// CheckPlugins returns the errors in the files of plugins. The broker starts nevertheless, and
 // reads the files again when they change.
 func CheckPlugins(cfg *config.Config) []error {
 	var errs []error

@@ -21,6 +21,8 @@ func TestChkconfigRefusesWhatTheStartRefuses(t *testing.T) {
 	_, foreign := ca.Issue("b", "")
 	ssl := "listener.ssl.a = 127.0.0.1:0\nlistener.ssl.a.certfile = " + cert + "\nlistener.ssl.a.keyfile = "
 	admin := "admin.listener = 127.0.0.1:0\nadmin.certfile = " + cert + "\nadmin.keyfile = "
+	const bridge = "plugins.vmq_bridge = on\nvmq_bridge.tcp.far = 127.0.0.1:1\n"
+	const postgres = "plugins.vmq_diversity = on\nvmq_diversity.auth_postgres.enabled = on\nvmq_diversity.postgres.ssl = on\n"
 	for text, want := range map[string]string{
 		ssl + foreign: "belongs to the private key",
 		ssl + key + "\nlistener.ssl.a.ciphers = NOPE":                "listener.ssl.a.ciphers",
@@ -30,6 +32,17 @@ func TestChkconfigRefusesWhatTheStartRefuses(t *testing.T) {
 		"listener.vmq.clustering = 0.0.0.0:0":                     "set distributed_cookie",
 		"cluster.announced_address = 0.0.0.0:44053":               "cluster.announced_address",
 		"listener.tcp.a = 0.0.0.0:7\nlistener.ws.b = 127.0.0.1:7": "both listen on port 7",
+
+		"admin.socket = /" + strings.Repeat("a", 110):                                     "is too long",
+		"listener.tcp.a = local:/" + strings.Repeat("a", 110) + ":0":                      "is too long",
+		"admin.socket.group = no-such-group":                                              "admin.socket.group",
+		"message_store.directory = " + cert:                                               "is not a directory",
+		"log.error.file = " + cert + "/log/error.log":                                     "is not a directory",
+		"log.error.file = " + dir:                                                         "is a directory",
+		"plugins.vmq_webhooks = on\nvmq_webhooks.cafile = " + dir + "/none":               "plugin vmq_webhooks",
+		bridge + "vmq_bridge.tcp.far.topic.1 = a/* sideways":                              "vmq_bridge.tcp.far",
+		bridge + "listener.tcp.a = 127.0.0.1:0\nlistener.tcp.a.auth_plugins = vmq_bridge": "does not authenticate",
+		postgres + "vmq_diversity.postgres.cafile = " + dir + "/none":                     "vmq_diversity.postgres",
 	} {
 		file, data := filepath.Join(dir, "broker.conf"), filepath.Join(dir, "data")
 		if err := os.WriteFile(file, []byte("plugins.vmq_acl = off\nplugins.vmq_passwd = off\n"+text+"\n"), 0o600); err != nil {
@@ -70,6 +83,20 @@ func TestChkconfigReadsFilesOfPlugins(t *testing.T) {
 	var out, errs bytes.Buffer
 	code := Main(t.Context(), []string{"broker", "chkconfig", "--config", conf}, Stdio{Out: &out, Err: &errs})
 	if code != 0 || !strings.Contains(errs.String(), "warning: vmq_acl.acl_file: ") || !strings.Contains(errs.String(), "warning: vmq_passwd.password_file: ") {
+		t.Errorf("exit code %d: %s%s", code, out.String(), errs.String())
+	}
+}
+
+// A file may be checked on another machine than it is meant for, so an address of that one is a warning.
+func TestChkconfigWarnsOfForeignAddress(t *testing.T) {
+	dir := t.TempDir()
+	conf := filepath.Join(dir, "broker.conf")
+	if err := os.WriteFile(conf, []byte("listener.tcp.a = 192.0.2.1:1883\nlistener.tcp.b = 127.0.0.2:1883\nlistener.ws.c = 0.0.0.0:8080\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out, errs bytes.Buffer
+	code := Main(t.Context(), []string{"broker", "chkconfig", "--config", conf, "--data-dir", dir, "--run-dir", dir, "--log-dir", dir}, Stdio{Out: &out, Err: &errs})
+	if code != 0 || strings.Count(errs.String(), "would fail") != 1 || !strings.Contains(errs.String(), "would fail: listener.tcp.a") {
 		t.Errorf("exit code %d: %s%s", code, out.String(), errs.String())
 	}
 }

@@ -68,7 +68,7 @@ func (c *command) configFile() string {
 			return v
 		}
 	}
-	if c.name == "vernemq" {
+	if c.name == "vernemq" && !c.isInImage() {
 		return vernemqConfig
 	}
 	if c.dataDir != "" || c.runDir != "" {
@@ -114,6 +114,9 @@ func (c *command) chkconfig(cmd *cobra.Command) error {
 	}
 	for _, err := range broker.CheckPlugins(cfg) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %v\n", err)
+	}
+	for _, err := range broker.CheckMachine(cfg) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: a start by this user on this machine would fail: %v\n", err)
 	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), "config is OK")
 	return err

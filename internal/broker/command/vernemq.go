@@ -16,13 +16,28 @@ import (
 	"github.com/mqadmin/mqadmin/internal/daemon"
 )
 
+// imageCommand is the command of VerneMQ's container images.
+const imageCommand = "start_vernemq"
+
+// isInImage reports whether this is our container image, whose own file reads VerneMQ's.
+func (c *command) isInImage() bool {
+	target, _ := os.Readlink(filepath.Dir(vernemqConfig))
+	_, err := os.Stat(c.installed)
+	return target == "/vernemq/etc" && err == nil
+}
+
 // translate turns the command lines of VerneMQ's scripts and container images into
-// those of this program: vmq-passwd is a program of its own there, and console takes
-// flags of the Erlang system.
+// those of this program: vmq-passwd is a program of its own there, start_vernemq is the
+// command of the images, and console takes flags of the Erlang system.
 func (c *command) translate(args []string) []string {
 	if c.name == "vmq-passwd" {
 		c.name = "broker"
 		return append([]string{"passwd"}, args...)
+	}
+	if c.name == imageCommand {
+		c.name, args = "broker", append([]string{"console"}, args...)
+	} else if len(args) > 0 && filepath.Base(args[0]) == imageCommand {
+		args = append([]string{"console"}, args[1:]...)
 	}
 	if !slices.Contains(args, "console") {
 		return args
