@@ -8,6 +8,11 @@ import (
 	"strings"
 )
 
+// httpModules are the modules that package web serves.
+var httpModules = []string{
+	"vmq_metrics_http", "vmq_health_http", "vmq_status_http", "vmq_http_mgmt_api", "vmq_http_v2_api", "vmq_http_pub", "rest_api", "console",
+}
+
 // checkListener returns errors for options that need others.
 func (b *builder) checkListener(key string, l *Listener) {
 	if l.TLS != nil && (l.TLS.CertFile == "" || l.TLS.KeyFile == "") {
@@ -18,6 +23,11 @@ func (b *builder) checkListener(key string, l *Listener) {
 	}
 	if l.Forwarded != nil && len(l.Forwarded.Trusted) == 0 {
 		b.report.add(l.Origin, "%s believes X-Forwarded-For but not of whom: set %s.proxy_xff_trusted_intermediate to the addresses of the proxies", key, key)
+	}
+	for _, module := range l.HTTPModules {
+		if !slices.Contains(httpModules, module) {
+			b.warn(key, l.Origin, fmt.Sprintf("%s does not serve %s: there is no such HTTP module; the modules are %s", key, module, strings.Join(httpModules, ", ")))
+		}
 	}
 	b.chain(key, "auth_plugins", l.AuthPlugins)
 	b.chain(key, "authz_plugins", l.AuthzPlugins)

@@ -50,7 +50,7 @@ func content(programs string) ([]entry, error) {
 			return nil, err
 		}
 	}
-	return []entry{
+	return append([]entry{
 		{name: "etc/", mode: 0o755},
 		{name: "etc/group", mode: 0o644, data: []byte("root:x:0:\nmqadmin:x:10000:\n")},
 		{name: "etc/mqadmin/", mode: 0o755},
@@ -72,7 +72,31 @@ func content(programs string) ([]entry, error) {
 		{name: "var/", mode: 0o755},
 		{name: "var/lib/", mode: 0o755},
 		{name: "var/lib/mqadmin/", mode: 0o750, own: true},
-	}, nil
+	}, vernemqLayout()...), nil
+}
+
+// vernemqLayout returns the paths of VerneMQ's image, at which its users mount files and run programs.
+func vernemqLayout() []entry {
+	link := func(name, target string) entry { return entry{name: name, link: target, mode: 0o777} }
+	return []entry{
+		{name: "usr/sbin/", mode: 0o755},
+		{name: "var/log/", mode: 0o755},
+		{name: "vernemq/", mode: 0o755, own: true},
+		{name: "vernemq/bin/", mode: 0o755},
+		{name: "vernemq/data/", mode: 0o750, own: true},
+		{name: "vernemq/etc/", mode: 0o755, own: true},
+		{name: "vernemq/log/", mode: 0o750, own: true},
+		link("etc/vernemq", "/vernemq/etc"),
+		link("usr/bin/start_vernemq", "broker"),
+		link("usr/bin/vernemq", "broker"),
+		link("usr/sbin/start_vernemq", "/usr/bin/broker"),
+		link("var/lib/vernemq", "/vernemq/data"),
+		link("var/log/vernemq", "/vernemq/log"),
+		link("vernemq/bin/vernemq", "/usr/bin/broker"),
+		link("vernemq/bin/vmq-admin", "/usr/bin/mqadmin"),
+		link("vernemq/bin/vmq-passwd", "/usr/bin/broker"),
+		link("vernemq/etc/vmq.acl", "/etc/mqadmin/vmq.acl"), // one file, at whichever path it is mounted
+	}
 }
 
 // pack writes entries as a compressed layer to out, and the layer itself to plain.

@@ -164,12 +164,13 @@ func unpack(t *testing.T, layer []byte, root string) {
 // root that nobody can write, and the volumes. Its first line goes to a shell outside of the root.
 const container = `set -e
 mount --bind "$ROOT" "$ROOT"
-for volume in var/lib/mqadmin run/mqadmin; do
+for volume in var/lib/mqadmin run/mqadmin $MOUNTS; do
 	mkdir -p "$VOLUMES/$volume"
 	chown 10000:10000 "$VOLUMES/$volume"
 	mount --bind "$VOLUMES/$volume" "$ROOT/$volume"
 done
-mount -t proc proc "$ROOT/proc" 2>/dev/null || true
+mount -t proc proc "$ROOT/proc"
+[ -z "$HOSTS" ] || mount --bind "$HOSTS" "$ROOT/etc/hosts"
 mount -o remount,bind,ro "$ROOT"
 ip link set lo up
 if [ -n "$ADDRESS" ]; then # a member of a cluster: wait for the engine's network, then for its word
@@ -192,7 +193,7 @@ func install(t *testing.T) installed {
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 		t.Skip("namespaces need root, on Linux")
 	}
-	for _, p := range []string{"unshare", "nsenter", "setpriv", "ip", "mosquitto_pub"} {
+	for _, p := range []string{"unshare", "nsenter", "setpriv", "ip", "mosquitto_pub", "curl"} {
 		if _, err := exec.LookPath(p); err != nil {
 			t.Skipf("%s is not installed", p)
 		}
@@ -230,6 +231,12 @@ func install(t *testing.T) installed {
 		}
 	}
 	unpack(t, a.blob(t, m.Layers[0]), image.root)
+	// An engine adds these. The hosts file stands in for DNS.
+	err := errors.Join(os.Mkdir(filepath.Join(image.root, "proc"), 0o555), os.WriteFile(filepath.Join(image.root, "etc/hosts"), nil, 0o644),
+		os.WriteFile(filepath.Join(image.root, "etc/nsswitch.conf"), []byte("hosts: files\n"), 0o644))
+	if err != nil {
+		t.Fatal(err)
+	}
 	return image
 }
 
