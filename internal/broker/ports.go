@@ -135,6 +135,7 @@ func (b *Broker) openMetadata() error {
 			b.port.SetIdentity(id)
 		},
 		Transport: transport,
+		WallClock: b.sys.WallClock,
 		Dial: func(ctx context.Context, node message.NodeID) (grpc.ClientConnInterface, error) {
 			return b.port.Conn(ctx, node)
 		},

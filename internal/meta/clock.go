@@ -8,13 +8,18 @@ import (
 // clock is a hybrid logical clock. It follows the wall clock, never goes back, and is always later
 // than every observed stamp.
 type clock struct {
+	now  func() time.Time // nil stands for time.Now
 	mu   sync.Mutex
 	last uint64
 }
 
 // nextStamp returns the next stamp, and the wall clock in Unix milliseconds.
 func (c *clock) nextStamp() (stamp uint64, wall int64) {
-	wall = time.Now().UnixMilli()
+	now := c.now
+	if now == nil {
+		now = time.Now
+	}
+	wall = now().UnixMilli()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last = max(c.last+1, uint64(wall)<<16)

@@ -68,6 +68,8 @@ type Config struct {
 	// HasCommittedRetained reports whether all retained messages that this node has routed are in the metadata;
 	// see Store.HasCommittedRetainedAt. Nil stands for false.
 	HasCommittedRetained func() bool
+	// WallClock is the source of the times in commands. Nil stands for time.Now.
+	WallClock func() time.Time
 	// Logger and Metrics may be nil.
 	Logger  *slog.Logger
 	Metrics *metrics.Registry

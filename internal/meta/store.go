@@ -124,6 +124,7 @@ func newStore(cfg Config) *Store {
 		cfg: cfg, log: cfg.Logger, started: time.Now(), links: linkTable{members: map[message.NodeID]linkState{}},
 		modeSince: time.Now(), loop: runLoop{calls: make(chan func())},
 	}
+	s.clock.now = s.cfg.WallClock
 	s.proposer = newProposer(&s.cfg, &s.clock)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.counters.register(cfg.Metrics)
