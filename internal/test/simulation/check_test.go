@@ -2,7 +2,6 @@ package simulation_test
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -14,284 +13,304 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
-// An allowance is an exception from the promises. A checker counts it instead of failing.
-type allowance string
+// A findingKind names a broken promise. DESIGN.md explains each.
+type findingKind string
 
 const (
-	allowClientReset   allowance = "the session was not there at reconnect: what was in flight from the client is at least once"
-	allowUnreachable   allowance = "the owner was unreachable at a takeover: the parts of the queue keep their own order only"
-	allowMovedSender   allowance = "the publisher moved while the message was in flight: at least once"
-	allowForgotten     allowance = "two owners in a row could not be asked: the client was told to forget what was in flight to it, and gets that again"
-	allowRepeatedLate  allowance = "refused without a word, as 3.1.1 has none, and sent again after later ones had arrived"
-	allowCleanUnlinked allowance = "a clean session on a node whose links were down"
-	allowCleanHere     allowance = "given to a clean member of a group on the publisher's own node, which then ended"
+	kindLost         findingKind = "lost"
+	kindTwice        findingKind = "twice"
+	kindOrder        findingKind = "order"
+	kindSession      findingKind = "session"
+	kindOwner        findingKind = "owner"
+	kindLeftover     findingKind = "leftover"
+	kindRetained     findingKind = "retained"
+	kindWillLost     findingKind = "will-lost"
+	kindWillLate     findingKind = "will-late"
+	kindWillTwice    findingKind = "will-twice"
+	kindWillStale    findingKind = "will-stale"
+	kindWillUnwanted findingKind = "will-unwanted"
+	kindStart        findingKind = "start"
+	kindOperator     findingKind = "operator"
+	kindStuck        findingKind = "stuck"
 )
 
-// checker checks the state after a workload.
+// finding is one broken promise.
+type finding struct {
+	kind findingKind
+	text string
+	// payload and clients select the events that are printed with it. Without a payload, those before at are.
+	payload string
+	clients []string
+	at      time.Time
+}
+
+// mayPass reports whether a finding can disappear by waiting.
+func (f finding) mayPass() bool {
+	return slices.Contains([]findingKind{kindLost, kindOwner, kindLeftover, kindRetained, kindWillLost}, f.kind)
+}
+
+// checker compares what the clients sent and received with the promises, at one moment.
 type checker struct {
-	w       *workload
-	allowed map[allowance]int
-	failed  int
+	w        *workload
+	received map[*subscriber]map[string][]simulation.Received // by payload
+	losses   map[simulation.Lost]int
+	findings []finding
+	allowed  map[allowance]int
 }
 
-// report fails the test, with all events of a client or message.
-func (k *checker) report(about, format string, args ...any) {
-	if k.failed++; k.failed > 3 { // the first ones are sufficient
-		k.w.c.T.Errorf("seed %d: %s", k.w.seed, fmt.Sprintf(format, args...))
-		return
+// verify waits until nothing is missing, or for recoveryTime, and returns the final check.
+func (w *workload) verify() *checker {
+	if w.hasFailed() {
+		return &checker{w: w, findings: w.findings}
 	}
-	publisher, _, _ := strings.Cut(about, ":")
-	words := []string{"start", "serves", "kill", "power", "stop", "cut off", "heal", "tear", "slow", "declared dead", " " + publisher + " "}
-	for _, a := range args {
-		if s, ok := a.(string); ok && s != "" {
-			words = append(words, s+" CONN", s+" DISC", s+" conn", s+" TAKE", s+" SUB")
+	deadline := time.Now().Add(recoveryTime / 2)
+	for wait := time.Second; slices.ContainsFunc(w.check().findings, finding.mayPass) && time.Now().Before(deadline); wait += wait / 2 {
+		time.Sleep(wait)
+		w.connectAll()
+	}
+	quiet := time.Now().Add(3 * time.Second) // for duplicates, and for wills that should have been cancelled
+	for _, d := range w.devices {
+		if due := d.ended.Add(d.delay + willMargin); due.After(quiet) {
+			quiet = due
 		}
 	}
-	k.w.c.T.Errorf("seed %d: %s\n%s", k.w.seed, fmt.Sprintf(format, args...), k.w.c.History.Around(150, about, words...))
+	time.Sleep(time.Until(quiet))
+	return w.check()
 }
 
-func (k *checker) allow(a allowance) { k.allowed[a]++ }
-
-// check goes through the promises.
-func (k *checker) check() {
-	for _, s := range k.w.subs {
-		if s.group == "" {
-			k.reached(s)
-		}
-		k.order(s)
+func (w *workload) check() *checker {
+	k := &checker{
+		w: w, received: map[*subscriber]map[string][]simulation.Received{}, losses: w.c.Losses(),
+		findings: slices.Clone(w.findings), allowed: map[allowance]int{},
 	}
-	k.shared("g")
-	k.shared("h")
-	k.owners()
-	k.retained()
-}
-
-// matches is for the filters of the workload only.
-func matches(filter, topic string) bool {
-	if i := strings.LastIndexByte(filter, '/'); strings.HasPrefix(filter, "$share/") {
-		filter = filter[i-1:]
-	}
-	return filter == topic || strings.HasPrefix(topic, "t/") && (filter == "t/+" || filter == "t/#")
-}
-
-// counts are how often each payload came.
-func counts(s *subscriber) map[string]int {
-	out := map[string]int{}
-	for _, r := range s.Got() {
-		out[r.Payload]++
-	}
-	return out
-}
-
-// forgotten counts how often a client had to forget its messages in flight.
-func (k *checker) forgotten(s *subscriber) (n int) {
-	for line := range strings.Lines(k.w.c.History.About(math.MaxInt, "is told that it has no session")) {
-		if strings.HasSuffix(strings.TrimSpace(line), "client="+s.ID) {
-			n++
+	for _, n := range w.nodes() {
+		if !n.Running() {
+			_, err := n.Ended()
+			k.report(kindStart, "", nil, "%s has ended by itself: %v", n.Name, err)
+			return k
 		}
 	}
-	return n
+	groups := map[string][]*subscriber{}
+	for _, s := range w.subs {
+		k.received[s] = map[string][]simulation.Received{}
+		for _, r := range s.Got() {
+			k.received[s][r.Payload] = append(k.received[s][r.Payload], r)
+		}
+		if s.group != "" {
+			groups[s.group] = append(groups[s.group], s)
+			continue
+		}
+		k.checkDelivery(s.ID, s)
+		k.checkOrder(s)
+	}
+	for name, members := range groups {
+		k.checkDelivery("group "+name, members...)
+	}
+	for _, d := range w.devices {
+		k.checkWill(d)
+	}
+	k.checkSessions()
+	k.checkLeftovers()
+	k.checkRetained()
+	return k
 }
 
-// each visits the messages that a subscription was there for.
-func (k *checker) each(s *subscriber, fn func(p *publisher, m *simulation.Sending)) {
-	if !s.ready {
-		return
-	}
-	for _, p := range k.w.pubs {
-		for _, m := range p.sent {
-			if matches(s.filter, m.Topic) && m.Began.After(s.since) {
-				fn(p, m)
-			}
-		}
-	}
+func (k *checker) report(kind findingKind, payload string, clients []string, format string, args ...any) {
+	k.findings = append(k.findings, finding{kind: kind, text: fmt.Sprintf(format, args...), payload: payload, clients: clients, at: time.Now()})
 }
 
-// reached checks that a subscriber got each acknowledged message, those of QoS 2 once, and in
-// their order.
-func (k *checker) reached(s *subscriber) {
-	got, forgotten := counts(s), k.forgotten(s) > 0
-	k.each(s, func(_ *publisher, m *simulation.Sending) {
-		n := got[m.Payload]
-		switch {
-		case m.Kept && n == 0 && !s.Durable && k.w.trouble.of(nil, 10*time.Second, m.Began, m.KeptAt):
-			k.allow(allowCleanUnlinked)
-		case m.Kept && n == 0:
-			k.report(m.Payload, "delivery: %s never got %s, which was acknowledged", s.ID, m.Payload)
-		case n > 1 && m.QoS == 2 && m.Lost:
-			k.allow(allowClientReset)
-		case n > 1 && m.QoS == 2 && m.Moved:
-			k.allow(allowMovedSender)
-		case n > 1 && m.QoS == 2 && forgotten:
-			k.allow(allowForgotten)
-		case n > 1 && m.QoS == 2 && s.Durable:
-			k.report(m.Payload, "delivery: %s got %s %d times", s.ID, m.Payload, n)
-		case n > 1 && m.QoS == 0:
-			k.report(m.Payload, "delivery: %s got %s of QoS 0 %d times", s.ID, m.Payload, n)
-		}
+// delivery is one message on its way to a session or to a shared group.
+type delivery struct {
+	*simulation.Sending
+	from   *publisher
+	to     []*subscriber // the first one is durable if any is
+	copies []simulation.Received
+}
+
+// isExpected reports whether the subscription existed from the publication until the message must have arrived.
+func (d delivery) isExpected() bool {
+	s := d.to[0]
+	if d.Retain || s.filter == "t/0" && d.Topic != "t/0" {
+		return false
+	}
+	return slices.ContainsFunc(s.subscribed, func(i interval) bool {
+		return d.Began.After(i.from) && (i.to.IsZero() || d.KeptAt.Add(2*time.Second).Before(i.to))
 	})
 }
 
-// sent are the messages of all publishers by their payloads.
-func (k *checker) sent() map[string]*simulation.Sending {
-	sent := map[string]*simulation.Sending{}
+// checkDelivery closes the account of a session or group: each acknowledged message was delivered, or is
+// counted in `losses` under a limit that the plan has set. No message waits, as all clients are connected.
+// Messages of QoS 0 and 2 must not arrive twice.
+func (k *checker) checkDelivery(name string, to ...*subscriber) {
+	var ids []string
+	for _, s := range to {
+		ids = append(ids, s.ID)
+	}
+	var missing []delivery
 	for _, p := range k.w.pubs {
 		for _, m := range p.sent {
-			sent[m.Payload] = m
-		}
-	}
-	return sent
-}
-
-// order checks that the messages of one publisher, topic and QoS came in the
-// order in which they were sent, each when it came first.
-func (k *checker) order(s *subscriber) {
-	if s.group != "" || !s.Durable {
-		return
-	}
-	last, seen, sent := map[string]simulation.Received{}, map[string]bool{}, k.sent()
-	for _, r := range s.Got() {
-		if seen[r.Payload] {
-			continue
-		}
-		seen[r.Payload] = true
-		i := strings.LastIndexByte(r.Payload, ':')
-		flow := r.Payload[:i]
-		if strings.HasPrefix(flow, "roamer") {
-			continue // on the way over different nodes
-		}
-		if before := last[flow]; before.Payload > r.Payload {
-			if s.apart > 0 {
-				k.allow(allowUnreachable)
-				continue
+			d := delivery{Sending: m, from: p, to: to}
+			for _, s := range to {
+				d.copies = append(d.copies, k.received[s][m.Payload]...)
 			}
-			if sent[r.Payload].Again.After(before.At) {
-				k.allow(allowRepeatedLate)
-				continue
-			}
-			k.report(r.Payload, "order: %s got %s after %s", s.ID, r.Payload, before.Payload)
-			continue
-		}
-		last[flow] = r
-	}
-}
-
-// dialing limits the time in which a client connects elsewhere without reading from its former
-// connection: the other node may be starting.
-const dialing = 10 * time.Second
-
-// shared checks that a message to a group went to one member, at least to one if
-// the group is of QoS 1.
-func (k *checker) shared(group string) {
-	sum := map[string]int{}
-	var since time.Time
-	qos, filter, forgotten := byte(0), "", false
-	for _, s := range k.w.subs {
-		if s.group != group {
-			continue
-		}
-		qos, filter, forgotten = s.qos, s.filter, forgotten || k.forgotten(s) > 0
-		for payload, n := range counts(s) {
-			sum[payload] += n
-		}
-		if s.Durable && s.ready && (since.IsZero() || s.since.Before(since)) {
-			since = s.since
-		}
-	}
-	if since.IsZero() {
-		return
-	}
-	for _, p := range k.w.pubs {
-		for _, m := range p.sent {
-			if !matches(filter, m.Topic) || !m.Began.After(since) {
-				continue
-			}
-			n := sum[m.Payload]
+			once := m.QoS == 0 || m.QoS == 2 && to[0].qos == 2
 			switch {
-			case m.Kept && n == 0 && group == "h" && k.w.trouble.of(m.Node, 10*time.Second, m.Began, m.KeptAt.Add(dialing)):
-				k.allow(allowCleanHere)
-			case m.Kept && n == 0:
-				k.report(m.Payload, "shared group: no member of %s got %s", group, m.Payload)
-			case n > 1 && m.QoS == 2 && qos == 2 && (m.Lost || m.Moved):
-				k.allow(allowMovedSender)
-			case n > 1 && m.QoS == 2 && qos == 2 && forgotten:
-				k.allow(allowForgotten)
-			case n > 1 && m.QoS == 2 && qos == 2:
-				k.report(m.Payload, "shared group: %s got %s %d times", group, m.Payload, n)
+			case len(d.copies) == 0 && m.Kept && d.isExpected() && !k.excuseLoss(d):
+				missing = append(missing, d)
+			case len(d.copies) > 1 && once && !k.excuseDuplicate(d):
+				k.report(kindTwice, m.Payload, append([]string{p.ID}, ids...), "%s got %s %d times", name, m.Payload, len(d.copies))
 			}
 		}
 	}
+	counted := k.countDropped(to)
+	if len(missing) <= counted {
+		k.allowed[allowLimit] += len(missing)
+		return
+	}
+	slices.SortFunc(missing, func(a, b delivery) int { return a.Began.Compare(b.Began) })
+	first, last := missing[0], missing[len(missing)-1]
+	k.report(kindLost, first.Payload, append(ids, first.from.ID), "%s lacks %d acknowledged messages, from %s to %s (%.3f); limits explain %d; queues: %s",
+		name, len(missing), first.Payload, last.Payload, k.w.c.History.Seconds(last.Began), counted, k.describeQueues(ids))
 }
 
-// owners checks that each client id has one live connection at most, that former ones are closed,
-// and that the node of a session has all its messages.
-func (k *checker) owners() {
-	owners := map[message.SessionID][]string{}
-	for _, n := range k.w.c.Nodes {
-		n.Parts().Sessions.Each(func(i session.Info) bool {
-			if i.State == queue.Online {
-				owners[i.ID] = append(owners[i.ID], n.Name)
+// describeQueues lists the queues of some clients on all nodes, which shows whether a missing message is only stuck.
+func (k *checker) describeQueues(ids []string) string {
+	var queues []string
+	for _, n := range k.w.nodes() {
+		n.Parts().Queues.Each(func(q queue.Info) bool {
+			if slices.Contains(ids, q.ID.ClientID) {
+				queues = append(queues, fmt.Sprintf("%s on %s (%v, %d waiting, %d in flight)", q.ID.ClientID, n.Name, q.State, q.Pending, q.Inflight))
 			}
 			return true
 		})
 	}
-	k.w.c.Nodes[0].Parts().Meta.View().Sessions(message.SessionID{}, func(s *state.Session) bool {
-		if len(s.Sources) > 0 {
-			k.report(s.ID.ClientID, "move: %s still has sources: %v", s.ID.ClientID, s.Sources)
-		}
-		return true
-	})
-	for id, nodes := range owners {
-		if len(nodes) > 1 {
-			k.report(id.ClientID, "one owner: %s is connected to %v", id.ClientID, nodes)
-		}
+	return strings.Join(queues, ", ")
+}
+
+// countDropped returns how many messages for the subscribers `losses` attributes to the limits of the plan.
+func (k *checker) countDropped(to []*subscriber) (n int) {
+	if !k.w.plan.limitsQueues() {
+		return 0
 	}
-	for _, s := range k.w.subs {
-		if n := s.Stale(); n > 0 {
-			k.report(s.ID, "one owner: %s still has %d former connections", s.ID, n)
-		}
-		if n := s.Resets() - k.forgotten(s); s.Durable && n > 0 {
-			k.report(s.ID, "move: the session of %s was gone %d times", s.ID, n)
+	n = k.losses[simulation.Lost{Reason: "spool_full"}] // the sender does not know the receivers
+	if to[0].group != "" {
+		n += k.losses[simulation.Lost{Reason: "no_member"}]
+	}
+	for _, s := range to {
+		n += k.losses[simulation.Lost{Client: s.ID, Reason: "queue_full"}]
+	}
+	return n
+}
+
+// checkOrder checks that the messages of one publisher, topic and QoS first arrived in the order of their publication.
+func (k *checker) checkOrder(s *subscriber) {
+	type flow struct {
+		topic string
+		qos   byte
+	}
+	position := map[string]int{}
+	for i, r := range slices.Backward(s.Got()) {
+		position[r.Payload] = i
+	}
+	for _, p := range k.w.pubs {
+		earliest := map[flow]delivery{} // of the later messages, the one that arrived first
+		for _, m := range slices.Backward(p.sent) {
+			d, f := delivery{Sending: m, from: p, to: []*subscriber{s}, copies: k.received[s][m.Payload]}, flow{m.Topic, m.QoS}
+			later, ok := earliest[f]
+			switch {
+			case len(d.copies) == 0:
+			case !ok || position[m.Payload] < position[later.Payload]:
+				earliest[f] = d
+			case !k.excuseDisorder(d, later):
+				k.report(kindOrder, m.Payload, []string{s.ID, p.ID}, "%s got %s after %s", s.ID, m.Payload, later.Payload)
+			}
 		}
 	}
 }
 
-// retained checks that every node has the same values, and none older than the last acknowledged
-// one.
-func (k *checker) retained() {
-	c := k.w.c
-	var all [][]string
-	for i, n := range c.Nodes {
-		cl := connect(c, fmt.Sprint("reader", i), 5, false, n)
-		subscribe(c, cl, "r/+", 1)
-		time.Sleep(5 * time.Second)
-		all = append(all, payloads(cl))
+// checkSessions checks that each client id has at most one connection, and that no durable session has disappeared.
+func (k *checker) checkSessions() {
+	owners := map[string][]string{}
+	for _, n := range k.w.nodes() {
+		n.Parts().Sessions.Each(func(i session.Info) bool {
+			if i.State == queue.Online {
+				owners[i.ID.ClientID] = append(owners[i.ID.ClientID], n.Name)
+			}
+			return true
+		})
 	}
-	for i := range all[1:] {
-		if !slices.Equal(all[0], all[i+1]) {
-			k.report("r/", "retained values differ: %v on %s, %v on %s", all[0], c.Nodes[0].Name, all[i+1], c.Nodes[i+1].Name)
+	for id, nodes := range owners {
+		if len(nodes) > 1 {
+			k.report(kindOwner, "", []string{id}, "%s is connected to %v", id, nodes)
 		}
 	}
+	for _, s := range k.w.subs {
+		if n := s.Stale(); n > 0 {
+			k.report(kindOwner, "", []string{s.ID}, "%s still has %d former connections", s.ID, n)
+		}
+		if s.Resets() > 0 && !k.excuseResets(s) {
+			k.report(kindSession, "the session is gone", []string{s.ID}, "the session of %s was missing %d times", s.ID, s.Resets())
+		}
+	}
+}
+
+// checkLeftovers checks that no move and no exchange is incomplete, and that the spools are empty.
+func (k *checker) checkLeftovers() {
+	view := k.w.c.Nodes[0].Parts().Meta.View()
+	view.Sessions(message.SessionID{}, func(s *state.Session) bool {
+		for _, source := range s.Sources {
+			if _, isMember := view.Member(source.Node); isMember && !k.hasLostDisk() {
+				k.report(kindLeftover, "", []string{s.ID.ClientID}, "%s still waits for its former nodes: %+v", s.ID.ClientID, s.Sources)
+				break
+			}
+		}
+		return true
+	})
+	for _, s := range k.w.subs {
+		if open := s.Unreleased(); len(open) > 0 && !k.hasLostDisk() {
+			k.report(kindLeftover, open[0], []string{s.ID}, "%s has no PUBREL for %v", s.ID, open)
+		}
+	}
+	if n := metric(k.w.c, "cluster_spool_bytes"); n > 0 {
+		k.report(kindLeftover, "", nil, "the spools still hold %d bytes", n)
+	}
+}
+
+func readRetained(n *simulation.Node, topic string) string {
+	if m, ok := n.Parts().Meta.View().Retained("", topic); ok {
+		return string(m.Payload)
+	}
+	return ""
+}
+
+// retainedValue returns the retained payload of a topic, and checks that all nodes agree on it.
+func (k *checker) retainedValue(topic string) string {
+	first := k.w.c.Nodes[0]
+	value := readRetained(first, topic)
+	for _, n := range k.w.nodes() {
+		if other := readRetained(n, topic); other != value {
+			k.report(kindRetained, topic, nil, "%s is %q on %s and %q on %s", topic, value, first.Name, other, n.Name)
+			break
+		}
+	}
+	return value
+}
+
+// checkRetained checks that no retained value is older than the last acknowledged one.
+func (k *checker) checkRetained() {
 	for _, p := range k.w.pubs {
-		i := slices.IndexFunc(all[0], func(v string) bool { return strings.HasPrefix(v, p.ID+":") })
+		payload := k.retainedValue("r/" + p.ID)
 		var value, last *simulation.Sending
 		for _, m := range p.sent {
-			if !m.Retain {
-				continue
-			}
-			if m.Kept && (last == nil || m.KeptAt.After(last.KeptAt)) {
+			if m.Retain && m.Kept {
 				last = m
 			}
-			if i >= 0 && m.Payload == all[0][i] {
+			if m.Payload == payload {
 				value = m
 			}
 		}
-		switch {
-		case last == nil || value != nil && (!value.Kept || !value.KeptAt.Before(last.KeptAt)):
-		case value == nil:
-			k.report("r/"+p.ID, "there is no retained value of %s, %s was acknowledged", p.ID, last.Payload)
-		default:
-			k.report("r/"+p.ID, "the retained value of %s is %s, %s was acknowledged later", p.ID, value.Payload, last.Payload)
+		if last != nil && payload < last.Payload && !k.excuseRetained(p, value, last) {
+			k.report(kindRetained, last.Payload, []string{p.ID}, "%q is retained, but %s was acknowledged later", payload, last.Payload)
 		}
 	}
 }

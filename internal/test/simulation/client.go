@@ -29,7 +29,11 @@ type Client struct {
 	AckOnly int
 	// Lifetime is the message expiry interval of the client's messages, in seconds; 0 for none.
 	Lifetime uint32
-	c        *Cluster
+	// Will is sent with each CONNECT, if it is not nil.
+	Will *packet.Will
+	// Timeout is how long the client waits for CONNACK and SUBACK.
+	Timeout time.Duration
+	c       *Cluster
 
 	mu      sync.Mutex
 	conn    *Conn
@@ -59,6 +63,8 @@ type Received struct {
 	At             time.Time
 	// Connection on which it came, counted from 1.
 	Connection int
+	// Resets is how often the broker had reported the session as missing before.
+	Resets int
 }
 
 // Errors of a client.
@@ -72,12 +78,15 @@ type RefusedError struct{ Reason packet.Reason }
 
 func (e *RefusedError) Error() string { return fmt.Sprintf("refused with 0x%02X", byte(e.Reason)) }
 
-// answerTime is how long a client waits for an answer.
+// answerTime is the default of Client.Timeout.
 const answerTime = 30 * time.Second
 
 // Client makes a client; it connects with Connect.
 func (c *Cluster) Client(id string, version byte, durable bool) *Client {
-	return &Client{ID: id, Version: version, Durable: durable, Expiry: message.NeverExpires, c: c, have: map[uint16]string{}, settled: map[string]bool{}}
+	return &Client{
+		ID: id, Version: version, Durable: durable, Expiry: message.NeverExpires, Timeout: answerTime,
+		c: c, have: map[uint16]string{}, settled: map[string]bool{},
+	}
 }
 
 // Connect connects to a node and takes the session up again. It reports whether
@@ -98,7 +107,9 @@ func (cl *Client) TakeOver(n *Node) (present bool, err error) {
 
 // Abort sends CONNECT and closes the connection at once.
 func (cl *Client) Abort(n *Node) error {
-	conn, err := cl.c.Net.dial(context.Background(), cl.c.clients, n.address())
+	ctx, cancel := context.WithTimeout(context.Background(), cl.Timeout)
+	defer cancel()
+	conn, err := n.dialAsClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -109,7 +120,7 @@ func (cl *Client) Abort(n *Node) error {
 
 func (cl *Client) packet() *packet.Connect {
 	p := &packet.Connect{
-		Version: cl.Version, ClientID: cl.ID, CleanStart: cl.CleanStart || !cl.Durable, ReceiveMaximum: 20, RequestProblem: true,
+		Version: cl.Version, ClientID: cl.ID, CleanStart: cl.CleanStart || !cl.Durable, ReceiveMaximum: 20, RequestProblem: true, Will: cl.Will,
 	}
 	if cl.Version == 5 && cl.Durable {
 		p.SessionExpiry, p.HasSessionExpiry = cl.Expiry, true
@@ -118,9 +129,9 @@ func (cl *Client) packet() *packet.Connect {
 }
 
 func (cl *Client) connect(n *Node) (present bool, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
+	ctx, cancel := context.WithTimeout(context.Background(), cl.Timeout)
 	defer cancel()
-	conn, err := cl.c.Net.dial(ctx, cl.c.clients, n.address())
+	conn, err := n.dialAsClient(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -281,7 +292,7 @@ func (cl *Client) ask(what string, request func(pid uint16) packet.Packet) ([]pa
 	cl.mu.Unlock()
 	cl.c.History.Add(cl.ID, "%s #%d", what, number)
 	cl.send(conn, request(pid))
-	timer := time.NewTimer(answerTime)
+	timer := time.NewTimer(cl.Timeout)
 	defer timer.Stop()
 	select {
 	case r := <-answer:

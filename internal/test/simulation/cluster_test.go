@@ -1,3 +1,6 @@
+// The post-quantum key exchange would be a twentieth of all CPU time here.
+//
+//go:debug tlsmlkem=0
 package simulation_test
 
 import (

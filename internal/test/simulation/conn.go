@@ -156,7 +156,7 @@ func (p *pipe) take(b []byte) (n int, err error, changed <-chan struct{}, arrive
 		return 0, p.err, nil, 0
 	}
 	if len(p.segments) == 0 {
-		if p.eof {
+		if p.eof && !p.net.blocked(p.from, p.to) { // the end of a connection does not pass a partition either
 			return 0, io.EOF, nil, 0
 		}
 		return 0, nil, p.changed, 0

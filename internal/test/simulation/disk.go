@@ -24,18 +24,28 @@ import (
 // Disk is a disk in memory that can lose power and become full. It is the meta.Disk of one process.
 // The next process gets the remaining content.
 type Disk struct {
-	mem  *vfs.MemFS
-	fs   vfs.FS // view of mem for the process
-	full atomic.Bool
+	mem     *vfs.MemFS
+	fs      vfs.FS // view of mem for the process
+	defects *defects
 	// cut is called, once, in the middle of the next write to be synced.
 	cut atomic.Pointer[func()]
 }
 
-// NewDisk makes an empty disk.
-func NewDisk() *Disk { return newDisk(vfs.NewCrashableMem()) }
+// defects are the faults of a disk. They outlast a crash of its host.
+type defects struct {
+	full atomic.Bool
+	// badReads and badWrites are the percentages of the message store's reads and writes that fail. The
+	// metadata is spared: Raft panics if it cannot read its log, which would end the whole test.
+	badReads, badWrites atomic.Int32
+	// suspended spares the message store while a broker opens it.
+	suspended atomic.Bool
+}
 
-func newDisk(mem *vfs.MemFS) *Disk {
-	d := &Disk{mem: mem}
+// NewDisk makes an empty disk.
+func NewDisk() *Disk { return newDisk(vfs.NewCrashableMem(), new(defects)) }
+
+func newDisk(mem *vfs.MemFS, defects *defects) *Disk {
+	d := &Disk{mem: mem, defects: defects}
 	d.fs = faultfs.Wrap(mem, d.inject)
 	return d
 }
@@ -48,24 +58,35 @@ func (d *Disk) inject(op errorfs.Op) error {
 			(*cut)()
 		}
 	case errorfs.OpCreate, errorfs.OpMkdirAll, errorfs.OpFileWrite, errorfs.OpFileWriteAt, errorfs.OpFilePreallocate:
-		if d.full.Load() {
+		if d.defects.full.Load() {
 			return fmt.Errorf("%s: %w", op.Path, syscall.ENOSPC)
 		}
+		return d.failSometimes(op.Path, d.defects.badWrites.Load())
+	case errorfs.OpFileRead, errorfs.OpFileReadAt:
+		return d.failSometimes(op.Path, d.defects.badReads.Load())
 	default:
 	}
 	return nil
+}
+
+// failSometimes returns an I/O error for a percentage of the operations on the message store.
+func (d *Disk) failSometimes(path string, percent int32) error {
+	if percent == 0 || d.defects.suspended.Load() || !strings.HasPrefix(path, dataDir+"/messages") || rand.Int32N(100) >= percent {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", path, syscall.EIO)
 }
 
 // FS implements meta.Disk.
 func (d *Disk) FS() vfs.FS { return d.fs }
 
 // SetFull says whether there is no room for anything that is written.
-func (d *Disk) SetFull(full bool) { d.full.Store(full) }
+func (d *Disk) SetFull(full bool) { d.defects.full.Store(full) }
 
 // AfterKill returns the disk for the process after a killed one. It has all written data.
 func (d *Disk) AfterKill(rng *rand.Rand) *Disk {
 	syncNames(d.mem, "/")
-	return newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng}))
+	return newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng}), d.defects)
 }
 
 // tearWithin is how long the power waits for a write that it can tear.
@@ -83,13 +104,13 @@ func (d *Disk) AfterPowerLoss(rng *rand.Rand) *Disk {
 	defer late.Stop()
 	select {
 	case mem := <-left:
-		return newDisk(mem)
+		return newDisk(mem, d.defects)
 	case <-late.C:
 	}
 	if d.cut.Swap(nil) != nil {
 		cut()
 	}
-	return newDisk(<-left)
+	return newDisk(<-left, d.defects)
 }
 
 // syncNames makes the names of all files, and that some are gone, last.

@@ -127,7 +127,7 @@ func (cl *Client) publish(conn *Conn, number int, p *packet.Publish) {
 	cl.c.History.Add(cl.ID, "got %s %s qos=%d dup=%v pid=%d #%d", p.Topic, p.Payload, p.QoS, p.Dup, p.PacketID, number)
 	if _, again := cl.have[p.PacketID]; p.QoS < 2 || !again {
 		cl.got = append(cl.got, Received{
-			Topic: p.Topic, Payload: string(p.Payload), QoS: p.QoS, Retain: p.Retain, Dup: p.Dup, At: time.Now(), Connection: number,
+			Topic: p.Topic, Payload: string(p.Payload), QoS: p.QoS, Retain: p.Retain, Dup: p.Dup, At: time.Now(), Connection: number, Resets: cl.resets,
 		})
 	}
 	if p.QoS == 2 {

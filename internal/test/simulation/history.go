@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,23 +17,53 @@ const keptEvents = 50_000
 type History struct {
 	mu      sync.Mutex
 	start   time.Time
-	events  []string
+	events  []Event
 	dropped int
 	faults  []string
+}
+
+// Event is one entry of a History.
+type Event struct {
+	At time.Time
+	// Who is a node, a client id, or "net".
+	Who, Text string
 }
 
 func newHistory() *History { return &History{start: time.Now()} }
 
 // Add records an event with its subject.
 func (h *History) Add(who, format string, args ...any) {
-	line := fmt.Sprintf("%10.6f %-5s %s", time.Since(h.start).Seconds(), who, fmt.Sprintf(format, args...))
+	e := Event{At: time.Now(), Who: who, Text: fmt.Sprintf(format, args...)}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.events) == keptEvents {
 		h.events = append(h.events[:0:0], h.events[keptEvents/4:]...)
 		h.dropped += keptEvents / 4
 	}
-	h.events = append(h.events, line)
+	h.events = append(h.events, e)
+}
+
+// Events returns all events in their order.
+func (h *History) Events() []Event {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.events)
+}
+
+// Seconds converts a moment to the time since the start of the simulation.
+func (h *History) Seconds(t time.Time) float64 { return t.Sub(h.start).Seconds() }
+
+// Format returns an event as one line.
+func (h *History) Format(e Event) string {
+	return fmt.Sprintf("%10.6f %-5s %s", h.Seconds(e.At), e.Who, e.Text)
+}
+
+func (h *History) lines() []string {
+	out := make([]string, len(h.events))
+	for i, e := range h.events {
+		out[i] = h.Format(e)
+	}
+	return out
 }
 
 // fault notes something that must not happen at all: a panic, a part that
@@ -56,7 +87,7 @@ func (h *History) About(most int, words ...string) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var out []string
-	for _, e := range h.events {
+	for _, e := range h.lines() {
 		wanted := len(words) == 0
 		for _, w := range words {
 			wanted = wanted || strings.Contains(e, w)
@@ -78,8 +109,9 @@ func (h *History) About(most int, words ...string) string {
 func (h *History) Around(most int, what string, words ...string) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	near := make([]bool, len(h.events))
-	for i, e := range h.events {
+	lines := h.lines()
+	near := make([]bool, len(lines))
+	for i, e := range lines {
 		if strings.Contains(e, what) {
 			for j := max(i-40, 0); j < min(i+40, len(h.events)); j++ {
 				near[j] = true
@@ -87,7 +119,7 @@ func (h *History) Around(most int, what string, words ...string) string {
 		}
 	}
 	var out []string
-	for i, e := range h.events {
+	for i, e := range lines {
 		wanted := strings.Contains(e, what)
 		for _, w := range words {
 			wanted = wanted || near[i] && strings.Contains(e, w)
@@ -105,7 +137,7 @@ func (h *History) Around(most int, what string, words ...string) string {
 // logs is the slog.Handler of a node: its warnings are events.
 type logs struct {
 	h     *History
-	who   string
+	host  *endpoint
 	attrs string
 	level slog.Level
 }
@@ -121,9 +153,11 @@ func (l logs) Handle(_ context.Context, r slog.Record) error {
 		fmt.Fprintf(&b, " %s=%v", a.Key, a.Value)
 		return true
 	})
-	l.h.Add(l.who, "%s: %s", r.Level, b.String())
+	if !l.host.dead.Load() { // a killed process runs on for a moment, but nobody would see its log
+		l.h.Add(l.host.host, "%s: %s", r.Level, b.String())
+	}
 	if strings.HasPrefix(r.Message, "panic") {
-		l.h.fault(l.who + ": " + b.String())
+		l.h.fault(l.host.host + ": " + b.String())
 	}
 	return nil
 }

@@ -4,10 +4,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"net"
-	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,11 +40,7 @@ func TestLinearizable(t *testing.T) {
 		if !t.Failed() {
 			continue
 		}
-		if *histories != "" {
-			if err := os.WriteFile(*histories, []byte(story.About(math.MaxInt)+"\n"), 0o644); err != nil {
-				t.Error(err)
-			}
-		}
+		saveHistory(t, seed, story)
 		t.Fatalf("seed %d: run it again with -run TestLinearizable -first-seed %d -linear-seeds 1 -count 10 -history FILE", seed, seed)
 	}
 	t.Logf("%d histories, %d operations, %d of them without an answer", *linearSeeds, operations, unknown)
@@ -54,19 +48,29 @@ func TestLinearizable(t *testing.T) {
 
 // race starts the clients, and returns when they and the faults are over.
 func race(c *simulation.Cluster, l *ledger, seed uint64) {
-	w := &workload{c: c, seed: seed, until: time.Now().Add(25 * time.Second)}
-	for i := range uint64(6) {
-		r := &contender{w: w, l: l, rng: w.source(i), number: int(i)}
+	p := plan{seed: seed, nodes: len(c.Nodes), delay: time.Millisecond}
+	p.faults = drawSteps(rand.New(rand.NewPCG(seed, 99)), 4, p.nodes, []stepKind{
+		faultKill, faultPowerOff, faultStop, faultBlackout, faultIsolate, faultCutLink, faultPause, faultTear, faultSlow, faultClockStep,
+	})
+	for i := range p.faults {
+		p.faults[i].lasts %= 9 * time.Second // requests without an answer make the search expensive
+	}
+	w := newWorkload(c, p)
+	for i := range 6 {
+		r := &contender{w: w, l: l, rng: w.source(i), number: i}
 		w.wg.Go(func() { r.contend(i % 2) })
 	}
-	for i := range uint64(3) {
-		r := &contender{w: w, l: l, rng: w.source(10 + i), number: int(i)}
+	for i := range 3 {
+		r := &contender{w: w, l: l, rng: w.source(10 + i), number: i}
 		w.wg.Go(r.retain)
-		r = &contender{w: w, l: l, rng: w.source(20 + i), number: 3 + int(i)}
+		r = &contender{w: w, l: l, rng: w.source(20 + i), number: 3 + i}
 		w.wg.Go(func() { r.read(c.Nodes[i]) })
 	}
-	w.faults()
+	w.disturb()
 	w.wg.Wait()
+	for _, f := range w.findings {
+		c.T.Errorf("seed %d: %s", seed, f.text)
+	}
 }
 
 // contender is one of the clients.
@@ -86,9 +90,9 @@ const oneID = 6 * time.Second
 
 // contend takes a session over again and again, and changes its subscriptions
 // while it has it.
-func (r *contender) contend(group uint64) {
+func (r *contender) contend(group int) {
 	for !r.w.over() {
-		id := fmt.Sprintf("id%d-%d", group, time.Until(r.w.until)/oneID)
+		id := fmt.Sprintf("id%d-%d", group, time.Since(r.w.began)/oneID)
 		cl := r.w.c.Client(id, 5, r.rng.IntN(4) > 0)
 		cl.CleanStart = r.rng.IntN(5) == 0
 		r.conns++

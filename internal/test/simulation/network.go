@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -18,11 +19,12 @@ type Network struct {
 	mu        sync.Mutex
 	rng       *rand.Rand
 	listeners map[string]*socket
-	conns     map[*Conn]*Conn // each end to the other
-	closed    []*pipe         // of closed ends since the last Heal: their last bytes may be held back
-	cut       map[direction]bool
-	changed   chan struct{} // closed and replaced when cut changes
-	slow      time.Duration // the most that a segment takes between hosts
+	conns     map[*Conn]*Conn   // each end to the other
+	closed    []*pipe           // of closed ends since the last Heal: their last bytes may be held back
+	cut       map[direction]int // how many faults block each direction
+	changed   chan struct{}     // closed and replaced when cut changes
+	slow      time.Duration     // the most that a segment takes between hosts
+	lossy     int               // percentage of segments that are lost and sent again
 	port      int
 }
 
@@ -39,7 +41,7 @@ type endpoint struct {
 func NewNetwork(seed uint64) *Network {
 	return &Network{
 		rng: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*socket{}, conns: map[*Conn]*Conn{},
-		cut: map[direction]bool{}, changed: make(chan struct{}), slow: time.Millisecond, port: 50000,
+		cut: map[direction]int{}, changed: make(chan struct{}), slow: time.Millisecond, lossy: 1, port: 50000,
 	}
 }
 
@@ -50,8 +52,8 @@ func (n *Network) number(most int) int {
 	return n.rng.IntN(most)
 }
 
-// latency draws how long a segment takes. One in a hundred gets lost on its
-// way and is sent again. Segments of different connections overtake each other.
+// latency draws how long a segment takes. Some are lost and sent again.
+// Segments of different connections overtake each other.
 func (n *Network) latency(from, to *endpoint) time.Duration {
 	if from.host == to.host {
 		return 0
@@ -59,7 +61,7 @@ func (n *Network) latency(from, to *endpoint) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d := 50*time.Microsecond + time.Duration(n.rng.Int64N(int64(n.slow)))
-	if n.rng.IntN(100) == 0 {
+	if n.rng.IntN(100) < n.lossy {
 		d += 200*time.Millisecond + n.slow
 	}
 	return d
@@ -72,33 +74,60 @@ func (n *Network) SetDelay(d time.Duration) {
 	n.slow = max(d, time.Microsecond)
 }
 
+// SetLoss sets the percentage of segments that are lost and arrive only when they are sent again.
+func (n *Network) SetLoss(percent int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.lossy = percent
+}
+
 func (n *Network) blocked(from, to *endpoint) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.cut[direction{from.host, to.host}]
+	return n.cut[direction{from.host, to.host}] > 0
 }
 
-// Partition lets nothing pass from one host to another any more, until Heal.
+// Partition blocks all data from one host to another, until Restore or Heal.
 func (n *Network) Partition(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cut[direction{from, to}] = true
+	n.cut[direction{from, to}]++
+}
+
+// Restore undoes one call of Partition. Delayed data arrives when no other call blocks the direction.
+func (n *Network) Restore(from, to string) {
+	d := direction{from, to}
+	n.mu.Lock()
+	n.cut[d]--
+	last := n.cut[d] <= 0
+	n.mu.Unlock()
+	if last {
+		n.reopen(func(o direction) bool { return o == d })
+	}
 }
 
 // Heal removes all interruptions. Delayed data arrives.
-func (n *Network) Heal() {
+func (n *Network) Heal() { n.reopen(func(direction) bool { return true }) }
+
+// reopen unblocks the selected directions and wakes their readers.
+func (n *Network) reopen(selected func(direction) bool) {
 	n.mu.Lock()
-	held := n.cut
-	n.cut = map[direction]bool{}
+	var pipes []*pipe
+	collect := func(p *pipe) bool {
+		d := direction{p.from.host, p.to.host}
+		_, held := n.cut[d]
+		if held && selected(d) {
+			pipes = append(pipes, p)
+		}
+		return selected(d)
+	}
+	n.closed = slices.DeleteFunc(n.closed, collect)
+	for c := range n.conns {
+		collect(c.out)
+	}
+	maps.DeleteFunc(n.cut, func(d direction, _ int) bool { return selected(d) })
 	close(n.changed)
 	n.changed = make(chan struct{})
-	pipes := slices.DeleteFunc(n.closed, func(p *pipe) bool { return !held[direction{p.from.host, p.to.host}] })
-	n.closed = nil
-	for c := range n.conns {
-		if held[direction{c.out.from.host, c.out.to.host}] {
-			pipes = append(pipes, c.out)
-		}
-	}
 	n.mu.Unlock()
 	for _, p := range pipes {
 		p.healed(time.Duration(n.number(200)) * time.Millisecond)
@@ -277,7 +306,7 @@ func (n *Network) dial(ctx context.Context, e *endpoint, address string) (*Conn,
 		l, changed := n.listeners[address], n.changed
 		var blocked bool
 		if l != nil {
-			blocked = n.cut[direction{e.host, l.host.host}] || n.cut[direction{l.host.host, e.host}]
+			blocked = n.cut[direction{e.host, l.host.host}] > 0 || n.cut[direction{l.host.host, e.host}] > 0
 		}
 		n.mu.Unlock()
 		if l == nil {

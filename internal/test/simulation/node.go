@@ -7,57 +7,79 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb"
-
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/logging"
 	"github.com/mqadmin/mqadmin/internal/peer"
 )
 
-// Node is one host with a broker, or without while that is down.
+// dataDir is the data_dir of every node.
+const dataDir = "/var/lib/broker"
+
+// Node is one host with a broker, or without while that is down. Only one goroutine at a time may start,
+// stop or wipe it; the other methods may be called from any goroutine.
 type Node struct {
-	Name    string
+	Name string
+	// HasSeeds gives the node cluster.seeds with the addresses of all nodes at its next start.
+	HasSeeds bool
+
 	c       *Cluster
 	number  int
 	disk    *Disk
+	defects *defects
 	host    *endpoint
-	running *process
+	running atomic.Pointer[process]
+	// renumbered counts the changes of the cluster port's address.
+	renumbered atomic.Int32
+	shutOut    atomic.Bool  // clients cannot connect
+	clockAhead atomic.Int64 // offset of the wall clock in nanoseconds
 }
 
 // process is one run of a broker.
 type process struct {
 	b    *broker.Broker
+	ctx  context.Context // ends with the process
 	stop context.CancelFunc
 	done chan struct{}
-	log  *logging.Logger
+	err  error // of Run; written before done is closed
 }
 
 func (c *Cluster) node(number int) *Node {
-	return &Node{Name: fmt.Sprintf("n%d", number), c: c, number: number, disk: NewDisk()}
+	disk := NewDisk()
+	return &Node{Name: fmt.Sprintf("n%d", number), HasSeeds: c.o.Seeds, c: c, number: number, disk: disk, defects: disk.defects}
 }
 
 // address is where clients connect, port where other nodes do.
 func (n *Node) address() string { return fmt.Sprintf("127.0.0.1:%d", 18830+n.number) }
-func (n *Node) port() string    { return fmt.Sprintf("127.0.0.1:%d", 44100+n.number) }
+func (n *Node) port() string {
+	return fmt.Sprintf("127.0.0.1:%d", 44100+n.number+100*int(n.renumbered.Load()))
+}
+
+// dialAsClient opens a connection to the node's MQTT listener.
+func (n *Node) dialAsClient(ctx context.Context) (*Conn, error) {
+	if n.shutOut.Load() {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: ErrRefused}
+	}
+	return n.c.Net.dial(ctx, n.c.clients, n.address())
+}
 
 // config is that of a broker without a configuration file, on loopback: it
 // lets every client publish and subscribe.
 func (n *Node) config() (*config.Config, error) {
 	settings := map[string]string{
-		"nodename": n.Name + "@127.0.0.1", "data_dir": "/var/lib/broker", "run_dir": "/run/broker", "log_dir": "/var/log/broker",
+		"nodename": n.Name + "@127.0.0.1", "data_dir": dataDir, "run_dir": "/run/broker", "log_dir": "/var/log/broker",
 		"allow_anonymous": "on", "listener.tcp.default": n.address(), "listener.vmq.clustering": n.port(),
 		"listener.http.default": fmt.Sprintf("127.0.0.1:%d", 8880+n.number),
 		"shutdown_timeout":      "2s", "leveldb.maximum_memory": "8MB", "metadata.snapshot_min_bytes": "64KB",
-		"log.audit": "off", // it would be a file of this system
+		"systree_enabled": "off",
+		"log.audit":       "off", // it would be a file of this system
 	}
-	if n.c.o.Seeds {
+	if n.HasSeeds {
 		var seeds []string
 		for _, o := range n.c.Nodes {
 			seeds = append(seeds, o.port())
@@ -87,15 +109,17 @@ func (n *Node) system(host *endpoint, disk *Disk) *broker.System {
 			}
 			return conn, nil
 		},
-		Secret: func(string) peer.Secret { return secret() },
+		Secret:    func(string) peer.Secret { return secret() },
+		WallClock: func() time.Time { return time.Now().Add(time.Duration(n.clockAhead.Load())) },
 	}
 }
 
 // Start starts the broker with the present disk, and returns when it serves clients.
 func (n *Node) Start() error {
-	if n.running != nil {
+	if n.Running() {
 		return errors.New("it runs already")
 	}
+	n.Stop() // cleans up after a broker that has ended by itself
 	cfg, err := n.config()
 	if err != nil {
 		return err
@@ -104,37 +128,38 @@ func (n *Node) Start() error {
 	if err != nil {
 		return err
 	}
-	log.Logger = slog.New(logs{h: n.c.History, who: n.Name, level: n.c.o.Level})
 	n.host = &endpoint{host: n.Name}
+	log.Logger = slog.New(logs{h: n.c.History, host: n.host, level: n.c.o.Level.Level()})
 	n.c.Net.booted(n.host)
 	n.c.History.Add(n.Name, "start")
 	b, err := n.open(broker.Options{Config: cfg, Logger: log, System: n.system(n.host, n.disk)})
+	n.defects.suspended.Store(false)
 	if err != nil {
 		n.c.Net.kill(n.host, false)
 		return errors.Join(err, log.Close())
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	p := &process{b: b, stop: stop, done: make(chan struct{}), log: log}
+	p := &process{b: b, ctx: ctx, stop: stop, done: make(chan struct{})}
 	serving := make(chan struct{})
 	serves := func(text string) { // one that waits for its cluster says so first
 		if strings.HasPrefix(text, "broker serves") {
 			close(serving)
 		}
 	}
-	var failed error
 	n.c.wg.Go(func() {
 		defer close(p.done)
-		failed = b.Run(ctx, serves)
+		p.err = b.Run(ctx, serves)
 		_ = log.Close()
 	})
 	select {
 	case <-serving:
-		n.running = p
+		n.running.Store(p)
 		n.c.History.Add(n.Name, "serves")
 		return nil
 	case <-p.done:
 		stop()
-		return fmt.Errorf("it ended at its start: %w", failed)
+		n.c.Net.kill(n.host, false)
+		return errors.Join(errors.New("it ended at its start"), p.err)
 	case <-time.After(patience):
 		n.c.Net.kill(n.host, false)
 		stop()
@@ -162,7 +187,18 @@ func (n *Node) open(o broker.Options) (*broker.Broker, error) {
 }
 
 // Running reports whether the broker runs.
-func (n *Node) Running() bool { return n.running != nil && !n.running.over() }
+func (n *Node) Running() bool {
+	_, ok := n.Inspect()
+	return ok
+}
+
+// Ended reports whether the broker has ended by itself, and with which error.
+func (n *Node) Ended() (bool, error) {
+	if p := n.running.Load(); p != nil && p.over() {
+		return true, p.err
+	}
+	return false, nil
+}
 
 // over reports whether the broker has ended by itself, as one that has left.
 func (p *process) over() bool {
@@ -175,84 +211,28 @@ func (p *process) over() bool {
 }
 
 // Parts are those of the running broker.
-func (n *Node) Parts() broker.Parts { return n.running.b.Parts() }
+func (n *Node) Parts() broker.Parts { return n.running.Load().b.Parts() }
 
-// Kill ends the process as kill -9 does: written data stays.
-func (n *Node) Kill() { n.crash("kill -9", false) }
-
-// PowerOff ends the host: data that was not synced is lost, and its connections stay open.
-func (n *Node) PowerOff() { n.crash("power off", true) }
-
-// Wipe gives a node that is down an empty disk.
-func (n *Node) Wipe() {
-	n.c.History.Add(n.Name, "empty disk")
-	n.disk = NewDisk()
-}
-
-// FillDisk leaves no room on the node's disk, and EmptyDisk some again.
-func (n *Node) FillDisk() {
-	n.c.History.Add(n.Name, "disk full")
-	n.disk.SetFull(true)
-}
-
-// EmptyDisk undoes FillDisk.
-func (n *Node) EmptyDisk() {
-	n.c.History.Add(n.Name, "room on the disk")
-	n.disk.SetFull(false)
-}
-
-// crash disconnects the node from the network, and then takes its disk. The process ends by itself,
-// without an effect on others.
-func (n *Node) crash(how string, power bool) {
-	if n.running == nil {
-		return
+// Inspect returns the parts of the broker, or false if it does not run.
+func (n *Node) Inspect() (broker.Parts, bool) {
+	p := n.running.Load()
+	if p == nil || p.over() {
+		return broker.Parts{}, false
 	}
-	n.c.History.Add(n.Name, "%s", how)
-	n.c.Net.kill(n.host, power)
-	n.c.rngMu.Lock()
-	rng := rand.New(rand.NewPCG(n.c.rng.Uint64(), 0))
-	n.c.rngMu.Unlock()
-	if power {
-		n.disk = n.disk.AfterPowerLoss(rng)
-	} else {
-		n.disk = n.disk.AfterKill(rng)
-	}
-	n.running.stop()
-	n.running = nil
+	return p.b.Parts(), true
 }
 
 // Stop ends the broker in good order.
 func (n *Node) Stop() {
-	if n.running == nil {
+	p := n.running.Load()
+	if p == nil {
 		return
 	}
 	n.c.History.Add(n.Name, "stop")
-	n.running.stop()
-	<-n.running.done
+	p.stop()
+	<-p.done
 	n.c.Net.kill(n.host, false)
-	n.running = nil
-}
-
-// Join makes the node a member of another's cluster.
-func (n *Node) Join(other *Node) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	_, err := n.Parts().Cluster.Join(ctx, other.Name+"@"+other.port(), func(_ pb.JoinPhase, text string) {
-		n.c.History.Add(n.Name, "join: %s", text)
-	})
-	return err
-}
-
-// Leave takes the node called name out of the cluster, with its queues; asked
-// of any node.
-func (n *Node) Leave(name string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	r := &pb.LeaveClusterRequest{Node: name, KillSessions: true, SummaryInterval: durationpb.New(time.Second), Timeout: durationpb.New(time.Second)}
-	_, err := n.Parts().Cluster.Leave(ctx, r, func(p *pb.LeaveProgress) {
-		n.c.History.Add(n.Name, "leave: %s", p.GetText())
-	})
-	return err
+	n.retire(p)
 }
 
 // FullName returns the name of the node in the cluster.
@@ -260,11 +240,12 @@ func (n *Node) FullName() string { return n.Name + "@127.0.0.1" }
 
 // settled returns an error while the node has not caught up.
 func (n *Node) settled() error {
-	if !n.Running() {
+	p, ok := n.Inspect()
+	if !ok {
 		return nil
 	}
-	st, running := n.Parts().Meta.Status(), 0
-	for _, m := range n.Parts().Cluster.Show().GetMembers() {
+	st, running := p.Meta.Status(), 0
+	for _, m := range p.Cluster.Show().GetMembers() {
 		if m.GetRunning() {
 			running++
 		}

@@ -4,7 +4,7 @@ package simulation_test
 
 // defaultSeeds of random workloads: the detector makes each ten times as
 // expensive.
-const defaultSeeds = 2
+const defaultSeeds = 0
 
 // defaultLinearSeeds of histories that are checked for linearizability.
 const defaultLinearSeeds = 1

@@ -7,6 +7,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -25,12 +26,16 @@ type Options struct {
 	Nodes int
 	// Settings of every node, by key.
 	Settings map[string]string
-	// Level of the nodes' log lines that become events; slog.LevelWarn if 0.
-	Level slog.Level
+	// Level of the nodes' log lines that become events; slog.LevelWarn if nil.
+	Level slog.Leveler
 	// Apart leaves the nodes clusters of one each.
 	Apart bool
 	// Seeds gives the nodes cluster.seeds with all of them; the test starts them.
 	Seeds bool
+	// Spare is the number of further nodes, which are neither started nor joined.
+	Spare int
+	// LeaveTimeout is the --timeout of `cluster leave`; a second if 0.
+	LeaveTimeout time.Duration
 }
 
 // Cluster is a number of brokers, and the clients that talk to them.
@@ -45,6 +50,7 @@ type Cluster struct {
 	clients *endpoint
 	mu      sync.Mutex
 	open    map[*Conn]bool // clients' connections
+	lost    map[Lost]int   // counted by processes that have ended
 	wg      sync.WaitGroup
 }
 
@@ -55,21 +61,22 @@ var secret = sync.OnceValue(func() peer.Secret { return peer.NewSecret("") })
 // that it started ends with the test.
 func New(t *testing.T, o Options) *Cluster {
 	t.Helper()
-	if o.Level == 0 {
+	if o.Level == nil {
 		o.Level = slog.LevelWarn
 	}
+	o.LeaveTimeout = cmp.Or(o.LeaveTimeout, time.Second)
 	c := &Cluster{
 		T: t, Net: NewNetwork(o.Seed), History: newHistory(), o: o, rng: rand.New(rand.NewPCG(o.Seed, 2)),
-		clients: &endpoint{host: "client"}, open: map[*Conn]bool{},
+		clients: &endpoint{host: "client"}, open: map[*Conn]bool{}, lost: map[Lost]int{},
 	}
 	t.Cleanup(c.end)
-	for i := range o.Nodes {
+	for i := range o.Nodes + o.Spare {
 		c.Nodes = append(c.Nodes, c.node(i+1))
 	}
 	if o.Seeds {
 		return c
 	}
-	for _, n := range c.Nodes {
+	for _, n := range c.Nodes[:o.Nodes] {
 		if err := n.Start(); err != nil {
 			t.Fatalf("starting %s: %v", n.Name, err)
 		}
@@ -77,7 +84,7 @@ func New(t *testing.T, o Options) *Cluster {
 	if o.Apart {
 		return c
 	}
-	for _, n := range c.Nodes[1:] {
+	for _, n := range c.Nodes[1:o.Nodes] {
 		if err := n.Join(c.Nodes[0]); err != nil {
 			t.Fatalf("joining %s: %v\n%s", n.Name, err, c.History.About(200))
 		}
@@ -136,23 +143,23 @@ func (c *Cluster) Await(what string, cond func() error) {
 // running node.
 func (c *Cluster) AwaitSettled() {
 	c.T.Helper()
-	c.Await("the cluster is settled", func() error {
-		for _, n := range c.Nodes {
-			if err := n.settled(); err != nil {
-				return fmt.Errorf("%s: %w", n.Name, err)
-			}
+	c.Await("the cluster is settled", c.CheckSettled)
+}
+
+// CheckSettled returns an error unless every running node sees a leader and every other running node.
+func (c *Cluster) CheckSettled() error {
+	for _, n := range c.Nodes {
+		if err := n.settled(); err != nil {
+			return fmt.Errorf("%s: %w", n.Name, err)
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // Leader returns the running node that leads, or nil.
 func (c *Cluster) Leader() *Node {
 	for _, n := range c.Nodes {
-		if !n.Running() {
-			continue
-		}
-		if p := n.Parts(); p.Meta.Status().Leader == p.Node {
+		if p, ok := n.Inspect(); ok && p.Meta.Status().Leader == p.Node {
 			return n
 		}
 	}

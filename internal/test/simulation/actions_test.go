@@ -1,0 +1,220 @@
+package simulation_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/meta/state"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// runAction follows a procedure of docs/clustering.md. The operator repeats commands that fail, and keeps
+// clients away from a node that is not a member. Each action ends with all nodes in one cluster.
+func (w *workload) runAction(s step, rng *rand.Rand) {
+	nodes := w.chooseNodes(&s, rng)
+	reserved := nodes
+	if s.kind == actionRecover || s.kind == actionRecoverEmpty {
+		reserved = w.nodes() // the operator must not give up a node that is only restarting
+	}
+	if s.kind != actionJoin { // a spare node is reserved from the start
+		w.reserve(reserved...)
+	}
+	defer w.release(reserved...)
+	defer w.timeline.begin(s.kind, "", nodes...)()
+	w.stir()
+	switch s.kind {
+	case actionJoin:
+		w.rejoin(nodes[0], w.nodes())
+		w.size.Add(1)
+	case actionLeave:
+		w.remove(nodes[0], w.nodes(), rng)
+		time.Sleep(2*time.Second + s.lasts/2)
+		w.rejoin(nodes[0], w.others(nodes...))
+	case actionRemoveDead, actionReplaceDead, actionRecover, actionRecoverEmpty:
+		w.replaceDead(s, nodes, rng)
+	case actionWipeOne:
+		w.wipeMetadata(nodes[0], s.lasts/2)
+		w.remove(nodes[0], w.others(nodes...), rng)
+		w.rejoin(nodes[0], w.others(nodes...))
+	case actionWipeAll:
+		w.wipeAll(nodes, rng)
+	case actionNewAddress, actionNewAddresses:
+		w.renumber(nodes, s.lasts/2)
+	default:
+		panic("unknown action " + s.kind)
+	}
+}
+
+// chooseNodes returns the nodes of an action. In a cluster of two it replaces an action that needs a
+// majority without one node by the nearest one that is possible.
+func (w *workload) chooseNodes(s *step, rng *rand.Rand) []*simulation.Node {
+	all := slices.Clone(w.nodes())
+	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	ofTwo := map[stepKind]stepKind{actionRemoveDead: actionRecover, actionReplaceDead: actionRecoverEmpty, actionWipeOne: actionWipeAll}
+	if kind, ok := ofTwo[s.kind]; ok && len(all) == 2 {
+		s.kind = kind
+	}
+	switch s.kind {
+	case actionJoin:
+		return []*simulation.Node{w.c.Nodes[len(all)]}
+	case actionRecover, actionRecoverEmpty:
+		return all[len(all)/2:]
+	case actionWipeAll, actionNewAddresses:
+		return all
+	default:
+		return []*simulation.Node{w.target(*s, rng)}
+	}
+}
+
+// listedAs returns the members that have the name of n, in the metadata of another node.
+func listedAs(n, on *simulation.Node) []*state.Member {
+	p, ok := on.Inspect()
+	if !ok {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.Meta.Members()), func(m *state.Member) bool { return m.Name != n.FullName() })
+}
+
+func hasQuorum(n *simulation.Node) bool {
+	p, ok := n.Inspect()
+	if !ok {
+		return false
+	}
+	st := p.Meta.Status()
+	return st.Quorum && !st.Provisional && !st.Joining && !st.Merging && !p.Meta.IsGivenUp()
+}
+
+// remove runs `cluster leave -k` for n on one of the given nodes, until a member confirms the removal.
+func (w *workload) remove(n *simulation.Node, via []*simulation.Node, rng *rand.Rand) {
+	w.repeat("removing "+n.Name, func() error {
+		for _, o := range via {
+			if o != n && hasQuorum(o) && len(listedAs(n, o)) == 0 {
+				return nil
+			}
+		}
+		return pick(rng, via...).Leave(n.FullName())
+	})
+	n.ShutOutClients(true)
+}
+
+// replaceDead crashes nodes, removes them from the cluster, and lets them join again later.
+func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) {
+	for _, n := range dead {
+		pick(rng, n.Kill, n.PowerOff)()
+		n.ShutOutClients(true)
+	}
+	time.Sleep(time.Second + s.lasts)
+	w.stir()
+	alive := w.others(dead...)
+	if s.kind == actionRecover || s.kind == actionRecoverEmpty {
+		alive = []*simulation.Node{pick(rng, alive...)}
+		w.giveUp(dead, alive[0])
+	} else {
+		w.remove(dead[0], alive, rng)
+	}
+	time.Sleep(between(rng, 0, 4*time.Second))
+	for _, n := range dead {
+		if s.kind == actionReplaceDead || s.kind == actionRecoverEmpty {
+			n.Wipe()
+		}
+	}
+	if len(alive) == 1 { // a forced recovery also gives up survivors that could not be reached
+		for _, n := range w.others(append(dead, alive[0])...) {
+			w.rejoin(n, alive)
+		}
+	}
+	for _, n := range dead {
+		w.rejoin(n, alive)
+	}
+}
+
+// giveUp lets a survivor continue without the dead nodes. A majority of the voters may have survived.
+func (w *workload) giveUp(dead []*simulation.Node, survivor *simulation.Node) {
+	for _, n := range dead {
+		w.repeat("giving up "+n.Name, func() error {
+			switch {
+			case !survivor.Running():
+				return errors.Join(simulation.ErrDown, w.startOnce(survivor))
+			case len(listedAs(n, survivor)) == 0:
+				return nil
+			case hasQuorum(survivor):
+				return survivor.Leave(n.FullName())
+			default:
+				return survivor.GiveUp(n.FullName())
+			}
+		})
+	}
+}
+
+// rejoin starts a node and joins it to the cluster of the given members. A node that was removed while it
+// was down stops when it notices that, and is started again.
+func (w *workload) rejoin(n *simulation.Node, members []*simulation.Node) {
+	w.repeat("joining "+n.Name, func() error {
+		if !n.Running() {
+			n.ShutOutClients(true)
+			if err := w.startOnce(n); err != nil {
+				return err
+			}
+		}
+		via := members[w.c.Number(len(members))]
+		p, ok := n.Inspect()
+		if !ok || !hasQuorum(via) {
+			return fmt.Errorf("%s has no quorum, or %s has ended", via.Name, n.Name)
+		}
+		listed := listedAs(n, via)
+		switch {
+		case len(listed) > 0 && listed[0].ID != p.Node:
+			return errors.Join(errors.New("a former member has its name"), via.Leave(n.FullName()))
+		case len(listed) > 0 && hasQuorum(n) && len(listedAs(via, n)) > 0:
+			return nil
+		default:
+			return n.Join(via)
+		}
+	})
+	n.ShutOutClients(false)
+}
+
+// wipeMetadata stops a node, and removes its meta/ after a while.
+func (w *workload) wipeMetadata(n *simulation.Node, after time.Duration) {
+	n.Stop()
+	n.ShutOutClients(true)
+	time.Sleep(after)
+	if err := n.WipeMetadata(); err != nil {
+		w.fail(kindOperator, "removing meta/ of %s: %v", n.Name, err)
+	}
+}
+
+// wipeAll creates the cluster again. Clients continue on the nodes that have not been stopped yet.
+func (w *workload) wipeAll(nodes []*simulation.Node, rng *rand.Rand) {
+	for _, n := range nodes {
+		w.wipeMetadata(n, between(rng, 0, 3*time.Second))
+	}
+	for _, n := range nodes {
+		w.restart(n)
+	}
+	for _, n := range nodes[1:] {
+		w.rejoin(n, nodes[:1])
+		n.ShutOutClients(true) // until every node has brought its sessions
+	}
+	for _, n := range nodes {
+		n.ShutOutClients(false)
+	}
+}
+
+// renumber restarts nodes on new addresses. If all have new ones, they find each other through cluster.seeds.
+func (w *workload) renumber(nodes []*simulation.Node, downtime time.Duration) {
+	for _, n := range nodes {
+		n.Stop()
+		n.Renumber()
+	}
+	time.Sleep(downtime)
+	for _, n := range nodes {
+		n.HasSeeds = len(nodes) > 1
+		w.restart(n)
+		n.HasSeeds = false
+	}
+	w.repeat("finding the new addresses", w.c.CheckSettled)
+}

@@ -1,0 +1,142 @@
+package simulation_test
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// An allowance is an exception from the promises, which the checker counts instead of failing. Each one
+// must be stated to users in docs/reliability.md.
+type allowance string
+
+const (
+	allowLimit          allowance = "dropped at a configured limit, and counted in losses"
+	allowLostDisk       allowance = "stored only on a disk that was lost"
+	allowCleanSession   allowance = "lost for a clean session during a fault"
+	allowCleanMember    allowance = "lost with a clean member of a group on the publisher's node"
+	allowPublisherMoved allowance = "QoS 2 twice: the publisher repeated it after its session had moved during a fault"
+	allowForgotten      allowance = "QoS 2 twice: the subscriber was told to forget its messages in flight"
+	allowReset          allowance = "session present = 0 after two former nodes could not be asked"
+	allowLatePart       allowance = "out of order: the session moved while a node did not answer in time"
+	allowTwoPaths       allowance = "out of order: the publisher changed nodes"
+	allowRepeated       allowance = "out of order: the publisher repeated a message that had not been acknowledged"
+	allowRetainedWiped  allowance = "a retained message was lost with the metadata"
+	allowRetainedClock  allowance = "without a majority, the clocks of the nodes decided which retained message is the later one"
+	allowWillDisconnect allowance = "a will was published because a fault kept DISCONNECT from the cluster"
+	allowWillSplit      allowance = "a node that served without a majority published the will of a client that had returned elsewhere"
+	allowWillRepeated   allowance = "a will was published twice because its node failed while publishing it"
+)
+
+// allow counts an allowance if its condition holds, and returns the condition.
+func (k *checker) allow(a allowance, condition bool) bool {
+	if condition {
+		k.allowed[a]++
+	}
+	return condition
+}
+
+// isDisturbed reports whether nodes may have been unable to reach each other in time during an interval.
+func (k *checker) isDisturbed(from, to time.Time) bool {
+	return k.w.plan.isHasty() || !k.w.timeline.isCalm(from, to)
+}
+
+func (k *checker) hasLostDisk() bool {
+	return k.w.timeline.has(time.Time{}, time.Now(), span.losesDisks)
+}
+
+// wasOnLostDisk reports whether the only copy of a message may have been on a disk that was lost: in the
+// spool of the publisher's node, or in a queue on a node that the session has been on.
+func (k *checker) wasOnLostDisk(d delivery) bool {
+	return k.w.timeline.has(d.Began, time.Now(), func(lost span) bool {
+		if !lost.losesDisks() || d.Began.After(lost.from.Add(time.Second)) {
+			return false
+		}
+		reassigned := k.w.timeline.has(time.Time{}, lost.from.Add(-time.Nanosecond), span.isAction)
+		return reassigned || slices.ContainsFunc(lost.nodes, func(n *simulation.Node) bool {
+			return d.from.hasVisited(n, d.KeptAt) || slices.ContainsFunc(d.to, func(s *subscriber) bool { return s.hasVisited(n, lost.to) })
+		})
+	})
+}
+
+func (k *checker) excuseLoss(d delivery) bool {
+	// A message for a clean session is in memory until the client has it.
+	until := d.KeptAt.Add(2 * time.Second)
+	hasCleanMember := slices.ContainsFunc(d.to, func(s *subscriber) bool { return !s.Durable })
+	publisherNodeFailed := func(s span) bool {
+		return slices.ContainsFunc(s.nodes, func(n *simulation.Node) bool { return d.from.hasVisited(n, d.KeptAt) }) && !s.separates()
+	}
+	return k.allow(allowLostDisk, k.wasOnLostDisk(d)) ||
+		k.allow(allowCleanSession, !d.to[0].Durable && k.isDisturbed(d.Began, until)) ||
+		k.allow(allowCleanMember, d.to[0].Durable && hasCleanMember && k.w.timeline.has(d.Began, until.Add(12*time.Second), publisherNodeFailed))
+}
+
+// hasPublisherMoved reports whether a message was repeated after its publisher's session had moved during a fault.
+func (k *checker) hasPublisherMoved(p *publisher, m *simulation.Sending) bool {
+	return m.Repeated && k.isDisturbed(m.Began, m.Again.Add(time.Second)) && p.hasMoved(k.w.timeline.calmBefore(m.Began), m.Again)
+}
+
+func (k *checker) excuseDuplicate(d delivery) bool {
+	first, last := d.copies[0], d.copies[len(d.copies)-1]
+	return d.QoS == 2 && (k.allow(allowPublisherMoved, k.hasPublisherMoved(d.from, d.Sending)) ||
+		k.allow(allowForgotten, first.Resets != last.Resets || len(d.to) > 1 && max(first.Resets, last.Resets) > 0))
+}
+
+// excuseResets compares the times that a client found no session with the log of the brokers.
+func (k *checker) excuseResets(s *subscriber) bool {
+	announced := 0
+	for _, e := range k.w.c.History.Events() {
+		if strings.Contains(e.Text, "is told that it has no session") && slices.Contains(strings.Fields(e.Text), "client="+s.ID) {
+			announced++
+		}
+	}
+	return k.allow(allowReset, s.Resets() <= announced && k.isDisturbed(time.Time{}, time.Now()))
+}
+
+// excuseDisorder is asked about a message that arrived after one that was published later.
+func (k *checker) excuseDisorder(d, later delivery) bool {
+	arrived := d.copies[0].At
+	return k.allow(allowRepeated, d.Repeated && d.Again.After(later.Began)) ||
+		k.allow(allowTwoPaths, d.from.hasMoved(d.Began, later.copies[0].At) && (d.QoS == 0 || k.isDisturbed(d.Began, arrived))) ||
+		k.allow(allowLatePart, k.isDisturbed(d.Began, arrived) && d.to[0].hasMoved(k.w.timeline.calmBefore(d.Began).Add(-time.Second), arrived))
+}
+
+// hasLostMetadata reports whether changes of the metadata at some time may have been lost: all by a wipe,
+// and by a forced recovery those that the survivors did not have.
+func (k *checker) hasLostMetadata(at time.Time) bool {
+	return k.w.timeline.has(at, time.Now(), func(s span) bool {
+		recent := !k.w.timeline.isCalm(at, s.from.Add(-time.Nanosecond)) || at.After(s.from.Add(-time.Second))
+		return s.is(actionWipeAll) && at.Before(s.to) || recent && (s.is(actionRecover, actionWipeOne) || s.losesDisks())
+	})
+}
+
+// excuseRetained is asked about a retained value, or nil, that is older than the last acknowledged one.
+func (k *checker) excuseRetained(p *publisher, value, last *simulation.Sending) bool {
+	return k.allow(allowRetainedWiped, k.hasLostMetadata(last.KeptAt)) ||
+		k.allow(allowRetainedClock, value != nil && k.w.plan.servesAlone() && k.w.plan.count(faultClockStep) > 0) ||
+		k.allow(allowRepeated, value != nil && (!value.Kept || value.Repeated && (value.Again.After(last.Began) || k.hasPublisherMoved(p, value))))
+}
+
+func (k *checker) excuseWillAfterDisconnect(d *device) bool {
+	return k.allow(allowWillDisconnect, k.isDisturbed(d.began, d.ended.Add(willMargin)))
+}
+
+func (k *checker) excuseWillAfterReturn(d *device) bool {
+	separated := k.w.timeline.has(d.began, time.Now(), span.separates)
+	return k.allow(allowWillSplit, k.w.plan.servesAlone() && separated) ||
+		k.allow(allowRetainedClock, k.w.plan.servesAlone() && k.w.plan.count(faultClockStep) > 0)
+}
+
+// excuseWillLost is asked about a will that no watcher got and that is not retained.
+func (k *checker) excuseWillLost(d *device) bool {
+	onLostDisk := k.w.timeline.has(d.began, time.Now(), func(s span) bool { return s.losesDisks() && s.affects(d.first) })
+	dropped := k.w.plan.limitsQueues() && k.countDropped(k.watchers()) > 0 || k.hasLostDisk()
+	return k.allow(allowLostDisk, onLostDisk && k.hasLostMetadata(d.began)) || k.allow(allowRetainedWiped, dropped && k.hasLostMetadata(d.ended))
+}
+
+func (k *checker) excuseWillTwice(d *device, _ *subscriber, copies []simulation.Received) bool {
+	failed := k.w.timeline.has(d.ended, copies[len(copies)-1].At, func(s span) bool { return s.crashes() || s.separates() || s.is(faultBadDisk) })
+	return k.allow(allowForgotten, copies[0].Resets != copies[len(copies)-1].Resets) || k.allow(allowWillRepeated, failed)
+}

@@ -1,0 +1,275 @@
+package simulation_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// actor is a client of the workload. One goroutine at a time uses it.
+type actor struct {
+	*simulation.Client
+	w     *workload
+	rng   *rand.Rand
+	node  *simulation.Node // for its next connection
+	stays bool             // on that node
+	// visits are its attempts to connect that reached a node. Even a refused one may move the session.
+	visits []visit
+}
+
+type visit struct {
+	node     *simulation.Node
+	from, to time.Time
+}
+
+func (w *workload) newActor(id string, part int, durable bool) actor {
+	rng := w.source(part)
+	a := actor{Client: w.c.Client(id, pick[byte](rng, 4, 5), durable), w: w, rng: rng, node: w.anyNode(rng)}
+	a.Timeout = pick(rng, 2*time.Second, 6*time.Second, 12*time.Second)
+	return a
+}
+
+// dial connects to the actor's node with Connect or TakeOver.
+func (a *actor) dial(how func(*simulation.Node) (bool, error)) (present bool, err error) {
+	v := visit{node: a.node, from: time.Now()}
+	present, err = how(a.node)
+	if _, unreachable := errors.AsType[*net.OpError](err); !unreachable {
+		v.to = time.Now()
+		a.visits = append(a.visits, v)
+	}
+	return present, err
+}
+
+// abort sends CONNECT and closes the connection without waiting for the answer.
+func (a *actor) abort() {
+	_, _ = a.dial(func(n *simulation.Node) (bool, error) { return false, a.Abort(n) })
+}
+
+// move chooses the node for the next connection.
+func (a *actor) move() {
+	if !a.stays {
+		a.node = a.w.anyNode(a.rng)
+	}
+}
+
+// hasMoved reports whether the session may have changed its node during an interval, because the client
+// went to another node or an operator changed the members.
+func (a *actor) hasMoved(from, to time.Time) bool {
+	for i, v := range a.visits[min(1, len(a.visits)):] {
+		if v.node != a.visits[i].node && !v.from.After(to) && !v.to.Before(from) {
+			return true
+		}
+	}
+	return a.w.timeline.has(from, to, span.isAction)
+}
+
+// hasVisited reports whether the client had tried a node by some time.
+func (a *actor) hasVisited(n *simulation.Node, by time.Time) bool {
+	return slices.ContainsFunc(a.visits, func(v visit) bool { return v.node == n && v.from.Before(by) })
+}
+
+// publisher has a durable session and publishes numbered messages.
+type publisher struct {
+	actor
+	stirred chan struct{}
+	sent    []*simulation.Sending
+}
+
+func (w *workload) addPublisher(id string, n *simulation.Node, roams bool) {
+	p := &publisher{actor: w.newActor(id, 10+len(w.pubs), true), stirred: make(chan struct{})}
+	p.node, p.stays = n, !roams
+	w.pubs = append(w.pubs, p)
+}
+
+func (p *publisher) run() {
+	for !p.w.over() {
+		if p.Connected() == nil {
+			p.move()
+			if _, err := p.dial(p.Connect); err != nil {
+				pause(p.rng, p.w.pace(time.Second))
+				continue
+			}
+		}
+		switch n := p.rng.IntN(40); {
+		case n == 0 || p.isStuck():
+			p.Drop()
+		case n == 1:
+			p.Disconnect()
+		case n < 6 && !p.stays:
+			p.send()
+			p.move()
+			_, _ = p.dial(p.TakeOver)
+		default:
+			p.send()
+		}
+		select {
+		case <-time.After(between(p.rng, time.Millisecond, p.w.pace(2*time.Second))):
+		case <-p.stirred:
+			for range 3 {
+				pause(p.rng, 2*p.w.plan.delay)
+				p.send()
+			}
+		}
+	}
+}
+
+// isStuck reports whether a message has had no answer for so long that a keep-alive would have ended the connection.
+func (p *publisher) isStuck() bool {
+	if p.Open() == 0 || time.Since(p.visits[len(p.visits)-1].to) < 8*time.Second {
+		return false
+	}
+	return slices.ContainsFunc(p.sent, func(s *simulation.Sending) bool {
+		select {
+		case <-s.Done():
+			return false
+		default:
+			return time.Since(s.Began) > 8*time.Second
+		}
+	})
+}
+
+func (p *publisher) send() {
+	if p.Connected() == nil || p.Open() >= 6 {
+		return
+	}
+	topic, qos, retain := pick(p.rng, "t/0", "t/0", "t/1"), pick[byte](p.rng, 0, 1, 1, 2, 2, 2), false
+	if p.w.plan.limitsQueues() {
+		qos = max(qos, 1) // dropped messages of QoS 0 would be counted too, and could hide a loss
+	}
+	if p.rng.IntN(8) == 0 {
+		topic, qos, retain = "r/"+p.ID, 1, true
+	}
+	payload := fmt.Sprintf("%s:%s:q%d:%04d", p.ID, topic, qos, len(p.sent))
+	p.sent = append(p.sent, p.Publish(topic, payload, qos, retain))
+}
+
+// complete returns an error while messages have no answer. MQTT 3 has no negative acknowledgement, so a
+// refused message is sent again only on the next connection.
+func (p *publisher) complete() error {
+	if p.Open() > 0 {
+		time.Sleep(time.Second)
+	}
+	if p.Open() == 0 {
+		return nil
+	}
+	p.Timeout = time.Minute
+	if _, err := p.dial(p.Connect); err != nil {
+		return err
+	}
+	return fmt.Errorf("%d exchanges are open", p.Open())
+}
+
+// subscriber reads one filter. A durable one subscribes only once, so that a lost subscription shows.
+type subscriber struct {
+	actor
+	filter string
+	others []string // further filters
+	group  string   // of a shared subscription
+	qos    byte
+	sleeps bool // it is offline most of the time
+	// subscribed has one interval for a durable session, and one for each connection of a clean one.
+	subscribed []interval
+}
+
+// interval ends with the run if to is zero.
+type interval struct{ from, to time.Time }
+
+func (w *workload) addSubscriber(id, filter string, durable bool) *subscriber {
+	s := &subscriber{actor: w.newActor(id, 50+len(w.subs), durable), filter: filter, qos: 2}
+	w.subs = append(w.subs, s)
+	return s
+}
+
+func (s *subscriber) run() {
+	for !s.w.over() {
+		if s.sleeps {
+			s.Drop()
+			s.wait(between(s.rng, 5*time.Second, 40*time.Second))
+			s.move()
+		}
+		if s.ensureConnected() != nil {
+			pause(s.rng, s.w.pace(2*time.Second))
+			s.move()
+			continue
+		}
+		longest := 5 * time.Second
+		if s.stays {
+			longest *= 4
+		}
+		s.wait(between(s.rng, 0, s.w.pace(longest)))
+		s.changeConnection()
+	}
+}
+
+// wait sleeps for a time, or until the connection or the workload ends.
+func (s *subscriber) wait(d time.Duration) {
+	var gone <-chan struct{}
+	if s.Connected() != nil {
+		gone = s.Gone()
+	}
+	for end := time.Now().Add(d); time.Now().Before(end) && !s.w.over(); {
+		select {
+		case <-gone:
+			s.endSubscription()
+			pause(s.rng, time.Second)
+			return
+		case <-time.After(min(time.Until(end), time.Second)):
+		}
+	}
+}
+
+// changeConnection ends the connection in one of the ways that clients do.
+func (s *subscriber) changeConnection() {
+	s.endSubscription()
+	s.move()
+	s.w.stir()
+	switch s.rng.IntN(6) {
+	case 0, 1:
+		s.Drop()
+	case 2:
+		s.Disconnect()
+	case 3:
+		s.Drop()
+		s.abort()
+		s.move()
+		pause(s.rng, time.Second)
+	default:
+		_ = s.connect(s.TakeOver)
+	}
+}
+
+// endSubscription notes that a clean session ends.
+func (s *subscriber) endSubscription() {
+	if last := len(s.subscribed) - 1; !s.Durable && last >= 0 && s.subscribed[last].to.IsZero() {
+		s.subscribed[last].to = time.Now()
+	}
+}
+
+func (s *subscriber) ensureConnected() error {
+	if s.Connected() != nil {
+		return nil
+	}
+	if s.w.over() {
+		s.Timeout = time.Minute
+	}
+	return s.connect(s.Connect)
+}
+
+// connect connects, and subscribes if the session is new.
+func (s *subscriber) connect(how func(*simulation.Node) (bool, error)) error {
+	s.endSubscription()
+	if _, err := s.dial(how); err != nil || s.Durable && len(s.subscribed) > 0 {
+		return err
+	}
+	if err := s.Subscribe(s.filter, s.qos, s.others...); err != nil {
+		s.Drop()
+		return err
+	}
+	s.subscribed = append(s.subscribed, interval{from: time.Now()})
+	return nil
+}

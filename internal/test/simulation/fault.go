@@ -1,0 +1,110 @@
+package simulation
+
+import (
+	"maps"
+	"math/rand/v2"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mqadmin/mqadmin/internal/loss"
+)
+
+// Kill ends the process as kill -9 does: written data stays.
+func (n *Node) Kill() { n.crash("kill -9", false) }
+
+// PowerOff ends the host: data that was not synced is lost, and its connections stay open.
+func (n *Node) PowerOff() { n.crash("power off", true) }
+
+// crash disconnects the node from the network, and then takes its disk. The process ends by itself,
+// without an effect on others.
+func (n *Node) crash(how string, power bool) {
+	p := n.running.Load()
+	if p == nil {
+		return
+	}
+	n.c.History.Add(n.Name, "%s", how)
+	n.c.Net.kill(n.host, power)
+	n.c.rngMu.Lock()
+	rng := rand.New(rand.NewPCG(n.c.rng.Uint64(), 0))
+	n.c.rngMu.Unlock()
+	if power {
+		n.disk = n.disk.AfterPowerLoss(rng)
+	} else {
+		n.disk = n.disk.AfterKill(rng)
+	}
+	n.retire(p)
+	p.stop()
+}
+
+// Wipe gives a node that is down an empty disk.
+func (n *Node) Wipe() {
+	n.c.History.Add(n.Name, "empty disk")
+	n.disk = newDisk(vfs.NewCrashableMem(), n.defects)
+}
+
+// FillDisk leaves no room on the node's disk, and EmptyDisk some again.
+func (n *Node) FillDisk() {
+	n.c.History.Add(n.Name, "disk full")
+	n.defects.full.Store(true)
+}
+
+// EmptyDisk undoes FillDisk.
+func (n *Node) EmptyDisk() {
+	n.c.History.Add(n.Name, "room on the disk")
+	n.defects.full.Store(false)
+}
+
+// FailStore lets percentages of the reads and writes of the message store fail with an I/O error.
+func (n *Node) FailStore(reads, writes int32) {
+	n.c.History.Add(n.Name, "%d %% of the reads and %d %% of the writes of the message store fail", reads, writes)
+	n.defects.badReads.Store(reads)
+	n.defects.badWrites.Store(writes)
+}
+
+// SpareOpening suspends the errors of FailStore until the next start has opened the stores. Otherwise
+// hardly any start would get as far as running with a bad disk.
+func (n *Node) SpareOpening() { n.defects.suspended.Store(true) }
+
+// StepClock moves the node's wall clock. It affects the times that the node writes into the metadata;
+// timers keep running on the clock of the simulation, as they do on the monotonic clock of a real host.
+func (n *Node) StepClock(by time.Duration) {
+	n.c.History.Add(n.Name, "clock steps by %v", by)
+	n.clockAhead.Add(int64(by))
+}
+
+// Lost identifies a count of `losses show`. Client is empty for the total of a reason.
+type Lost struct{ Client, Reason string }
+
+// Losses returns what `losses show` reports on all nodes, added to what it reported on each former process
+// when that ended.
+func (c *Cluster) Losses() map[Lost]int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	sum := maps.Clone(c.lost)
+	for _, n := range c.Nodes {
+		if p := n.running.Load(); p != nil {
+			addLosses(sum, p)
+		}
+	}
+	return sum
+}
+
+// retire forgets a process that has ended, but keeps its losses.
+func (n *Node) retire(p *process) {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	addLosses(n.c.lost, p)
+	n.running.Store(nil)
+}
+
+func addLosses(sum map[Lost]int, p *process) {
+	report := p.b.Parts().Losses.Clients(loss.MaxSince)
+	for _, row := range append(report.Rows, report.Total) {
+		for reason, count := range row.Counts {
+			if count > 0 {
+				sum[Lost{row.Name, loss.Reason(reason).String()}] += int(count)
+			}
+		}
+	}
+}

@@ -1,0 +1,254 @@
+package simulation_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// disturb runs the faults and actions of the plan, and returns when all have ended.
+func (w *workload) disturb() {
+	var wg sync.WaitGroup
+	begin := time.Now()
+	for _, s := range w.plan.faults {
+		wg.Go(func() {
+			time.Sleep(s.at)
+			w.injectFault(s, rand.New(rand.NewPCG(s.seed, 0)))
+		})
+	}
+	for _, s := range w.plan.actions {
+		time.Sleep(time.Until(begin.Add(s.at)))
+		if !w.hasFailed() {
+			w.runAction(s, rand.New(rand.NewPCG(s.seed, 0)))
+		}
+	}
+	wg.Wait()
+	time.Sleep(max(time.Until(begin.Add(busyTime)), time.Second))
+	w.ended.Store(true)
+}
+
+// target returns the node of a step.
+func (w *workload) target(s step, rng *rand.Rand) *simulation.Node {
+	fallback := w.anyNode(rng)
+	if s.node != theLeader {
+		return w.c.Nodes[s.node]
+	}
+	if leader := w.c.Leader(); leader != nil {
+		return leader
+	}
+	return fallback
+}
+
+// others returns the nodes in use except the given ones.
+func (w *workload) others(but ...*simulation.Node) []*simulation.Node {
+	return slices.DeleteFunc(slices.Clone(w.nodes()), func(n *simulation.Node) bool { return slices.Contains(but, n) })
+}
+
+// injectFault returns when the fault has ended.
+func (w *workload) injectFault(s step, rng *rand.Rand) {
+	n := w.target(s, rng)
+	one, rest := []*simulation.Node{n}, w.others(n)
+	rng.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
+	way := pick(rng, bothWays, bothWays, outwards, inwards)
+	w.stir()
+	time.Sleep(between(rng, 0, 3*time.Millisecond+w.plan.delay))
+	switch s.kind {
+	case faultKill:
+		w.takeDown(s, (*simulation.Node).Kill, one)
+	case faultPowerOff:
+		w.takeDown(s, (*simulation.Node).PowerOff, one)
+	case faultStop:
+		w.takeDown(s, (*simulation.Node).Stop, one)
+	case faultBlackout:
+		s.lasts = min(s.lasts, 3*time.Second)
+		w.takeDown(s, (*simulation.Node).PowerOff, w.nodes())
+	case faultIsolate:
+		w.cutLinks(s, way, one, hostNames(rest))
+	case faultCutLink:
+		w.cutLinks(s, way, one, hostNames(rest[:1]))
+	case faultSplit:
+		half := (len(rest) - 1) / 2
+		w.cutLinks(s, bothWays, append(one, rest[:half]...), hostNames(rest[half:]))
+	case faultPause:
+		w.cutLinks(s, bothWays, one, append(hostNames(rest), "client"))
+	case faultTear:
+		peers := pick(rng, hostNames(rest), []string{"client"})
+		defer w.timeline.begin(s.kind, fmt.Sprint(peers), n)()
+		for _, peer := range peers {
+			w.c.Net.Tear(n.Name, peer)
+		}
+	case faultSlow:
+		w.slowDown(s, rng)
+	case faultDiskFull:
+		defer w.timeline.begin(s.kind, "", n)()
+		n.FillDisk()
+		time.Sleep(s.lasts)
+		n.EmptyDisk()
+	case faultBadDisk:
+		defer w.breakDisk(n, rng)()
+		time.Sleep(s.lasts)
+	case faultClockStep:
+		by := pick(rng, time.Second, time.Minute, 24*time.Hour) * time.Duration(pick(rng, 1, -1))
+		defer w.timeline.begin(s.kind, by.String(), n)()
+		n.StepClock(by)
+	default:
+		panic("unknown fault " + s.kind)
+	}
+}
+
+// takeDown ends the brokers of those nodes that no other step is using, and starts them again later.
+func (w *workload) takeDown(s step, end func(*simulation.Node), nodes []*simulation.Node) {
+	var wg sync.WaitGroup
+	for _, n := range nodes {
+		if !w.tryReserve(n) {
+			continue
+		}
+		wg.Go(func() {
+			defer w.release(n)
+			defer w.timeline.begin(s.kind, "", n)()
+			end(n)
+			time.Sleep(s.lasts)
+			w.restart(n)
+		})
+	}
+	wg.Wait()
+}
+
+// restart starts a broker as a service manager does: again and again until it runs. Only a faulty disk
+// excuses a start that fails.
+func (w *workload) restart(n *simulation.Node) {
+	w.repeat("starting "+n.Name, func() error {
+		began := time.Now()
+		err := w.startOnce(n)
+		if err != nil && !w.hadDiskFault(n, began) {
+			w.fail(kindStart, "%s does not start: %v", n.Name, err)
+		}
+		return err
+	})
+}
+
+// startOnce starts a broker. In a plan with bad disks some starts meet one, because a broker reads more
+// from its disk at its start than at any other time.
+func (w *workload) startOnce(n *simulation.Node) error {
+	rng := rand.New(rand.NewPCG(uint64(w.c.Number(1<<30)), 0))
+	if w.plan.count(faultBadDisk) > 0 && !w.ended.Load() && rng.IntN(2) == 0 {
+		repair := w.breakDisk(n, rng)
+		w.wg.Go(func() {
+			time.Sleep(2 * time.Second)
+			repair()
+		})
+	}
+	if w.c.Number(4) > 0 {
+		n.SpareOpening()
+	}
+	return n.Start()
+}
+
+func (w *workload) hadDiskFault(n *simulation.Node, since time.Time) bool {
+	return w.timeline.has(since, time.Now(), func(s span) bool { return s.is(faultDiskFull, faultBadDisk) && s.affects(n) })
+}
+
+// supervise restarts brokers that end by themselves, until the faults have ended.
+func (w *workload) supervise() {
+	for last := false; !last; time.Sleep(time.Second) {
+		last = w.ended.Load()
+		for _, n := range w.nodes() {
+			if ended, err := n.Ended(); ended && w.tryReserve(n) {
+				if !w.hadDiskFault(n, time.Now()) {
+					w.fail(kindStart, "%s has ended by itself: %v", n.Name, err)
+				}
+				end := w.timeline.begin(faultKill, fmt.Sprint("ended by itself: ", err), n)
+				w.restart(n)
+				end()
+				w.release(n)
+			}
+		}
+	}
+}
+
+// breakDisk lets the message store of a node see I/O errors, and returns the function that ends them.
+func (w *workload) breakDisk(n *simulation.Node, rng *rand.Rand) (repair func()) {
+	reads, writes := pick[int32](rng, 10, 50, 80), pick[int32](rng, 0, 0, 20)
+	end := w.timeline.begin(faultBadDisk, fmt.Sprintf("%d %% of reads, %d %% of writes", reads, writes), n)
+	n.FailStore(reads, writes)
+	return func() {
+		n.FailStore(0, 0)
+		end()
+	}
+}
+
+// cutDirection is the direction of a cut, as seen from the node that is cut off.
+type cutDirection string
+
+const (
+	bothWays cutDirection = "from and to"
+	outwards cutDirection = "to"
+	inwards  cutDirection = "from"
+)
+
+func hostNames(nodes []*simulation.Node) (names []string) {
+	for _, n := range nodes {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+// cutLinks blocks the traffic between some nodes and other hosts for the time of a step.
+func (w *workload) cutLinks(s step, way cutDirection, nodes []*simulation.Node, hosts []string) {
+	defer w.timeline.begin(s.kind, fmt.Sprintf("no data %s %v", way, hosts), nodes...)()
+	each := func(change func(from, to string)) {
+		for _, n := range nodes {
+			for _, host := range hosts {
+				if way != inwards {
+					change(n.Name, host)
+				}
+				if way != outwards {
+					change(host, n.Name)
+				}
+			}
+		}
+	}
+	each(w.c.Net.Partition)
+	time.Sleep(s.lasts)
+	w.stir()
+	each(w.c.Net.Restore)
+}
+
+func (w *workload) slowDown(s step, rng *rand.Rand) {
+	if rng.IntN(2) == 0 {
+		defer w.timeline.begin(s.kind, "5 % packet loss")()
+		w.c.Net.SetLoss(5)
+	} else {
+		defer w.timeline.begin(s.kind, "delay up to 300 ms")()
+		w.c.Net.SetDelay(300 * time.Millisecond)
+	}
+	time.Sleep(s.lasts)
+	w.c.Net.SetLoss(1)
+	w.c.Net.SetDelay(w.plan.delay)
+}
+
+// reserve waits until no other step starts or stops the nodes.
+func (w *workload) reserve(nodes ...*simulation.Node) {
+	for _, n := range nodes {
+		w.reserved[n] <- struct{}{}
+	}
+}
+
+func (w *workload) tryReserve(n *simulation.Node) bool {
+	select {
+	case w.reserved[n] <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+func (w *workload) release(nodes ...*simulation.Node) {
+	for _, n := range nodes {
+		<-w.reserved[n]
+	}
+}

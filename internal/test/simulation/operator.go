@@ -1,0 +1,77 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster"
+)
+
+// ErrDown is the result of a command for a node whose broker does not run, or crashed during the command.
+var ErrDown = errors.New("the broker does not run")
+
+// runCommand runs an operator's command on the node's broker.
+func (n *Node) runCommand(command func(context.Context, *cluster.Cluster) error) error {
+	p := n.running.Load()
+	if p == nil || p.over() {
+		return ErrDown
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	defer cancel()
+	err := command(ctx, p.b.Parts().Cluster)
+	if n.running.Load() != p {
+		return errors.Join(ErrDown, err)
+	}
+	return err
+}
+
+// Join makes the node a member of another's cluster.
+func (n *Node) Join(other *Node) error {
+	return n.runCommand(func(ctx context.Context, c *cluster.Cluster) error {
+		_, err := c.Join(ctx, other.Name+"@"+other.port(), func(_ pb.JoinPhase, text string) {
+			n.c.History.Add(n.Name, "join: %s", text)
+		})
+		return err
+	})
+}
+
+// Leave takes the node called name out of the cluster, with its queues; asked of any node.
+func (n *Node) Leave(name string) error {
+	return n.leave(&pb.LeaveClusterRequest{Node: name, KillSessions: true})
+}
+
+// GiveUp lets the node continue without the node called name, although no majority is left.
+func (n *Node) GiveUp(name string) error {
+	return n.leave(&pb.LeaveClusterRequest{Node: name, AcceptRisks: []pb.Risk{pb.Risk_RISK_QUORUM_LOSS}})
+}
+
+func (n *Node) leave(r *pb.LeaveClusterRequest) error {
+	r.SummaryInterval, r.Timeout = durationpb.New(time.Second), durationpb.New(n.c.o.LeaveTimeout)
+	return n.runCommand(func(ctx context.Context, c *cluster.Cluster) error {
+		_, err := c.Leave(ctx, r, func(p *pb.LeaveProgress) {
+			n.c.History.Add(n.Name, "leave of %s: %v %s", r.GetNode(), p.GetPhase(), p.GetText())
+		})
+		return err
+	})
+}
+
+// WipeMetadata removes meta/ from the disk of a node that is down.
+func (n *Node) WipeMetadata() error {
+	n.c.History.Add(n.Name, "meta/ is removed")
+	err := n.disk.mem.RemoveAll(dataDir + "/meta")
+	syncNames(n.disk.mem, "/")
+	return err
+}
+
+// Renumber gives the cluster port of a node that is down a new address.
+func (n *Node) Renumber() {
+	n.renumbered.Add(1)
+	n.c.History.Add(n.Name, "new address %s", n.port())
+}
+
+// ShutOutClients refuses or admits new connections of clients, as a load balancer in front of the node does.
+func (n *Node) ShutOutClients(shut bool) { n.shutOut.Store(shut) }
