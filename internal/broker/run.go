@@ -43,6 +43,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	b.exportMetrics(serve, group)
 	b.awaitQuorum(ctx)
 	b.shared.take()
+	b.followExpiration() // not earlier: the cluster's value overrides that of the file
 	group.Go(func() error { b.shared.run(serve); return nil })
 	b.limits.warn(b.cfg, b.log)
 	if b.cluster.IsSeeking() {

@@ -77,6 +77,10 @@ type User struct {
 // (MQTT 5.0 §3.1.2.11.2).
 const NeverExpires = 0xFFFFFFFF
 
+// MaxOwnExpiry, 136 years, is stored for a client that asks for NeverExpires. So a stored
+// NeverExpires marks a session to which a later persistent_client_expiration applies.
+const MaxOwnExpiry = NeverExpires - 1
+
 // SessionRecord is a node's own copy of a durable session that lives on it,
 // kept beside the session's messages. When the metadata directory is wiped
 // the session is registered again from it, so no queued message is lost.
@@ -85,6 +89,8 @@ type SessionRecord struct {
 	Epoch Epoch
 	// Expiry is the session expiry interval in seconds, NeverExpires for ever.
 	Expiry uint32
+	// HasDefaultExpiry says that Expiry comes from the broker's setting and not from the client.
+	HasDefaultExpiry bool
 	// UpperHalf says that outgoing packet ids are drawn from 32768…65535.
 	UpperHalf bool
 	// OfflineSince is when the last connection ended, in Unix milliseconds;
@@ -105,8 +111,9 @@ const formatSession = 2 // 1: without the reason and the count
 
 // Bits of the flags byte of a session record.
 const (
-	sessionUpperHalf = 0x01
-	sessionInGroups  = 0x02 // older versions ignore it
+	sessionUpperHalf     = 0x01
+	sessionInGroups      = 0x02 // older versions ignore it
+	sessionDefaultExpiry = 0x04 // older versions ignore it
 )
 
 // AppendBinary appends the record.
@@ -117,6 +124,9 @@ func (s *SessionRecord) AppendBinary(b []byte) []byte {
 	}
 	if s.InGroups {
 		flags |= sessionInGroups
+	}
+	if s.HasDefaultExpiry {
+		flags |= sessionDefaultExpiry
 	}
 	b = append(b, formatSession, flags)
 	b = appendString(b, s.ID.Mountpoint)
@@ -143,7 +153,7 @@ func DecodeSessionRecord(b []byte) (*SessionRecord, error) {
 	if b[0] == 0 || b[0] > formatSession {
 		return nil, fmt.Errorf("decoding session record: %w", ErrFormat)
 	}
-	s := &SessionRecord{UpperHalf: b[1]&sessionUpperHalf != 0, InGroups: b[1]&sessionInGroups != 0}
+	s := &SessionRecord{UpperHalf: b[1]&sessionUpperHalf != 0, InGroups: b[1]&sessionInGroups != 0, HasDefaultExpiry: b[1]&sessionDefaultExpiry != 0}
 	r := reader{b: b[2:]}
 	s.ID = SessionID{Mountpoint: r.string(), ClientID: r.string()}
 	s.Epoch.Cluster = ClusterID(r.uint64())

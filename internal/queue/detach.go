@@ -17,6 +17,8 @@ type absence struct {
 	will        *Will     // published after its delay; nil if there is none
 	willTimer   *time.Timer
 	expiryTimer *time.Timer
+	// hasDefaultExpiry says that the expiry comes from the broker's setting and not from the client.
+	hasDefaultExpiry bool
 }
 
 // DetachOptions describe the end of a connection.
@@ -24,6 +26,8 @@ type DetachOptions struct {
 	// Expiry is the current session expiry interval in seconds (DISCONNECT may have changed
 	// it). With 0 the session ends.
 	Expiry uint32
+	// HasDefaultExpiry says that Expiry comes from the broker's setting, so that SetDefaultExpiry may shorten it.
+	HasDefaultExpiry bool
 	// Will is published at once or after its delay; nil if there is none or the client has
 	// withdrawn it.
 	Will *Will
@@ -68,6 +72,8 @@ func (q *Queue) endConnection(o DetachOptions) {
 	}
 	q.trim()
 	q.absence.since, q.absence.reason = time.Now(), o.Reason
+	q.absence.hasDefaultExpiry = o.HasDefaultExpiry
+	q.applyDefaultExpiry()
 	q.startExpiryTimer()
 	var delayed *Will
 	if o.Will != nil && o.Will.Delay > 0 {
@@ -156,7 +162,7 @@ func (q *Queue) stopTimers() {
 // startExpiryTimer starts the timer that ends the session after its expiry interval. q.mu is
 // held.
 func (q *Queue) startExpiryTimer() {
-	if q.expiry == message.NeverExpires {
+	if q.expiry >= message.MaxOwnExpiry {
 		return
 	}
 	at := q.absence.since

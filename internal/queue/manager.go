@@ -99,6 +99,8 @@ type Manager struct {
 	willMu sync.Mutex                  // guards wills, and keeps their batches in order
 	wills  map[message.SessionID]*Will // the stored wills; a connection deletes only its own
 
+	defaultExpiry atomic.Uint32 // see SetDefaultExpiry; 0 before its first call
+
 	lastByteWarning atomic.Int64 // when a limit in bytes was last logged, Unix seconds
 }
 
@@ -144,6 +146,7 @@ func (m *Manager) restore() error {
 		if r.OfflineSince != 0 {
 			q.absence.since, q.absence.reason = time.UnixMilli(r.OfflineSince), unique.Make(r.OfflineReason).Value()
 		}
+		q.absence.hasDefaultExpiry = r.HasDefaultExpiry
 		q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
 		q.subs.inGroups, q.subs.inRecord = r.InGroups || slices.ContainsFunc(r.Subscriptions, isInGroup), r.Subscriptions
 		q.groups.unread = q.subs.inGroups

@@ -20,6 +20,7 @@ func (m *Manager) newQueue(r OpenRequest) *Queue {
 func (q *Queue) applyRequest(r OpenRequest) {
 	q.setOptions(r.Options)
 	q.epoch, q.expiry, q.inflight.upperHalf, q.handover.stage = r.Epoch, r.Expiry, r.UpperHalf, stageNormal
+	q.absence.hasDefaultExpiry = false
 	if r.Importing {
 		q.inflight.idOffset, q.handover.stage = firstIDOffset(r.Epoch), stageImporting
 	}
@@ -148,6 +149,7 @@ func (q *Queue) SetOfflineSince(since time.Time) {
 	if idle {
 		q.stopTimers()
 		q.absence.since = since
+		q.applyDefaultExpiry()
 		q.startExpiryTimer()
 	}
 	q.mu.Unlock()

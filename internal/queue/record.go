@@ -22,6 +22,7 @@ func (q *Queue) saveRecord() {
 func (q *Queue) sessionRecord() *message.SessionRecord {
 	r := &message.SessionRecord{
 		ID: q.id, Epoch: q.epoch, Expiry: q.expiry, UpperHalf: q.inflight.upperHalf, InGroups: q.subs.inGroups,
+		HasDefaultExpiry: q.absence.hasDefaultExpiry,
 	}
 	if !q.absence.since.IsZero() {
 		r.OfflineSince, r.OfflineReason = q.absence.since.UnixMilli(), q.absence.reason

@@ -239,7 +239,7 @@ func (c *conn) chooseSessionExpiry(r *hook.Register) uint32 {
 	case c.mode != queue.Exclusive && r.SessionExpiry == 0:
 		return c.settings.PersistentExpiry
 	case r.HasSessionExpiry:
-		return r.SessionExpiry
+		return min(r.SessionExpiry, message.MaxOwnExpiry)
 	case c.version == packet.V5 || r.CleanStart:
 		return 0
 	}
@@ -271,7 +271,7 @@ func (c *conn) finishConnect(p *packet.Connect, r *hook.Register, assigned strin
 			ack.ServerKeepAlive, ack.HasServerKeepAlive = keep, true
 		}
 		ack.AssignedClientID = assigned
-		if (r.HasSessionExpiry || c.mode != queue.Exclusive) && c.expiry != p.SessionExpiry {
+		if (r.HasSessionExpiry || c.mode != queue.Exclusive) && c.expiry != min(p.SessionExpiry, message.MaxOwnExpiry) {
 			ack.SessionExpiry, ack.HasSessionExpiry = c.expiry, true
 		}
 		if n := c.settings.ReceiveMaxBroker; n > 0 && n < 65535 {

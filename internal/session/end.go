@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/queue"
 )
@@ -23,7 +24,7 @@ func (c *conn) onDisconnect(p *packet.Disconnect) bool {
 		if c.expiry == 0 { // the rule is in [MQTT-3.14.2-2], the reason code in §3.14.2.2.2
 			return c.fail(packet.ProtocolError, "session expiry of 0 cannot be changed at the end")
 		}
-		c.expiry = p.SessionExpiry
+		c.expiry = min(p.SessionExpiry, message.MaxOwnExpiry)
 	}
 	c.terminate(closeReason{code: p.Reason})
 	return false
@@ -85,7 +86,10 @@ func (c *conn) detachSession(e *closeReason) {
 			c.attachment.ClearWill(c.will)
 			c.will = nil
 		}
-		c.attachment.Detach(queue.DetachOptions{Expiry: c.expiry, Will: c.will, Reason: shorten(e.describe(c.keepAlive))})
+		c.attachment.Detach(queue.DetachOptions{
+			Expiry: c.expiry, HasDefaultExpiry: c.version != packet.V5 && c.expiry == c.settings.PersistentExpiry,
+			Will: c.will, Reason: shorten(e.describe(c.keepAlive)),
+		})
 	}
 	if !c.m.removeUnlessLast(c) {
 		return

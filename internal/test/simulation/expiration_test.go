@@ -1,0 +1,58 @@
+package simulation_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// persistent_client_expiration, when it is set or shortened, also ends the sessions that are offline
+// already, one period later and regardless of restarts. MQTT 5 sessions keep their own expiry.
+func TestExpirationSetLater(t *testing.T) {
+	const key = "persistent_client_expiration"
+	for _, before := range []string{"never", "1y"} {
+		for _, how := range []string{"restart", "set"} {
+			t.Run(before+"/"+how, func(t *testing.T) {
+				settings := map[string]string{key: before}
+				bubble(t, simulation.Options{Seed: 1, Nodes: 1, Settings: settings}, func(c *simulation.Cluster) {
+					n := c.Nodes[0]
+					restart := func() {
+						n.Stop()
+						if err := n.Start(); err != nil {
+							c.T.Fatal(err)
+						}
+					}
+					expect := func(id string, want bool) {
+						c.T.Helper()
+						_, isRegistered := n.Parts().Meta.Session(message.SessionID{ClientID: id})
+						if hasQueue := n.Parts().Queues.Get(message.SessionID{ClientID: id}) != nil; isRegistered != want || hasQueue != want {
+							c.T.Errorf("%s: registered %t, queue %t, want %t", id, isRegistered, hasQueue, want)
+						}
+					}
+					connect(c, "old", 4, true, n).Disconnect()
+					connect(c, "for ever", 5, true, n).Disconnect()
+					connected := connect(c, "connected", 4, true, n)
+					time.Sleep(2 * time.Minute)
+
+					if settings[key] = "60s"; how == "restart" {
+						restart()
+					} else if _, _, err := n.Parts().Settings.Set([]config.Override{{Key: key, Value: "60s"}}, false); err != nil {
+						c.T.Fatal(err)
+					}
+					connected.Drop()
+					time.Sleep(40 * time.Second)
+					restart()
+					expect("old", true)
+					expect("connected", true)
+					time.Sleep(30 * time.Second)
+					expect("old", false)
+					expect("connected", false)
+					expect("for ever", true)
+				})
+			})
+		}
+	}
+}
