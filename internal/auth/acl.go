@@ -18,7 +18,8 @@ const ACLName = "vmq_acl"
 // line: the line matches every topic that the filter matches. (VerneMQ compares the filter as if it
 // were a topic, so that "a/+" allows "a/#".) In a line "#" and "+" also match levels that begin
 // with "$", so the packaged "topic #" lets clients read $SYS. Of a shared subscription the inner
-// filter is checked, or the whole of it against lines that begin with "$share/".
+// filter is checked, or the whole of it against lines that begin with "$share/". %u, %c and %m never
+// match a first level that begins with "$", because clients choose their names.
 type ACL struct{ file *file[rules] }
 
 // NewACL returns the plugin with the file loaded. A file that cannot be used
@@ -121,10 +122,10 @@ type node struct {
 
 // allows reports whether a line covers the topic or filter.
 func (r *rules) allows(a access, c *hook.Client, topic string) bool {
-	if r.all[a].covers(c, topic) {
+	if r.all[a].covers(c, topic, 0) {
 		return true
 	}
-	return c.HasUsername && r.byUser[a][c.Username].covers(c, topic)
+	return c.HasUsername && r.byUser[a][c.Username].covers(c, topic, 0)
 }
 
 // allowsFilter reports whether a filter may be subscribed to.
@@ -144,13 +145,16 @@ func (r *rules) allowsFilter(c *hook.Client, filter string) bool {
 // ordinary topics.
 func (r *rules) allowsShare(c *hook.Client, filter string) bool {
 	rest := filter[len(sharePrefix):]
-	if r.all[accessRead].share().covers(c, rest) {
+	if r.all[accessRead].share().covers(c, rest, groupDepth) {
 		return true
 	}
-	return c.HasUsername && r.byUser[accessRead][c.Username].share().covers(c, rest)
+	return c.HasUsername && r.byUser[accessRead][c.Username].share().covers(c, rest, groupDepth)
 }
 
 const sharePrefix = "$share/"
+
+// groupDepth is the depth of the group of a shared subscription. The topic begins at depth 0.
+const groupDepth = -1
 
 // share returns the part of the lines behind "$share/".
 func (n *node) share() *node {
@@ -161,8 +165,8 @@ func (n *node) share() *node {
 }
 
 // covers reports whether every topic that the filter (or topic) stands for is
-// matched by one line below n.
-func (n *node) covers(c *hook.Client, filter string) bool {
+// matched by one line below n. depth is that of the first level of filter.
+func (n *node) covers(c *hook.Client, filter string, depth int) bool {
 	if n == nil {
 		return false
 	}
@@ -174,25 +178,30 @@ func (n *node) covers(c *hook.Client, filter string) bool {
 	case "#":
 		return false // only "#" covers "#", and there was none on the way
 	case "+":
-		return n.plus.next(c, rest, more)
+		return n.plus.next(c, rest, more, depth)
+	}
+	if n.levels[level].next(c, rest, more, depth) || n.plus.next(c, rest, more, depth) {
+		return true
+	}
+	if depth == 0 && strings.HasPrefix(level, "$") {
+		return false
 	}
 	// Client ids and user names with wildcards in them cannot come here: the
 	// level is an ordinary one.
-	return n.levels[level].next(c, rest, more) || n.plus.next(c, rest, more) ||
-		level == c.ID.ClientID && n.client.next(c, rest, more) ||
-		c.HasUsername && level == c.Username && n.user.next(c, rest, more) ||
-		level == c.ID.Mountpoint && n.mount.next(c, rest, more)
+	return level == c.ID.ClientID && n.client.next(c, rest, more, depth) ||
+		c.HasUsername && level == c.Username && n.user.next(c, rest, more, depth) ||
+		level == c.ID.Mountpoint && n.mount.next(c, rest, more, depth)
 }
 
-// next goes on behind a level that has matched.
-func (n *node) next(c *hook.Client, rest string, more bool) bool {
+// next continues after the level at depth has matched.
+func (n *node) next(c *hook.Client, rest string, more bool, depth int) bool {
 	if n == nil {
 		return false
 	}
 	if !more {
 		return n.end || n.hash
 	}
-	return n.covers(c, rest)
+	return n.covers(c, rest, depth+1)
 }
 
 // add files a line under n. Substitution is for pattern lines only.

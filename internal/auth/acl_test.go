@@ -295,3 +295,20 @@ func BenchmarkACLPublish(b *testing.B) {
 		}
 	}
 }
+
+// A name that begins with $ must not open the topics of the broker.
+func TestACLSubstitutionIsNoSystemTopic(t *testing.T) {
+	a := newACL(t, "pattern %u/#", "pattern %c/#", "pattern $share/g/%u/#", "pattern below/%u")
+	for _, name := range []string{"$SYS", "$share"} {
+		c := client(name)
+		c.ID.ClientID = name
+		for _, f := range []string{"$SYS/#", "$share/g/#", "$share/g/$SYS/#", "$share/h/$SYS/#"} {
+			if mayRead(t, a, c, f) {
+				t.Errorf("client and user %s may subscribe to %s", name, f)
+			}
+		}
+		if mayWrite(t, a, c, name+"/x") || !mayWrite(t, a, c, "below/"+name) {
+			t.Errorf("%s must be refused as the first level, and only there", name)
+		}
+	}
+}

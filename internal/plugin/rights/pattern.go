@@ -11,8 +11,15 @@ type names struct {
 	hasUser                  bool
 }
 
-// isLevel reports whether a level of a pattern stands for a level of a topic.
-func (n *names) isLevel(pattern, level string) bool {
+// groupDepth is the depth of the group of a shared subscription. The topic begins at depth 0.
+const groupDepth = -1
+
+// isLevel reports whether a level of a pattern stands for a level of a topic. Clients choose their
+// names, so no name stands for a first level such as $SYS.
+func (n *names) isLevel(pattern, level string, depth int) bool {
+	if depth == 0 && strings.HasPrefix(level, "$") {
+		return pattern == level
+	}
 	switch pattern {
 	case "%m":
 		return level == n.mountpoint
@@ -26,8 +33,11 @@ func (n *names) isLevel(pattern, level string) bool {
 
 // covers reports whether a pattern matches a topic, or every topic that a filter can
 // match. "+" and "#" stand for levels that begin with "$", too.
-func (n *names) covers(pattern, filter string) bool {
-	for more := true; ; {
+func (n *names) covers(pattern, filter string) bool { return n.coversFrom(pattern, filter, 0) }
+
+// coversFrom is covers for a pattern and a filter whose first level is at depth.
+func (n *names) coversFrom(pattern, filter string, depth int) bool {
+	for more := true; ; depth++ {
 		p, restOfPattern, morePattern := strings.Cut(pattern, "/")
 		if p == "#" { // also the level above: "a/#" covers "a"
 			return true
@@ -38,7 +48,7 @@ func (n *names) covers(pattern, filter string) bool {
 		var level string
 		level, filter, more = strings.Cut(filter, "/")
 		// Client ids with wildcards do not connect, but user names may have them.
-		if level == "#" || level == "+" && p != "+" || p != "+" && !n.isLevel(p, level) {
+		if level == "#" || level == "+" && p != "+" || p != "+" && !n.isLevel(p, level, depth) {
 			return false
 		}
 		if !morePattern {
@@ -56,7 +66,7 @@ func (n *names) coversFilter(pattern, filter string) bool {
 		return n.covers(pattern, filter)
 	}
 	if p, ok := strings.CutPrefix(pattern, sharePrefix); ok {
-		return n.covers(p, inner)
+		return n.coversFrom(p, inner, groupDepth)
 	}
 	_, inner, ok := strings.Cut(inner, "/")
 	return ok && n.covers(pattern, inner)
