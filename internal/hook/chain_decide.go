@@ -163,7 +163,7 @@ func (c *Chain) AuthOnSubscribe(ctx context.Context, s *Subscribe) Result {
 
 // authOnSubscribe calls the plugins in their order. decided: one of them has decided.
 func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (res Result, decided bool) {
-	cause := ""
+	cause, undecided := "", false
 	for _, sub := range t.authOnSubscribe {
 		m, res := guard(c, sub, PointAuthOnSubscribe, func(h AuthOnSubscribe) (*SubscribeModifiers, Result) {
 			return h.AuthOnSubscribe(ctx, s)
@@ -174,12 +174,19 @@ func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (re
 			}
 			m.apply(s)
 		}
+		if undecided { // an earlier plugin might have allowed it
+			res.Undecided, res.Cause = true, cause
+		}
 		if res.Verdict != Next {
 			return res, true
 		}
-		cause = cmp.Or(cause, res.Cause)
+		if undecided = res.Undecided; undecided || cause == "" {
+			cause = res.Cause
+		}
 	}
-	return exhausted(cause), false
+	res = exhausted(cause)
+	res.Undecided = undecided
+	return res, false
 }
 
 // OnAuth makes one step of enhanced authentication and sets a.Answer. The reason

@@ -114,6 +114,9 @@ type Result struct {
 	// ServerReference is another server for an MQTT 5 client that is refused with
 	// 0x9C or 0x9D.
 	ServerReference string
+	// Undecided: a plugin has failed, or lacks something that it needs for a decision. A new
+	// operation is refused as usual, but an existing subscription must not be removed for it.
+	Undecided bool
 }
 
 // Allowed reports whether the operation is allowed. A Chain never returns Next,
@@ -123,6 +126,12 @@ func (r Result) Allowed() bool { return r.Verdict == OK }
 // Because returns r with its Cause.
 func (r Result) Because(cause string) Result {
 	r.Cause = cause
+	return r
+}
+
+// AsUndecided returns r with Undecided set.
+func (r Result) AsUndecided() Result {
+	r.Undecided = true
 	return r
 }
 
@@ -221,6 +230,10 @@ type RegisterModifiers struct {
 	SessionExpiry *uint32
 	// User are user properties for the CONNACK (MQTT 5).
 	User []message.UserProperty
+
+	// CheckSubscriptions: the credential carries rights, which may be fewer than those of the user's
+	// last login. The subscriptions that the session has are authorized again.
+	CheckSubscriptions bool
 
 	// The four netsplit settings, for this client.
 	AllowRegister, AllowPublish, AllowSubscribe, AllowUnsubscribe *bool
@@ -393,6 +406,8 @@ type AuthAnswer struct {
 	// re-authentication they replace the former ones, and the time starts anew; 0 is no limit.
 	MaxConnectionLifetime *time.Duration
 	LifetimeCause         string
+	// CheckSubscriptions is that of RegisterModifiers, for a re-authentication.
+	CheckSubscriptions bool
 }
 
 // Message is the argument of the notifications about single messages.

@@ -2,6 +2,7 @@ package hook
 
 import (
 	"context"
+	"errors"
 
 	"github.com/mqadmin/mqadmin/internal/message"
 )
@@ -93,6 +94,9 @@ type Prompt interface{ Prompt() }
 // Waits is implemented by plugins of which only some hooks wait. A plugin that reports
 // false for auth_on_publish must yield Publish.Round if it waits in a rare case.
 type Waits interface{ Waits(p Point) bool }
+
+// ErrUndecided is the error if the plugins cannot decide about an existing subscription.
+var ErrUndecided = errors.New("the rights of the client cannot be determined now")
 
 // Renewer is implemented by plugins that keep the rights of clients in memory. It is called
 // when an operator has a client authorized again.
