@@ -146,6 +146,7 @@ func databaseSettings(c *config.Config, kind string) (database.Settings, error) 
 		s.Mongo = database.MongoSettings{
 			SRV: c.String(prefix + "srv"), AuthSource: c.String(prefix + "auth_source"),
 			ReadPreference: c.String(prefix + "read_preference"), Unsafe: c.String(prefix+"w_mode") == "unsafe",
+			PlainSRV: c.IsSet(prefix+"ssl") && !c.Flag(prefix+"ssl"), // a default must not turn encryption off
 		}
 	case "redis":
 		s.User = c.String(prefix + "user")

@@ -46,7 +46,7 @@ func (d database) settings() []Setting {
 	case "mongodb":
 		rows = append(rows,
 			Setting{Key: "mongodb.login", Doc: "User" + of},
-			Setting{Key: "mongodb.srv", Doc: "Host name of an SRV record, which is asked for the servers instead of host and port."},
+			Setting{Key: "mongodb.srv", Doc: "Host name of an SRV record, which is asked for the servers instead of host and port. It implies TLS unless ssl is explicitly set to off."},
 			Setting{Key: "mongodb.auth_source", Default: "admin", Doc: "Database that has the user."},
 			Setting{Key: "mongodb.database", Doc: "Database" + of},
 			Setting{Key: "mongodb.w_mode", Default: "safe", Doc: "Write concern" + of + " unsafe does not wait for an answer."},

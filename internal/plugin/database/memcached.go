@@ -3,6 +3,7 @@ package database
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/bradfitz/gomemcache/memcache"
 )
@@ -53,7 +54,12 @@ func isAnswer(err error) bool {
 	return false
 }
 
-func explainMemcached(err error) *Error { return &Error{Kind: Away, Err: err} }
+func explainMemcached(err error) *Error {
+	if strings.Contains(err.Error(), "Too many open connections") {
+		return &Error{Kind: ConnectionLimit, Err: err}
+	}
+	return &Error{Kind: Away, Err: err}
+}
 
 // Ping reports whether the server answers.
 func (m *Memcached) Ping(ctx context.Context) error { return m.Do(ctx, (*memcache.Client).Ping) }

@@ -19,6 +19,8 @@ import (
 type MongoSettings struct {
 	// SRV is the host name of an SRV record, which replaces host and port.
 	SRV string
+	// PlainSRV turns off the TLS that an SRV record implies.
+	PlainSRV bool
 	// AuthSource is the database that has the user.
 	AuthSource string
 	// ReadPreference is one of MongoDB's names, such as primaryPreferred.
@@ -34,7 +36,7 @@ const selectionTimeout = 2 * time.Second
 type Mongo struct {
 	link     *link
 	options  *options.ClientOptions
-	srv      string
+	srvURI   string // empty without an SRV record
 	database string
 
 	mu     sync.Mutex    // guards the fields below
@@ -74,7 +76,13 @@ func OpenMongo(s Settings) (*Mongo, error) {
 	if s.Database == "" {
 		return nil, errors.New("the name of the database is missing")
 	}
-	m := &Mongo{options: o, srv: s.Mongo.SRV, database: s.Database}
+	m := &Mongo{options: o, database: s.Database}
+	if s.Mongo.SRV != "" {
+		m.srvURI = "mongodb+srv://" + s.Mongo.SRV
+		if s.Mongo.PlainSRV {
+			m.srvURI += "/?tls=false"
+		}
+	}
 	m.link = newLink(s, func(ctx context.Context) error {
 		db, err := m.db()
 		if err != nil {
@@ -94,17 +102,21 @@ func (m *Mongo) db() (*mongo.Database, error) {
 		return nil, errClosed
 	}
 	if m.client == nil {
-		o := m.options
-		if m.srv != "" {
-			o = options.MergeClientOptions(options.Client().ApplyURI("mongodb+srv://"+m.srv), o)
-		}
-		client, err := mongo.Connect(o)
+		client, err := mongo.Connect(m.resolveOptions())
 		if err != nil {
 			return nil, &Error{Kind: Away, Err: err}
 		}
 		m.client = client
 	}
 	return m.client.Database(m.database), nil
+}
+
+// resolveOptions returns the options of the client, with the servers of the SRV record if there is one.
+func (m *Mongo) resolveOptions() *options.ClientOptions {
+	if m.srvURI == "" {
+		return m.options
+	}
+	return options.MergeClientOptions(options.Client().ApplyURI(m.srvURI), m.options)
 }
 
 // collection calls with a collection when there is a connection for it.

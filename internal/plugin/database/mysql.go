@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
+	"strings"
 
 	"github.com/go-sql-driver/mysql"
 )
@@ -60,12 +61,18 @@ func runMySQL(ctx context.Context, c *sql.Conn, query string, args []any) (*Resu
 
 // explainMySQL knows the error numbers.
 func explainMySQL(err error) *Error {
+	if errors.Is(err, mysql.ErrNoTLS) {
+		return &Error{Kind: Handshake, Err: err}
+	}
 	my, ok := errors.AsType[*mysql.MySQLError](err)
 	if !ok {
 		return nil
 	}
+	if my.Number == 1226 && strings.Contains(my.Message, "max_user_connections") { // the number is for all limits of an account
+		return &Error{Kind: ConnectionLimit, Err: err}
+	}
 	return byCode(map[uint16]Kind{
-		1040: Away, 1053: Away, 1129: Away, 1203: Away, // too many connections, shutdown, host blocked
+		1040: ConnectionLimit, 1203: ConnectionLimit, 1053: Away, 1129: Away, // 1053 is a shutdown, 1129 a blocked host
 		1045: Credentials, 1698: Credentials, 1251: Credentials, 1049: NoDatabase, 1044: NoDatabase,
 		1146: Missing, 1054: Missing, 1142: Forbidden, 1143: Forbidden, 3024: Slow, 1969: Slow,
 	}, my.Number, err)

@@ -242,8 +242,11 @@ func explainPostgres(err error) *Error {
 	if !ok {
 		return nil
 	}
-	if class := pg.Code[:min(2, len(pg.Code))]; class == "08" || strings.HasPrefix(pg.Code, "57P") || class == "53" {
-		return &Error{Kind: Away, Err: err} // connection, shutdown, too many connections
+	switch {
+	case pg.Code == "53300", pg.Code == "08P01" && strings.Contains(pg.Message, "no more connections"): // the latter is PgBouncer's
+		return &Error{Kind: ConnectionLimit, Err: err}
+	case strings.HasPrefix(pg.Code, "08"), strings.HasPrefix(pg.Code, "57P"): // connection, shutdown
+		return &Error{Kind: Away, Err: err}
 	}
 	return byCode(map[string]Kind{
 		"28P01": Credentials, "28000": Credentials, "3D000": NoDatabase,

@@ -25,6 +25,10 @@ type redisConn struct {
 	nc net.Conn
 }
 
+// probeKey is read to find out whether the server is back. It looks like the key of a login,
+// because the user may be allowed nothing else, not even PING.
+const probeKey = `["","*",""]`
+
 // OpenRedis returns a pool. It does not connect yet.
 func OpenRedis(s Settings) (*Redis, error) {
 	number := 0
@@ -64,7 +68,7 @@ func OpenRedis(s Settings) (*Redis, error) {
 			return nil
 		},
 	}
-	r.link = newLink(s, func(ctx context.Context) error { _, err := r.do(ctx, "PING"); return err }, explainRedis)
+	r.link = newLink(s, func(ctx context.Context) error { _, err := r.do(ctx, "GET", probeKey); return err }, explainRedis)
 	return r, nil
 }
 
@@ -119,6 +123,9 @@ func explainRedis(err error) *Error {
 	word, _, _ := strings.Cut(string(e), " ")
 	if strings.Contains(string(e), "invalid password") || strings.Contains(string(e), "without any password") {
 		word = "WRONGPASS"
+	}
+	if strings.Contains(string(e), "max number of clients") {
+		return &Error{Kind: ConnectionLimit, Err: err}
 	}
 	if strings.Contains(string(e), "DB index") {
 		return &Error{Kind: NoDatabase, Err: err}

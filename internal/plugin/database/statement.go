@@ -62,7 +62,10 @@ func (s *Statement) work() {
 	for {
 		var calls []*call
 		err := s.db.link.do(context.Background(), func(ctx context.Context) error {
-			if calls = s.take(); len(calls) == 0 {
+			if calls == nil { // else the server has refused the connection for them, and this is another attempt
+				calls = s.take()
+			}
+			if len(calls) == 0 {
 				return nil
 			}
 			return s.run(ctx, calls)

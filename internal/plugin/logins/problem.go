@@ -77,6 +77,10 @@ func (p *problemLog) remedy(e *database.Error) string {
 	switch e.Kind {
 	case database.Away:
 		return fmt.Sprintf("check that the server runs, and %[1]s.host and %[1]s.port", prefix)
+	case database.Handshake:
+		return fmt.Sprintf("check the certificate of the server, and %[1]s.ssl, %[1]s.cafile and %[1]s.certfile", prefix)
+	case database.ConnectionLimit:
+		return "raise the connection limit of the server or of its user, or close other connections"
 	case database.Credentials:
 		user := map[string]string{"mongodb": "login"}[p.kind]
 		if user == "" {
