@@ -147,7 +147,7 @@ func (l *Logins) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 		return nil, hook.Pass()
 	case r.Method != "": // the name is proved, so only the rights are missing
 		if r.Client.HasUsername {
-			_ = l.Renew(ctx, &r.Client) // logged
+			_ = l.loadRightsByName(ctx, &r.Client) // logged
 		}
 		return nil, hook.Pass()
 	case !r.Client.HasUsername:
@@ -193,7 +193,7 @@ func (l *Logins) login(ctx context.Context, s *state, r *hook.Register) (_ hook.
 			l.refused.Inc()
 			return hook.DenyCredentials().Because("wrong password"), nil
 		}
-		e, err := l.entry(src, found, &r.Client, s.MaxACL)
+		e, err := l.entry(&origin{source: src, hash: found.hash}, found, &r.Client, s.MaxACL)
 		if err != nil {
 			l.failed.Inc()
 			return hook.Deny(packet.NotAuthorized, "").Because(err.Error()), nil

@@ -3,6 +3,7 @@ package logins
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/hook"
@@ -16,7 +17,9 @@ const retryAge = time.Second
 // origin is where rights were read.
 type origin struct {
 	source *source
-	hash   string // of the password, which identifies the row
+	// hash is that of the password which the client has sent. It is empty if the client has
+	// proved its name in another way.
+	hash string
 }
 
 // isOld reports whether rights have to be read again before they are used.
@@ -40,20 +43,27 @@ func (l *Logins) renewed(ctx context.Context, c *hook.Client, old rights.Entry) 
 // not connected here, they are there until ctx ends.
 func (l *Logins) Renew(ctx context.Context, c *hook.Client) error {
 	old, ok := l.rights.Lookup(c)
-	if ok && old.Origin == nil {
-		return nil // a script gave them
+	switch {
+	case ok && old.Origin != nil:
+		return l.loadRights(ctx, c, &old)
+	case !ok && c.Connection == nil:
+		return l.loadRightsByName(ctx, c)
 	}
-	if !ok {
-		old = rights.Entry{Username: c.Username, HasUsername: c.HasUsername}
-	}
-	e, err := l.reread(ctx, c, &old)
-	if err != nil {
-		return err
-	}
-	if !l.rights.Replace(c, e) {
+	return nil // a script or another plugin has let the client in
+}
+
+// loadRightsByName stores the rights of a client whose password is not checked against the databases.
+func (l *Logins) loadRightsByName(ctx context.Context, c *hook.Client) error {
+	return l.loadRights(ctx, c, &rights.Entry{Username: c.Username, HasUsername: c.HasUsername})
+}
+
+// loadRights reads and stores the rights that replace old.
+func (l *Logins) loadRights(ctx context.Context, c *hook.Client, old *rights.Entry) error {
+	e, err := l.reread(ctx, c, old)
+	if err == nil {
 		l.rights.Insert(ctx, c, e)
 	}
-	return nil
+	return err
 }
 
 // reread returns the present rights of an authenticated client.
@@ -62,6 +72,10 @@ func (l *Logins) reread(ctx context.Context, c *hook.Client, old *rights.Entry) 
 	user := *c
 	user.Username, user.HasUsername = old.Username, old.HasUsername
 	from, _ := old.Origin.(*origin)
+	hash := ""
+	if from != nil {
+		hash = from.hash
+	}
 	for _, src := range s.sources {
 		if from != nil && from.source.Kind != src.Kind {
 			continue
@@ -76,16 +90,15 @@ func (l *Logins) reread(ctx context.Context, c *hook.Client, old *rights.Entry) 
 		if len(rows) == 0 {
 			continue
 		}
-		row := &rows[0]
-		for i := range rows {
-			if from != nil && rows[i].hash == from.hash {
-				row = &rows[i]
-				break
-			}
+		if from == nil && c.Connection == nil && slices.ContainsFunc(rows, func(r row) bool { return r.hash != rows[0].hash }) {
+			return rights.Entry{}, fmt.Errorf("%s has several rows for the client, with different passwords: %w", src.Kind, hook.ErrUndecided)
 		}
-		return l.entry(src, row, &user, s.MaxACL)
+		// Another row has another password, which the client has never sent.
+		if i := slices.IndexFunc(rows, func(r row) bool { return hash == "" || r.hash == hash }); i >= 0 {
+			return l.entry(&origin{source: src, hash: hash}, &rows[i], &user, s.MaxACL)
+		}
 	}
-	none := *old // the user has been deleted
+	none := *old // the row has been deleted, or its password changed
 	none.ACL, none.Since = nil, time.Now()
 	return none, nil
 }

@@ -122,8 +122,9 @@ func (s *source) explain(err error) error {
 }
 
 // entry makes the rights of a client of a row.
-func (l *Logins) entry(src *source, r *row, c *hook.Client, limit int) (rights.Entry, error) {
-	e := rights.Entry{Username: c.Username, HasUsername: c.HasUsername, Since: time.Now(), Origin: &origin{source: src, hash: r.hash}}
+func (l *Logins) entry(from *origin, r *row, c *hook.Client, limit int) (rights.Entry, error) {
+	src := from.source
+	e := rights.Entry{Username: c.Username, HasUsername: c.HasUsername, Since: time.Now(), Origin: from}
 	if limit > 0 && max(len(r.publish), len(r.subscribe)) > limit {
 		src.log.warn("the ACL of a client is too large, so it is refused", c, fmt.Sprintf("shorten it, or raise vmq_diversity.max_acl_size, %d", limit), nil)
 		return e, fmt.Errorf("its ACL in %s has more than %d bytes (vmq_diversity.max_acl_size)", src.Kind, limit)
