@@ -75,7 +75,7 @@ func (p *Plugin) fail(e *endpoint, q *question, err error) hook.Result {
 		}
 		e.target.complain(p.log, e.hook, f)
 	}
-	return hook.Deny(q.failed, "").Because("webhook " + e.target.shown + ": " + err.Error())
+	return hook.Deny(q.failed, "").Because("webhook " + e.target.shown + ": " + err.Error()).AsUndecided()
 }
 
 // consult asks one endpoint. Its errors are faults.

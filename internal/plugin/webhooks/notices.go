@@ -10,8 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/message"
 )
 
-// numLanes is how many notifications an endpoint may be sent at the same time. Those about
-// one client share a lane, so that they arrive in order.
+// numLanes is how many notifications are sent to one URL at the same time.
 const numLanes = 16
 
 // finishTimeout is how long a plugin that ends waits for its last notifications.
@@ -27,6 +26,7 @@ type notices struct {
 	kill  context.CancelFunc
 
 	mu       sync.Mutex // guards the fields below
+	backlogs map[message.SessionID]*backlog
 	count    int
 	bytes    int64
 	ending   bool      // nothing is added, and unreachable endpoints are not awaited
@@ -34,7 +34,7 @@ type notices struct {
 }
 
 func newNotices(p *Plugin) *notices {
-	n := &notices{p: p, seed: maphash.MakeSeed()}
+	n := &notices{p: p, seed: maphash.MakeSeed(), backlogs: map[message.SessionID]*backlog{}}
 	n.life, n.kill = context.WithCancel(context.Background())
 	return n
 }
@@ -42,7 +42,6 @@ func newNotices(p *Plugin) *notices {
 // add queues a notification about a session.
 func (n *notices) add(e *endpoint, id message.SessionID, body []byte) {
 	c := n.p.client.Load()
-	lane := &e.target.lanes[maphash.String(n.seed, id.ClientID)%numLanes]
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
@@ -54,13 +53,31 @@ func (n *notices) add(e *endpoint, id message.SessionID, body []byte) {
 	}
 	n.count++
 	n.bytes += int64(len(body))
-	lane.Add(func() { // under n.mu, so that no goroutine starts after finish has begun to wait
-		n.send(e, body)
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.count--
-		n.bytes -= int64(len(body))
-	})
+	b := n.backlogs[id]
+	if b == nil {
+		b = &backlog{}
+		n.backlogs[id] = b
+	}
+	b.add(e, body)
+	n.dispatch(id, b)
+}
+
+// dispatch passes the notifications of a session whose turn has come to the lanes of their URLs. n.mu is
+// held, so that no goroutine starts after finish has found none.
+func (n *notices) dispatch(id message.SessionID, b *backlog) {
+	for next := b.takeNext(); next != nil; next = b.takeNext() {
+		next.endpoint.target.lanes[maphash.String(n.seed, id.ClientID)%numLanes].Add(func() {
+			n.send(next.endpoint, next.body)
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.count--
+			n.bytes -= int64(len(next.body))
+			if b.remove(next); b.isEmpty() {
+				delete(n.backlogs, id)
+			}
+			n.dispatch(id, b)
+		})
+	}
 }
 
 // drop counts a notification for which there is no room; n.mu is held.
@@ -78,12 +95,27 @@ func (n *notices) drop(e *endpoint) {
 func (n *notices) send(e *endpoint, body []byte) {
 	for {
 		_, f := n.p.call(n.life, e, body)
+		c := n.p.client.Load()
+		n.setDown(e.target, f != nil && f.away && !e.target.isOutageShorterThan(c.OutageTimeout))
 		if f == nil || !f.away || f.slow || n.isEnding() || e.target.removed.Load() {
 			return
 		}
-		if !cadence.Pause(n.life, n.p.client.Load().RetryInterval) {
+		if !cadence.Pause(n.life, c.RetryInterval) {
 			return
 		}
+	}
+}
+
+// setDown records whether a URL is down. When it goes down, the notifications for other servers
+// stop waiting for it.
+func (n *notices) setDown(t *target, isDown bool) {
+	if wasDown := t.isDown.Swap(isDown); wasDown || !isDown {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for id, b := range n.backlogs {
+		n.dispatch(id, b)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
+	"unicode/utf8"
 
 	"github.com/mqadmin/mqadmin/internal/hook"
 	"github.com/mqadmin/mqadmin/internal/message"
@@ -85,9 +86,12 @@ func listenerOf(c *hook.Connection) listenerFields {
 // registerRequest is that of auth_on_register and its _m5 variant.
 type registerRequest struct {
 	peerFields
-	Password     *string `json:"password"`
-	CleanSession *bool   `json:"clean_session,omitempty"`
-	CleanStart   *bool   `json:"clean_start,omitempty"`
+	Password *string `json:"password"`
+	// PasswordEncoding is "base64" for a password that is not UTF-8. VerneMQ has no such field: it
+	// replaces the invalid bytes, so that different passwords become equal.
+	PasswordEncoding string `json:"password_encoding,omitempty"`
+	CleanSession     *bool  `json:"clean_session,omitempty"`
+	CleanStart       *bool  `json:"clean_start,omitempty"`
 	listenerFields
 	Properties *properties `json:"properties,omitempty"`
 }
@@ -96,6 +100,9 @@ func registering(r *hook.Register) *registerRequest {
 	out := &registerRequest{peerFields: peerOf(&r.Client), listenerFields: listenerOf(r.Client.Connection)}
 	if r.HasPassword {
 		out.Password = new(string(r.Password))
+		if !utf8.Valid(r.Password) {
+			out.Password, out.PasswordEncoding = new(base64.StdEncoding.EncodeToString(r.Password)), "base64"
+		}
 	}
 	if r.Client.Version == packet.V5 {
 		out.CleanStart, out.Properties = &r.CleanStart, connectProperties(r.Connect)
@@ -194,15 +201,22 @@ type filterFields struct {
 
 var retainHandlings = [...]string{"send_retain", "send_if_new_sub", "dont_send"}
 
-// subscribing has the filters of a SUBSCRIBE, or only those that were granted.
-func subscribing(s *hook.Subscribe, onlyGranted bool) *subscribeRequest {
+// refusedQoS stands for a refused filter, as in the SUBACK of MQTT 3.
+const refusedQoS = 128
+
+// subscribing has the filters of a SUBSCRIBE. After the decision, VerneMQ marks the refused ones for
+// MQTT 3 and leaves them out for MQTT 5.
+func subscribing(s *hook.Subscribe, isDecided bool) *subscribeRequest {
 	out := &subscribeRequest{clientFields: clientOf(&s.Client), Topics: make([]filterFields, 0, len(s.Subscriptions))}
 	for i := range s.Subscriptions {
 		sub := &s.Subscriptions[i]
-		if onlyGranted && i < len(s.Reasons) && s.Reasons[i].Failed() {
-			continue
-		}
 		f := filterFields{Topic: sub.Filter, QoS: sub.QoS}
+		if isDecided && i < len(s.Reasons) && s.Reasons[i].Failed() {
+			if s.Client.Version == packet.V5 {
+				continue
+			}
+			f.QoS = refusedQoS
+		}
 		if s.Client.Version == packet.V5 {
 			f.NoLocal, f.RAP = &sub.NoLocal, &sub.RetainAsPublished
 			f.RetainHandling = retainHandlings[min(int(sub.RetainHandling), len(retainHandlings)-1)]

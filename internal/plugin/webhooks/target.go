@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,10 @@ type target struct {
 	shown string
 	// lanes send the notifications, each those about some clients.
 	lanes [numLanes]serial.Tasks
+	// server is the host and port of url.
+	server string
+	// isDown: notifications have failed for longer than OutageTimeout.
+	isDown atomic.Bool
 	// removed: no hook has it, so nothing waits for it.
 	removed atomic.Bool
 
@@ -39,7 +44,7 @@ type target struct {
 
 // newTarget returns the target for a URL. spawn starts the goroutines of its lanes.
 func newTarget(u *url.URL, spawn func(run func())) *target {
-	t := &target{}
+	t := &target{server: strings.ToLower(u.Host)}
 	for i := range t.lanes {
 		t.lanes[i].Start(spawn)
 	}
