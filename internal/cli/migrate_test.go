@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mqadmin/mqadmin/internal/cli/clitest"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/migrate/vernemqtest"
 	"github.com/mqadmin/mqadmin/internal/message"
 )
@@ -25,13 +26,19 @@ type migrated struct {
 
 func runMigrate(t *testing.T, n *realNode, old *vernemqtest.VerneMQ, more ...string) (rows []migrated, notes string) {
 	t.Helper()
+	return runMigrateFor(t, 0, n, old, more...)
+}
+
+// runMigrateFor runs migrate and requires an exit code.
+func runMigrateFor(t *testing.T, want int, n *realNode, old *vernemqtest.VerneMQ, more ...string) (rows []migrated, notes string) {
+	t.Helper()
 	var out, errs bytes.Buffer
 	words := append([]string{"mqadmin", "--socket", n.socket(), "--format", "json", "migrate", "vernemq=" + old.Address, "api=" + old.API}, more...)
-	if code := Run(t.Context(), words, System{In: strings.NewReader(""), Out: &out, Err: &errs, Getenv: func(string) string { return "" }}); code != 0 {
+	if code := Run(t.Context(), words, System{In: strings.NewReader(""), Out: &out, Err: &errs, Getenv: func(string) string { return "" }}); code != want {
 		t.Fatalf("%v: exit %d: %s%s", words, code, &out, &errs)
 	}
 	var table struct{ Table []migrated }
-	if err := json.Unmarshal(out.Bytes(), &table); err != nil {
+	if err := json.NewDecoder(&out).Decode(&table); err != nil {
 		t.Fatalf("%v: %s", err, &out)
 	}
 	return table.Table, errs.String()
@@ -133,7 +140,7 @@ func TestMigration(t *testing.T) {
 }
 
 // Without the HTTP API, and from an old version, the messages that VerneMQ sends at a subscription
-// are imported.
+// are imported. The command cannot know that these are all.
 func TestMigrationWithoutAPI(t *testing.T) {
 	old := (&vernemqtest.VerneMQ{Retained: map[string]string{"a/1": "x", "a/2": "y", "b": "z"}, Old: true}).Start(t)
 	n := newRealNode(t, 1)
@@ -144,7 +151,7 @@ func TestMigrationWithoutAPI(t *testing.T) {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 	old.API = "http://" + old.Address // which speaks no HTTP
-	rows, notes := runMigrate(t, n, old, "--only=retained")
+	rows, notes := runMigrateFor(t, command.ExitPartial, n, old, "--only=retained")
 	if diff := cmp.Diff([]migrated{{Kind: "retained messages", Created: 1, Unchanged: 2}}, rows); diff != "" || !strings.Contains(notes, "max_online_messages") {
 		t.Errorf("%s\n-want +got:\n%s", notes, diff)
 	}

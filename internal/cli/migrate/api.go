@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -52,9 +53,9 @@ func (s *source) sessions(ctx context.Context) ([]*session, error) {
 func (s *source) sessionRows(ctx context.Context, fields []string) ([]*session, error) {
 	var list []*session
 	by := map[message.SessionID]*session{}
-	err := table(ctx, s, "session/show", fields, func(r *sessionRow) error {
+	err := readList(ctx, s, "session/show", "client_id", fields, func(r *sessionRow) {
 		if r.CleanSession == "true" || r.Plugin == "true" || r.Topic == "" || r.ClientID == "" {
-			return nil
+			return
 		}
 		id := message.SessionID{Mountpoint: string(r.Mountpoint), ClientID: string(r.ClientID)}
 		one := by[id]
@@ -62,28 +63,30 @@ func (s *source) sessionRows(ctx context.Context, fields []string) ([]*session, 
 			one = &session{id: id, waiting: r.Waiting.number()}
 			by[id], list = one, append(list, one)
 		}
+		if slices.ContainsFunc(one.subs, func(sub message.Subscription) bool { return sub.Filter == string(r.Topic) }) {
+			return // with allow_multiple_sessions, each connection has a row
+		}
 		one.subs = append(one.subs, message.Subscription{
 			Filter: string(r.Topic), QoS: byte(min(r.QoS.number(), 2)), RetainAsPublished: r.RAP == "true", NoLocal: r.NoLocal == "true",
 		})
-		return nil
 	})
 	return list, err
 }
 
-// retainedTopics lists the topics of a mountpoint that have a retained message.
+// retainedTopics lists the topics of a mountpoint that have a retained message, sorted.
 func (s *source) retainedTopics(ctx context.Context) (topics []string, err error) {
 	fields := []string{"topic"}
 	if s.o.mountpoint != "" {
 		fields = append(fields, "mountpoint="+s.o.mountpoint)
 	}
-	err = table(ctx, s, "retain/show", fields, func(r *struct {
+	err = readList(ctx, s, "retain/show", "topic", fields, func(r *struct {
 		Topic text `json:"topic"`
 	},
-	) error {
+	) {
 		topics = append(topics, string(r.Topic))
-		return nil
 	})
-	return topics, err
+	slices.Sort(topics)
+	return slices.Compact(topics), err
 }
 
 // errBadRequest: VerneMQ does not know the command or one of its flags.
@@ -91,8 +94,11 @@ var errBadRequest = errors.New("VerneMQ does not know the request")
 
 const apiHint = "name its address with api=http://host:port; VerneMQ listens on 127.0.0.1:" + apiPort + " only, unless listener.http.default says otherwise"
 
+const slowHint = "VerneMQ gives up on a list that takes over a minute, and smaller parts did not help: try again when it has less load, " +
+	"and check that api= is its HTTP listener"
+
 // table asks for a list and calls fn with each of its rows as they come.
-func table[T any](ctx context.Context, s *source, path string, fields []string, fn func(*T) error) error {
+func table[T any](ctx context.Context, s *source, path string, fields []string, fn func(*T)) error {
 	query := "--" + strings.Join(escaped(fields), "&--") + fmt.Sprintf("&--limit=%d&--rowtimeout=10000", everything)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.o.api+"/api/v1/"+path+"?"+query, http.NoBody)
 	if err != nil {
@@ -103,6 +109,9 @@ func table[T any](ctx context.Context, s *source, path string, fields []string, 
 	}
 	client := &http.Client{Transport: &http.Transport{DialContext: s.dial, TLSClientConfig: s.tls.Clone(), DisableKeepAlives: true}}
 	resp, err := client.Do(req)
+	if errors.Is(err, io.EOF) {
+		return newCausedFailure(errNoAnswer, "VerneMQ's HTTP API at "+s.o.api, slowHint)
+	}
 	if err != nil {
 		return unreachable("cannot reach VerneMQ's HTTP API", err, apiHint)
 	}
@@ -135,7 +144,7 @@ func escaped(fields []string) []string {
 }
 
 // rows reads {"type":"table","table":[row,…]}, or [] for nothing at all.
-func rows[T any](r io.Reader, fn func(*T) error) error {
+func rows[T any](r io.Reader, fn func(*T)) error {
 	d := json.NewDecoder(r)
 	first, err := d.Token()
 	switch {
@@ -169,9 +178,7 @@ func rows[T any](r io.Reader, fn func(*T) error) error {
 			if err := d.Decode(row); err != nil {
 				return err
 			}
-			if err := fn(row); err != nil {
-				return err
-			}
+			fn(row)
 		}
 		if _, err := d.Token(); err != nil { // ]
 			return err

@@ -2,11 +2,13 @@ package migrate
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -14,12 +16,17 @@ import (
 	"time"
 )
 
+// errClosed is the cause of errors after the connection has ended.
+var errClosed = errors.New("the connection has ended")
+
 // client is a connection to an MQTT listener of VerneMQ that takes retained messages.
 type client struct {
 	protocol
 	nc      net.Conn
 	in      *bufio.Reader
 	onValue func(*retained) // for each retained message
+	// maxPacket is the limit that VerneMQ has announced, 0 without one.
+	maxPacket int
 
 	mu sync.Mutex // guards writes, which the reader makes as well
 	id uint16     // of the last SUBSCRIBE or UNSUBSCRIBE
@@ -40,7 +47,7 @@ func (s *source) connect(ctx context.Context, onValue func(*retained)) (*client,
 		return nil, unreachable("cannot connect to VerneMQ at "+s.o.vernemq, err, "vernemq=host:port is one of its MQTT listeners; vmq-admin listener show lists them")
 	case answer.refusal != "":
 		return nil, refused(fmt.Sprintf("VerneMQ at %s refuses the connection: %s", s.o.vernemq, answer.refusal),
-			"set "+usernameEnv+" and "+passwordEnv+", or name a file with them: --credentials")
+			"set "+usernameEnv+" and "+passwordEnv+", or name a file with them: --credentials; if its logins depend on the client id, set client-id=")
 	}
 	go c.read() // ends with the connection; close waits for it
 	return c, nil
@@ -61,7 +68,7 @@ func (s *source) login(ctx context.Context, p protocol, onValue func(*retained))
 		protocol: p, nc: nc, in: bufio.NewReaderSize(nc, 64<<10), onValue: onValue, acks: make(chan []byte, 1), gone: make(chan struct{}),
 	}
 	_ = nc.SetDeadline(time.Now().Add(dialTimeout)) // the read fails if this does
-	if err = p.connect(nc, "mqadmin-migrate-"+rand.Text(), s.username, s.password); err == nil {
+	if err = p.connect(nc, cmp.Or(s.o.clientID, "mqadmin-migrate-"+rand.Text()), s.username, s.password); err == nil {
 		answer, err = p.next(c.in)
 	}
 	if err == nil && !answer.connack {
@@ -72,6 +79,7 @@ func (s *source) login(ctx context.Context, p protocol, onValue func(*retained))
 		return nil, answer, err
 	}
 	_ = nc.SetDeadline(time.Time{})
+	c.maxPacket = int(answer.maxPacket)
 	return c, answer, nil
 }
 
@@ -101,36 +109,58 @@ func (c *client) read() {
 // ask sends a packet and waits for its acknowledgement.
 func (c *client) ask(ctx context.Context, send func(id uint16) error) (reasons []byte, err error) {
 	c.mu.Lock()
-	c.id++
+	c.id = c.id%math.MaxUint16 + 1 // 0 is not a valid identifier
 	err = send(c.id)
 	c.mu.Unlock()
 	if err != nil {
-		return nil, err
+		c.nc.Close() // ends the reader, which may know the reason
 	}
 	select {
 	case reasons = <-c.acks:
 		return reasons, nil
 	case <-c.gone:
-		return nil, c.err
+		return nil, c.explainClose()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-// subscribe returns once VerneMQ has accepted the filters.
-func (c *client) subscribe(ctx context.Context, filters []string) error {
+// explainClose returns the error of a connection that has ended.
+func (c *client) explainClose() error {
+	return newCausedFailure(fmt.Errorf("%w: %w", errClosed, c.err), "reading the retained messages of VerneMQ",
+		"VerneMQ's log has the reason, such as max_message_size; the command can be repeated")
+}
+
+// limitToPacket returns the first filters that fit into one SUBSCRIBE, and at least one.
+func (c *client) limitToPacket(filters []string) []string {
+	const header, perFilter = 8, 3 // type, length, identifier and properties; length and options
+	size := header
+	for i, filter := range filters {
+		if size += perFilter + len(filter); i > 0 && c.maxPacket > 0 && size > c.maxPacket {
+			return filters[:i]
+		}
+	}
+	return filters
+}
+
+// subscribe returns how many filters precede the first one that VerneMQ refuses. It is an error if there are none.
+func (c *client) subscribe(ctx context.Context, filters []string) (granted int, err error) {
 	reasons, err := c.ask(ctx, func(id uint16) error { return c.protocol.subscribe(c.nc, id, filters) })
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if len(reasons) != len(filters) {
-		return errors.New("VerneMQ does not answer a SUBSCRIBE as it should")
+		return 0, errors.New("VerneMQ does not answer a SUBSCRIBE as it should")
 	}
-	if i := slices.IndexFunc(reasons, func(r byte) bool { return r >= 0x80 }); i >= 0 {
-		return refused("VerneMQ refuses the subscription to "+strconv.Quote(filters[i]),
+	switch i := slices.IndexFunc(reasons, func(r byte) bool { return r >= 0x80 }); i {
+	case -1:
+		return len(filters), nil
+	case 0:
+		return 0, refused("VerneMQ refuses the subscription to "+strconv.Quote(filters[0]),
 			"give the user of "+usernameEnv+" the right to subscribe to it, for instance with these lines in vmq.acl: user NAME, topic read #")
+	default:
+		return i, nil
 	}
-	return nil
 }
 
 func (c *client) unsubscribe(ctx context.Context, filters []string) error {

@@ -16,21 +16,13 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
-	"github.com/mqadmin/mqadmin/internal/latch"
-	"github.com/mqadmin/mqadmin/internal/topic"
 )
 
 const (
 	// workers is how many imports are under way at once: they share the entries of the
 	// metadata's log.
 	workers = 64
-	// batch is how many retained messages are asked for at once. VerneMQ drops those that
-	// exceed max_online_messages, 1000 by default.
-	batch = 200
-	// quiet is how long VerneMQ may be silent before it is taken to have no more retained
-	// messages: with subscriber_retain_mode = syncwait it begins after two seconds.
-	quiet = 3 * time.Second
-	// told limits the failures that are printed one by one.
+	// told limits the failures of each kind that are printed one by one.
 	told = 10
 	// reportInterval is the time between two lines about the progress.
 	reportInterval = 2 * time.Second
@@ -53,12 +45,15 @@ func (t *tally) done() int {
 
 // importer imports objects into the cluster.
 type importer struct {
-	f        *command.Factory
-	conn     grpc.ClientConnInterface
-	dryRun   bool
-	members  []string // that run; sessions are spread over them
-	progress *command.Progress
-	reported time.Time
+	f         *command.Factory
+	conn      grpc.ClientConnInterface
+	dryRun    bool
+	members   []string // that run; sessions are spread over them
+	clusterID string
+	progress  *command.Progress
+	reported  time.Time
+	// isUnverified: there is no list of the retained messages to compare the received ones with.
+	isUnverified bool
 
 	mu      sync.Mutex // guards the fields below
 	tallies []*tally
@@ -78,15 +73,13 @@ func newImporter(ctx context.Context, f *command.Factory, dryRun bool) (*importe
 	if _, err := pb.NewSessionServiceClient(conn).ImportSession(ctx, &pb.ImportSessionRequest{ClientId: "mqadmin-migrate", ValidateOnly: true}); err != nil {
 		return nil, err
 	}
-	if f.Node != "" {
-		return in, nil
-	}
 	resp, err := pb.NewClusterServiceClient(conn).ShowCluster(ctx, &pb.ShowClusterRequest{})
 	if err != nil {
 		return nil, err
 	}
+	in.clusterID = resp.GetClusterId()
 	for _, m := range resp.GetMembers() {
-		if m.GetRunning() {
+		if m.GetRunning() && f.Node == "" {
 			in.members = append(in.members, m.GetNode())
 		}
 	}
@@ -120,19 +113,26 @@ func (in *importer) report(t *tally, total int, end bool) {
 // count records the result of one import. It returns an error that all other imports would have,
 // too.
 func (in *importer) count(t *tally, name string, outcome pb.ImportOutcome, err error) error {
-	if err != nil && concernsAll(err) {
-		return err
-	}
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if err == nil {
+	switch {
+	case err == nil:
+		in.mu.Lock()
+		defer in.mu.Unlock()
 		t.outcomes[outcome]++
-		return nil
-	}
-	if t.failed++; len(in.notes) < told {
-		in.notes = append(in.notes, fmt.Sprintf("warning: %s, %q: %s", t.kind, name, status.Convert(err).Message()))
+	case concernsAll(err):
+		return err
+	default:
+		in.countFailure(t, name, status.Convert(err).Message())
 	}
 	return nil
+}
+
+// countFailure records that one object could not be imported.
+func (in *importer) countFailure(t *tally, name, reason string) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if t.failed++; t.failed <= told {
+		in.notes = append(in.notes, fmt.Sprintf("warning: %s, %q: %s", t.kind, name, reason))
+	}
 }
 
 // concernsAll reports whether an error concerns the cluster or the caller, and not a single object
@@ -149,7 +149,7 @@ func concernsAll(err error) bool {
 
 // sessions imports those of VerneMQ, spread over the members.
 func (in *importer) sessions(ctx context.Context, list []*session) error {
-	if list == nil {
+	if len(list) == 0 {
 		return nil
 	}
 	t := in.tally("sessions")
@@ -189,106 +189,6 @@ func (in *importer) session(ctx context.Context, t *tally, s *session, node stri
 	return in.count(t, s.id.ClientID, resp.GetOutcome(), err)
 }
 
-// retained imports the retained messages of a listener's mountpoint. VerneMQ sends only so
-// many at a subscription, so it is asked for them in parts, by the list of its HTTP API.
-func (in *importer) retained(ctx context.Context, src *source) error {
-	t := in.tally("retained messages")
-	topics, err := src.retainedTopics(ctx)
-	listed := err == nil
-	if !listed {
-		if src.o.only != onlyRetained {
-			return err
-		}
-		in.notes = append(in.notes, fmt.Sprintf("warning: %v; without it VerneMQ sends no more than max_online_messages, 1000 by default, of each --topic", err))
-	}
-	topics = slices.DeleteFunc(topics, func(name string) bool {
-		return !slices.ContainsFunc(src.o.topics, func(filter string) bool { return topic.Match(filter, name) })
-	})
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(workers)
-	r := &retainedReader{news: make(chan struct{}, 1)}
-	c, err := src.connect(ctx, func(m *retained) {
-		// VerneMQ does not keep the QoS that a message was published with, and sends it with that
-		// of the subscription: 2 has the same effect here.
-		req := &pb.ImportRetainedRequest{
-			Topic: m.topic, Mountpoint: src.o.mountpoint, Payload: m.payload, Qos: 2, Expiry: m.expiry, Properties: m.properties, ValidateOnly: in.dryRun,
-		}
-		group.Go(func() error { // waits while the cluster is slower than VerneMQ
-			ctx, cancel := in.f.Context(ctx)
-			defer cancel()
-			resp, err := pb.NewRetainServiceClient(in.conn).ImportRetained(ctx, req)
-			return in.count(t, req.GetTopic(), resp.GetOutcome(), err)
-		})
-		r.arrived(req.GetTopic())
-	})
-	if err != nil {
-		return err
-	}
-	if !listed {
-		err = r.fetch(ctx, c, src.o.topics, nil)
-	}
-	for part := range slices.Chunk(topics, batch) {
-		if err == nil {
-			err = r.fetch(ctx, c, part, part)
-			in.report(t, len(topics), false)
-		}
-	}
-	c.close() // before Wait: it calls group.Go
-	if failed := group.Wait(); failed != nil {
-		return failed
-	}
-	if err == nil {
-		in.report(t, len(topics), true)
-	}
-	return err
-}
-
-// retainedReader knows which retained messages are still to come.
-type retainedReader struct {
-	mu      sync.Mutex
-	missing map[string]bool
-	news    chan struct{} // one sign that a message has arrived
-}
-
-func (r *retainedReader) arrived(name string) {
-	r.mu.Lock()
-	delete(r.missing, name)
-	r.mu.Unlock()
-	latch.Signal(r.news)
-}
-
-// fetch subscribes until the messages of all topics have arrived. Some may have been deleted, and
-// without a list of topics their number is unknown, so it also ends when VerneMQ is quiet.
-func (r *retainedReader) fetch(ctx context.Context, c *client, filters, topics []string) error {
-	r.mu.Lock()
-	r.missing = make(map[string]bool, len(topics))
-	for _, name := range topics {
-		r.missing[name] = true
-	}
-	r.mu.Unlock()
-	if err := c.subscribe(ctx, filters); err != nil {
-		return err
-	}
-	silence := time.NewTimer(quiet)
-	defer silence.Stop()
-	for more := true; more; {
-		select {
-		case <-r.news:
-			r.mu.Lock()
-			more = topics == nil || len(r.missing) > 0
-			r.mu.Unlock()
-			silence.Reset(quiet)
-		case <-silence.C:
-			more = false
-		case <-c.gone:
-			return unreachable("VerneMQ closed the connection", c.err, "")
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return c.unsubscribe(ctx, filters)
-}
-
 // summarize prints the results, and the data that stays on VerneMQ.
 func (in *importer) summarize(o *options, sessions []*session) error {
 	table := in.f.Table("Kind", "Created", "Updated", "Unchanged", "Kept", "Failed")
@@ -316,6 +216,9 @@ func (in *importer) summarize(o *options, sessions []*session) error {
 	in.noteWaiting(sessions)
 	if failed > 0 {
 		return command.Partial("%d could not be imported; the command can be repeated", failed)
+	}
+	if in.isUnverified {
+		return command.Partial("retained messages may be missing, as VerneMQ's list of them could not be read; repeat the command with access to its HTTP API")
 	}
 	return nil
 }

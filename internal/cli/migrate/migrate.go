@@ -27,11 +27,11 @@ const (
 const apiPort = "8888"
 
 type options struct {
-	vernemq, api, only string
-	mountpoint         string
-	topics             []string
-	credentials, ca    string
-	dryRun             bool
+	vernemq, api, only   string
+	mountpoint, clientID string
+	topics               []string
+	credentials, ca      string
+	dryRun               bool
 }
 
 // New returns the command "migrate".
@@ -64,7 +64,8 @@ func newMigrate(f *command.Factory, runF func(context.Context, *options) error) 
 	}
 	kv.Bind(cmd,
 		kv.Arg{Key: "vernemq", Usage: "host:port of an MQTT listener of VerneMQ; mqtts://host:port for TLS", Value: &o.vernemq, Required: true},
-		kv.Arg{Key: "api", Usage: "URL of its HTTP API; http://host:" + apiPort + " if left out", Value: &o.api})
+		kv.Arg{Key: "api", Usage: "URL of its HTTP API; http://host:" + apiPort + " if left out", Value: &o.api},
+		kv.Arg{Key: "client-id", Usage: "client id for the connection to VerneMQ, if its logins depend on it; random if left out", Value: &o.clientID})
 	fs := cmd.Flags()
 	fs.StringVar(&o.only, "only", "", "{"+onlyRetained+"|"+onlySessions+"}")
 	fs.StringArrayVar(&o.topics, "topic", []string{"#"}, "filter of the topics whose retained messages come along; may be given several times")
@@ -152,10 +153,13 @@ func run(ctx context.Context, f *command.Factory, o *options) error {
 		if sessions, err = src.sessions(ctx); err != nil {
 			return err
 		}
+		if sessions, err = in.dropOwnBridges(ctx, sessions); err != nil {
+			return err
+		}
 	}
 	if o.only != onlySessions {
 		progress.Report("reading the retained messages of " + o.vernemq)
-		if err := in.retained(ctx, src); err != nil {
+		if err := in.importRetained(ctx, src); err != nil {
 			return err
 		}
 	}
@@ -173,6 +177,20 @@ func unreachable(what string, err error, hint string) error {
 	}
 	return &command.Failure{Code: command.ExitUnreachable, Reason: "UNREACHABLE", Message: fmt.Sprintf("%s: %v", what, err), Hint: hint}
 }
+
+// newCausedFailure is unreachable for a cause that callers test with errors.Is.
+func newCausedFailure(cause error, what, hint string) error {
+	return &causedFailure{error: unreachable(what, cause, hint), cause: cause}
+}
+
+// causedFailure adds a cause to a command.Failure, which has none.
+type causedFailure struct {
+	error
+	cause error
+}
+
+// Unwrap returns the failure and its cause.
+func (f *causedFailure) Unwrap() []error { return []error{f.error, f.cause} }
 
 // refused says that VerneMQ does not accept the credentials.
 func refused(what, hint string) error {

@@ -20,13 +20,14 @@ type retained struct {
 
 // event is a packet from VerneMQ; the zero value is ignored.
 type event struct {
-	publish *retained // a message with the retain flag
-	ack     []byte    // reasons of a SUBACK, none for an UNSUBACK; not nil
-	puback  uint16    // identifier of a message that wants its acknowledgement, with publish
-	goodbye error     // why VerneMQ ends the connection
-	connack bool
-	refusal string // of CONNACK, "" if the client is accepted
-	tooNew  bool   // the refusal is about the protocol's version
+	publish   *retained // a message with the retain flag
+	ack       []byte    // reasons of a SUBACK, none for an UNSUBACK; not nil
+	puback    uint16    // identifier of a message that wants its acknowledgement, with publish
+	goodbye   error     // why VerneMQ ends the connection
+	connack   bool
+	refusal   string // of CONNACK, "" if the client is accepted
+	maxPacket uint32 // of CONNACK: the largest packet that VerneMQ takes, 0 if it does not say
+	tooNew    bool   // the refusal is about the protocol's version
 }
 
 // protocol writes and reads the packets of one version of MQTT.
@@ -89,6 +90,9 @@ func (mqtt5) next(r io.Reader) (event, error) {
 		e := event{connack: true, tooNew: c.ReasonCode == v5.ConnackUnsupportedProtocolVersion}
 		if c.ReasonCode != v5.ConnackSuccess {
 			e.refusal = c.Reason()
+		}
+		if size := c.Properties.MaximumPacketSize; size != nil {
+			e.maxPacket = *size
 		}
 		return e, nil
 	case *v5.Suback:

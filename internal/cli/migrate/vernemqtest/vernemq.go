@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -44,6 +45,20 @@ type VerneMQ struct {
 	APIKey string
 	// Old is a version without MQTT 5, and without rap and no_local of subscriptions.
 	Old bool
+	// ClientID is the only one that may connect; empty allows all.
+	ClientID string
+	// MaxPacket is max_message_size: a larger packet ends the connection. 0 is no limit.
+	MaxPacket int
+	// AnnouncesMaxPacket puts MaxPacket into CONNACK, and fails the test if the client exceeds it.
+	AnnouncesMaxPacket bool
+	// MaxSubscriptions is max_subscriptions_per_client; 0 is no limit.
+	MaxSubscriptions int
+	// MaxRows is the longest list that the HTTP API builds before its idle timeout closes the
+	// connection; 0 is no limit.
+	MaxRows int
+	// Withhold is asked before a retained message is sent, and drops it if it returns true. It is
+	// called with the lock held, and may be nil.
+	Withhold func(topic string) bool
 
 	// Address is that of the MQTT listener, API the URL of the other one.
 	Address, API string
@@ -65,7 +80,7 @@ func (v *VerneMQ) Start(t testing.TB) *VerneMQ {
 			if err != nil {
 				return
 			}
-			clients.Go(func() { v.serve(nc) })
+			clients.Go(func() { v.serve(t, nc) })
 		}
 	})
 	t.Cleanup(func() { l.Close(); api.Close(); clients.Wait() })
@@ -73,7 +88,7 @@ func (v *VerneMQ) Start(t testing.TB) *VerneMQ {
 }
 
 // serve answers one MQTT client until it goes.
-func (v *VerneMQ) serve(nc net.Conn) {
+func (v *VerneMQ) serve(t testing.TB, nc net.Conn) {
 	defer nc.Close()
 	w := bufio.NewWriter(nc)
 	var dec packet.Decoder
@@ -95,22 +110,35 @@ func (v *VerneMQ) serve(nc net.Conn) {
 			b = append(b, chunk[:n]...)
 			continue
 		}
-		b = b[n:]
+		if b = b[n:]; v.MaxPacket > 0 && n > v.MaxPacket {
+			if v.AnnouncesMaxPacket {
+				t.Errorf("a packet of %d bytes exceeds the announced limit", n)
+			}
+			return
+		}
 		send := func(p packet.Packet) { _, _ = w.Write(packet.Append(nil, dec.Version, p)) } // Flush tells
 		switch p := p.(type) {
 		case *packet.Connect:
 			ack := &packet.Connack{Reason: v.login(p)}
+			if v.AnnouncesMaxPacket {
+				ack.MaximumPacketSize = uint32(v.MaxPacket)
+			}
 			if send(ack); ack.Reason != packet.Success {
 				_ = w.Flush() // it is refused anyway
 				return
 			}
 		case *packet.Subscribe:
 			ack := &packet.Suback{PacketID: p.PacketID}
+			var granted []message.Subscription
 			for _, s := range p.Subscriptions {
-				ack.Reasons = append(ack.Reasons, packet.Reason(s.QoS))
+				if v.MaxSubscriptions > 0 && len(granted) == v.MaxSubscriptions {
+					ack.Reasons = append(ack.Reasons, packet.UnspecifiedError)
+					continue
+				}
+				ack.Reasons, granted = append(ack.Reasons, packet.Reason(s.QoS)), append(granted, s)
 			}
 			send(ack)
-			for _, m := range v.matching(p.Subscriptions) {
+			for _, m := range v.matching(granted) {
 				pid = pid%60000 + 1
 				m.PacketID = pid
 				send(m)
@@ -130,7 +158,7 @@ func (v *VerneMQ) login(p *packet.Connect) packet.Reason {
 	switch {
 	case v.Old && p.Version == packet.V5:
 		return packet.UnsupportedProtocolVersion
-	case v.Username != "" && (p.Username != v.Username || string(p.Password) != v.Password):
+	case v.Username != "" && (p.Username != v.Username || string(p.Password) != v.Password), v.ClientID != "" && p.ClientID != v.ClientID:
 		return packet.NotAuthorized
 	}
 	return packet.Success
@@ -142,7 +170,7 @@ func (v *VerneMQ) matching(subs []message.Subscription) (list []*packet.Publish)
 	v.Lock()
 	defer v.Unlock()
 	add := func(name string, s message.Subscription) {
-		if payload, ok := v.Retained[name]; ok && len(list) < MaxOnline {
+		if payload, ok := v.Retained[name]; ok && len(list) < MaxOnline && (v.Withhold == nil || !v.Withhold(name)) {
 			list = append(list, &packet.Publish{Topic: name, Payload: []byte(payload), QoS: s.QoS, Retain: true})
 		}
 	}
@@ -186,7 +214,11 @@ func (v *VerneMQ) answer(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
+	rows = selectRows(rows, r.URL.Query())
 	rows = rows[:min(len(rows), limit)]
+	if v.MaxRows > 0 && len(rows) > v.MaxRows {
+		panic(http.ErrAbortHandler)
+	}
 	for _, row := range rows {
 		maps.DeleteFunc(row, func(name string, _ any) bool { return !slices.Contains(columns, name) })
 	}
@@ -195,6 +227,19 @@ func (v *VerneMQ) answer(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_ = json.NewEncoder(w).Encode(map[string]any{"type": "table", "table": rows}) // the client has gone
+}
+
+// selectRows applies the flags of the form --column=~expression.
+func selectRows(rows []map[string]any, flags url.Values) []map[string]any {
+	for flag, values := range flags {
+		for _, value := range values {
+			if expression, ok := strings.CutPrefix(value, "~"); ok {
+				re := regexp.MustCompile(expression)
+				rows = slices.DeleteFunc(rows, func(row map[string]any) bool { return !re.MatchString(row[flag[2:]].(string)) })
+			}
+		}
+	}
+	return rows
 }
 
 // columns reads the flags, among which there must be none that VerneMQ does not know.

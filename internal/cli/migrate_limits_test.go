@@ -1,0 +1,97 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/migrate/vernemqtest"
+	"github.com/mqadmin/mqadmin/internal/message"
+)
+
+// TestMigrationWithinLimits: migrate copies everything in spite of VerneMQ's limits, or says what is missing.
+func TestMigrationWithinLimits(t *testing.T) {
+	const count = 300
+	type old = vernemqtest.VerneMQ
+	topicOf := func(i int) string { return fmt.Sprintf("devices/00000000-0000-0000-0000-%012d/state", i) }
+	n := newRealNode(t, 1)
+	n.start(t)
+	t.Cleanup(func() { n.end(t) })
+	var running sync.WaitGroup // the cases mostly wait
+	defer running.Wait()
+	for name, c := range map[string]struct {
+		configure       func(*old)
+		args            []string
+		deleted, failed int
+	}{
+		"announced packet limit": {configure: func(v *old) { v.MaxPacket, v.AnnouncesMaxPacket = 2048, true }},
+		"silent packet limit":    {configure: func(v *old) { v.MaxPacket = 2048 }},
+		"packet limit of MQTT 3": {configure: func(v *old) { v.MaxPacket, v.Old = 2048, true }},
+		"subscription limit":     {configure: func(v *old) { v.MaxSubscriptions = 7 }},
+		"slow lists":             {configure: func(v *old) { v.MaxRows = 25 }},
+		"login by client id":     {configure: func(v *old) { v.ClientID = "mover" }, args: []string{"client-id=mover"}},
+		"shared sessions":        {configure: func(v *old) { v.Sessions = append(v.Sessions, v.Sessions...) }},
+		"dropped messages": {configure: func(v *old) {
+			sent := 0
+			v.Withhold = func(string) bool { sent++; return sent > 20 && sent <= 200 }
+		}},
+		"deleted meanwhile": {deleted: 1, configure: func(v *old) {
+			v.Withhold = func(string) bool { delete(v.Retained, topicOf(count-1)); return false }
+		}},
+		"never sent": {failed: 1, configure: func(v *old) { v.Withhold = func(name string) bool { return name == topicOf(7) } }},
+	} {
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				v := &old{Retained: map[string]string{}}
+				for i := range count {
+					v.Retained[topicOf(i)] = "value"
+				}
+				for i := range 50 {
+					id := strings.TrimSuffix(fmt.Sprint("device-", i), "-0") // one has no digit
+					v.Sessions = append(v.Sessions, vernemqtest.Session{ClientID: id, Subscriptions: []message.Subscription{{Filter: "a"}}})
+				}
+				c.configure(v)
+				rows, notes := runMigrateFor(t, min(c.failed, 1)*command.ExitPartial, n, v.Start(t), append(c.args, "--dry-run")...)
+				want := []migrated{{Kind: "retained messages", Created: count - c.deleted - c.failed, Failed: c.failed}, {Kind: "sessions", Created: 50}}
+				if diff := cmp.Diff(want, rows); diff != "" || strings.Contains(notes, topicOf(7)) != (c.failed > 0) {
+					t.Errorf("%s\n-want +got:\n%s", notes, diff)
+				}
+			})
+		})
+	}
+}
+
+// TestMigrationSkipsOwnBridges: for VerneMQ, a bridge of this cluster is an ordinary durable client.
+func TestMigrationSkipsOwnBridges(t *testing.T) {
+	old := (&vernemqtest.VerneMQ{}).Start(t)
+	n := newRealNode(t, 1, "plugins.vmq_bridge = on",
+		"vmq_bridge.tcp.old = "+old.Address, "vmq_bridge.tcp.old.topic.1 = a/+ both 1",
+		"vmq_bridge.tcp.named = "+old.Address, "vmq_bridge.tcp.named.topic.1 = b/+ both 1", "vmq_bridge.tcp.named.client_id = link")
+	n.start(t)
+	t.Cleanup(func() { n.end(t) })
+	conn, err := grpc.NewClient("unix://"+n.socket(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	cluster, err := pb.NewClusterServiceClient(conn).ShowCluster(t.Context(), &pb.ShowClusterRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	old.Lock()
+	for _, id := range []string{cluster.GetClusterId() + ".old", "link", "auto", "0123456789abcdef.old"} {
+		old.Sessions = append(old.Sessions, vernemqtest.Session{ClientID: id, Waiting: 1, Subscriptions: []message.Subscription{{Filter: "#"}}})
+	}
+	old.Unlock()
+	rows, notes := runMigrate(t, n, old, "--only=sessions")
+	if diff := cmp.Diff([]migrated{{Kind: "sessions", Created: 2}}, rows); diff != "" || !strings.Contains(notes, `"link"`) || !strings.Contains(notes, "for 2 clients") {
+		t.Errorf("%s\n-want +got:\n%s", notes, diff)
+	}
+}
