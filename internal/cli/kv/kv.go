@@ -104,8 +104,11 @@ func Bind(cmd *cobra.Command, args ...Arg) {
 }
 
 func set(cmd *cobra.Command, args []Arg, words []string) error {
-	for _, w := range words {
+	for i, w := range words {
 		key, value, ok := strings.Cut(w, "=")
+		if !ok && i > 0 && known(args, words[i-1]) && cmd.Flags().Changed(bare(cmd, args)) {
+			return &Error{Message: fmt.Sprintf("= is missing after %s: write %[1]s=%s", words[i-1], w)}
+		}
 		if !ok {
 			key, value = bare(cmd, args), w
 			if key == "" {
