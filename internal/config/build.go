@@ -129,7 +129,7 @@ func (b *builder) directories(file string) {
 	}
 	if file != "" {
 		c.dirs = map[string]string{
-			"<data>": given("data_dir", "/var/lib/mqadmin"), "<run>": given("run_dir", "/run/mqadmin"),
+			"<data>": given("data_dir", b.defaultDataDir()), "<run>": given("run_dir", "/run/mqadmin"),
 			"<log>": given("log_dir", "/var/log/mqadmin"), "<etc>": filepath.Dir(file), "<share>": "/usr/share/mqadmin",
 		}
 		if b.container != nil {

@@ -133,18 +133,17 @@ func (k *container) applyDefaults() {
 
 func variableOrigin(name string) Origin { return Origin{Kind: FromEnvironment, Name: name} }
 
-// chooseDataDir stores the data in VerneMQ's volume if one is mounted. It uses a directory of its own
-// there, because VerneMQ's data has a directory meta, too.
+// chooseDataDir stores the data in VerneMQ's volume if one is mounted.
 func (k *container) chooseDataDir() {
 	volume, own := k.path("data"), k.image["data_dir"]
 	isMounted := slices.Contains(k.mounts, volume) || slices.Contains(k.mounts, k.home)
 	isInVolume := func(mount string) bool { return strings.HasPrefix(mount, volume+"/") }
 	switch {
 	case k.isChosen("data_dir"):
-	case isMounted && k.opts.exists(path.Join(own, "meta")) && !k.opts.exists(path.Join(volume, "mqadmin")):
+	case isMounted && k.opts.exists(path.Join(own, "meta")) && !k.opts.exists(path.Join(volume, ownData)):
 		k.warn("data_dir", k.at, fmt.Sprintf("the volume %s is not used, because %s has the data of an earlier start; to use it, move that data to %[1]s/mqadmin", volume, own))
 	case isMounted:
-		k.setDefault("data_dir", path.Join(volume, "mqadmin"))
+		k.setDefault("data_dir", path.Join(volume, ownData))
 	case slices.ContainsFunc(k.mounts, isInVolume):
 		k.warn("data_dir", k.at, fmt.Sprintf("the volumes below %s are not used and the data is stored in %s; mount a volume at %[1]s itself", volume, own))
 	}

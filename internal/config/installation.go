@@ -24,6 +24,22 @@ func findInstallation(file string) string {
 	return filepath.Dir(etc)
 }
 
+// ownData is the directory of our data inside VerneMQ's data directory, which has a meta of its own.
+const ownData = "mqadmin"
+
+// defaultDataDir returns data_dir for a file that does not set it. In an installation of VerneMQ that is
+// below its data directory, which may be the only one that is kept, unless an earlier start has used the usual one.
+func (b *builder) defaultDataDir() string {
+	const usual = "/var/lib/mqadmin"
+	home := b.c.home
+	data := filepath.Join(home, "data")
+	own := filepath.Join(data, ownData)
+	if home == "" || home == filepath.Dir(home) || !b.opts.exists(data) || b.opts.exists(usual+"/meta") && !b.opts.exists(own) {
+		return usual
+	}
+	return own
+}
+
 // resolvePath makes a relative path refer to VerneMQ's installation, unless it works in the working
 // directory, where earlier releases have looked for it.
 func (b *builder) resolvePath(e *entry, path string) string {

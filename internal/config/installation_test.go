@@ -94,3 +94,19 @@ func TestRelativePaths(t *testing.T) {
 	c, err = c.With("vmq_passwd.password_file", "etc/vmq.acl", false)
 	setup{values: map[string]string{"vmq_passwd.password_file": filepath.Join(home, "etc", "vmq.acl")}}.compare(t, c, err)
 }
+
+func TestDataOfAnInstallation(t *testing.T) {
+	const volume, earlier = "/vernemq/data/generated.configs", "/var/lib/mqadmin/meta/node.id"
+	for _, c := range []struct {
+		files disk
+		want  string
+	}{
+		{disk{}, "/var/lib/mqadmin"},
+		{disk{volume: ""}, "/vernemq/data/mqadmin"},
+		{disk{volume: "", earlier: ""}, "/var/lib/mqadmin"},
+		{disk{"/vernemq/data/mqadmin/meta": "", earlier: ""}, "/vernemq/data/mqadmin"},
+	} {
+		cfg, err := Parse("/vernemq/etc/vernemq.conf", nil, c.files.withStat())
+		setup{values: map[string]string{"data_dir": c.want}}.compare(t, cfg, err)
+	}
+}

@@ -35,7 +35,7 @@ const atLeast = math.MaxInt64
 func nodeSettings() []Setting {
 	return []Setting{
 		{Key: "nodename", Aliases: []string{"node.name"}, Default: "broker@127.0.0.1", Form: "name@host", check: checkNodeName, Doc: "Name of this node, name@host. Other nodes reach it at host on the cluster port."},
-		{Key: "data_dir", Aliases: []string{"platform_data_dir", "setup.data_dir"}, Type: TypeDir, Default: "<data>", Doc: "Directory of everything that must survive a restart. Without a file ./data, with one /var/lib/mqadmin. <data> in other settings."},
+		{Key: "data_dir", Aliases: []string{"platform_data_dir", "setup.data_dir"}, Type: TypeDir, Default: "<data>", Doc: "Directory of everything that must survive a restart. Without a file ./data, with one /var/lib/mqadmin; for DIR/etc/vernemq.conf it is DIR/data/mqadmin if DIR/data exists and /var/lib/mqadmin has no data. <data> in other settings."},
 		{Key: "run_dir", Type: TypeDir, Default: "<run>", Doc: "Directory of the pid file and the admin socket. Without a file it is run inside data_dir, with one /run/mqadmin. <run> in other settings."},
 		{Key: "log_dir", Aliases: []string{"setup.log_dir"}, Type: TypeDir, Default: "<log>", Doc: "Directory of log files that name no other. Without a file it is log inside data_dir, with one /var/log/mqadmin. <log> in other settings."},
 		{Key: "accept_eula", Doc: "Yes to the licence agreement of VerneMQ's packages, which stands in their files. There is none here, so any value does."},
