@@ -4,6 +4,7 @@ import (
 	gopher "github.com/yuin/gopher-lua"
 
 	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 func (st *state) api() map[string]gopher.LGFunction {
@@ -27,7 +28,7 @@ func (st *state) api() map[string]gopher.LGFunction {
 			return 1
 		},
 		"reauthorize_subscriptions": func(L *gopher.LState) int {
-			user, id := L.CheckString(1), st.subscriberID(2)
+			user, id := value.CheckString(L, 1), st.subscriberID(2)
 			var err error
 			st.Wait(func() { err = st.sessions().Reauthorize(L.Context(), id, user) })
 			if err != nil {

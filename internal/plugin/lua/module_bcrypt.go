@@ -9,6 +9,8 @@ import (
 
 	gopher "github.com/yuin/gopher-lua"
 	"golang.org/x/crypto/blowfish" //nolint:staticcheck // bcrypt is made of it
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 func (st *state) bcrypt() map[string]gopher.LGFunction {
@@ -20,7 +22,7 @@ func (st *state) bcrypt() map[string]gopher.LGFunction {
 			return 1
 		},
 		"hashpw": func(L *gopher.LState) int {
-			password, salt := L.CheckString(1), L.CheckString(2)
+			password, salt := value.CheckString(L, 1), value.CheckString(L, 2)
 			var hash string
 			var err error
 			st.Wait(func() { hash, err = hashPassword(L.Context().Err, password, salt) })

@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/hook"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 	"github.com/mqadmin/mqadmin/internal/plugin/rights"
 )
 
@@ -23,7 +24,7 @@ func (st *state) insertRights(L *gopher.LState) int {
 		L.TypeError(3, gopher.LTString)
 	}
 	c := hook.Client{
-		ID:       message.SessionID{Mountpoint: L.CheckString(1), ClientID: L.CheckString(2)},
+		ID:       message.SessionID{Mountpoint: value.CheckString(L, 1), ClientID: value.CheckString(L, 2)},
 		Username: string(user), HasUsername: hasUser, Version: packet.V5,
 	}
 	ctx := st.script.engine.life
@@ -64,8 +65,8 @@ func (st *state) aclList(argument int) []any {
 // matchPublish is match_publish(mountpoint, client_id, topic, qos, payload, retain).
 func (st *state) matchPublish(L *gopher.LState) int {
 	p := &hook.Publish{
-		Client: hook.Client{ID: message.SessionID{Mountpoint: L.CheckString(1), ClientID: L.CheckString(2)}},
-		Topic:  L.CheckString(3), QoS: byte(L.CheckInt(4)), Payload: []byte(L.CheckString(5)), Retain: L.ToBool(6),
+		Client: hook.Client{ID: message.SessionID{Mountpoint: value.CheckString(L, 1), ClientID: value.CheckString(L, 2)}},
+		Topic:  value.CheckString(L, 3), QoS: byte(value.CheckInt(L, 4)), Payload: []byte(value.CheckString(L, 5)), Retain: L.ToBool(6),
 	}
 	m, r := st.script.engine.o.Rights.AuthOnPublish(context.Background(), p)
 	if m == nil || !r.Allowed() {
@@ -95,8 +96,8 @@ func (st *state) matchPublish(L *gopher.LState) int {
 // matchSubscribe is match_subscribe(mountpoint, client_id, filter, qos).
 func (st *state) matchSubscribe(L *gopher.LState) int {
 	s := &hook.Subscribe{
-		Client:        hook.Client{ID: message.SessionID{Mountpoint: L.CheckString(1), ClientID: L.CheckString(2)}},
-		Subscriptions: []message.Subscription{{Filter: L.CheckString(3), QoS: byte(L.CheckInt(4))}},
+		Client:        hook.Client{ID: message.SessionID{Mountpoint: value.CheckString(L, 1), ClientID: value.CheckString(L, 2)}},
+		Subscriptions: []message.Subscription{{Filter: value.CheckString(L, 3), QoS: byte(value.CheckInt(L, 4))}},
 	}
 	m, r := st.script.engine.o.Rights.AuthOnSubscribe(context.Background(), s)
 	if m == nil || !r.Allowed() {

@@ -14,6 +14,8 @@ import (
 	"golang.org/x/crypto/blake2b"
 	"golang.org/x/crypto/blake2s"
 	"golang.org/x/crypto/ripemd160" //nolint:staticcheck // for hashes that are stored already
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // hashes are under the names of Erlang's module crypto.
@@ -29,7 +31,7 @@ var hashes = map[string]func() hash.Hash{
 func (st *state) crypto() map[string]gopher.LGFunction {
 	return map[string]gopher.LGFunction{
 		"hash": func(L *gopher.LState) int {
-			name := L.CheckString(1)
+			name := value.CheckString(L, 1)
 			newHash, ok := hashes[name]
 			if !ok {
 				names := slices.Collect(func(yield func(string) bool) {
@@ -43,7 +45,7 @@ func (st *state) crypto() map[string]gopher.LGFunction {
 				L.RaiseError("crypto.hash: there is no hash %q; there are %s", name, strings.Join(names, ", "))
 			}
 			h := newHash()
-			_, _ = h.Write([]byte(L.CheckString(2))) // a hash has no errors
+			_, _ = h.Write([]byte(value.CheckString(L, 2))) // a hash has no errors
 			L.Push(gopher.LString(h.Sum(nil)))
 			return 1
 		},

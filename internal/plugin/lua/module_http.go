@@ -10,7 +10,7 @@ import (
 
 	gopher "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 const (
@@ -58,7 +58,7 @@ func (b *httpBody) Size() int { return len(*b) }
 
 func (st *state) request(method string) int {
 	L := st.L
-	address, body, headers := L.CheckString(2), L.Get(3), L.Get(4)
+	address, body, headers := value.CheckString(L, 2), L.Get(3), L.Get(4)
 	if L.GetTop() == 3 && (method == http.MethodGet || method == http.MethodDelete) {
 		if _, isTable := body.(*gopher.LTable); isTable { // headers, without a body
 			body, headers = gopher.LNil, body
@@ -67,7 +67,7 @@ func (st *state) request(method string) int {
 	kind := ""
 	if form, ok := body.(*gopher.LTable); ok {
 		values := url.Values{}
-		form.ForEach(func(k, v gopher.LValue) { values.Add(vm.Text(k), vm.Text(v)) })
+		form.ForEach(func(k, v gopher.LValue) { values.Add(value.Text(k), value.Text(v)) })
 		body, kind = gopher.LString(values.Encode()), "application/x-www-form-urlencoded"
 	}
 	request, err := http.NewRequest(method, address, strings.NewReader(gopher.LVAsString(body)))
@@ -78,7 +78,7 @@ func (st *state) request(method string) int {
 		request.Header.Set("Content-Type", kind)
 	}
 	if t, ok := headers.(*gopher.LTable); ok {
-		t.ForEach(func(k, v gopher.LValue) { request.Header.Set(vm.Text(k), vm.Text(v)) })
+		t.ForEach(func(k, v gopher.LValue) { request.Header.Set(value.Text(k), value.Text(v)) })
 	}
 	var status int
 	var header http.Header

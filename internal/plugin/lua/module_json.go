@@ -43,7 +43,7 @@ func (st *state) encodeJSON(L *gopher.LState) int {
 const jsonNull = gopher.LString("null")
 
 func (st *state) decodeJSON(L *gopher.LState) int {
-	d := jsonDecoder{tokens: json.NewDecoder(strings.NewReader(L.CheckString(1))), state: L, budget: st.Budget()}
+	d := jsonDecoder{tokens: json.NewDecoder(strings.NewReader(value.CheckString(L, 1))), state: L, budget: st.Budget()}
 	v, err := d.decodeValue(0)
 	if err != nil {
 		return pushNil(L)

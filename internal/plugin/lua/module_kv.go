@@ -9,7 +9,6 @@ import (
 	gopher "github.com/yuin/gopher-lua"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
-	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
 )
 
 // store has the tables of the module kv, which all states and scripts share.
@@ -79,7 +78,7 @@ func (st *state) kv() map[string]gopher.LGFunction {
 // ensureTable is ensure_table{name = , type = }.
 func (st *state) ensureTable(L *gopher.LState) int {
 	options := L.CheckTable(1)
-	name := vm.Text(options.RawGetString("name"))
+	name := value.Text(options.RawGetString("name"))
 	if options.RawGetString("name") == gopher.LNil {
 		L.ArgError(1, "kv.ensure_table wants {name = …}")
 	}
@@ -102,7 +101,7 @@ func (st *state) ensureTable(L *gopher.LState) int {
 
 // withTable calls f with the table that the first argument names.
 func (st *state) withTable(f func(*kvTable)) {
-	name := vm.Text(st.L.CheckAny(1))
+	name := value.Text(st.L.CheckAny(1))
 	s := &st.script.engine.kv
 	s.mu.Lock()
 	t := s.tables[name]

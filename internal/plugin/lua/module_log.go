@@ -6,7 +6,7 @@ import (
 
 	gopher "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 func (st *state) log() map[string]gopher.LGFunction {
@@ -15,7 +15,7 @@ func (st *state) log() map[string]gopher.LGFunction {
 		"debug": slog.LevelDebug, "info": slog.LevelInfo, "warning": slog.LevelWarn, "error": slog.LevelError,
 	} {
 		out[name] = func(L *gopher.LState) int {
-			st.script.log.Log(context.Background(), level, vm.Text(L.CheckAny(1)))
+			st.script.log.Log(context.Background(), level, value.Text(L.CheckAny(1)))
 			L.Push(gopher.LTrue)
 			return 1
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/syntax"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
 	"github.com/mqadmin/mqadmin/internal/textfile"
 )
@@ -144,7 +145,7 @@ func (p *pool) read(st *state) (int, error) {
 	case *gopher.LNilType:
 	case gopher.LNumber:
 		if n = int(v); n < 1 || n > maxStates {
-			return 0, fmt.Errorf("num_states = %s: want a number from 1 to %d", vm.Text(v), maxStates)
+			return 0, fmt.Errorf("num_states = %s: want a number from 1 to %d", value.Text(v), maxStates)
 		}
 	default:
 		return 0, fmt.Errorf("num_states is a %s: want a number from 1 to %d", v.Type(), maxStates)

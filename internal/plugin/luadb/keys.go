@@ -9,6 +9,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 func (d *Databases) redis() map[string]lua.LGFunction {
@@ -16,12 +17,12 @@ func (d *Databases) redis() map[string]lua.LGFunction {
 		"ensure_pool": d.ensure("redis", func(s database.Settings) (closer, error) { return database.OpenRedis(s) }),
 		// cmd splits its first text at blanks, and no further one.
 		"cmd": func(l *lua.LState) int {
-			words := strings.Fields(l.CheckString(2))
+			words := strings.Fields(value.CheckString(l, 2))
 			if len(words) == 0 {
 				l.ArgError(2, "want a command")
 			}
 			for i := 3; i <= l.GetTop(); i++ {
-				words = append(words, l.CheckString(i))
+				words = append(words, value.CheckString(l, i))
 			}
 			reply, err := pool[*database.Redis](d, l, "redis").Do(contextOf(l), words[0], words[1:]...)
 			if err != nil {
@@ -72,14 +73,14 @@ func (d *Databases) memcached() map[string]lua.LGFunction {
 	}
 	store := func(how func(*memcache.Client, *memcache.Item) error) lua.LGFunction {
 		return run(func(c *memcache.Client, l *lua.LState) (lua.LValue, error) {
-			v := l.CheckString(3)
-			return lua.LString(v), how(c, &memcache.Item{Key: l.CheckString(2), Value: []byte(v), Expiration: int32(l.OptInt(4, 0))})
+			v := value.CheckString(l, 3)
+			return lua.LString(v), how(c, &memcache.Item{Key: value.CheckString(l, 2), Value: []byte(v), Expiration: int32(value.OptInt(l, 4, 0))})
 		})
 	}
 	return map[string]lua.LGFunction{
 		"ensure_pool": d.ensure(kind, func(s database.Settings) (closer, error) { return database.OpenMemcached(s), nil }),
 		"get": run(func(c *memcache.Client, l *lua.LState) (lua.LValue, error) {
-			item, err := c.Get(l.CheckString(2))
+			item, err := c.Get(value.CheckString(l, 2))
 			if err != nil {
 				return nil, err
 			}
@@ -89,7 +90,7 @@ func (d *Databases) memcached() map[string]lua.LGFunction {
 		"add":     store((*memcache.Client).Add),
 		"replace": store((*memcache.Client).Replace),
 		"delete": run(func(c *memcache.Client, l *lua.LState) (lua.LValue, error) {
-			return lua.LTrue, c.Delete(l.CheckString(2))
+			return lua.LTrue, c.Delete(value.CheckString(l, 2))
 		}),
 		"flush_all": run(func(c *memcache.Client, _ *lua.LState) (lua.LValue, error) { return lua.LTrue, c.FlushAll() }),
 	}

@@ -4,6 +4,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 const mongodb = "mongodb"
@@ -27,7 +28,7 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 	return map[string]lua.LGFunction{
 		"ensure_pool": d.ensure(mongodb, func(s database.Settings) (closer, error) { return database.OpenMongo(s) }),
 		"insert": func(l *lua.LState) int {
-			given, isList := value(l, 3).([]any)
+			given, isList := document(l, 3).([]any)
 			if !isList {
 				given = []any{object(l, 3)}
 			}
@@ -38,7 +39,7 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 					l.ArgError(3, "want a document, or a list of documents")
 				}
 			}
-			ids, err := pool[*database.Mongo](d, l, mongodb).Insert(contextOf(l), l.CheckString(2), documents...)
+			ids, err := pool[*database.Mongo](d, l, mongodb).Insert(contextOf(l), value.CheckString(l, 2), documents...)
 			if err != nil {
 				fail(l, mongodb, err)
 			}
@@ -55,20 +56,20 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 			return 1
 		},
 		"update": func(l *lua.LState) int {
-			return done(l, pool[*database.Mongo](d, l, mongodb).Update(contextOf(l), l.CheckString(2), object(l, 3), object(l, 4)))
+			return done(l, pool[*database.Mongo](d, l, mongodb).Update(contextOf(l), value.CheckString(l, 2), object(l, 3), object(l, 4)))
 		},
 		"delete": func(l *lua.LState) int {
-			return done(l, pool[*database.Mongo](d, l, mongodb).Delete(contextOf(l), l.CheckString(2), object(l, 3)))
+			return done(l, pool[*database.Mongo](d, l, mongodb).Delete(contextOf(l), value.CheckString(l, 2), object(l, 3)))
 		},
 		"find_one": func(l *lua.LState) int {
-			doc, err := pool[*database.Mongo](d, l, mongodb).FindOne(contextOf(l), l.CheckString(2), object(l, 3), projection(l))
+			doc, err := pool[*database.Mongo](d, l, mongodb).FindOne(contextOf(l), value.CheckString(l, 2), object(l, 3), projection(l))
 			if err != nil {
 				fail(l, mongodb, err)
 			}
 			return found(l, doc, doc != nil)
 		},
 		"find": func(l *lua.LState) int {
-			docs, err := pool[*database.Mongo](d, l, mongodb).Find(contextOf(l), l.CheckString(2), object(l, 3), projection(l), maxFound)
+			docs, err := pool[*database.Mongo](d, l, mongodb).Find(contextOf(l), value.CheckString(l, 2), object(l, 3), projection(l), maxFound)
 			if err != nil {
 				fail(l, mongodb, err)
 			}
@@ -85,7 +86,7 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 			return found(l, docs[0], true)
 		},
 		"take": func(l *lua.LState) int {
-			docs := cursorOf(l).take(l.CheckInt(2))
+			docs := cursorOf(l).take(value.CheckInt(l, 2))
 			list := make([]any, len(docs))
 			for i := range docs {
 				list[i] = docs[i]
@@ -126,8 +127,8 @@ func done(l *lua.LState, err error) int {
 	return 1
 }
 
-// value returns an argument as MongoDB has it.
-func value(l *lua.LState, n int) any {
+// document returns an argument as MongoDB has it.
+func document(l *lua.LState, n int) any {
 	v, err := fromLua(l.Get(n), 0)
 	if err != nil {
 		l.ArgError(n, err.Error())
@@ -137,7 +138,7 @@ func value(l *lua.LState, n int) any {
 
 // object returns an argument that is a document or a selector; nil is an empty one.
 func object(l *lua.LState, n int) map[string]any {
-	v := value(l, n)
+	v := document(l, n)
 	if v == nil {
 		return map[string]any{}
 	}

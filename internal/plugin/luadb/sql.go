@@ -6,6 +6,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // sql has the functions of the modules for tables.
@@ -31,7 +32,7 @@ func (d *Databases) sql(kind string, open func(database.Settings) (*database.SQL
 			for i := 3; i <= l.GetTop(); i++ {
 				args = append(args, argument(l.Get(i)))
 			}
-			r, err := db.Execute(contextOf(l), l.CheckString(2), args...)
+			r, err := db.Execute(contextOf(l), value.CheckString(l, 2), args...)
 			switch e, ok := errors.AsType[*database.Error](err); {
 			case err == nil:
 			case ok && e.Kind >= database.Missing: // the statement is wrong

@@ -1,8 +1,10 @@
 package syntax
 
 import (
+	"math"
 	"strconv"
 
+	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 )
 
@@ -52,7 +54,11 @@ func (p *parser) unary() ast.Expr {
 		return at(t.line, &ast.UnaryNotOpExpr{Expr: p.operation(unaryPriority)})
 	case "-":
 		p.advance()
-		return at(t.line, &ast.UnaryMinusOpExpr{Expr: p.operation(unaryPriority)})
+		operand := p.operation(unaryPriority)
+		if n, ok := operand.(*ast.NumberExpr); ok && n.Value != "0" && n.Value[0] != '-' {
+			return at(t.line, &ast.NumberExpr{Value: "-" + n.Value})
+		}
+		return p.call(t.line, Negate, operand)
 	case "#":
 		p.advance()
 		return at(t.line, &ast.UnaryLenOpExpr{Expr: p.operation(unaryPriority)})
@@ -68,20 +74,23 @@ func (p *parser) binary(op token, a, b ast.Expr) ast.Expr {
 	switch op.kind {
 	case "and", "or":
 		return at(op.line, &ast.LogicalOpExpr{Operator: string(op.kind), Lhs: a, Rhs: b})
-	case "<", ">", "<=", ">=", "~=", "==":
-		return at(op.line, &ast.RelationalOpExpr{Operator: string(op.kind), Lhs: a, Rhs: b})
 	case "..":
 		return p.join(op.line, a, b)
-	case "%":
-		if n, ok := b.(*ast.NumberExpr); !ok || n.Value == "0" {
-			return p.call(op.line, Modulo, single(a), b)
+	case "==", "~=":
+		if isPlainLiteral(a) || isPlainLiteral(b) {
+			return at(op.line, &ast.RelationalOpExpr{Operator: string(op.kind), Lhs: a, Rhs: b})
 		}
-		fallthrough
-	case "+", "-", "*", "/", "^":
-		return at(op.line, &ast.ArithmeticOpExpr{Operator: string(op.kind), Lhs: a, Rhs: b})
-	default:
-		return p.call(op.line, string(op.kind), single(a), b)
 	}
+	return p.call(op.line, string(op.kind), single(a), b)
+}
+
+// isPlainLiteral reports whether e is a literal that gopher-lua compares as Lua 5.3 does.
+func isPlainLiteral(e ast.Expr) bool {
+	switch e.(type) {
+	case *ast.StringExpr, *ast.NilExpr, *ast.TrueExpr, *ast.FalseExpr:
+		return true
+	}
+	return false
 }
 
 // join makes one call of a .. b .. c.
@@ -103,7 +112,10 @@ func (p *parser) simple() ast.Expr {
 	switch t.kind {
 	case kindNumber:
 		p.advance()
-		return at(t.line, &ast.NumberExpr{Value: strconv.FormatFloat(t.num, 'g', -1, 64)})
+		if n, ok := t.number.(lua.LNumber); ok && !math.IsInf(float64(n), 0) {
+			return at(t.line, &ast.NumberExpr{Value: strconv.FormatFloat(float64(n), 'g', -1, 64)})
+		}
+		return p.call(t.line, Numeral, text(t.line, t.text))
 	case kindString:
 		p.advance()
 		return text(t.line, t.text)
@@ -156,7 +168,7 @@ func (p *parser) suffixed() ast.Expr {
 			e = at(t.line, &ast.AttrGetExpr{Object: e, Key: text(t.line, p.advance().text)})
 		case "[":
 			p.advance()
-			e = at(t.line, &ast.AttrGetExpr{Object: e, Key: p.expression()})
+			e = at(t.line, &ast.AttrGetExpr{Object: e, Key: p.key(p.expression())})
 			p.expectEnd("]", "[", t.line)
 		case ":":
 			p.advance()
@@ -201,7 +213,7 @@ func (p *parser) table() ast.Expr {
 			p.advance()
 		case p.token().kind == "[":
 			line := p.advance().line
-			f.Key = single(p.expression())
+			f.Key = p.key(p.expression())
 			p.expectEnd("]", "[", line)
 			p.expect("=")
 		default:
@@ -240,7 +252,9 @@ func (p *parser) functionBody(first token, method bool) *ast.FunctionExpr {
 		}
 	}
 	p.expect(")")
-	f.Stmts = p.block()
+	if f.Stmts = p.block(); len(f.ParList.Names) == 0 {
+		f.Stmts = reserveRegister(first.line, f.Stmts)
+	}
 	f.SetLastLine(p.expectEnd("end", "function", first.line))
 	return f
 }

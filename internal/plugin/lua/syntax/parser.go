@@ -1,7 +1,6 @@
-// Package syntax reads Lua 5.3 and gives gopher-lua's compiler, which knows Lua 5.1, a
-// tree that it understands: what 5.1 does not have becomes a call of a function that the
-// interpreter's owner provides (Operators). The same is done to what the owner has to
-// see: the assignment to a field, and the concatenation of strings.
+// Package syntax parses Lua 5.3 into a tree for the compiler of gopher-lua, which knows Lua 5.1. Operations that differ
+// between the versions, above all those on numbers, become calls of functions that the owner of the interpreter provides.
+// So do the operations that the owner has to observe: the assignment to a field, and the concatenation of strings.
 package syntax
 
 import (
@@ -10,19 +9,16 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// The functions that a script calls without naming them. Their names are in the table
-// that the string "" has in its field Operators.
+// The functions that a script calls without naming them. They are in the table that the string "" has in its field
+// Operators. A binary operator that is not listed here has its symbol as name, such as "+" or "<=".
 const (
-	Set        = "="   // Set(table, key, value)
-	Join       = ".."  // Join(values…)
-	FloorDiv   = "//"  // and so on with two numbers
-	Modulo     = "%"   //
-	And        = "&"   //
-	Or         = "|"   //
-	Xor        = "~"   //
-	ShiftLeft  = "<<"  //
-	ShiftRight = ">>"  //
-	Not        = "not" // one number
+	Set     = "="       // Set(table, key, value)
+	Join    = ".."      // Join(values…)
+	Not     = "not"     // ~x
+	Negate  = "negate"  // -x
+	Key     = "key"     // Key(k) returns the key under which a table stores k
+	Range   = "for"     // Range(first, limit, step) returns the iterator of a numeric for
+	Numeral = "numeral" // Numeral(text) returns a number that cannot be a constant of gopher-lua
 
 	// Operators is no name that a script can write by accident.
 	Operators = "(operators)"
@@ -51,7 +47,7 @@ func Parse(source, file string) (chunk []ast.Stmt, err error) {
 	if p.token().kind != kindEnd {
 		p.unexpected("a statement")
 	}
-	return append(p.prologue(), body...), nil
+	return reserveRegister(1, append(p.prologue(), body...)), nil
 }
 
 type parser struct {
@@ -146,6 +142,12 @@ func (p *parser) prologue() []ast.Stmt {
 	return []ast.Stmt{s}
 }
 
+// reserveRegister declares a variable at the start of a function, so that no block begins at register 0. The owner of
+// the interpreter relies on that when it corrects the code of goto.
+func reserveRegister(line int, body []ast.Stmt) []ast.Stmt {
+	return slices.Insert(body, 0, ast.Stmt(at(line, &ast.LocalAssignStmt{Names: []string{hidden("reserved")}})))
+}
+
 // hidden is a name that no script can write.
 func hidden(name string) string { return "(" + name + ")" }
 
@@ -156,6 +158,15 @@ func (p *parser) call(line int, op string, args ...ast.Expr) *ast.FuncCallExpr {
 	}
 	args[len(args)-1] = single(args[len(args)-1])
 	return at(line, &ast.FuncCallExpr{Func: ident(line, hidden(op)), Args: args, AdjustRet: true})
+}
+
+// key returns the expression for the key of a table.
+func (p *parser) key(e ast.Expr) ast.Expr {
+	switch e.(type) {
+	case *ast.StringExpr, *ast.NumberExpr:
+		return e
+	}
+	return p.call(e.Line(), Key, e)
 }
 
 // at sets the line of a node.

@@ -109,28 +109,34 @@ func (p *parser) condition() ast.Stmt {
 func (p *parser) loop() ast.Stmt {
 	first := p.advance()
 	names := []string{p.name()}
+	s := &ast.GenericForStmt{}
 	if p.accept("=") {
-		s := &ast.NumberForStmt{Name: names[0], Init: p.expression()}
-		p.expect(",")
-		s.Limit = p.expression()
-		if p.accept(",") {
-			s.Step = p.expression()
+		s.Exprs = []ast.Expr{p.numericRange(first.line)}
+	} else {
+		for p.accept(",") {
+			names = append(names, p.name())
 		}
-		p.expect("do")
-		s.Stmts = p.block()
-		return p.closed(first, s)
+		p.expect("in")
+		s.Exprs = p.expressions()
 	}
-	for p.accept(",") {
-		names = append(names, p.name())
-	}
-	p.expect("in")
-	s := &ast.GenericForStmt{Names: names, Exprs: p.expressions()}
+	s.Names = names
 	for last := s.Exprs[len(s.Exprs)-1]; len(s.Exprs) < 3 && !isMany(last); { // or the compiler leaves what was in the register
 		s.Exprs = append(s.Exprs, at(first.line, &ast.NilExpr{}))
 	}
 	p.expect("do")
 	s.Stmts = p.block()
 	return p.closed(first, s)
+}
+
+// numericRange reads "first, limit, step" and returns the expression for their iterator.
+func (p *parser) numericRange(line int) ast.Expr {
+	first := p.expression()
+	p.expect(",")
+	limit, step := p.expression(), ast.Expr(at(line, &ast.NumberExpr{Value: "1"}))
+	if p.accept(",") {
+		step = p.expression()
+	}
+	return p.call(line, Range, first, limit, step)
 }
 
 // isMany reports whether the expression may have several values.
@@ -219,21 +225,18 @@ func (p *parser) assignment() ast.Stmt {
 	}
 	p.expect("=")
 	values := p.expressions()
-	if len(targets) > 1 || len(values) > 1 {
-		return p.assignMany(line, targets, values)
-	}
-	if field, ok := targets[0].(*ast.AttrGetExpr); ok {
+	if field, ok := targets[0].(*ast.AttrGetExpr); ok && len(targets) == 1 && len(values) == 1 {
 		return p.set(line, field, values[0])
 	}
-	return at(line, &ast.AssignStmt{Lhs: targets, Rhs: values})
+	return p.assignMany(line, targets, values)
 }
 
 func (p *parser) set(line int, field *ast.AttrGetExpr, value ast.Expr) ast.Stmt {
 	return at(line, &ast.FuncCallStmt{Expr: p.call(line, Set, field.Object, field.Key, value)})
 }
 
-// assignMany evaluates everything before it assigns anything, which the compiler does not
-// do for local variables.
+// assignMany evaluates everything before it assigns anything. The compiler does not do that for local variables:
+// in "x = f(x)" it overwrites the last parameter x with f before it reads the argument.
 func (p *parser) assignMany(line int, targets, values []ast.Expr) ast.Stmt {
 	all := at(line, &ast.LocalAssignStmt{})
 	block := at(line, &ast.DoBlockStmt{Stmts: []ast.Stmt{all}})

@@ -2,10 +2,14 @@ package syntax
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
+
+	lua "github.com/yuin/gopher-lua"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // kind tells what a token is; operators and reserved words are their own kind.
@@ -20,10 +24,10 @@ const (
 
 // token is one word of a script.
 type token struct {
-	kind kind
-	text string // of names and strings
-	num  float64
-	line int
+	kind   kind
+	text   string // of names, strings and numbers
+	number lua.LValue
+	line   int
 }
 
 // String describes the token in an error.
@@ -34,7 +38,7 @@ func (t token) String() string {
 	case kindString:
 		return fmt.Sprintf("%.40q", t.text)
 	case kindNumber:
-		return strconv.FormatFloat(t.num, 'g', -1, 64)
+		return t.text
 	case kindEnd:
 		return string(kindEnd)
 	}
@@ -148,7 +152,8 @@ func (s *scanner) next() token {
 		}
 		return t
 	case isDigit(c) || c == '.' && isDigit(s.at(1)):
-		t.kind, t.num = kindNumber, s.number()
+		t.kind = kindNumber
+		t.text, t.number = s.number()
 		return t
 	case c == '"' || c == '\'':
 		t.kind, t.text = kindString, s.quoted(c)
@@ -170,10 +175,7 @@ func (s *scanner) next() token {
 	return t
 }
 
-// largestInteger is the largest number up to which every integer has a value of its own.
-const largestInteger = 1 << 53
-
-func (s *scanner) number() float64 {
+func (s *scanner) number() (string, lua.LValue) {
 	start := s.pos
 	hex := s.at(0) == '0' && (s.at(1) == 'x' || s.at(1) == 'X')
 	if hex {
@@ -192,37 +194,16 @@ func (s *scanner) number() float64 {
 			s.pos++
 		default:
 			text := s.src[start:s.pos]
-			v, ok := ParseNumber(text)
+			n, ok := value.ParseNumber(text)
 			switch {
 			case !ok:
 				s.fail(s.line, "malformed number %s", text)
-			case math.Abs(v) > largestInteger && !strings.ContainsAny(text, ".eEpP"), hex && math.Abs(v) > largestInteger:
-				s.fail(s.line, "the integer %s is larger than 2^53, from where on numbers are not exact: keep it as a string", text)
+			case !n.IsInt && !strings.ContainsAny(text, ".eEpP"): // Lua would round it
+				s.fail(s.line, "the integer %s does not fit 64 bits: write it as a string, or as a float with .0", text)
 			}
-			return v
+			return text, n.Value()
 		}
 	}
-}
-
-// ParseNumber reads a number as Lua writes it: decimal or 0x, with fraction and exponent.
-func ParseNumber(text string) (float64, bool) {
-	if strings.ContainsAny(text, "_nNiI") { // Go's own: 1_000, NaN, Inf
-		return 0, false
-	}
-	if digits, hex := strings.CutPrefix(strings.ToLower(strings.TrimLeft(text, "+-")), "0x"); hex {
-		if !strings.ContainsAny(digits, ".p") {
-			v, err := strconv.ParseUint(digits, 16, 64)
-			if strings.HasPrefix(text, "-") {
-				return -float64(v), err == nil
-			}
-			return float64(v), err == nil
-		}
-		if !strings.Contains(digits, "p") {
-			text += "p0"
-		}
-	}
-	v, err := strconv.ParseFloat(text, 64)
-	return v, err == nil || math.IsInf(v, 0)
 }
 
 // bracket returns the level of a long bracket, [[ or [=[, that begins here, else -1.
@@ -299,7 +280,7 @@ func (s *scanner) escape(b *strings.Builder) {
 			s.fail(s.line, `\u wants braces, as in \u{20AC}`)
 		}
 		s.pos++
-		b.WriteString(string(rune(s.code(1, 8, 16, utf8.MaxRune))))
+		b.Write(AppendCodePoint(nil, rune(s.code(1, 8, 16, utf8.MaxRune))))
 		if s.at(0) != '}' {
 			s.fail(s.line, `\u{ has no end: } is missing`)
 		}
@@ -314,6 +295,14 @@ func (s *scanner) escape(b *strings.Builder) {
 	default:
 		b.WriteByte(c) // the character itself, as quotes and backslashes
 	}
+}
+
+// AppendCodePoint is utf8.AppendRune, but also encodes surrogates, as Lua does.
+func AppendCodePoint(b []byte, r rune) []byte {
+	if utf16.IsSurrogate(r) {
+		return append(b, 0xED, 0x80|byte(r>>6)&0x3F, 0x80|byte(r)&0x3F)
+	}
+	return utf8.AppendRune(b, r)
 }
 
 // code reads the number of a character.

@@ -1,23 +1,21 @@
 package vm
 
 import (
-	"errors"
 	"strconv"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // openLibraries fills the globals. Of gopher-lua's own functions it takes those that do
 // as Lua 5.3 says; coroutines, debug and the rest of its libraries stay out.
 func (s *State) openLibraries() {
 	L, g := s.L, s.L.G.Global
-	open := func(name string, f lua.LGFunction) {
-		L.Push(L.NewFunction(f))
-		L.Push(lua.LString(name))
-		L.Call(1, 0)
-	}
-	open("", lua.OpenBase)
+	L.Push(L.NewFunction(lua.OpenBase))
+	L.Push(lua.LString(""))
+	L.Call(1, 0)
 	for _, name := range []string{
 		"_GOPHER_LUA_VERSION", "_printregs", "newproxy", "module", "getfenv", "setfenv", "collectgarbage",
 		"dofile", "loadfile", "load", "loadstring", "require", "print", "tostring", "tonumber",
@@ -26,8 +24,12 @@ func (s *State) openLibraries() {
 	}
 	g.RawSetString("_VERSION", lua.LString("Lua 5.3"))
 	s.register(g, map[string]lua.LGFunction{
-		"assert": assert, "error": raise, "tonumber": toNumber, "tostring": s.toString, "print": s.print, "xpcall": xpcall,
-		"rawset": s.rawSetField, "setmetatable": s.setMetatable, "unpack": s.unpack, "collectgarbage": s.collectGarbage,
+		"assert": assert, "error": raise, "tonumber": toNumber, "tostring": s.toString, "print": s.print,
+		"pcall": s.pcall, "xpcall": s.xpcall, "select": selectArguments, "pairs": pairs(g.RawGetString("next")),
+		"type":     func(L *lua.LState) int { return push(L, lua.LString(value.TypeName(L.CheckAny(1)))) },
+		"rawequal": func(L *lua.LState) int { return push(L, lua.LBool(isRawEqual(L.CheckAny(1), L.CheckAny(2)))) },
+		"rawget":   func(L *lua.LState) int { return push(L, L.CheckTable(1).RawGet(value.Key(L.CheckAny(2)))) },
+		"rawset":   s.rawSetField, "setmetatable": s.setMetatable, "unpack": s.unpack, "collectgarbage": s.collectGarbage,
 		"ipairs": s.ipairs(), "rawlen": func(L *lua.LState) int { L.Push(lua.LNumber(rawLength(L))); return 1 },
 		"load": s.load, "loadstring": s.load, "dofile": s.doFile, "loadfile": s.loadFile, "require": s.require,
 	})
@@ -38,12 +40,11 @@ func (s *State) openLibraries() {
 	g.RawSetString("string", text)
 	s.register(text, s.stringFunctions())
 	s.Register("table", map[string]lua.LGFunction{
-		"concat": s.concat, "insert": s.insert, "remove": s.remove, "sort": s.sort, "unpack": s.unpack, "pack": s.pack,
+		"concat": s.concat, "insert": s.insert, "remove": s.remove, "sort": s.sort, "unpack": s.unpack, "pack": s.pack, "move": s.move,
 	})
-	open("math", lua.OpenMath)
-	s.openMath(g.RawGetString("math").(*lua.LTable))
+	s.openMath()
 	s.Register("bit32", bit32())
-	s.Register("utf8", s.utf8Functions()).RawSetString("charpattern", lua.LString("[\x00-\x7F\xC2-\xFD][\x80-\xBF]*"))
+	s.Register("utf8", s.utf8Functions()).RawSetString("charpattern", lua.LString("[\x00-\x7F\xC2-\xF4][\x80-\xBF]*"))
 	s.Register("os", s.systemFunctions())
 	s.openFiles(s.Register("io", map[string]lua.LGFunction{"write": s.write, "open": s.open, "lines": s.lines}))
 	s.openPackage()
@@ -82,7 +83,7 @@ func assert(L *lua.LState) int {
 func raise(L *lua.LState) int {
 	v := L.Get(1)
 	if text, ok := v.(lua.LString); ok {
-		if level := L.OptInt(2, 1); level > 0 {
+		if level := value.OptInt(L, 2, 1); level > 0 && strings.HasSuffix(L.Where(level), ":") && L.Where(level) != "[G]:" {
 			v = lua.LString(L.Where(level)+" ") + text
 		}
 	}
@@ -91,25 +92,36 @@ func raise(L *lua.LState) int {
 }
 
 func toNumber(L *lua.LState) int {
-	if L.GetTop() < 2 || L.Get(2) == lua.LNil {
-		if v, ok := number(L.CheckAny(1)); ok {
-			L.Push(lua.LNumber(v))
-			return 1
+	if L.Get(2) == lua.LNil {
+		if n, ok := value.ToNumber(L.CheckAny(1)); ok {
+			return push(L, n.Value())
 		}
-		L.Push(lua.LNil)
-		return 1
+		return push(L, lua.LNil)
 	}
-	base := L.CheckInt(2)
+	L.CheckType(1, lua.LTString)
+	base := value.CheckInt(L, 2)
 	if base < 2 || base > 36 {
 		L.ArgError(2, "base out of range")
 	}
-	v, err := strconv.ParseInt(strings.TrimSpace(L.CheckString(1)), base, 64)
-	if err != nil || v > maxExact || v < -maxExact {
-		L.Push(lua.LNil)
-	} else {
-		L.Push(lua.LNumber(v))
+	digits, negative := strings.CutPrefix(strings.Trim(value.CheckString(L, 1), " \t\r\n\v\f"), "-")
+	if !negative {
+		digits = strings.TrimPrefix(digits, "+")
 	}
-	return 1
+	var n int64 // wraps around, as in Lua
+	for i := range len(digits) {
+		digit, err := strconv.ParseInt(digits[i:i+1], base, 64)
+		if err != nil {
+			return push(L, lua.LNil)
+		}
+		n = n*int64(base) + digit
+	}
+	if negative {
+		n = -n
+	}
+	if digits == "" {
+		return push(L, lua.LNil)
+	}
+	return push(L, value.Int(n))
 }
 
 func (s *State) toString(L *lua.LState) int {
@@ -119,10 +131,12 @@ func (s *State) toString(L *lua.LState) int {
 
 // metaText returns the value as text, with __tostring.
 func metaText(L *lua.LState, v lua.LValue) string {
-	if _, ok := v.(*lua.LTable); ok {
-		return L.ToStringMeta(v).String()
+	if f := L.GetMetaField(v, "__tostring"); f != lua.LNil {
+		if v = callFunction(L, f, v); !value.IsText(v) {
+			L.RaiseError("'__tostring' must return a string")
+		}
 	}
-	return Text(v)
+	return value.Text(v)
 }
 
 func (s *State) print(L *lua.LState) int {
@@ -134,29 +148,38 @@ func (s *State) print(L *lua.LState) int {
 	return 0
 }
 
-// xpcall hands further arguments to the function, which 5.1 does not.
-func xpcall(L *lua.LState) int {
-	f, handler := L.CheckAny(1), L.CheckFunction(2)
+// selectArguments is select.
+func selectArguments(L *lua.LState) int {
 	top := L.GetTop()
-	L.Push(f)
-	for i := 3; i <= top; i++ {
-		L.Push(L.Get(i))
+	if L.Get(1) == lua.LString("#") {
+		return push(L, lua.LNumber(top-1))
 	}
-	if err := L.PCall(top-2, lua.MultRet, handler); err != nil {
-		L.Push(lua.LFalse)
-		if e, ok := errors.AsType[*lua.ApiError](err); ok && e.Object != nil {
-			L.Push(e.Object)
-		} else {
-			L.Push(lua.LString(err.Error()))
+	n := value.CheckInt(L, 1)
+	if n < 0 {
+		n += top
+	}
+	if n < 1 {
+		L.ArgError(1, "index out of range")
+	}
+	return max(top-n, 0)
+}
+
+// pairs respects __pairs, which 5.1 does not.
+func pairs(next lua.LValue) lua.LGFunction {
+	return func(L *lua.LState) int {
+		v := L.CheckAny(1)
+		f := L.GetMetaField(v, "__pairs")
+		if f == lua.LNil {
+			return push(L, next, L.CheckTable(1), lua.LNil)
 		}
-		return 2
+		push(L, f, v)
+		L.Call(1, 3)
+		return 3
 	}
-	L.Insert(lua.LTrue, top+1)
-	return L.GetTop() - top
 }
 
 func (s *State) rawSetField(L *lua.LState) int {
-	s.rawSet(L.CheckTable(1), L.CheckAny(2), L.CheckAny(3))
+	s.rawSet(L.CheckTable(1), value.Key(L.CheckAny(2)), L.CheckAny(3))
 	L.SetTop(1)
 	return 1
 }
@@ -178,8 +201,8 @@ func (s *State) setMetatable(L *lua.LState) int {
 
 // collectGarbage answers what scripts ask; the broker's own collector needs no help.
 func (s *State) collectGarbage(L *lua.LState) int {
-	if L.OptString(1, "collect") == "count" {
-		L.Push(lua.LNumber(float64(measure(L, s.options.Memory)) / 1024))
+	if value.OptString(L, 1, "collect") == "count" {
+		L.Push(value.Float(float64(s.measure(s.options.Memory)) / 1024))
 		return 1
 	}
 	L.Push(lua.LNumber(0))
@@ -189,7 +212,7 @@ func (s *State) collectGarbage(L *lua.LState) int {
 // ipairs respects __index, which 5.1 does not.
 func (s *State) ipairs() lua.LGFunction {
 	next := s.L.NewFunction(func(L *lua.LState) int {
-		i := L.CheckInt(2) + 1
+		i := value.CheckInt(L, 2) + 1
 		v := L.GetTable(L.Get(1), lua.LNumber(i))
 		if v == lua.LNil {
 			L.Push(lua.LNil)

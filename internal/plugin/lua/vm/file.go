@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // file is what io.open returns. Files that are read are in memory as a whole; they and
@@ -29,7 +31,7 @@ func (s *State) openFiles(io *lua.LTable) {
 }
 
 func (s *State) open(L *lua.LState) int {
-	path, mode := L.CheckString(1), strings.TrimSuffix(L.OptString(2, "r"), "b")
+	path, mode := value.CheckString(L, 1), strings.TrimSuffix(value.OptString(L, 2, "r"), "b")
 	f := &file{path: path}
 	var err error
 	switch mode {
@@ -84,15 +86,15 @@ func (s *State) read(L *lua.LState) int {
 		L.ArgError(1, "want a file that is open for reading: use f:read(…)")
 	}
 	v := lua.LNil
-	switch format := L.Get(2).(type) {
+	switch format := value.Key(L.Get(2)).(type) {
 	case lua.LNumber:
-		n := min(int(format), len(f.text))
+		n := max(min(int(format), len(f.text)), 0)
 		if n > 0 || format == 0 && f.text != "" {
 			v = lua.LString(f.text[:n])
 		}
 		f.text = f.text[n:]
 	default:
-		switch kind := strings.TrimPrefix(L.OptString(2, "l"), "*"); {
+		switch kind := strings.TrimPrefix(value.OptString(L, 2, "l"), "*"); {
 		case strings.HasPrefix(kind, "a"):
 			v = lua.LString(f.text)
 			f.text = ""
@@ -103,8 +105,8 @@ func (s *State) read(L *lua.LState) int {
 		case strings.HasPrefix(kind, "n"):
 			word := strings.TrimLeft(f.text, " \t\r\n")
 			end := strings.IndexAny(word+" ", " \t\r\n,;")
-			if n, ok := number(lua.LString(word[:end])); ok {
-				v = lua.LNumber(n)
+			if n, ok := value.ToNumber(lua.LString(word[:end])); ok {
+				v = n.Value()
 				f.text = word[end:]
 			}
 		default:
@@ -132,7 +134,7 @@ func (f *file) line(keep bool) (string, bool) {
 func (s *State) lines(L *lua.LState) int {
 	f := fileArgument(L)
 	if f == nil {
-		f = &file{path: L.CheckString(1)}
+		f = &file{path: value.CheckString(L, 1)}
 		if err := s.fill(f); err != nil {
 			L.RaiseError("%s", err.Error())
 		}
@@ -157,10 +159,10 @@ func (s *State) write(L *lua.LState) int {
 	}
 	var b strings.Builder
 	for i := first; i <= L.GetTop(); i++ {
-		if !lua.LVCanConvToString(L.Get(i)) {
+		if !value.IsText(L.Get(i)) {
 			L.ArgError(i, "string or number expected")
 		}
-		b.WriteString(Text(L.Get(i)))
+		b.WriteString(value.Text(L.Get(i)))
 	}
 	if f == nil {
 		if text := strings.TrimRight(b.String(), "\r\n"); text != "" {

@@ -44,15 +44,6 @@ func (j *journal) note(t *lua.LTable, key, value lua.LValue) {
 	}
 }
 
-// noteArray remembers the places from first to last.
-func (j *journal) noteArray(t *lua.LTable, first, last int) {
-	if j.isKnown(t) {
-		for i := first; i <= last; i++ {
-			j.entries = append(j.entries, entry{t, lua.LNumber(i), t.RawGetInt(i)})
-		}
-	}
-}
-
 func (j *journal) noteMetatable(t *lua.LTable) {
 	if j.isKnown(t) {
 		j.entries = append(j.entries, entry{t, nil, t.Metatable})

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // load takes a text, or a function that returns its parts.
@@ -30,7 +32,7 @@ func (s *State) load(L *lua.LState) int {
 	default:
 		L.ArgError(1, "string or function expected")
 	}
-	name := strings.TrimLeft(L.OptString(2, "load"), "=@")
+	name := strings.TrimLeft(value.OptString(L, 2, "load"), "=@")
 	return s.loaded(source, name, L.Get(4))
 }
 
@@ -53,7 +55,7 @@ func (s *State) loaded(source, name string, environment lua.LValue) int {
 }
 
 func (s *State) loadFile(L *lua.LState) int {
-	path := L.CheckString(1)
+	path := value.CheckString(L, 1)
 	data, err := s.options.ReadFile(path)
 	if err != nil {
 		L.Push(lua.LNil)
@@ -91,7 +93,7 @@ func (s *State) openPackage() {
 
 // require loads a module once: "auth/auth_commons" or "auth.auth_commons".
 func (s *State) require(L *lua.LState) int {
-	name := L.CheckString(1)
+	name := value.CheckString(L, 1)
 	pkg, _ := s.Global("package").(*lua.LTable)
 	if pkg == nil {
 		L.RaiseError("the global variable package was changed, so require cannot work")

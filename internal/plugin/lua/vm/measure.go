@@ -25,14 +25,21 @@ func newWalker(limit int64) *walker {
 }
 
 // measure returns the bytes that a state holds, or a number above limit.
-func measure(L *lua.LState, limit int64) int64 {
+func (s *State) measure(limit int64) int64 {
 	w := newWalker(limit)
-	w.walk(L.G.Global)
-	w.walk(L.G.Registry)
+	w.walk(s.L.G.Global)
+	w.walk(s.L.G.Registry)
+	for _, thread := range s.threads[:s.depth+1] {
+		w.walkStack(thread)
+	}
+	return w.size
+}
+
+func (w *walker) walkStack(L *lua.LState) {
 	for level := 0; ; level++ {
 		frame, ok := L.GetStack(level)
 		if !ok {
-			return w.size
+			return
 		}
 		for n := 1; ; n++ {
 			name, v := L.GetLocal(frame, n)

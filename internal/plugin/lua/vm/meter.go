@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"time"
-
-	lua "github.com/yuin/gopher-lua"
 )
 
 const (
@@ -20,7 +18,7 @@ const (
 // each instruction; nobody else may see it, because Done counts.
 type meter struct {
 	context.Context // of the caller
-	L               *lua.LState
+	state           *State
 	limit           int64 // bytes
 
 	deadline time.Time
@@ -65,6 +63,13 @@ func (m *meter) Done() <-chan struct{} {
 	return m.over
 }
 
+// step counts one step of a loop in a Go function, and raises the error of a call that has ended.
+func (m *meter) step() {
+	if m.Done() != nil {
+		m.raiseIfStopped()
+	}
+}
+
 // Err implements context.Context.
 func (m *meter) Err() error { return m.err }
 
@@ -85,7 +90,7 @@ func (m *meter) check() {
 
 // measure looks at what the state holds; more are bytes that it is about to take.
 func (m *meter) measure(more int64) {
-	held := measure(m.L, m.limit) + more
+	held := m.state.measure(m.limit) + more
 	m.allowed = max(m.limit-held, m.limit/4)
 	if real := max(held-m.held, 1); more == 0 && m.grown > real { // most of it was garbage: look less often
 		m.allowed *= min(m.grown/real, maxEstimate)
@@ -118,7 +123,7 @@ func (m *meter) reserve(n int) {
 
 func (m *meter) raiseIfStopped() {
 	if m.err != nil {
-		m.L.RaiseError("%s", m.err.Error())
+		m.state.L.RaiseError("%s", m.err.Error())
 	}
 }
 
@@ -166,8 +171,8 @@ func (m *meter) wait(f func()) {
 	if m.blocking == nil {
 		m.blocking, m.cancel = context.WithDeadline(m.Context, m.deadline)
 	}
-	m.L.SetContext(m.blocking)
-	defer m.L.SetContext(m)
+	m.state.L.SetContext(m.blocking)
+	defer m.state.L.SetContext(m)
 	f()
 	m.check()
 	m.raiseIfStopped()

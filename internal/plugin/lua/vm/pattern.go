@@ -227,11 +227,11 @@ func (m *matcher) balanced(s, p int) int {
 // again is %1: what the capture matched.
 func (m *matcher) again(s int, digit byte) int {
 	i := int(digit - '1')
-	if i < 0 || i >= m.count || m.captures[i].length < 0 {
+	if i < 0 || i >= m.count || m.captures[i].length == openCapture {
 		m.fail("there is no capture %%%c", digit)
 	}
 	c := m.captures[i]
-	if end := s + c.length; end <= len(m.text) && m.text[s:end] == m.text[c.start:c.start+c.length] {
+	if end := s + c.length; c.length != positionCapture && end <= len(m.text) && m.text[s:end] == m.text[c.start:c.start+c.length] {
 		return end
 	}
 	return -1
@@ -350,6 +350,8 @@ func isInClass(c, class byte) bool {
 		in = letter || digit
 	case 'x':
 		in = digit || c|0x20 >= 'a' && c|0x20 <= 'f'
+	case 'z': // deprecated, but Lua 5.3 still has it
+		in = c == 0
 	default:
 		return class == c
 	}

@@ -18,6 +18,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/syntax"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // Errors of calls that exceeded a limit.
@@ -48,8 +49,10 @@ type Options struct {
 
 // State is one interpreter with a script. It serves one call at a time.
 type State struct {
-	// L is for functions that modules register.
+	// L is the stack of the running function. It is for functions that modules register.
 	L       *lua.LState
+	threads []*lua.LState // the main stack, then those of pcall
+	depth   int           // the index of L in threads
 	file    string
 	options Options
 	meter   meter
@@ -78,7 +81,8 @@ func New(file, source string, o Options) (*State, error) {
 		CallStackSize: maxFrames, MinimizeStackMemory: true,
 	})
 	s.code = code{globals: map[string]struct{}{}, files: map[string]*lua.FunctionProto{}}
-	s.meter = meter{L: s.L, limit: o.Memory, allowed: o.Memory, Context: context.Background()}
+	s.threads = []*lua.LState{s.L}
+	s.meter = meter{state: s, limit: o.Memory, allowed: o.Memory, Context: context.Background()}
 	s.L.SetContext(&s.meter)
 	s.meter.begin(context.Background(), o.Timeout)
 	defer s.meter.end()
@@ -144,6 +148,7 @@ func (s *State) Call(ctx context.Context, timeout time.Duration, f *lua.LFunctio
 		err = s.explain(err)
 	}
 	s.closeFiles()
+	s.releaseThreads()
 	if s.journal.on {
 		s.journal.undo(s.L)
 	}
@@ -190,9 +195,9 @@ func (s *State) explain(err error) error {
 			text += ": " + string(m)
 		}
 	default:
-		text = Text(v)
+		text = value.Text(v)
 	}
-	text, _, _ = strings.Cut(text, "\nstack traceback:")
+	text, _, _ = strings.Cut(nameNumbers(text), "\nstack traceback:")
 	if api.Type == lua.ApiErrorPanic || strings.Contains(text, " overflow") {
 		text = fmt.Sprintf("%s: %s: is there a recursion without end? More than %d calls within calls are not possible", s.file, text, maxFrames)
 	}
@@ -207,9 +212,6 @@ func (s *State) Grow(bytes int) { s.meter.grow(bytes) }
 
 // Budget returns a Budget for one value that a module builds.
 func (s *State) Budget() *Budget { return &Budget{meter: &s.meter} }
-
-// Note must be called before a module changes a field of a table that it was given.
-func (s *State) Note(t *lua.LTable, key, value lua.LValue) { s.journal.note(t, key, value) }
 
 // code is what is known of the functions of a state.
 type code struct {
@@ -243,7 +245,26 @@ func compile(source, file string) (proto *lua.FunctionProto, err error) {
 	if e, ok := errors.AsType[*lua.CompileError](err); ok {
 		return nil, &syntax.Error{File: file, Line: e.Line, Text: e.Message}
 	}
+	if err == nil {
+		correctGoto(proto)
+	}
 	return proto, err
+}
+
+// opcode returns the operation of an instruction.
+func opcode(instruction uint32) int { return int(instruction >> 26) }
+
+// correctGoto removes an instruction that the compiler emits before a goto that leaves no captured variable behind.
+// It closes the variables from register 0 on, which detaches every closure from the variables of the function.
+func correctGoto(p *lua.FunctionProto) {
+	for i, instruction := range p.Code {
+		if register := instruction >> 18 & 0xff; opcode(instruction) == lua.OP_CLOSE && register == 0 {
+			p.Code[i] = uint32(lua.OP_NOP) << 26
+		}
+	}
+	for _, f := range p.FunctionPrototypes {
+		correctGoto(f)
+	}
 }
 
 // function makes a function of compiled code.
@@ -272,7 +293,7 @@ func (c *code) scan(p *lua.FunctionProto, itself bool) error {
 	}
 	if itself {
 		for _, instruction := range p.Code {
-			switch int(instruction >> 26) {
+			switch opcode(instruction) {
 			case lua.OP_SETGLOBAL:
 				c.globals[string(p.Constants[instruction&0x3ffff].(lua.LString))] = struct{}{}
 			case lua.OP_SETUPVAL:

@@ -4,12 +4,14 @@ import (
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 func (s *State) stringFunctions() map[string]lua.LGFunction {
 	same := func(f func([]byte) []byte) lua.LGFunction { // a string of the same length
 		return func(L *lua.LState) int {
-			text := L.CheckString(1)
+			text := value.CheckString(L, 1)
 			s.meter.grow(len(text))
 			L.Push(lua.LString(f([]byte(text))))
 			return 1
@@ -18,7 +20,7 @@ func (s *State) stringFunctions() map[string]lua.LGFunction {
 	return map[string]lua.LGFunction{
 		"byte": s.bytes, "char": char, "find": s.findPattern, "format": s.format, "gmatch": s.gmatch, "gsub": s.gsub,
 		"match": s.match, "rep": s.repeat, "sub": sub,
-		"len":   func(L *lua.LState) int { L.Push(lua.LNumber(len(L.CheckString(1)))); return 1 },
+		"len":   func(L *lua.LState) int { L.Push(lua.LNumber(len(value.CheckString(L, 1)))); return 1 },
 		"lower": same(func(b []byte) []byte { return shiftCase(b, 'A', 'Z') }),
 		"upper": same(func(b []byte) []byte { return shiftCase(b, 'a', 'z') }),
 		"reverse": same(func(b []byte) []byte {
@@ -42,7 +44,7 @@ func shiftCase(b []byte, first, last byte) []byte {
 
 // part reads the optional positions of a part of text, as offsets.
 func part(L *lua.LState, text string, at, first, last int) (from, to int) {
-	from, to = L.OptInt(at, first), L.OptInt(at+1, last)
+	from, to = value.OptInt(L, at, first), value.OptInt(L, at+1, last)
 	if from < 0 {
 		from = len(text) + from + 1
 	}
@@ -54,22 +56,23 @@ func part(L *lua.LState, text string, at, first, last int) (from, to int) {
 }
 
 func sub(L *lua.LState) int {
-	text := L.CheckString(1)
+	text := value.CheckString(L, 1)
+	L.CheckAny(2)
 	from, to := part(L, text, 2, 1, -1)
 	L.Push(lua.LString(text[from:to]))
 	return 1
 }
 
 func (s *State) bytes(L *lua.LState) int {
-	text := L.CheckString(1)
-	from, to := part(L, text, 2, 1, L.OptInt(2, 1))
+	text := value.CheckString(L, 1)
+	from, to := part(L, text, 2, 1, value.OptInt(L, 2, 1))
 	return s.push(to-from, func(i int) lua.LValue { return lua.LNumber(text[from+i]) })
 }
 
 func char(L *lua.LState) int {
 	b := make([]byte, L.GetTop())
 	for i := range b {
-		c := L.CheckInt(i + 1)
+		c := value.CheckInt(L, i+1)
 		if c < 0 || c > 255 {
 			L.ArgError(i+1, "value out of range")
 		}
@@ -80,13 +83,13 @@ func char(L *lua.LState) int {
 }
 
 func (s *State) repeat(L *lua.LState) int {
-	text, n, separator := L.CheckString(1), L.CheckInt(2), L.OptString(3, "")
-	if n <= 0 {
+	text, n, separator := value.CheckString(L, 1), value.CheckInt(L, 2), value.OptString(L, 3, "")
+	if n <= 0 || text+separator == "" {
 		L.Push(lua.LString(""))
 		return 1
 	}
 	size := len(text) + len(separator)
-	if size > 0 && int64(n) > s.options.Memory/int64(size) {
+	if int64(n) > s.options.Memory/int64(size) {
 		s.meter.grow(int(s.options.Memory) + 1)
 	}
 	s.meter.grow(size * n)
@@ -114,8 +117,8 @@ func (m *matcher) next(L *lua.LState, start int) (from, end int) {
 	return from, end
 }
 
-// value returns capture i, or the whole match if there is none.
-func (m *matcher) value(L *lua.LState, i, from, end int) lua.LValue {
+// captured returns capture i, or the whole match if there is none.
+func (m *matcher) captured(L *lua.LState, i, from, end int) lua.LValue {
 	if i >= m.count {
 		if i > 0 {
 			L.RaiseError("there is no capture %%%d", i+1)
@@ -139,14 +142,14 @@ func (m *matcher) push(L *lua.LState, from, end int, whole bool) int {
 		n = 1
 	}
 	for i := range n {
-		L.Push(m.value(L, i, from, end))
+		L.Push(m.captured(L, i, from, end))
 	}
 	return n
 }
 
 // start reads the position where a search begins; ok is false behind the end.
 func start(L *lua.LState, text string) (at int, ok bool) {
-	at = L.OptInt(3, 1)
+	at = value.OptInt(L, 3, 1)
 	if at < 0 {
 		at = len(text) + at + 1
 	}
@@ -155,7 +158,7 @@ func start(L *lua.LState, text string) (at int, ok bool) {
 }
 
 func (s *State) findPattern(L *lua.LState) int {
-	text, pattern := L.CheckString(1), L.CheckString(2)
+	text, pattern := value.CheckString(L, 1), value.CheckString(L, 2)
 	at, ok := start(L, text)
 	if !ok {
 		L.Push(lua.LNil)
@@ -183,7 +186,7 @@ func (s *State) findPattern(L *lua.LState) int {
 }
 
 func (s *State) match(L *lua.LState) int {
-	text, pattern := L.CheckString(1), L.CheckString(2)
+	text, pattern := value.CheckString(L, 1), value.CheckString(L, 2)
 	if at, ok := start(L, text); ok {
 		m := s.matcher(text, pattern)
 		if from, end := m.next(L, at); end >= 0 {
@@ -195,7 +198,10 @@ func (s *State) match(L *lua.LState) int {
 }
 
 func (s *State) gmatch(L *lua.LState) int {
-	m := s.matcher(L.CheckString(1), L.CheckString(2))
+	m := s.matcher(value.CheckString(L, 1), value.CheckString(L, 2))
+	if strings.HasPrefix(m.pattern, "^") { // an anchor would prevent the iteration, so Lua takes it literally
+		m.pattern = "%" + m.pattern
+	}
 	at, last := 0, -1
 	L.Push(L.NewFunction(func(L *lua.LState) int {
 		for at <= len(m.text) {
@@ -211,21 +217,18 @@ func (s *State) gmatch(L *lua.LState) int {
 			return m.push(L, from, end, true)
 		}
 		at = len(m.text) + 1
-		L.Push(lua.LNil)
-		return 1
+		return 0
 	}))
 	return 1
 }
 
 func (s *State) gsub(L *lua.LState) int {
-	source, pattern := L.CheckString(1), L.CheckString(2)
+	source, pattern := value.CheckString(L, 1), value.CheckString(L, 2)
 	replacement := L.CheckAny(3)
-	switch replacement.(type) {
-	case lua.LString, lua.LNumber, *lua.LTable, *lua.LFunction:
-	default:
+	if t := replacement.Type(); t != lua.LTTable && t != lua.LTFunction && !value.IsText(replacement) {
 		L.ArgError(3, "string, table or function expected")
 	}
-	limit := L.OptInt(4, len(source)+1)
+	limit := value.OptInt(L, 4, len(source)+1)
 	m := s.matcher(source, pattern)
 	anchored := strings.HasPrefix(pattern, "^")
 	out := text{meter: &s.meter}
@@ -265,7 +268,7 @@ func (s *State) replace(m *matcher, replacement lua.LValue, from, end int) strin
 	var v lua.LValue
 	switch r := replacement.(type) {
 	case *lua.LTable:
-		v = L.GetTable(r, m.value(L, 0, from, end))
+		v = L.GetTable(r, m.captured(L, 0, from, end))
 	case *lua.LFunction:
 		L.Push(r)
 		n := m.push(L, from, end, true)
@@ -275,35 +278,35 @@ func (s *State) replace(m *matcher, replacement lua.LValue, from, end int) strin
 		v = L.Get(-1)
 		L.Pop(1)
 	default:
-		return s.expand(m, Text(r), from, end)
+		return s.expand(m, value.Text(r), from, end)
 	}
 	switch {
 	case lua.LVIsFalse(v):
 		return m.text[from:end]
-	case !lua.LVCanConvToString(v):
+	case !value.IsText(v):
 		L.RaiseError("invalid replacement value (a %s)", v.Type().String())
 	}
-	return Text(v)
+	return value.Text(v)
 }
 
 // expand puts captures into a replacement: %1, and %0 for the whole match.
-func (s *State) expand(m *matcher, text string, from, end int) string {
-	if !strings.Contains(text, "%") {
-		return text
+func (s *State) expand(m *matcher, template string, from, end int) string {
+	if !strings.Contains(template, "%") {
+		return template
 	}
-	var b strings.Builder
-	for i := 0; i < len(text); i++ {
-		if text[i] != '%' {
-			b.WriteByte(text[i])
+	b := text{meter: &s.meter}
+	for i := 0; i < len(template); i++ {
+		if template[i] != '%' {
+			b.WriteByte(template[i])
 			continue
 		}
 		i++
 		switch {
-		case i < len(text) && text[i] == '0':
-			b.WriteString(m.text[from:end])
-		case i < len(text) && text[i] >= '1' && text[i] <= '9':
-			b.WriteString(Text(m.value(s.L, int(text[i]-'1'), from, end)))
-		case i < len(text) && text[i] == '%':
+		case i < len(template) && template[i] == '0':
+			b.add(m.text[from:end])
+		case i < len(template) && template[i] >= '1' && template[i] <= '9':
+			b.add(value.Text(m.captured(s.L, int(template[i]-'1'), from, end)))
+		case i < len(template) && template[i] == '%':
 			b.WriteByte('%')
 		default:
 			s.L.RaiseError("invalid use of '%%' in replacement string")

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 func (s *State) systemFunctions() map[string]lua.LGFunction {
@@ -23,23 +25,23 @@ func (s *State) systemFunctions() map[string]lua.LGFunction {
 		return 1
 	}
 	return map[string]lua.LGFunction{
-		"clock":    func(L *lua.LState) int { L.Push(lua.LNumber(time.Since(started).Seconds())); return 1 },
-		"difftime": func(L *lua.LState) int { L.Push(L.CheckNumber(1) - L.OptNumber(2, 0)); return 1 },
+		"clock":    func(L *lua.LState) int { return pushFloat(L, time.Since(started).Seconds()) },
+		"difftime": func(L *lua.LState) int { return pushFloat(L, checkFloat(L, 1)-checkFloat(L, 2)) },
 		"time":     systemTime, "date": date, "execute": s.execute,
 		"exit": func(L *lua.LState) int {
 			L.RaiseError("os.exit: a script cannot end the broker; use return to end a function")
 			return 0
 		},
 		"getenv": func(L *lua.LState) int {
-			if v, ok := os.LookupEnv(L.CheckString(1)); ok {
+			if v, ok := os.LookupEnv(value.CheckString(L, 1)); ok {
 				L.Push(lua.LString(v))
 			} else {
 				L.Push(lua.LNil)
 			}
 			return 1
 		},
-		"remove": func(L *lua.LState) int { return result(L, os.Remove(L.CheckString(1))) },
-		"rename": func(L *lua.LState) int { return result(L, os.Rename(L.CheckString(1), L.CheckString(2))) },
+		"remove": func(L *lua.LState) int { return result(L, os.Remove(value.CheckString(L, 1))) },
+		"rename": func(L *lua.LState) int { return result(L, os.Rename(value.CheckString(L, 1), value.CheckString(L, 2))) },
 		"tmpname": func(L *lua.LState) int {
 			f, err := os.CreateTemp("", "lua_")
 			if err != nil {
@@ -58,7 +60,7 @@ func (s *State) execute(L *lua.LState) int {
 		L.Push(lua.LTrue)
 		return 1
 	}
-	command := L.CheckString(1)
+	command := value.CheckString(L, 1)
 	var err error
 	s.Wait(func() { err = exec.CommandContext(L.Context(), "/bin/sh", "-c", command).Run() })
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -83,14 +85,14 @@ func systemTime(L *lua.LState) int {
 		return 1
 	}
 	field := func(name string, otherwise int) int {
-		v, ok := number(t.RawGetString(name))
+		v, ok := value.ToNumber(t.RawGetString(name))
 		if !ok && otherwise < 0 {
 			L.RaiseError("field '%s' missing in date table", name)
 		}
 		if !ok {
 			return otherwise
 		}
-		return int(v)
+		return int(v.Float)
 	}
 	L.Push(lua.LNumber(time.Date(field("year", -1), time.Month(field("month", -1)), field("day", -1),
 		field("hour", 12), field("min", 0), field("sec", 0), 0, time.Local).Unix()))
@@ -106,10 +108,10 @@ var layouts = map[byte]string{
 }
 
 func date(L *lua.LState) int {
-	format := L.OptString(1, "%c")
+	format := value.OptString(L, 1, "%c")
 	t := time.Now()
-	if L.GetTop() > 1 {
-		t = time.Unix(int64(L.CheckNumber(2)), 0)
+	if L.Get(2) != lua.LNil {
+		t = time.Unix(int64(checkFloat(L, 2)), 0)
 	}
 	if rest, utc := strings.CutPrefix(format, "!"); utc {
 		format, t = rest, t.UTC()

@@ -2,16 +2,17 @@ package vm
 
 import (
 	"sort"
-	"strings"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // maxUnpack is how many values a function may return at once.
 const maxUnpack = 100_000
 
 // push makes room for n values and pushes them.
-func (s *State) push(n int, value func(i int) lua.LValue) int {
+func (s *State) push(n int, item func(i int) lua.LValue) int {
 	if n <= 0 {
 		return 0
 	}
@@ -22,74 +23,77 @@ func (s *State) push(n int, value func(i int) lua.LValue) int {
 	s.L.SetTop(top + n) // grows the stack once
 	s.L.SetTop(top)
 	for i := range n {
-		s.L.Push(value(i))
+		s.L.Push(item(i))
 	}
 	return n
 }
 
+// list accesses the items of a table through its metamethods.
+type list struct {
+	state *State
+	table *lua.LTable
+}
+
+func (s *State) checkList(n int) list { return list{s, s.L.CheckTable(n)} }
+
+func (l list) get(i int) lua.LValue {
+	l.state.meter.step()
+	return l.state.L.GetTable(l.table, lua.LNumber(i))
+}
+
+func (l list) set(i int, v lua.LValue) { l.state.setField(l.table, lua.LNumber(i), v) }
+
+func (l list) length() int { return l.state.L.ObjLen(l.table) }
+
 func (s *State) unpack(L *lua.LState) int {
-	t := L.CheckTable(1)
-	first := L.OptInt(2, 1)
-	last := L.OptInt(3, t.Len())
-	return s.push(last-first+1, func(i int) lua.LValue { return t.RawGetInt(first + i) })
+	l := s.checkList(1)
+	first, last := value.OptInt(L, 2, 1), value.OptInt(L, 3, l.length())
+	return s.push(last-first+1, func(i int) lua.LValue { return l.get(first + i) })
 }
 
 func (s *State) pack(L *lua.LState) int {
 	n := L.GetTop()
+	s.meter.grow(n * itemBytes)
 	t := L.CreateTable(n, 1)
 	for i := 1; i <= n; i++ {
 		t.RawSetInt(i, L.Get(i))
 	}
 	t.RawSetString("n", lua.LNumber(n))
-	L.Push(t)
-	return 1
+	return push(L, t)
 }
 
 func (s *State) concat(L *lua.LState) int {
-	t := L.CheckTable(1)
-	separator := L.OptString(2, "")
-	first, last := L.OptInt(3, 1), L.OptInt(4, t.Len())
-	size := 0
+	l, separator := s.checkList(1), value.OptString(L, 2, "")
+	first, last := value.OptInt(L, 3, 1), value.OptInt(L, 4, l.length())
+	b := text{meter: &s.meter}
 	for i := first; i <= last; i++ {
-		v := t.RawGetInt(i)
-		switch v := v.(type) {
-		case lua.LString:
-			size += len(v) + len(separator)
-		case lua.LNumber:
-			size += 24 + len(separator)
-		default:
+		v := l.get(i)
+		if !value.IsText(v) {
 			L.RaiseError("table.concat: the value at index %d is a %s", i, v.Type().String())
 		}
-	}
-	s.meter.grow(size)
-	var b strings.Builder
-	b.Grow(size)
-	for i := first; i <= last; i++ {
-		b.WriteString(Text(t.RawGetInt(i)))
+		b.add(value.Text(v))
 		if i < last {
-			b.WriteString(separator)
+			b.add(separator)
 		}
 	}
-	L.Push(lua.LString(b.String()))
-	return 1
+	return push(L, lua.LString(b.String()))
 }
 
 func (s *State) insert(L *lua.LState) int {
-	t := L.CheckTable(1)
-	n := t.Len()
+	l := s.checkList(1)
+	end := l.length() + 1
 	switch L.GetTop() {
 	case 2:
-		s.rawSet(t, lua.LNumber(n+1), L.Get(2))
+		l.set(end, L.Get(2))
 	case 3:
-		at := L.CheckInt(2)
-		if at < 1 || at > n+1 {
+		at := value.CheckInt(L, 2)
+		if at < 1 || at > end {
 			L.ArgError(2, "position out of bounds")
 		}
-		s.journal.noteArray(t, at, n+1)
-		for i := n; i >= at; i-- {
-			t.RawSetInt(i+1, t.RawGetInt(i))
+		for i := end; i > at; i-- {
+			l.set(i, l.get(i-1))
 		}
-		t.RawSetInt(at, L.Get(3))
+		l.set(at, L.Get(3))
 	default:
 		L.RaiseError("wrong number of arguments to 'insert'")
 	}
@@ -97,61 +101,54 @@ func (s *State) insert(L *lua.LState) int {
 }
 
 func (s *State) remove(L *lua.LState) int {
-	t := L.CheckTable(1)
-	n := t.Len()
-	at := L.OptInt(2, n)
-	if L.GetTop() > 1 && n+1 != at && (at < 1 || at > n+1) && !(n == 0 && at == 0) {
+	l := s.checkList(1)
+	n := l.length()
+	at := value.OptInt(L, 2, n)
+	if at != n && (at < 1 || at > n+1) {
 		L.ArgError(2, "position out of bounds")
 	}
-	removed := t.RawGetInt(at)
-	if at >= 1 && at <= n {
-		s.journal.noteArray(t, at, n)
-		for i := at; i < n; i++ {
-			t.RawSetInt(i, t.RawGetInt(i+1))
+	removed := l.get(at)
+	for ; at < n; at++ {
+		l.set(at, l.get(at+1))
+	}
+	l.set(at, lua.LNil)
+	return push(L, removed)
+}
+
+func (s *State) move(L *lua.LState) int {
+	from, first, last, at := s.checkList(1), value.CheckInt(L, 2), value.CheckInt(L, 3), value.CheckInt(L, 4)
+	to := from
+	if L.Get(5) != lua.LNil {
+		to = s.checkList(5)
+	}
+	for n := range max(last-first+1, 0) {
+		if at > first { // the ranges may overlap
+			n = last - first - n
 		}
-		t.RawSetInt(n, lua.LNil)
+		to.set(at+n, from.get(first+n))
 	}
-	L.Push(removed)
-	return 1
-}
-
-// order sorts the values of a table.
-type order struct {
-	L      *lua.LState
-	less   *lua.LFunction
-	values []lua.LValue
-}
-
-func (o *order) Len() int      { return len(o.values) }
-func (o *order) Swap(i, j int) { o.values[i], o.values[j] = o.values[j], o.values[i] }
-
-func (o *order) Less(i, j int) bool {
-	if o.less == nil {
-		return o.L.LessThan(o.values[i], o.values[j])
-	}
-	o.L.Push(o.less)
-	o.L.Push(o.values[i])
-	o.L.Push(o.values[j])
-	o.L.Call(2, 1)
-	defer o.L.Pop(1)
-	return lua.LVAsBool(o.L.Get(-1))
+	return push(L, to.table)
 }
 
 func (s *State) sort(L *lua.LState) int {
-	t := L.CheckTable(1)
-	n := t.Len()
+	l := s.checkList(1)
+	n := max(l.length(), 0)
+	less := isLess
+	if L.Get(2) != lua.LNil {
+		f := L.CheckFunction(2)
+		less = func(L *lua.LState, a, b lua.LValue) bool { return lua.LVAsBool(callFunction(L, f, a, b)) }
+	}
 	s.meter.grow(n * itemBytes)
-	o := &order{L: L, values: make([]lua.LValue, n)}
-	if L.GetTop() > 1 && L.Get(2) != lua.LNil {
-		o.less = L.CheckFunction(2)
+	items := make([]lua.LValue, n)
+	for i := range items {
+		items[i] = l.get(i + 1)
 	}
-	for i := range n {
-		o.values[i] = t.RawGetInt(i + 1)
-	}
-	sort.Sort(o)
-	s.journal.noteArray(t, 1, n)
-	for i, v := range o.values {
-		t.RawSetInt(i+1, v)
+	sort.Slice(items, func(i, j int) bool {
+		s.meter.step()
+		return less(L, items[i], items[j])
+	})
+	for i, v := range items {
+		l.set(i+1, v)
 	}
 	return 0
 }

@@ -4,6 +4,9 @@ import (
 	"unicode/utf8"
 
 	lua "github.com/yuin/gopher-lua"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/syntax"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 func (s *State) utf8Functions() map[string]lua.LGFunction {
@@ -11,7 +14,11 @@ func (s *State) utf8Functions() map[string]lua.LGFunction {
 		"char": func(L *lua.LState) int {
 			var b []byte
 			for i := 1; i <= L.GetTop(); i++ {
-				b = utf8.AppendRune(b, rune(L.CheckInt(i)))
+				r := value.CheckInt(L, i)
+				if r < 0 || r > utf8.MaxRune {
+					L.ArgError(i, "value out of range")
+				}
+				b = syntax.AppendCodePoint(b, rune(r))
 			}
 			L.Push(lua.LString(b))
 			return 1
@@ -22,22 +29,39 @@ func (s *State) utf8Functions() map[string]lua.LGFunction {
 
 // span reads the optional arguments that name a part of a string, as offsets.
 func span(L *lua.LState, text string, at, first, last int) (from, to int) {
-	from, to = L.OptInt(at, first), L.OptInt(at+1, last)
+	from, to = value.OptInt(L, at, first), value.OptInt(L, at+1, last)
 	if from < 0 {
-		from = max(len(text)+from+1, 1)
+		from += len(text) + 1
 	}
 	if to < 0 {
 		to = len(text) + to + 1
 	}
-	return max(from, 1) - 1, min(to, len(text))
+	if from < 1 {
+		L.ArgError(at, "position out of range")
+	}
+	if to > len(text) {
+		L.ArgError(at+1, "position out of range")
+	}
+	return from - 1, to
+}
+
+// decodeCodePoint is utf8.DecodeRuneInString, but also decodes surrogates, as Lua 5.3 does.
+func decodeCodePoint(text string) (r rune, size int) {
+	if len(text) >= 3 && text[0] == 0xED && !utf8.RuneStart(text[1]) && !utf8.RuneStart(text[2]) {
+		return 0xD000 | rune(text[1]&0x3F)<<6 | rune(text[2]&0x3F), 3
+	}
+	return utf8.DecodeRuneInString(text)
 }
 
 func utf8Length(L *lua.LState) int {
-	text := L.CheckString(1)
+	text := value.CheckString(L, 1)
 	from, to := span(L, text, 2, 1, -1)
+	if from > len(text) {
+		L.ArgError(2, "position out of range")
+	}
 	n := 0
 	for from < to {
-		r, size := utf8.DecodeRuneInString(text[from:])
+		r, size := decodeCodePoint(text[from:])
 		if r == utf8.RuneError && size <= 1 {
 			L.Push(lua.LNil)
 			L.Push(lua.LNumber(from + 1))
@@ -51,12 +75,12 @@ func utf8Length(L *lua.LState) int {
 }
 
 func (s *State) codePoints(L *lua.LState) int {
-	text := L.CheckString(1)
-	first := L.OptInt(2, 1)
+	text := value.CheckString(L, 1)
+	first := value.OptInt(L, 2, 1)
 	from, to := span(L, text, 2, 1, first)
 	var runes []rune
 	for from < to {
-		r, size := utf8.DecodeRuneInString(text[from:])
+		r, size := decodeCodePoint(text[from:])
 		if r == utf8.RuneError && size <= 1 {
 			L.RaiseError("invalid UTF-8 code")
 		}
@@ -68,12 +92,12 @@ func (s *State) codePoints(L *lua.LState) int {
 
 // utf8Offset returns where the n-th character begins, counted from a position.
 func utf8Offset(L *lua.LState) int {
-	text, n := L.CheckString(1), L.CheckInt(2)
+	text, n := value.CheckString(L, 1), value.CheckInt(L, 2)
 	start := 1
-	if n <= 0 {
+	if n < 0 {
 		start = len(text) + 1
 	}
-	i := L.OptInt(3, start)
+	i := value.OptInt(L, 3, start)
 	if i < 0 {
 		i = len(text) + i + 1
 	}
@@ -114,16 +138,16 @@ func utf8Offset(L *lua.LState) int {
 // codes is the loop over the characters of a string.
 func (s *State) codes() lua.LGFunction {
 	next := s.L.NewFunction(func(L *lua.LState) int {
-		text, i := L.CheckString(1), L.CheckInt(2)
+		text, i := value.CheckString(L, 1), value.CheckInt(L, 2)
 		if i > 0 {
-			_, size := utf8.DecodeRuneInString(text[i-1:])
+			_, size := decodeCodePoint(text[i-1:])
 			i += size - 1
 		}
 		if i >= len(text) {
 			L.Push(lua.LNil)
 			return 1
 		}
-		r, size := utf8.DecodeRuneInString(text[i:])
+		r, size := decodeCodePoint(text[i:])
 		if r == utf8.RuneError && size <= 1 {
 			L.RaiseError("invalid UTF-8 code")
 		}
@@ -132,7 +156,7 @@ func (s *State) codes() lua.LGFunction {
 		return 2
 	})
 	return func(L *lua.LState) int {
-		L.CheckString(1)
+		value.CheckString(L, 1)
 		L.Push(next)
 		L.Push(L.Get(1))
 		L.Push(lua.LNumber(0))

@@ -11,6 +11,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/syntax"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // options are those of most tests.
@@ -53,7 +54,7 @@ func load(t testing.TB, source string, change func(*Options)) *State {
 func (s *State) call(timeout time.Duration) (string, error) {
 	text := ""
 	err := s.Call(context.Background(), timeout, s.Global("f").(*lua.LFunction), lua.LNil, func(v lua.LValue) error {
-		text = Text(v)
+		text = value.Text(v)
 		return nil
 	})
 	return text, err
@@ -173,7 +174,7 @@ func TestSyntaxErrors(t *testing.T) {
 		"x = = 2":                     "script.lua:1: found '=', want an expression",
 		"\nlocal s = \"abc\nx":        "script.lua:2: the string that begins here has no end",
 		"--[[ x\n\n":                  "script.lua:1: the comment that begins here has no end",
-		"x = 12345678901234567890":    "script.lua:1: the integer 12345678901234567890 is larger than 2^53",
+		"x = 12345678901234567890":    "script.lua:1: the integer 12345678901234567890 does not fit 64 bits",
 		"local x <const> = 1":         "Lua 5.4",
 		"return 1\nx = 2":             "script.lua:2: found 'x' after return",
 		"f() = 1":                     "script.lua:1: only variables and fields can be assigned to",
