@@ -140,19 +140,20 @@ func (c *Chain) AuthOnSubscribe(ctx context.Context, s *Subscribe) Result {
 	granted := false
 	reasons := make([]packet.Reason, len(s.Subscriptions))
 	subs := slices.Clone(s.Subscriptions)
-	for i := range subs {
+	for i := range s.Subscriptions {
 		one := *s
 		one.Subscriptions = s.Subscriptions[i : i+1 : i+1]
 		r, _ := c.authOnSubscribe(ctx, t, &one)
-		switch {
-		case !r.Allowed():
+		if !r.Allowed() {
 			reasons[i] = r.Reason
 			continue
-		case len(one.Reasons) > 0 && one.Reasons[0].Failed():
-			reasons[i] = one.Reasons[0]
-			continue
 		}
-		subs[i], granted = one.Subscriptions[0], true
+		if one.Reasons == nil {
+			one.Reasons = make([]packet.Reason, len(one.Subscriptions))
+		}
+		subs[i], reasons[i] = one.Subscriptions[0], one.Reasons[0]
+		subs, reasons = append(subs, one.Subscriptions[1:]...), append(reasons, one.Reasons[1:]...)
+		granted = granted || slices.Contains(one.Reasons, packet.Success)
 	}
 	if !granted {
 		return res
@@ -169,7 +170,7 @@ func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (re
 			return h.AuthOnSubscribe(ctx, s)
 		})
 		if res.Verdict == OK && m != nil {
-			if err := m.check(len(s.Subscriptions)); err != nil {
+			if err := m.check(); err != nil {
 				return c.invalid(sub.plugin, PointAuthOnSubscribe, err), true
 			}
 			m.apply(s)
@@ -255,7 +256,7 @@ func (c *Chain) OnUnsubscribe(ctx context.Context, u *Unsubscribe) {
 			return h.OnUnsubscribe(ctx, u)
 		})
 		if res.Verdict == OK && filters != nil {
-			if err := checkFilters(filters, len(u.Filters)); err != nil {
+			if err := checkFilters(filters); err != nil {
 				c.invalid(s.plugin, PointOnUnsubscribe, err)
 				return
 			}

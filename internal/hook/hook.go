@@ -257,6 +257,9 @@ type RegisterModifiers struct {
 	QueueType           *string
 	MaxDrainTime        *time.Duration
 	MaxMsgsPerDrainStep *int
+	// AllowMultipleSessions and QueueDeliverMode (fanout or balance) are the settings of these names.
+	AllowMultipleSessions *bool
+	QueueDeliverMode      *string
 }
 
 // Publish is a PUBLISH or a will, before or after the decision about it. The chain
@@ -302,7 +305,8 @@ type PublishModifiers struct {
 // PropertyModifiers are changes of the MQTT 5 properties of a message. Nil fields
 // change nothing.
 type PropertyModifiers struct {
-	// Replace removes the properties whose field is nil.
+	// Replace removes the properties whose field is nil. Without it, User replaces only the user
+	// properties that have the same names.
 	Replace         bool
 	User            *[]message.UserProperty
 	ContentType     *string
@@ -315,7 +319,8 @@ type PropertyModifiers struct {
 type Subscribe struct {
 	Client Client
 	// Subscriptions are the requested ones. If a plugin changes them, the chain
-	// replaces the slice and leaves its elements.
+	// replaces the slice and leaves its elements. Those that a plugin adds follow the
+	// requested ones, and have no reason code in SUBACK.
 	Subscriptions []message.Subscription
 	// User are the user properties of the packet.
 	User []message.UserProperty
@@ -326,10 +331,13 @@ type Subscribe struct {
 	Cause string
 }
 
-// SubscribeModifiers replace the filters of a SUBSCRIBE one by one. Their number
-// must be the same, because SUBACK answers each filter [MQTT-3.8.4-6].
+// SubscribeModifiers replace the filters of a SUBSCRIBE.
 type SubscribeModifiers struct {
+	// Topics replace the requested filters one by one. If their number differs, the chain
+	// assigns them, because SUBACK answers each requested filter [MQTT-3.8.4-6].
 	Topics []TopicModifier
+	// Additional are subscribed too, and have no reason code in SUBACK.
+	Additional []TopicModifier
 }
 
 // TopicModifier is one filter of SubscribeModifiers.

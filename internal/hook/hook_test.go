@@ -429,7 +429,7 @@ func TestInvalidModifiersRefuse(t *testing.T) {
 		}}, "throttle"},
 		{"subscribe count", fake{subs: func(*Subscribe) (*SubscribeModifiers, Result) {
 			return &SubscribeModifiers{}, Allow()
-		}}, "0 given for 1 requested"},
+		}}, "the list is empty"},
 		{"subscribe filter", fake{subs: func(*Subscribe) (*SubscribeModifiers, Result) {
 			return &SubscribeModifiers{Topics: []TopicModifier{{Subscription: message.Subscription{Filter: "a#"}}}}, Allow()
 		}}, "topics[0]"},
@@ -566,7 +566,7 @@ func TestChangingHooks(t *testing.T) {
 	for _, bad := range []*fake{
 		{
 			deliver: func(*Deliver) (*DeliverModifiers, Result) { return &DeliverModifiers{Topic: ptr("+")}, Allow() },
-			unsub:   func(*Unsubscribe) ([]string, Result) { return []string{"a", "b"}, Allow() },
+			unsub:   func(*Unsubscribe) ([]string, Result) { return []string{"a", "b#"}, Allow() },
 		},
 		{
 			deliver: func(*Deliver) (*DeliverModifiers, Result) { return nil, Deny(0, "") },

@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/topic"
 )
 
@@ -104,7 +103,7 @@ func (m *PublishModifiers) apply(p *Publish) {
 	if m.MessageExpiry != nil {
 		p.Expiry, p.HasExpiry = *m.MessageExpiry, true
 	}
-	p.Properties = m.PropertyModifiers.apply(p.Properties)
+	p.Properties = m.Apply(p.Properties)
 }
 
 func (m *DeliverModifiers) check() error {
@@ -122,7 +121,7 @@ func (m *DeliverModifiers) check() error {
 func (m *DeliverModifiers) apply(d *Deliver) {
 	set(&d.Topic, m.Topic)
 	set(&d.Payload, m.Payload)
-	d.Properties = m.PropertyModifiers.apply(d.Properties)
+	d.Properties = m.Apply(d.Properties)
 }
 
 func (m *PropertyModifiers) check() error {
@@ -151,8 +150,8 @@ func (m *PropertyModifiers) check() error {
 	return nil
 }
 
-// apply returns a changed copy of p, which may be shared.
-func (m *PropertyModifiers) apply(p *message.Properties) *message.Properties {
+// Apply returns a changed copy of p, which may be shared or nil.
+func (m *PropertyModifiers) Apply(p *message.Properties) *message.Properties {
 	if *m == (PropertyModifiers{}) {
 		return p
 	}
@@ -160,7 +159,12 @@ func (m *PropertyModifiers) apply(p *message.Properties) *message.Properties {
 	if p != nil && !m.Replace {
 		out = *p
 	}
-	set(&out.User, m.User)
+	if m.User != nil {
+		kept := slices.DeleteFunc(slices.Clone(out.User), func(old message.UserProperty) bool {
+			return slices.ContainsFunc(*m.User, func(u message.UserProperty) bool { return u.Name == old.Name })
+		})
+		out.User = slices.Concat(kept, *m.User)
+	}
 	if m.ContentType != nil {
 		out.ContentType, out.EmptyContentType = *m.ContentType, false
 	}
@@ -183,52 +187,6 @@ func (a *AuthAnswer) check() error {
 		return err
 	}
 	return checkUser(a.User)
-}
-
-// check returns an error for modifiers that do not fit a SUBSCRIBE with n filters.
-func (m *SubscribeModifiers) check(n int) error {
-	filters := make([]string, len(m.Topics))
-	for i, t := range m.Topics {
-		filters[i] = t.Subscription.Filter
-		if t.Refuse != 0 && t.Refuse < 0x80 {
-			return fmt.Errorf("topics[%d]: reason 0x%02x is no refusal", i, byte(t.Refuse))
-		}
-		if s := t.Subscription; s.QoS > 2 || s.RetainHandling > 2 {
-			return fmt.Errorf("topics[%d]: qos %d, retain_handling %d: want 0, 1 or 2", i, s.QoS, s.RetainHandling)
-		}
-	}
-	return checkFilters(filters, n)
-}
-
-func (m *SubscribeModifiers) apply(s *Subscribe) {
-	subs := make([]message.Subscription, len(m.Topics))
-	reasons := make([]packet.Reason, len(m.Topics))
-	for i, t := range m.Topics {
-		subs[i], reasons[i] = t.Subscription, t.Refuse
-		if subs[i].Identifier == 0 { // plugins need not set it
-			subs[i].Identifier = s.Subscriptions[i].Identifier
-		}
-	}
-	s.Subscriptions = subs
-	if slices.ContainsFunc(reasons, func(r packet.Reason) bool { return r >= 0x80 }) {
-		s.Reasons = reasons
-	}
-}
-
-// checkFilters returns an error unless there are n valid filters.
-func checkFilters(filters []string, n int) error {
-	if len(filters) != n {
-		return fmt.Errorf("topics: %d given for %d requested", len(filters), n)
-	}
-	for i, f := range filters {
-		if err := topic.ValidateFilter(f, 0); err != nil {
-			return fmt.Errorf("topics[%d]: %w", i, err)
-		}
-		if err := checkStrings(fmt.Sprintf("topics[%d]", i), f); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // checkUser returns an error for user properties that MQTT does not allow.

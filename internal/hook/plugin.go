@@ -47,7 +47,7 @@ type OnDeliver interface {
 	OnDeliver(ctx context.Context, d *Deliver) (*DeliverModifiers, Result)
 }
 
-// OnUnsubscribe may replace the filters of an UNSUBSCRIBE one by one, as
+// OnUnsubscribe may replace the filters of an UNSUBSCRIBE with any number of others, as
 // auth_on_subscribe did. After a refusal they stay unchanged.
 type OnUnsubscribe interface {
 	OnUnsubscribe(ctx context.Context, u *Unsubscribe) (filters []string, r Result)

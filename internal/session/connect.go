@@ -180,6 +180,7 @@ func (c *conn) applyModifiers(m *hook.RegisterModifiers) {
 		if m.QueueType != nil {
 			s.LIFO = *m.QueueType == "lifo"
 		}
+		s.DeliverMode = modifyDeliverMode(s.DeliverMode, m)
 		if d := m.MaxConnectionLifetime; d != nil {
 			c.limitLifetime(lifetimeTimer, *d, m.LifetimeCause)
 		}

@@ -3,11 +3,25 @@ package session
 import (
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/hook"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/queue"
 )
 
 // This file lets several connections use one session (allow_multiple_sessions).
+
+// modifyDeliverMode applies the modifiers allow_multiple_sessions and queue_deliver_mode.
+func modifyDeliverMode(mode queue.DeliverMode, m *hook.RegisterModifiers) queue.DeliverMode {
+	isShared := mode != queue.Exclusive
+	setIfPresent(&isShared, m.AllowMultipleSessions)
+	switch {
+	case !isShared:
+		return queue.Exclusive
+	case m.QueueDeliverMode == nil && mode == queue.Balance, m.QueueDeliverMode != nil && *m.QueueDeliverMode == "balance":
+		return queue.Balance
+	}
+	return queue.Fanout
+}
 
 // joinSession waits until the closed connections of the session have detached from it: if the last one ended the
 // session, the Registrar must have that first. If c may share the session with the open ones, it becomes one of them,
@@ -35,7 +49,7 @@ func (m *Manager) addSharing(c *conn) (closed, other *conn) {
 	if i := slices.IndexFunc(s.conns, func(o *conn) bool { return o.closed.Load() }); i >= 0 {
 		return s.conns[i], nil
 	}
-	if c.mode == queue.Exclusive || len(s.conns) == 0 {
+	if c.mode == queue.Exclusive || len(s.conns) == 0 || s.conns[0].mode != c.mode { // a plugin may choose the mode for each connection
 		return nil, nil
 	}
 	other = s.conns[0]

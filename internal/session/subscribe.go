@@ -42,12 +42,12 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 		return
 	}
 	c.m.storeSubscriptions(c.client.ID, hook.Filters(granted)...)
-	for _, answer := range answers {
+	for n, answer := range answers {
 		reasons := answer.(*packet.Suback).Reasons
 		for i := range reasons {
 			reasons[i] = filters[i].reason
 		}
-		filters = filters[len(reasons):]
+		filters = filters[len(hooks[n].Subscriptions):] // plugins may have added some
 	}
 	c.m.count.subackSent[c.versionIndex()].Add(len(answers))
 	c.send(nil, answers...)

@@ -43,7 +43,7 @@ func ask[M any](ctx context.Context, e *Engine, h hookid.ID, c *hook.Client, arg
 		})
 		switch {
 		case err != nil:
-			return none, hook.Deny(failureReason(h, err), "").Because("script " + s.path + " failed: " + err.Error())
+			return none, hook.Deny(failureReason(h, err), "").Because("script " + s.path + " failed: " + err.Error()).AsUndecided()
 		case verdict == hook.OK:
 			return m, hook.Allow()
 		case verdict == hook.Refuse:
@@ -106,7 +106,7 @@ func (e *Engine) AuthOnPublish(ctx context.Context, p *hook.Publish) (*hook.Publ
 	}
 	m, res := ask(ctx, e, hookid.AuthOnPublish.Of(p.Client.Version), &p.Client,
 		func(st *state) gopher.LValue { return st.publishing(p) },
-		func(v any) (*hook.PublishModifiers, error) { return publishAnswer(v, p) })
+		func(v any) (*hook.PublishModifiers, error) { return publishAnswer(v, p.Client.Version) })
 	if behind && res.Verdict == hook.Next {
 		return h.AuthOnPublish(ctx, p)
 	}
@@ -139,28 +139,29 @@ func (e *Engine) Renew(ctx context.Context, c *hook.Client) error {
 	return nil
 }
 
-// OnUnsubscribe implements the hook.
+// OnUnsubscribe implements the hook. Unless a script replaces the filters, cached rights rewrite them as for SUBSCRIBE.
 func (e *Engine) OnUnsubscribe(ctx context.Context, u *hook.Unsubscribe) ([]string, hook.Result) {
 	filters, res := ask(ctx, e, hookid.OnUnsubscribe.Of(u.Client.Version), &u.Client,
 		func(st *state) gopher.LValue { return st.unsubscribing(u) },
 		func(v any) ([]string, error) { return unsubscribeAnswer(v, u.Client.Version) })
-	if res.Verdict != hook.Next {
+	if filters != nil {
 		return filters, res
 	}
+	decided := res
 	if filters, res = e.o.Rights.OnUnsubscribe(ctx, u); res.Verdict != hook.Next {
 		return filters, res
 	}
-	if h, ok := e.behind.Load().hooks.(hook.OnUnsubscribe); ok {
+	if h, ok := e.behind.Load().hooks.(hook.OnUnsubscribe); ok && decided.Verdict == hook.Next {
 		return h.OnUnsubscribe(ctx, u)
 	}
-	return nil, res
+	return nil, decided
 }
 
 // OnDeliver implements the hook.
 func (e *Engine) OnDeliver(ctx context.Context, d *hook.Deliver) (*hook.DeliverModifiers, hook.Result) {
 	return ask(ctx, e, hookid.OnDeliver.Of(d.Client.Version), &d.Client,
 		func(st *state) gopher.LValue { return st.delivering(d) },
-		func(v any) (*hook.DeliverModifiers, error) { return deliverAnswer(v, d) })
+		func(v any) (*hook.DeliverModifiers, error) { return deliverAnswer(v, d.Client.Version) })
 }
 
 // OnAuth implements the hook.

@@ -121,6 +121,10 @@ var register = fields[registerM]{
 	"allow_publish":           to(func(m *registerM) **bool { return &m.AllowPublish }, flag),
 	"allow_subscribe":         to(func(m *registerM) **bool { return &m.AllowSubscribe }, flag),
 	"allow_unsubscribe":       to(func(m *registerM) **bool { return &m.AllowUnsubscribe }, flag),
+
+	// VerneMQ 1 has these two.
+	"allow_multiple_sessions": to(func(m *registerM) **bool { return &m.AllowMultipleSessions }, flag),
+	"queue_deliver_mode":      to(func(m *registerM) **string { return &m.QueueDeliverMode }, word("fanout", "balance")),
 }
 
 // register5: settings that MQTT 5 clients choose themselves are accepted without effect, as in

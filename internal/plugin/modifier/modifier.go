@@ -7,6 +7,7 @@ package modifier
 import (
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/mqadmin/mqadmin/internal/hook"
 	"github.com/mqadmin/mqadmin/internal/message"
@@ -69,7 +70,8 @@ func Auth(t Table, o Options) (hook.AuthAnswer, error) {
 }
 
 // Subscribe reads the filters that replace those of a SUBSCRIBE:
-// [{topic, qos, no_local, rap, retain_handling}], of which MQTT 3 has the first two.
+// [{topic, qos, no_local, rap, retain_handling}], of which MQTT 3 has the first two. Scripts and ACLs write a filter as
+// a pair: ["a/b", 1] or ["a/b", [1, {"rap": true}]].
 func Subscribe(topics []any, version byte) (*hook.SubscribeModifiers, error) {
 	out := &hook.SubscribeModifiers{Topics: make([]hook.TopicModifier, len(topics))}
 	for i, v := range topics {
@@ -106,7 +108,7 @@ type requested struct {
 // subscription reads one filter. A QoS that is none refuses it: the SUBACK has it as
 // reason code.
 func subscription(v any, version byte) (hook.TopicModifier, error) {
-	t, ok := v.(Table)
+	t, ok := pairToTable(v).(Table)
 	if !ok {
 		return hook.TopicModifier{}, fmt.Errorf(": want an object with topic and qos, not %s", kind(v))
 	}
@@ -133,6 +135,22 @@ func subscription(v any, version byte) (hook.TopicModifier, error) {
 		return m, fmt.Errorf(".qos: %d is no QoS and no reason code of a refusal", qos)
 	}
 	return m, nil
+}
+
+// pairToTable converts a filter that is written as a pair, and returns any other value unchanged.
+func pairToTable(v any) any {
+	pair, ok := v.([]any)
+	if !ok || len(pair) != 2 {
+		return v
+	}
+	t := Table{"topic": pair[0], "qos": pair[1]}
+	if more, ok := pair[1].([]any); ok && len(more) > 0 {
+		t["qos"] = more[0]
+		options, _ := more[len(more)-1].(Table)
+		maps.Copy(t, options)
+		delete(t, "sub_id") // scripts pass it on from their argument; it cannot be changed
+	}
+	return t
 }
 
 // value returns *p, or the zero value for nil.

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -131,11 +132,14 @@ func payload(v any, o Options) ([]byte, error) {
 	return encoded(v, o)
 }
 
-// userProperties reads [{key, val}].
+// userProperties reads [{key, val}], and the forms of scripts and ACLs: [{name: value}] and {name: value}.
 func userProperties(v any, o Options) ([]message.UserProperty, error) {
 	list, ok := v.([]any)
-	if t, isTable := v.(Table); isTable && len(t) == 0 {
+	if t, isTable := v.(Table); isTable && (len(t) == 0 || !o.Base64) {
 		ok = true
+		for _, name := range slices.Sorted(maps.Keys(t)) {
+			list = append(list, Table{name: t[name]})
+		}
 	}
 	if !ok {
 		return nil, wanted("a list of objects with key and val", v)
@@ -143,6 +147,10 @@ func userProperties(v any, o Options) ([]message.UserProperty, error) {
 	out := make([]message.UserProperty, len(list))
 	for i, item := range list {
 		t, _ := item.(Table)
+		if len(t) == 1 && !o.Base64 {
+			name := slices.Collect(maps.Keys(t))[0]
+			t = Table{"key": name, "val": t[name]}
+		}
 		key, err := encoded(t["key"], o)
 		if err != nil {
 			return nil, fmt.Errorf("[%d].key: %w", i, err)

@@ -33,13 +33,13 @@ type publishRule struct {
 type subscribeRule struct {
 	pattern string
 	maxQoS  byte
-	// instead replaces the filter; nil leaves it.
-	instead *hook.TopicModifier
+	// instead are the filters that replace the requested one; nil leaves it.
+	instead []hook.TopicModifier
 }
 
 // Parse parses the two lists of a row, document or script: tables with the keys pattern, max_qos,
-// max_payload_size, allowed_retain and modifiers. version is the protocol level of the client, as
-// MQTT 5 has more modifiers. An entry without a valid pattern allows nothing; other invalid keys
+// max_payload_size, allowed_retain and modifiers. version is the protocol level of the client: only
+// with MQTT 5 do subscriptions have options. An entry without a valid pattern allows nothing; other invalid keys
 // are ignored, as in VerneMQ. The error names both. Beside it the ACL is valid.
 func Parse(publish, subscribe []any, version byte) (*ACL, error) {
 	a := &ACL{}
@@ -63,7 +63,7 @@ func Parse(publish, subscribe []any, version byte) (*ACL, error) {
 				if !ok {
 					return errors.New("want an object")
 				}
-				r.modifiers, err = modifier.Publish(t, version, modifier.Options{})
+				r.modifiers, err = modifier.Publish(t, packet.V5, modifier.Options{})
 				return err
 			},
 		})
@@ -76,7 +76,7 @@ func Parse(publish, subscribe []any, version byte) (*ACL, error) {
 		at := fmt.Sprintf("subscribe_acl[%d]", i)
 		ok := problems.read(at, v, &r.pattern, map[string]func(any) error{
 			"max_qos":   qosInto(&r.maxQoS),
-			"modifiers": func(v any) (err error) { r.instead, err = replacement(v, version); return err },
+			"modifiers": func(v any) (err error) { r.instead, err = replacements(v, version); return err },
 		})
 		if ok {
 			a.subscribe = append(a.subscribe, r)
@@ -87,41 +87,25 @@ func Parse(publish, subscribe []any, version byte) (*ACL, error) {
 
 const maxQoS = 2
 
-// replacement reads the modifiers of a subscribe entry, [["new/topic", 1]]. The SUBACK
-// has one answer for each filter, so there can only be one.
-func replacement(v any, version byte) (*hook.TopicModifier, error) {
+// replacements reads the modifiers of a subscribe entry: [["new/topic", 1], …].
+func replacements(v any, version byte) ([]hook.TopicModifier, error) {
 	list, ok := v.([]any)
-	if !ok || len(list) != 1 {
-		return nil, errors.New(`want one filter with its QoS: [["new/topic", 1]]`)
+	if !ok || len(list) == 0 {
+		return nil, errors.New(`want a list of filters with their QoS: [["new/topic", 1]]`)
 	}
-	m, err := modifier.Subscribe([]any{pairToTable(list[0])}, version)
+	m, err := modifier.Subscribe(list, packet.V5)
 	if err != nil {
 		return nil, err
 	}
-	t := m.Topics[0]
-	if err := topic.ValidateFilter(t.Subscription.Filter, 0); err != nil {
-		return nil, err
-	}
-	return &t, nil
-}
-
-// pairToTable turns ["new/topic", 1] and ["new/topic", [1, {"rap": true}]] into the
-// tables that package modifier reads.
-func pairToTable(v any) any {
-	pair, ok := v.([]any)
-	if !ok || len(pair) != 2 {
-		return v
-	}
-	t := modifier.Table{"topic": pair[0], "qos": pair[1]}
-	if options, ok := pair[1].([]any); ok && len(options) > 0 {
-		t["qos"] = options[0]
-		if more, ok := options[len(options)-1].(modifier.Table); ok && len(options) == 2 {
-			for k, v := range more {
-				t[k] = v
-			}
+	for i, t := range m.Topics {
+		if err := topic.ValidateFilter(t.Subscription.Filter, 0); err != nil {
+			return nil, err
+		}
+		if version != packet.V5 {
+			m.Topics[i].Subscription = message.Subscription{Filter: t.Subscription.Filter, QoS: t.Subscription.QoS}
 		}
 	}
-	return t
+	return m.Topics, nil
 }
 
 // maxProblems limits the errors that are reported of one ACL.
@@ -227,11 +211,12 @@ func (a *ACL) allowPublish(n *names, p *hook.Publish) *publishRule {
 	return nil
 }
 
-// allowSubscribe returns the modifiers of the first rule that matches a subscription.
-func (a *ACL) allowSubscribe(n *names, s message.Subscription) hook.TopicModifier {
+// allowSubscribe applies the first rule that matches a subscription. It returns the filter that takes the place of the
+// subscription, and the further filters of the rule.
+func (a *ACL) allowSubscribe(n *names, s message.Subscription) (first hook.TopicModifier, further []hook.TopicModifier) {
 	refused := hook.TopicModifier{Subscription: s, Refuse: packet.NotAuthorized}
 	if a == nil {
-		return refused
+		return refused, nil
 	}
 	for i := range a.subscribe {
 		r := &a.subscribe[i]
@@ -239,33 +224,32 @@ func (a *ACL) allowSubscribe(n *names, s message.Subscription) hook.TopicModifie
 			continue
 		}
 		if r.instead == nil {
-			return hook.TopicModifier{Subscription: s}
+			return hook.TopicModifier{Subscription: s}, nil
 		}
-		m := *r.instead
-		m.Subscription.Identifier = s.Identifier
-		return m
+		first = r.instead[0]
+		first.Subscription.Identifier = s.Identifier
+		return first, r.instead[1:]
 	}
 	// A session has its filters authorized again as they were rewritten.
 	for i := range a.subscribe {
-		if m := a.subscribe[i].instead; m != nil && m.Refuse == 0 && m.Subscription.Filter == s.Filter && s.QoS <= m.Subscription.QoS {
-			return hook.TopicModifier{Subscription: s}
+		for _, m := range a.subscribe[i].instead {
+			if m.Refuse == 0 && m.Subscription.Filter == s.Filter && s.QoS <= m.Subscription.QoS {
+				return hook.TopicModifier{Subscription: s}, nil
+			}
 		}
 	}
-	return refused
+	return refused, nil
 }
 
-// rewritten returns the filter under which the client was subscribed.
-func (a *ACL) rewritten(n *names, filter string) string {
+// rewritten returns the filters to which a SUBSCRIBE with filter was rewritten, nil if it was not.
+func (a *ACL) rewritten(n *names, filter string) []hook.TopicModifier {
 	if a == nil {
-		return filter
+		return nil
 	}
 	for i := range a.subscribe {
 		if r := &a.subscribe[i]; n.coversFilter(r.pattern, filter) {
-			if r.instead != nil {
-				return r.instead.Subscription.Filter
-			}
-			break
+			return r.instead
 		}
 	}
-	return filter
+	return nil
 }

@@ -169,9 +169,15 @@ func (c *Cache) OnUnsubscribe(_ context.Context, u *hook.Unsubscribe) ([]string,
 		return nil, hook.Pass()
 	}
 	n := e.names(&u.Client)
-	filters := make([]string, len(u.Filters))
+	filters := slices.Clone(u.Filters)
 	for i, f := range u.Filters {
-		filters[i] = e.ACL.rewritten(&n, f)
+		for j, m := range e.ACL.rewritten(&n, f) {
+			if j == 0 { // UNSUBACK answers this one
+				filters[i] = m.Subscription.Filter
+			} else {
+				filters = append(filters, m.Subscription.Filter)
+			}
+		}
 	}
 	if slices.Equal(filters, u.Filters) {
 		return nil, hook.Pass()
@@ -200,18 +206,20 @@ func (e *Entry) Subscribe(s *hook.Subscribe) (*hook.SubscribeModifiers, hook.Res
 	m := &hook.SubscribeModifiers{Topics: make([]hook.TopicModifier, len(s.Subscriptions))}
 	refused, changed := 0, false
 	for i, sub := range s.Subscriptions {
-		m.Topics[i] = e.ACL.allowSubscribe(&n, sub)
+		var further []hook.TopicModifier
+		m.Topics[i], further = e.ACL.allowSubscribe(&n, sub)
+		m.Additional = append(m.Additional, further...)
 		if m.Topics[i].Refuse != 0 {
 			refused++
 		}
 		changed = changed || m.Topics[i] != (hook.TopicModifier{Subscription: sub})
 	}
 	switch {
-	case refused == len(m.Topics):
+	case refused == len(m.Topics) && len(m.Additional) == 0:
 		return nil, hook.Deny(m.Topics[0].Refuse, "").Because(cause)
 	case refused > 0:
 		return m, hook.Allow().Because(cause)
-	case changed:
+	case changed || len(m.Additional) > 0:
 		return m, hook.Allow()
 	}
 	return nil, hook.Allow()

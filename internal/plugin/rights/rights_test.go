@@ -173,8 +173,8 @@ func TestWhatCannotBeUsedIsTold(t *testing.T) {
 			t.Errorf("%s: %v, want %q", x.publish, err, x.want)
 		}
 	}
-	if _, err := rights.Parse(nil, list(t, `[{"pattern":"a","modifiers":[["b",1],["c",1]]}]`), 4); err == nil {
-		t.Error("one filter is replaced by two")
+	if _, err := rights.Parse(nil, list(t, `[{"pattern":"a","modifiers":[["b",1],["c#",1]]}]`), 4); err == nil {
+		t.Error("an invalid filter is accepted as a replacement")
 	}
 }
 
