@@ -166,8 +166,8 @@ func usesTLS(c *config.Config, kind string) bool {
 	return kind != "mysql" && kind != "redis" && c.Flag("vmq_diversity."+kind+".ssl")
 }
 
-// databaseTLS reads the certificates for connections to a database.
-func databaseTLS(c *config.Config, prefix string) (*tls.Config, error) {
+// databaseTLSOptions reads the settings for TLS to a database.
+func databaseTLSOptions(c *config.Config, prefix string) clienttls.Options {
 	cert, key := c.String(prefix+"certfile"), c.String(prefix+"keyfile")
 	o := clienttls.Options{
 		CAFile: c.String(prefix + "cafile"), SystemCAs: c.Flag(prefix + "ssl.use_system_cas"),
@@ -177,6 +177,12 @@ func databaseTLS(c *config.Config, prefix string) (*tls.Config, error) {
 	if prefix == "vmq_diversity.mongodb." {
 		o.ServerName = c.String(prefix + "ssl.sni")
 	}
+	return o
+}
+
+// databaseTLS reads the certificates for connections to a database.
+func databaseTLS(c *config.Config, prefix string) (*tls.Config, error) {
+	o := databaseTLSOptions(c, prefix)
 	if o.CAFile == "" && !o.SystemCAs && !o.Insecure {
 		return nil, errors.New("no authority is trusted: set cafile, or ssl.use_system_cas to on")
 	}

@@ -3,17 +3,21 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/clienttls"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/plugin/database"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua"
 	"github.com/mqadmin/mqadmin/internal/plugin/luadb"
+	"github.com/mqadmin/mqadmin/internal/queue"
 )
 
 // scriptPlugin is vmq_diversity: Lua scripts, and behind them the logins.
@@ -39,14 +43,13 @@ func scriptsKind() pluginKind {
 			})}
 			p.setBehind(c)
 			p.load(scriptPaths(c))
+			if err := checkLoginModules(c); err != nil {
+				b.log.Warn("a Lua module is not used", "plugin", lua.Name, "reason", err)
+			}
 			return p, nil
 		},
 		check: func(c *config.Config) error {
-			errs := []error{behind.check(c)}
-			for _, path := range scriptPaths(c) {
-				errs = append(errs, lua.Check(path))
-			}
-			return errors.Join(errs...)
+			return errors.Join(behind.check(c), checkLoginModules(c), checkScripts(c))
 		},
 	}
 }
@@ -57,6 +60,12 @@ func scriptDatabases(b *Broker) *luadb.Databases {
 	return luadb.New(luadb.Options{
 		Logger:   b.log.With("part", "plugin"),
 		Settings: func(kind string) (database.Settings, error) { return databaseSettings(b.live.Config(), kind) },
+		TLS: func(kind string) clienttls.Options {
+			if kind == "mysql" || kind == "redis" || kind == "memcached" { // they have no settings for TLS
+				return clienttls.Options{SystemCAs: true}
+			}
+			return databaseTLSOptions(b.live.Config(), "vmq_diversity."+kind+".")
+		},
 		HashMethod: func(kind string) string {
 			return b.live.Config().String("vmq_diversity." + kind + ".password_hash_method")
 		},
@@ -74,7 +83,11 @@ func (p *scriptPlugin) setBehind(c *config.Config) {
 
 func (p *scriptPlugin) load(paths []string) {
 	for _, path := range paths {
-		if err := p.engine.Require(path); err != nil && !errors.Is(err, lua.ErrLoaded) {
+		switch err := p.engine.Require(path); {
+		case err == nil:
+			p.broker.log.Info("a script is loaded; unlike in VerneMQ, an error or a timeout in it refuses the operation (see docs/compat.md)",
+				"plugin", lua.Name, "script", path)
+		case !errors.Is(err, lua.ErrLoaded):
 			p.broker.log.Error("a script is not loaded, so clients that reach it are refused: fix it and run mqadmin script reload path="+path,
 				"plugin", lua.Name, "error", err)
 		}
@@ -119,18 +132,58 @@ func scriptPaths(c *config.Config) []string {
 	return unique
 }
 
-// loginScript returns the script that checks the users of a database, "" if the broker does
-// that itself. VerneMQ's own script is none of the user's, unless it lies there.
+// loginScript returns the script that checks the users of a database, "" if the broker does that itself. People edit
+// VerneMQ's login scripts in place, so such a file is used wherever VerneMQ would have it.
 func loginScript(c *config.Config, database string) string {
-	key := "vmq_diversity.auth_" + database + ".script"
+	key, file := "vmq_diversity.auth_"+database+".script", filepath.Join("auth", database+".lua")
 	path := c.String(key)
-	if !c.IsSet(key) {
-		return ""
+	if inFolder := filepath.Join(c.String("vmq_diversity.script_dir"), file); !c.IsSet(key) && mayExist(inFolder) {
+		return inFolder
 	}
-	if _, err := os.Stat(path); err != nil && filepath.Base(path) == database+".lua" && filepath.Base(filepath.Dir(path)) == "auth" {
+	if !mayExist(path) && strings.HasSuffix(string(filepath.Separator)+filepath.Clean(path), string(filepath.Separator)+file) {
 		return ""
 	}
 	return path
+}
+
+// mayExist is also true for a file that cannot be examined, so that a script is never skipped for lack of permission.
+func mayExist(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// checkLoginModules returns an error for each module of VerneMQ's login scripts that has no effect on a login, because
+// the broker checks the users of that database itself.
+func checkLoginModules(c *config.Config) error {
+	var errs []error
+	folder := filepath.Join(c.String("vmq_diversity.script_dir"), "auth")
+	for _, database := range loginKinds() {
+		if !c.Flag("vmq_diversity.auth_"+database+".enabled") || loginScript(c, database) != "" {
+			continue
+		}
+		modules := []string{"auth_commons.lua"}
+		if database == "postgres" || database == "cockroachdb" {
+			modules = append(modules, "postgres_cockroach_commons.lua")
+		}
+		for _, name := range modules {
+			if path := filepath.Join(folder, name); mayExist(path) {
+				errs = append(errs, fmt.Errorf("%s has no effect on the built-in login for %s: copy VerneMQ's %s.lua to %s to use it", path, database, database, folder))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkScripts returns the errors of scripts that cannot be read or have a syntax error. The broker starts with them,
+// but refuses the clients that reach them.
+func checkScripts(c *config.Config) error {
+	var errs []error
+	for _, path := range scriptPaths(c) {
+		if err := lua.Check(path); err != nil {
+			errs = append(errs, configError{fmt.Errorf("a Lua script cannot be loaded, so clients would be refused: %w", err)})
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // Hooks implements plugin.
@@ -175,5 +228,8 @@ func (s scriptSessions) Reauthorize(ctx context.Context, id message.SessionID, u
 		return nil
 	}
 	_, _, err := s.b.sessions.Reauthorize(ctx, id, username)
+	if errors.Is(err, queue.ErrNoSession) {
+		return nil
+	}
 	return err
 }

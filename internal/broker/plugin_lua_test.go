@@ -1,11 +1,14 @@
 package broker
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/logging"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
@@ -77,4 +80,115 @@ func TestScriptOfManual(t *testing.T) {
 	if text := string(data); !strings.Contains(text, "broken.lua:2: ") || strings.Count(text, "a script is not loaded") != 1 {
 		t.Errorf("log: %s", text)
 	}
+}
+
+// runScripts starts a broker whose script_dir has the files, by their relative paths.
+func runScripts(t *testing.T, files map[string]string, settings ...string) *Broker {
+	t.Helper()
+	dir := t.TempDir()
+	folder := filepath.Join(dir, "lua")
+	if err := os.MkdirAll(filepath.Join(folder, "auth"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, source := range files {
+		writeFile(t, filepath.Join(folder, name), source)
+	}
+	lines := append([]string{"allow_anonymous = off", "plugins.vmq_diversity = on", "vmq_diversity.script_dir = " + folder}, settings...)
+	return runBroker(t, testBrokerWith(t, logging.Options{Console: "off"}, func() []string { return lines }, dir))
+}
+
+func TestEditedLoginScript(t *testing.T) {
+	b := runScripts(t, map[string]string{
+		"auth/redis.lua": `require "auth/auth_commons"
+			function auth_on_register(reg) return reg.client_id == "meter" end
+			hooks = {auth_on_register_m5 = auth_on_register_m5}`,
+	}, "vmq_diversity.auth_redis.enabled = on", "vmq_diversity.redis.host = 127.0.0.1", "vmq_diversity.redis.port = 1")
+	for id, want := range map[string]packet.Reason{"meter": packet.Success, "other": packet.BadUserNameOrPassword} {
+		if _, reason := loginToScript(t, b, 5, id, "ann", "pw"); reason != want {
+			t.Errorf("%s: %v, want %v", id, reason, want)
+		}
+	}
+}
+
+func TestCheckScripts(t *testing.T) {
+	b := runScripts(t, map[string]string{"auth/postgres_cockroach_commons.lua": "", "typo.lua": "hooks = {"},
+		"vmq_diversity.auth_postgres.enabled = on", "vmq_diversity.postgres.host = 127.0.0.1", "vmq_diversity.postgres.port = 1")
+	err := errors.Join(CheckPlugins(b.cfg)...)
+	if !errors.Is(err, config.ErrConfig) || !strings.Contains(err.Error(), "typo.lua:1") || !strings.Contains(err.Error(), "commons.lua has no effect") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// TestRewriteToSeveralFilters has a script without hooks for PUBLISH and SUBSCRIBE, so only its cached rights decide.
+func TestRewriteToSeveralFilters(t *testing.T) {
+	b := runScripts(t, map[string]string{"login.lua": `hooks = {auth_on_register_m5 = function(reg)
+		assert(vmq_api.reauthorize_subscriptions("ann", {mountpoint = "", client_id = "absent"}, {}) == "ok")
+		return auth_cache.insert("", reg.client_id, reg.username, {{pattern = "#"}},
+			{{pattern = "feed/+", modifiers = {{"one", 1}, {"two", 0}}}, {pattern = "end"}})
+	end}`})
+	c, _ := loginToScript(t, b, 5, "c", "ann", "pw")
+	c.write(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "feed/raw"}, {Filter: "other"}}})
+	c.write(&packet.Subscribe{PacketID: 2, Subscriptions: []message.Subscription{{Filter: "end", QoS: 2}}})
+	for _, want := range [][]packet.Reason{{1, packet.NotAuthorized}, {2}} {
+		if ack, ok := c.read().(*packet.Suback); !ok || !slices.Equal(ack.Reasons, want) {
+			t.Fatalf("SUBACK %+v, want %v", ack, want)
+		}
+	}
+	delivered := func() (topics []string) {
+		for _, topic := range []string{"feed/raw", "one", "two", "end"} {
+			c.write(&packet.Publish{Topic: topic})
+		}
+		for !slices.Contains(topics, "end") {
+			p, ok := c.read().(*packet.Publish)
+			if !ok {
+				t.Fatalf("no PUBLISH after %q", topics)
+			}
+			topics = append(topics, p.Topic)
+		}
+		return topics
+	}
+	if got := delivered(); !slices.Equal(got, []string{"one", "two", "end"}) {
+		t.Errorf("delivered: %q", got)
+	}
+	c.write(&packet.Unsubscribe{PacketID: 3, Filters: []string{"feed/raw"}})
+	if ack, ok := c.read().(*packet.Unsuback); !ok || !slices.Equal(ack.Reasons, []packet.Reason{packet.Success}) {
+		t.Fatalf("UNSUBACK %+v", ack)
+	}
+	if got := delivered(); len(got) != 1 {
+		t.Errorf("delivered after UNSUBSCRIBE: %q", got)
+	}
+}
+
+// TestModifiersOfSharedSessions checks allow_multiple_sessions and queue_deliver_mode, which hooks for VerneMQ 1 return.
+func TestModifiersOfSharedSessions(t *testing.T) {
+	b := runScripts(t, map[string]string{"login.lua": `local function allow() return true end
+		hooks = {auth_on_publish_m5 = allow, auth_on_subscribe_m5 = allow, auth_on_register_m5 = function(reg)
+			return {allow_multiple_sessions = reg.password ~= "exclusive", queue_deliver_mode = "fanout"}
+		end}`})
+	login := func(password string) *client {
+		c, reason := loginToScript(t, b, 5, "c", "ann", password)
+		if reason != packet.Success {
+			t.Fatalf("%s: %v", password, reason)
+		}
+		return c
+	}
+	expectTakeover := func(clients ...*client) {
+		for _, c := range clients {
+			if p, ok := c.read().(*packet.Disconnect); !ok || p.Reason != packet.SessionTakenOver {
+				t.Errorf("got %+v, want a DISCONNECT for a takeover", p)
+			}
+		}
+	}
+	exclusive, first := login("exclusive"), login("shared")
+	expectTakeover(exclusive)
+	second := login("shared")
+	first.subscribe("t")
+	first.write(&packet.Publish{Topic: "t"})
+	for _, c := range []*client{first, second} {
+		if _, ok := c.read().(*packet.Publish); !ok {
+			t.Error("a connection of the shared session has not got the message")
+		}
+	}
+	login("exclusive")
+	expectTakeover(first, second)
 }

@@ -113,6 +113,9 @@ func (c *command) chkconfig(cmd *cobra.Command) error {
 		return err
 	}
 	for _, err := range broker.CheckPlugins(cfg) {
+		if errors.Is(err, config.ErrConfig) {
+			return err
+		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %v\n", err)
 	}
 	for _, err := range broker.CheckMachine(cfg) {

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
+	"strconv"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -40,6 +41,10 @@ func runMySQL(ctx context.Context, c *sql.Conn, query string, args []any) (*Resu
 	if out.Columns, err = rows.Columns(); err != nil {
 		return nil, err
 	}
+	types, err := rows.ColumnTypes()
+	if err != nil {
+		return nil, err
+	}
 	for rows.Next() {
 		row := make([]any, len(out.Columns))
 		into := make([]any, len(row))
@@ -51,12 +56,27 @@ func runMySQL(ctx context.Context, c *sql.Conn, query string, args []any) (*Resu
 		}
 		for i, v := range row {
 			if b, ok := v.([]byte); ok {
-				row[i] = string(b)
+				row[i] = mysqlValue(types[i], string(b))
 			}
 		}
 		out.Rows = append(out.Rows, row)
 	}
 	return out, rows.Err()
+}
+
+// mysqlValue converts a DECIMAL to a number if the number has the same digits. All other values stay text.
+func mysqlValue(column *sql.ColumnType, text string) any {
+	const floatDigits = 15
+	if column.DatabaseTypeName() != "DECIMAL" {
+		return text
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return n
+	}
+	if f, err := strconv.ParseFloat(text, 64); err == nil && strings.Contains(text, ".") && len(strings.Trim(text, "-0")) <= floatDigits+len(".") {
+		return f
+	}
+	return text
 }
 
 // explainMySQL knows the error numbers.

@@ -88,10 +88,14 @@ func (c *postgresConn) ResetSession(context.Context) error {
 	return nil
 }
 
-// runPostgres needs one round trip and leaves nothing prepared.
+// runPostgres leaves nothing prepared.
 func runPostgres(ctx context.Context, c *sql.Conn, query string, args []any) (out *Result, err error) {
 	err = c.Raw(func(raw any) error {
-		out, err = readPostgres(raw.(*postgresConn).ExecParams(ctx, query, asTexts(args), nil, nil, nil))
+		conn := raw.(*postgresConn)
+		params, err := conn.encodeArguments(ctx, query, args)
+		if err == nil {
+			out, err = readPostgres(conn.ExecParams(ctx, query, params, nil, nil, nil))
+		}
 		return err
 	})
 	return out, err
@@ -188,6 +192,7 @@ func readPostgres(r *pgconn.ResultReader) (*Result, error) {
 		out.Columns = append(out.Columns, f.Name)
 	}
 	out.Changed = tag.RowsAffected()
+	out.Command, _, _ = strings.Cut(tag.String(), " ")
 	return out, nil
 }
 
@@ -213,27 +218,6 @@ func asText(v any) string {
 		return strconv.FormatInt(v, 10)
 	}
 	return fmt.Sprint(v)
-}
-
-// postgresValue turns text into numbers and booleans where the type is one.
-func postgresValue(oid uint32, v []byte) any {
-	if v == nil {
-		return nil
-	}
-	text := string(v)
-	switch oid {
-	case 16: // bool
-		return text == "t"
-	case 20, 21, 23, 26: // int8, int2, int4, oid
-		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
-			return n
-		}
-	case 700, 701, 1700: // float4, float8, numeric
-		if f, err := strconv.ParseFloat(text, 64); err == nil {
-			return f
-		}
-	}
-	return text
 }
 
 // explainPostgres knows the codes of SQLSTATE.

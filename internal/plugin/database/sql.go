@@ -29,10 +29,12 @@ type SQL struct {
 type Result struct {
 	// Columns are the names; there are none if the statement returns no rows.
 	Columns []string
-	// Rows have strings, int64, float64 and bool, and nil for NULL.
+	// Rows have strings, numbers and bool, []any for an array, and nil for NULL.
 	Rows [][]any
 	// Changed is the number of changed rows, if the server provides it.
 	Changed int64
+	// Command is the kind of statement, such as INSERT, if the server provides it.
+	Command string
 }
 
 func newSQL(s Settings, c driver.Connector, explain func(error) *Error, run func(context.Context, *sql.Conn, string, []any) (*Result, error)) *SQL {

@@ -180,7 +180,11 @@ func (st *state) subscribing(s *hook.Subscribe, onlyGranted bool) gopher.LValue 
 	}
 	o.RawSetString("topics", topics)
 	if s.Client.Version == packet.V5 {
-		o.RawSetString("properties", st.userProperties(st.object(1), s.User))
+		properties := st.userProperties(st.object(2), s.User)
+		if len(s.Subscriptions) > 0 && s.Subscriptions[0].Identifier != 0 { // a SUBSCRIBE has one for all its filters
+			properties.RawSetString("p_subscription_id", st.list(gopher.LNumber(s.Subscriptions[0].Identifier)))
+		}
+		o.RawSetString("properties", properties)
 	}
 	return o.LTable
 }
@@ -267,9 +271,7 @@ func (st *state) connectProperties(c *packet.Connect) *gopher.LTable {
 	if c.RequestResponse {
 		o.flag("p_request_response_info", true)
 	}
-	if !c.RequestProblem {
-		o.flag("p_request_problem_info", false)
-	}
+	o.flag("p_request_problem_info", c.RequestProblem)
 	o.textIf(c.HasAuthMethod, "p_authentication_method", c.AuthMethod)
 	o.textIf(c.AuthData != nil, "p_authentication_data", string(c.AuthData))
 	return o.LTable

@@ -9,6 +9,7 @@ package lua
 
 import (
 	"context"
+	"crypto/cipher"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -88,14 +89,18 @@ type Options struct {
 
 // Engine has the scripts. Its methods that are named after hooks are for a hook.Registry.
 type Engine struct {
-	log    *slog.Logger
-	o      Options
-	config atomic.Pointer[Config]
-	kv     store
-	http   *http.Client
-	table  atomic.Pointer[table]
-	behind atomic.Pointer[behind]
-	count  struct{ calls, errors, refused *metrics.Counter }
+	log        *slog.Logger
+	o          Options
+	config     atomic.Pointer[Config]
+	kv         store
+	http       *http.Client
+	obfuscator cipher.AEAD
+	table      atomic.Pointer[table]
+	behind     atomic.Pointer[behind]
+	// cached is set once a script has put rights into the cache, which then decides without any hook of a script.
+	cached    atomic.Bool
+	cachedSet sync.Once
+	count     struct{ calls, errors, refused *metrics.Counter }
 	// life ends with Close, and with it the rights that a script has given to clients other than
 	// its caller.
 	life context.Context
@@ -123,8 +128,9 @@ func New(c Config, o Options) *Engine {
 	if o.Transport == nil {
 		o.Transport = http.DefaultTransport
 	}
-	e := &Engine{log: o.Logger.With("plugin", Name), o: o, http: newClient(o.Transport)}
+	e := &Engine{log: o.Logger.With("plugin", Name), o: o, http: newClient(o.Transport), obfuscator: newObfuscator()}
 	e.life, e.end = context.WithCancel(context.Background())
+	e.cached.Store(o.Rights.Len() > 0) // from before the plugin was turned off
 	e.config.Store(&c)
 	e.table.Store(&table{})
 	e.behind.Store(&behind{})
@@ -286,5 +292,19 @@ func (e *Engine) hasScript(at hook.Point) bool {
 
 // Uses implements hook.Selective.
 func (e *Engine) Uses(at hook.Point) bool {
-	return e.hasScript(at) || e.isUsedBehind(at)
+	return e.hasScript(at) || e.isUsedBehind(at) || e.cached.Load() && slices.Contains(cachePoints, at)
+}
+
+// cachePoints are the hooks at which cached rights decide or end.
+var cachePoints = []hook.Point{
+	hook.PointAuthOnPublish, hook.PointAuthOnSubscribe, hook.PointOnUnsubscribe,
+	hook.PointOnClientOffline, hook.PointOnClientGone, hook.PointOnSessionExpired,
+}
+
+// useCache returns once the host calls the plugin at cachePoints.
+func (e *Engine) useCache() {
+	e.cachedSet.Do(func() {
+		e.cached.Store(true)
+		e.o.Changed()
+	})
 }

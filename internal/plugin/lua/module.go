@@ -17,34 +17,6 @@ func (st *state) openModules(s *vm.State) {
 		s.Register(name, functions)
 	}
 	for name, load := range st.script.engine.o.Modules {
-		st.openModule(name, load)
+		s.RegisterBlocking(name, load)
 	}
-}
-
-// openModule adds a module from another package. Its functions may wait.
-func (st *state) openModule(name string, load gopher.LGFunction) {
-	L := st.L
-	L.Push(L.NewFunction(load))
-	L.Push(gopher.LString(name))
-	L.Call(1, 1)
-	t, ok := L.Get(-1).(*gopher.LTable)
-	L.Pop(1)
-	if !ok {
-		return
-	}
-	t.ForEach(func(_, v gopher.LValue) {
-		f, ok := v.(*gopher.LFunction)
-		if !ok || !f.IsG {
-			return
-		}
-		inner := f.GFunction
-		f.GFunction = func(L *gopher.LState) (n int) {
-			st.Wait(func() { n = inner(L) })
-			for i := range n {
-				st.Grow(vm.Size(L.Get(-1 - i)))
-			}
-			return n
-		}
-	})
-	L.G.Global.RawSetString(name, t)
 }

@@ -28,7 +28,7 @@ func (st *state) api() map[string]gopher.LGFunction {
 			return 1
 		},
 		"reauthorize_subscriptions": func(L *gopher.LState) int {
-			user, id := value.CheckString(L, 1), st.subscriberID(2)
+			user, id := value.OptString(L, 1, ""), st.subscriberID(2)
 			var err error
 			st.Wait(func() { err = st.sessions().Reauthorize(L.Context(), id, user) })
 			if err != nil {

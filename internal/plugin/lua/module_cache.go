@@ -2,6 +2,7 @@ package lua
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	gopher "github.com/yuin/gopher-lua"
@@ -40,7 +41,14 @@ func (st *state) insertRights(L *gopher.LState) int {
 			st.script.log.Warn("auth_cache.insert: a part of the rights cannot be used and is left out", "client", c.ID.String(), "error", err, "repeated", more)
 		}
 	}
-	st.script.engine.o.Rights.Insert(ctx, &c, rights.Entry{ACL: acl, Username: c.Username, HasUsername: hasUser, Since: time.Now()})
+	e, entry := st.script.engine, rights.Entry{ACL: acl, Username: c.Username, HasUsername: hasUser, Since: time.Now()}
+	e.useCache()
+	if !e.o.Rights.Replace(&c, entry) {
+		if ctx == e.life { // a notification has no context that ends with the connection, so the rights end with the session
+			c.Connection = nil
+		}
+		e.o.Rights.Insert(ctx, &c, entry)
+	}
 	L.Push(gopher.LTrue)
 	return 1
 }
@@ -51,12 +59,12 @@ func (st *state) aclList(argument int) []any {
 	if v == gopher.LNil || v == jsonNull {
 		return nil
 	}
-	value, err := st.toGo(v)
+	converted, err := st.toGo(v)
 	if err != nil {
 		st.L.ArgError(argument, err.Error())
 	}
-	list, ok := value.([]any)
-	if t, isTable := value.(map[string]any); !ok && (!isTable || len(t) > 0) {
+	list, ok := converted.([]any)
+	if t, isTable := converted.(map[string]any); !ok && (!isTable || len(t) > 0) {
 		st.L.ArgError(argument, `want a list of entries such as {pattern = "a/#"}`)
 	}
 	return list
@@ -89,6 +97,16 @@ func (st *state) matchPublish(L *gopher.LState) int {
 	if m.Mountpoint != nil {
 		o.text("mountpoint", *m.Mountpoint)
 	}
+	if m.Throttle != nil {
+		o.number("throttle", int(m.Throttle.Milliseconds()))
+	}
+	if properties := m.Apply(nil); properties != nil || m.MessageExpiry != nil {
+		t := st.messageProperties(properties)
+		if m.MessageExpiry != nil {
+			t.number("p_message_expiry_interval", int(*m.MessageExpiry))
+		}
+		o.RawSetString("properties", t.LTable)
+	}
 	L.Push(o.LTable)
 	return 1
 }
@@ -104,7 +122,10 @@ func (st *state) matchSubscribe(L *gopher.LState) int {
 		L.Push(gopher.LBool(r.Allowed()))
 		return 1
 	}
-	sub := m.Topics[0].Subscription
-	L.Push(st.list(st.list(gopher.LString(sub.Filter), gopher.LNumber(sub.QoS))))
+	filters := st.list()
+	for _, t := range slices.Concat(m.Topics, m.Additional) {
+		filters.Append(st.list(gopher.LString(t.Subscription.Filter), gopher.LNumber(t.Subscription.QoS)))
+	}
+	L.Push(filters)
 	return 1
 }

@@ -1,7 +1,9 @@
 package lua
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -13,10 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
-const (
-	httpTimeout = 5 * time.Second
-	maxBody     = 16 << 20 // bytes of an answer
-)
+const httpTimeout = 5 * time.Second
 
 // newClient returns the client of all scripts. It follows no redirects.
 func newClient(t http.RoundTripper) *http.Client {
@@ -38,82 +37,94 @@ func (st *state) http() map[string]gopher.LGFunction {
 		"delete": func(L *gopher.LState) int { return st.request(http.MethodDelete) },
 		"post":   func(L *gopher.LState) int { return st.request(http.MethodPost) },
 		"put":    func(L *gopher.LState) int { return st.request(http.MethodPut) },
-		"body": func(L *gopher.LState) int {
-			body, ok := L.CheckUserData(1).Value.(*httpBody)
-			if !ok {
-				L.ArgError(1, "want the ref of an answer")
-			}
-			L.Push(gopher.LString(*body))
+		"body": func(L *gopher.LState) int { // the ref of a response is its body
+			L.Push(gopher.LString(value.CheckString(L, 1)))
 			return 1
 		},
 	}
 }
 
-// httpBody is the ref of an answer. It was read with the answer, so that a script that does
-// not ask for it leaves no connection open.
-type httpBody string
-
-// Size is for the measure of a state.
-func (b *httpBody) Size() int { return len(*b) }
-
+// request makes a request and returns {status, headers, ref}, or false.
 func (st *state) request(method string) int {
 	L := st.L
-	address, body, headers := value.CheckString(L, 2), L.Get(3), L.Get(4)
-	if L.GetTop() == 3 && (method == http.MethodGet || method == http.MethodDelete) {
-		if _, isTable := body.(*gopher.LTable); isTable { // headers, without a body
-			body, headers = gopher.LNil, body
-		}
-	}
-	kind := ""
-	if form, ok := body.(*gopher.LTable); ok {
-		values := url.Values{}
-		form.ForEach(func(k, v gopher.LValue) { values.Add(value.Text(k), value.Text(v)) })
-		body, kind = gopher.LString(values.Encode()), "application/x-www-form-urlencoded"
-	}
-	request, err := http.NewRequest(method, address, strings.NewReader(gopher.LVAsString(body)))
+	request, err := newRequest(L, method)
 	if err != nil {
 		return st.noAnswer(method, err)
 	}
-	if kind != "" {
-		request.Header.Set("Content-Type", kind)
+	var status int
+	var header http.Header
+	var body string
+	st.Wait(func() { status, header, body, err = st.script.engine.fetch(request.WithContext(L.Context())) })
+	if err != nil {
+		return st.noAnswer(method, err)
+	}
+	st.Grow(len(body))
+	response := st.object(3)
+	response.number("status", status)
+	response.RawSetString("headers", st.headers(header))
+	response.text("ref", body)
+	L.Push(response.LTable)
+	return 1
+}
+
+// newRequest builds a request from the arguments pool, url, body and headers.
+func newRequest(L *gopher.LState, method string) (*http.Request, error) {
+	address, body, headers := value.CheckString(L, 2), L.Get(3), L.Get(4)
+	if L.GetTop() == 3 && (method == http.MethodGet || method == http.MethodDelete) && body.Type() == gopher.LTTable {
+		body, headers = gopher.LNil, body
+	}
+	text, contentType := "", "application/octet-stream"
+	if form, ok := body.(*gopher.LTable); ok {
+		values := url.Values{}
+		form.ForEach(func(k, v gopher.LValue) { values.Add(value.Text(k), value.Text(v)) })
+		text, contentType = values.Encode(), "application/x-www-form-urlencoded"
+	} else if value.IsText(body) {
+		text = value.Text(body)
+	}
+	request, err := http.NewRequest(method, address, strings.NewReader(text))
+	if err != nil {
+		return nil, err
+	}
+	if text != "" {
+		request.Header.Set("Content-Type", contentType)
 	}
 	if t, ok := headers.(*gopher.LTable); ok {
 		t.ForEach(func(k, v gopher.LValue) { request.Header.Set(value.Text(k), value.Text(v)) })
 	}
-	var status int
-	var header http.Header
-	var data []byte
-	st.Wait(func() { status, header, data, err = st.script.engine.fetch(request.WithContext(L.Context())) })
-	if err != nil {
-		return st.noAnswer(method, err)
-	}
-	st.Grow(len(data))
-	ref := L.NewUserData()
-	ref.Value = new(httpBody(data))
-	received := st.object(len(header))
-	for name, values := range header {
-		received.text(name, strings.Join(values, ", "))
-	}
-	answer := st.object(3)
-	answer.number("status", status)
-	answer.RawSetString("headers", received.LTable)
-	answer.RawSetString("ref", ref)
-	L.Push(answer.LTable)
-	return 1
+	request.Host = cmp.Or(request.Header.Get("Host"), request.Host) // net/http ignores the header
+	return request, nil
 }
 
-// fetch makes a request and reads the whole answer.
-func (e *Engine) fetch(r *http.Request) (status int, header http.Header, body []byte, err error) {
+// headers returns the headers of a response; of a repeated one the last. A script looks a name up as its server spells
+// it, and net/http does not keep that spelling, so the table ignores letter case.
+func (st *state) headers(header http.Header) *gopher.LTable {
+	t := st.object(len(header))
+	for name, values := range header {
+		t.text(name, values[len(values)-1])
+	}
+	meta := st.object(1)
+	meta.RawSetString("__index", st.L.NewFunction(func(L *gopher.LState) int {
+		L.Push(t.RawGetString(http.CanonicalHeaderKey(value.Text(L.Get(2)))))
+		return 1
+	}))
+	t.Metatable = meta.LTable
+	return t.LTable
+}
+
+// fetch makes a request and reads the whole response, so that no connection stays open for a script.
+func (e *Engine) fetch(r *http.Request) (status int, header http.Header, body string, err error) {
 	response, err := e.http.Do(r)
 	if err != nil {
-		return 0, nil, nil, err
+		return 0, nil, "", err
 	}
 	defer response.Body.Close()
-	body, err = io.ReadAll(io.LimitReader(response.Body, maxBody+1))
-	if err == nil && len(body) > maxBody {
-		err = errors.New("the answer has more than 16 MB")
+	var b strings.Builder
+	limit := e.config.Load().Memory / 4
+	n, err := io.Copy(&b, io.LimitReader(response.Body, limit+1))
+	if n > limit {
+		err = fmt.Errorf("the response exceeds %d bytes, a quarter of vmq_diversity.max_state_memory", limit)
 	}
-	return response.StatusCode, response.Header, body, err
+	return response.StatusCode, response.Header, b.String(), err
 }
 
 // noAnswer is false for the script and a line for the operator. An address may hold a

@@ -1,9 +1,13 @@
 package lua
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
+	"math"
+	"strconv"
 	"strings"
 
 	gopher "github.com/yuin/gopher-lua"
@@ -31,7 +35,7 @@ func (st *state) encodeJSON(L *gopher.LState) int {
 	var b strings.Builder
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
-	if e.Encode(v) != nil {
+	if e.Encode(markFloats(v)) != nil {
 		return pushNil(L)
 	}
 	st.Grow(b.Len())
@@ -39,20 +43,54 @@ func (st *state) encodeJSON(L *gopher.LState) int {
 	return 1
 }
 
+// markFloats gives each float without a fraction the form 5.0, so that it is decoded as a float again.
+func markFloats(v any) any {
+	switch v := v.(type) {
+	case float64:
+		if text := strconv.FormatFloat(v, 'f', -1, 64); math.Abs(v) < 1e21 && !strings.Contains(text, ".") {
+			return json.Number(text + ".0")
+		}
+	case []any:
+		for i := range v {
+			v[i] = markFloats(v[i])
+		}
+	case map[string]any:
+		for key := range v {
+			v[key] = markFloats(v[key])
+		}
+	}
+	return v
+}
+
 // jsonNull replaces null, which a table cannot hold, as in VerneMQ.
 const jsonNull = gopher.LString("null")
 
 func (st *state) decodeJSON(L *gopher.LState) int {
-	d := jsonDecoder{tokens: json.NewDecoder(strings.NewReader(value.CheckString(L, 1))), state: L, budget: st.Budget()}
-	v, err := d.decodeValue(0)
-	if err != nil {
-		return pushNil(L)
+	text := value.CheckString(L, 1)
+	v, err := st.decodeDocument(strings.NewReader(text))
+	if _, malformed := errors.AsType[*json.SyntaxError](err); malformed {
+		st.Grow(len(`\u0000`) * len(text))
+		v, err = st.decodeDocument(bytes.NewReader(standardizeJSON(text)))
 	}
-	if _, err := d.tokens.Token(); !errors.Is(err, io.EOF) {
+	if err != nil {
 		return pushNil(L)
 	}
 	L.Push(v)
 	return 1
+}
+
+// decodeDocument reads exactly one value.
+func (st *state) decodeDocument(r io.Reader) (gopher.LValue, error) {
+	d := jsonDecoder{tokens: json.NewDecoder(r), state: st.L, budget: st.Budget()}
+	d.tokens.UseNumber()
+	v, err := d.decodeValue(0)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := d.tokens.Token(); !errors.Is(err, io.EOF) {
+		return nil, cmp.Or(err, errJSONRest)
+	}
+	return v, nil
 }
 
 // jsonDecoder builds tables token by token, so that it can stop at the limits of the call.
@@ -70,7 +108,10 @@ const (
 	jsonKeyBytes    = 128
 )
 
-var errJSONDepth = errors.New("JSON is nested too deeply")
+var (
+	errJSONDepth = errors.New("JSON is nested too deeply")
+	errJSONRest  = errors.New("JSON has more than one value")
+)
 
 func (d *jsonDecoder) decodeValue(depth int) (gopher.LValue, error) {
 	token, err := d.tokens.Token()
@@ -83,8 +124,12 @@ func (d *jsonDecoder) decodeValue(depth int) (gopher.LValue, error) {
 	switch t := token.(type) {
 	case string:
 		return gopher.LString(t), d.budget.Spend(len(t))
-	case float64:
-		return gopher.LNumber(t), nil
+	case json.Number:
+		n, _ := value.ParseNumber(t.String()) // each number of JSON is one of Lua
+		if !n.IsInt && !strings.ContainsAny(t.String(), ".eE") {
+			d.state.RaiseError("json.decode: the integer %.40s does not fit 64 bits", t.String())
+		}
+		return n.Value(), nil
 	case bool:
 		return gopher.LBool(t), nil
 	case json.Delim:

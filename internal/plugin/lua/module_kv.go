@@ -2,13 +2,13 @@ package lua
 
 import (
 	"cmp"
-	"reflect"
 	"slices"
 	"sync"
 
 	gopher "github.com/yuin/gopher-lua"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
 )
 
 // store has the tables of the module kv, which all states and scripts share.
@@ -17,17 +17,22 @@ type store struct {
 	tables map[string]*kvTable
 }
 
-// kvTable holds values in the form of Go: those of Lua belong to a state.
+// kvTable is one table of the store.
 type kvTable struct {
 	owner *script // that made it
 	bag   bool    // a key may have several values
 	equal bool    // and equal ones among them
-	rows  map[any][]any
-	size  int
+	rows  map[gopher.LValue][]kvRow
+	size  int64 // bytes, estimated
 }
 
-// maxTable is how many bytes one table may take, roughly.
-const maxTable = 256 << 20
+// kvRow has a copy of a value, which belongs to no state and never changes.
+type kvRow struct {
+	key, value gopher.LValue
+	size       int64
+}
+
+const kvRowBytes = 128
 
 // drop removes the tables of a script.
 func (s *store) drop(owner *script) {
@@ -43,32 +48,17 @@ func (s *store) drop(owner *script) {
 func (st *state) kv() map[string]gopher.LGFunction {
 	return map[string]gopher.LGFunction{
 		"ensure_table": st.ensureTable,
-		"insert":       func(L *gopher.LState) int { return st.insertRows(false) },
-		"insert_new":   func(L *gopher.LState) int { return st.insertRows(true) },
-		"lookup": func(L *gopher.LState) int {
-			key := st.key(2)
-			var values []any
-			st.withTable(func(t *kvTable) { values = slices.Clone(t.rows[key]) })
-			out := L.CreateTable(len(values), 0)
-			for _, v := range values {
-				out.Append(st.toLua(v))
-			}
-			L.Push(out)
-			return 1
-		},
+		"insert":       func(L *gopher.LState) int { return st.insertRows(L, false) },
+		"insert_new":   func(L *gopher.LState) int { return st.insertRows(L, true) },
+		"lookup":       st.lookupRows,
 		"delete": func(L *gopher.LState) int {
-			key := st.key(2)
-			st.withTable(func(t *kvTable) {
-				for _, v := range t.rows[key] {
-					t.size -= sizeOf(key) + sizeOf(v)
-				}
-				delete(t.rows, key)
-			})
+			key := value.Key(L.CheckAny(2))
+			st.withTable(func(t *kvTable) { t.delete(key) })
 			L.Push(gopher.LTrue)
 			return 1
 		},
 		"delete_all": func(L *gopher.LState) int {
-			st.withTable(func(t *kvTable) { t.rows, t.size = map[any][]any{}, 0 })
+			st.withTable(func(t *kvTable) { t.rows, t.size = map[gopher.LValue][]kvRow{}, 0 })
 			L.Push(gopher.LTrue)
 			return 1
 		},
@@ -78,10 +68,7 @@ func (st *state) kv() map[string]gopher.LGFunction {
 // ensureTable is ensure_table{name = , type = }.
 func (st *state) ensureTable(L *gopher.LState) int {
 	options := L.CheckTable(1)
-	name := value.Text(options.RawGetString("name"))
-	if options.RawGetString("name") == gopher.LNil {
-		L.ArgError(1, "kv.ensure_table wants {name = …}")
-	}
+	name := cmp.Or(gopher.LVAsString(options.RawGetString("name")), "simple_kv")
 	kind := cmp.Or(gopher.LVAsString(options.RawGetString("type")), "set")
 	if !slices.Contains([]string{"set", "ordered_set", "bag", "duplicate_bag"}, kind) {
 		L.ArgError(1, "type is none of set, ordered_set, bag, duplicate_bag")
@@ -93,7 +80,9 @@ func (st *state) ensureTable(L *gopher.LState) int {
 		s.tables = map[string]*kvTable{}
 	}
 	if s.tables[name] == nil {
-		s.tables[name] = &kvTable{owner: st.script, bag: kind == "bag" || kind == "duplicate_bag", equal: kind == "duplicate_bag", rows: map[any][]any{}}
+		s.tables[name] = &kvTable{
+			owner: st.script, bag: kind == "bag" || kind == "duplicate_bag", equal: kind == "duplicate_bag", rows: map[gopher.LValue][]kvRow{},
+		}
 	}
 	L.Push(gopher.LTrue)
 	return 1
@@ -101,125 +90,82 @@ func (st *state) ensureTable(L *gopher.LState) int {
 
 // withTable calls f with the table that the first argument names.
 func (st *state) withTable(f func(*kvTable)) {
-	name := value.Text(st.L.CheckAny(1))
+	name := value.CheckString(st.L, 1)
 	s := &st.script.engine.kv
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	t := s.tables[name]
-	if t != nil {
-		f(t)
-	}
-	s.mu.Unlock()
 	if t == nil {
 		st.L.RaiseError("kv: there is no table %s: call kv.ensure_table{name = %q} at the top of the script", name, name)
 	}
+	f(t)
 }
 
-// key reads a key, which is a string, a number or a boolean.
-func (st *state) key(argument int) any {
-	k, err := st.toGo(st.L.CheckAny(argument))
-	switch k.(type) {
-	case string, int64, float64, bool:
-		if err == nil {
-			return k
-		}
+// copyValue returns a copy of v, or raises an error.
+func (st *state) copyValue(v gopher.LValue, budget *vm.Budget) gopher.LValue {
+	v, err := value.Copy(st.L, v, budget.Spend)
+	if err != nil {
+		st.L.RaiseError("kv: %s", err.Error())
 	}
-	st.L.ArgError(argument, "kv: want a string, a number or a boolean as key")
-	return nil
+	return v
 }
 
-// insertRows is insert(table, {key = value, …}); with onlyNew nothing is inserted if one of
-// the keys exists.
-func (st *state) insertRows(onlyNew bool) int {
-	L := st.L
-	var keys, values []any
-	var err error
+// lookupRows is lookup(table, key).
+func (st *state) lookupRows(L *gopher.LState) int {
+	key := value.Key(L.CheckAny(2))
+	var rows []kvRow
+	st.withTable(func(t *kvTable) { rows = slices.Clone(t.rows[key]) })
+	out, budget := L.CreateTable(len(rows), 0), st.Budget()
+	for _, row := range rows {
+		out.Append(st.copyValue(row.value, budget))
+	}
+	L.Push(out)
+	return 1
+}
+
+// insertRows is insert(table, {key = value, …}). With onlyNew nothing is inserted if one of the keys exists.
+func (st *state) insertRows(L *gopher.LState, onlyNew bool) int {
+	var rows []kvRow
 	budget := st.Budget()
 	L.CheckTable(2).ForEach(func(k, v gopher.LValue) {
-		key, e1 := value.ToGo(k, budget.Spend)
-		item, e2 := value.ToGo(v, budget.Spend)
-		keys, values, err = append(keys, key), append(values, item), cmp.Or(err, e1, e2)
+		if !value.IsText(k) && k.Type() != gopher.LTBool {
+			L.ArgError(2, "a key must be a string, a number or a boolean")
+		}
+		row := kvRow{key: k, value: st.copyValue(v, budget)}
+		row.size = int64(kvRowBytes + vm.Size(k) + vm.Size(row.value))
+		rows = append(rows, row)
 	})
-	if err != nil {
-		L.ArgError(2, err.Error())
-	}
-	inserted, full := true, false
+	inserted, limit := true, st.script.engine.config.Load().Memory
 	st.withTable(func(t *kvTable) {
-		if onlyNew && slices.ContainsFunc(keys, func(k any) bool { _, ok := t.rows[k]; return ok }) {
+		if onlyNew && slices.ContainsFunc(rows, func(row kvRow) bool { return t.rows[row.key] != nil }) {
 			inserted = false
 			return
 		}
-		for i, key := range keys {
-			if t.size > maxTable {
-				full = true
-				return
-			}
-			t.insert(key, values[i])
+		if t.size > limit {
+			L.RaiseError("kv: the table exceeds vmq_diversity.max_state_memory (%d MB): delete rows or raise the setting", limit>>20)
+		}
+		for _, row := range rows {
+			t.insert(row)
 		}
 	})
-	if full {
-		L.RaiseError("kv: the table is full, it has %d MB: delete what is not needed any more", maxTable>>20)
-	}
 	L.Push(gopher.LBool(inserted))
 	return 1
 }
 
-func (t *kvTable) insert(key, value any) {
-	old := t.rows[key]
-	if t.bag && !t.equal && slices.ContainsFunc(old, func(v any) bool { return reflect.DeepEqual(v, value) }) {
+func (t *kvTable) insert(row kvRow) {
+	switch {
+	case !t.bag:
+		t.delete(row.key)
+	case !t.equal && slices.ContainsFunc(t.rows[row.key], func(old kvRow) bool { return value.Equal(old.value, row.value) }):
 		return
 	}
-	t.size += sizeOf(key) + sizeOf(value)
-	if t.bag {
-		t.rows[key] = append(old, value)
-		return
-	}
-	for _, v := range old {
-		t.size -= sizeOf(key) + sizeOf(v)
-	}
-	t.rows[key] = []any{value}
+	t.size += row.size
+	t.rows[row.key] = append(t.rows[row.key], row)
 }
 
-// sizeOf returns roughly the bytes that a value takes.
-func sizeOf(v any) int {
-	n := 32
-	switch v := v.(type) {
-	case string:
-		n += len(v)
-	case []any:
-		for _, x := range v {
-			n += sizeOf(x)
-		}
-	case map[string]any:
-		for k, x := range v {
-			n += len(k) + sizeOf(x)
-		}
+func (t *kvTable) delete(key gopher.LValue) {
+	for _, row := range t.rows[key] {
+		t.size -= row.size
 	}
-	return n
-}
-
-// toLua is the opposite of toGo.
-func (st *state) toLua(v any) gopher.LValue {
-	switch v := v.(type) {
-	case string:
-		return gopher.LString(v)
-	case int64:
-		return gopher.LNumber(v)
-	case float64:
-		return gopher.LNumber(v)
-	case bool:
-		return gopher.LBool(v)
-	case []any:
-		out := st.L.CreateTable(len(v), 0)
-		for _, x := range v {
-			out.Append(st.toLua(x))
-		}
-		return out
-	case map[string]any:
-		out := st.L.CreateTable(0, len(v))
-		for k, x := range v {
-			out.RawSetString(k, st.toLua(x))
-		}
-		return out
-	}
-	return gopher.LNil
+	delete(t.rows, key)
 }

@@ -22,13 +22,3 @@ func (st *state) log() map[string]gopher.LGFunction {
 	}
 	return out
 }
-
-// obf has the functions that VerneMQ needs because it hides passwords in memory. Here a
-// hook gets them as they are.
-func (st *state) obf() map[string]gopher.LGFunction {
-	same := func(L *gopher.LState) int {
-		L.SetTop(1)
-		return 1
-	}
-	return map[string]gopher.LGFunction{"decrypt": same, "encrypt": same}
-}

@@ -1,9 +1,12 @@
 package lua
 
 import (
+	"cmp"
 	"context"
+	"embed"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"slices"
@@ -98,6 +101,7 @@ func (s *script) load() error {
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrScript, s.path, err)
 	}
+	s.warnOfUnusedHooks(p, first)
 	p.idle = make(chan *state, n)
 	first.ready(p)
 	p.idle <- first
@@ -118,13 +122,19 @@ func readFile(path string) ([]byte, error) {
 	return textfile.Decode(data), err
 }
 
+// builtin has the modules that come with VerneMQ as files, and that scripts therefore require.
+//
+//go:embed builtin
+var builtin embed.FS
+
 func (s *script) newState(p *pool, number int) (*state, error) {
 	st := &state{script: s, number: number, ctx: s.engine.life}
 	var err error
 	st.State, err = vm.New(s.path, p.source, vm.Options{
 		Memory: p.config.Memory, Timeout: p.config.Timeout, Folders: []string{p.config.Folder}, ReadFile: readFile,
-		Print: func(text string) { s.log.Info(text) },
-		Open:  st.openModules,
+		Builtin: func(name string) ([]byte, error) { return fs.ReadFile(builtin, "builtin/"+name) },
+		Print:   func(text string) { s.log.Info(text) },
+		Open:    st.openModules,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrScript, err)
@@ -141,7 +151,7 @@ func (p *pool) read(st *state) (int, error) {
 	if p.keep {
 		n = 1
 	}
-	switch v := st.Global("num_states").(type) {
+	switch v := value.Key(st.Global("num_states")).(type) {
 	case *gopher.LNilType:
 	case gopher.LNumber:
 		if n = int(v); n < 1 || n > maxStates {
@@ -151,22 +161,40 @@ func (p *pool) read(st *state) (int, error) {
 		return 0, fmt.Errorf("num_states is a %s: want a number from 1 to %d", v.Type(), maxStates)
 	}
 	hooks, ok := st.Global("hooks").(*gopher.LTable)
-	if !ok {
+	switch v := st.Global("hooks"); {
+	case v == gopher.LNil:
 		return n, nil // a script may only do something when it is loaded
+	case !ok:
+		return 0, fmt.Errorf("hooks is a %s: want a table", value.TypeName(v))
 	}
 	var err error
-	hooks.ForEach(func(key, value gopher.LValue) {
+	hooks.ForEach(func(key, f gopher.LValue) {
 		h, known := hookid.Parse(key.String())
-		switch _, isFunction := value.(*gopher.LFunction); {
+		_, isOfBroker := hook.ParsePoint(key.String())
+		switch _, isFunction := f.(*gopher.LFunction); {
+		case !known && isOfBroker:
+			st.script.log.Warn("the hook is not called for scripts, as in VerneMQ", "hook", key.String())
 		case !known:
 			err = errors.Join(err, fmt.Errorf("hooks.%.100s: there is no such hook", key.String()))
 		case !isFunction:
-			err = errors.Join(err, fmt.Errorf("hooks.%s is a %s: want a function", h, value.Type()))
+			err = errors.Join(err, fmt.Errorf("hooks.%s is a %s: want a function", h, value.TypeName(f)))
 		default:
 			p.hooks[h] = true
 		}
 	})
 	return n, err
+}
+
+// warnOfUnusedHooks logs the mistakes that VerneMQ ignores and that make a script decide less than its author expects.
+func (s *script) warnOfUnusedHooks(p *pool, st *state) {
+	for _, name := range syntax.Fields(p.source, "hooks") {
+		if h, known := hookid.Parse(name); known && !p.hooks[h] {
+			s.log.Warn("the value of a hook is nil, so the script is not called for it: check the name of the function", "hook", name)
+		}
+	}
+	if st.Global("hooks") == gopher.LNil && st.Global(hookid.AuthOnRegister.String()) != gopher.LNil {
+		s.log.Warn("the script defines auth_on_register but no global table hooks, so it is never called")
+	}
 }
 
 // ready ends the loading of a state.
@@ -359,7 +387,7 @@ func (t *times) means() []HookTime {
 		}
 		out = append(out, HookTime{Name: hookid.ID(h).String(), Mean: sum / time.Duration(len(list))})
 	}
-	slices.SortFunc(out, func(a, b HookTime) int { return compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b HookTime) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 

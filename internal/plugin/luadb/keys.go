@@ -1,7 +1,9 @@
 package luadb
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -17,8 +19,8 @@ func (d *Databases) redis() map[string]lua.LGFunction {
 		"ensure_pool": d.ensure("redis", func(s database.Settings) (closer, error) { return database.OpenRedis(s) }),
 		// cmd splits its first text at blanks, and no further one.
 		"cmd": func(l *lua.LState) int {
-			words := strings.Fields(value.CheckString(l, 2))
-			if len(words) == 0 {
+			words := strings.Split(value.CheckString(l, 2), " ") // an empty value stays an argument
+			if words[0] == "" {
 				l.ArgError(2, "want a command")
 			}
 			for i := 3; i <= l.GetTop(); i++ {
@@ -30,10 +32,14 @@ func (d *Databases) redis() map[string]lua.LGFunction {
 				l.Push(lua.LFalse)
 				return 1
 			}
-			if reply == "OK" {
-				reply = true
+			switch reply {
+			case nil:
+				l.Push(lua.LNil)
+			case "OK":
+				l.Push(lua.LTrue)
+			default:
+				l.Push(toLua(l, numbersAsText(reply), undefined))
 			}
-			l.Push(toLua(l, numbersAsText(reply)))
 			return 1
 		},
 	}
@@ -52,6 +58,16 @@ func numbersAsText(v any) any {
 	return v
 }
 
+// memcachedKey returns the second argument, or its hash if memcached does not accept it as a key. VerneMQ accepts any key.
+func memcachedKey(l *lua.LState) string {
+	const maxKey = 250
+	key := value.CheckString(l, 2)
+	if key == "" || len(key) > maxKey || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
+		return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(key)))
+	}
+	return key
+}
+
 func (d *Databases) memcached() map[string]lua.LGFunction {
 	const kind = "memcached"
 	run := func(call func(c *memcache.Client, l *lua.LState) (lua.LValue, error)) lua.LGFunction {
@@ -65,7 +81,7 @@ func (d *Databases) memcached() map[string]lua.LGFunction {
 				return err
 			})
 			if e, ok := errors.AsType[*database.Error](err); ok {
-				fail(l, kind, e)
+				d.o.Logger.Debug("a command of a script failed", "plugin", "vmq_diversity", "database", kind, "error", e)
 			}
 			l.Push(answer)
 			return 1
@@ -74,13 +90,16 @@ func (d *Databases) memcached() map[string]lua.LGFunction {
 	store := func(how func(*memcache.Client, *memcache.Item) error) lua.LGFunction {
 		return run(func(c *memcache.Client, l *lua.LState) (lua.LValue, error) {
 			v := value.CheckString(l, 3)
-			return lua.LString(v), how(c, &memcache.Item{Key: value.CheckString(l, 2), Value: []byte(v), Expiration: int32(value.OptInt(l, 4, 0))})
+			return lua.LString(v), how(c, &memcache.Item{Key: memcachedKey(l), Value: []byte(v), Expiration: int32(value.OptInt(l, 4, 0))})
 		})
 	}
 	return map[string]lua.LGFunction{
-		"ensure_pool": d.ensure(kind, func(s database.Settings) (closer, error) { return database.OpenMemcached(s), nil }),
+		"ensure_pool": d.ensure(kind, func(s database.Settings) (closer, error) {
+			d.o.Logger.Info("scripts store plain keys and values in memcached, so they do not find what VerneMQ has stored there", "plugin", "vmq_diversity")
+			return database.OpenMemcached(s), nil
+		}),
 		"get": run(func(c *memcache.Client, l *lua.LState) (lua.LValue, error) {
-			item, err := c.Get(value.CheckString(l, 2))
+			item, err := c.Get(memcachedKey(l))
 			if err != nil {
 				return nil, err
 			}
@@ -90,7 +109,7 @@ func (d *Databases) memcached() map[string]lua.LGFunction {
 		"add":     store((*memcache.Client).Add),
 		"replace": store((*memcache.Client).Replace),
 		"delete": run(func(c *memcache.Client, l *lua.LState) (lua.LValue, error) {
-			return lua.LTrue, c.Delete(value.CheckString(l, 2))
+			return lua.LTrue, c.Delete(memcachedKey(l))
 		}),
 		"flush_all": run(func(c *memcache.Client, _ *lua.LState) (lua.LValue, error) { return lua.LTrue, c.FlushAll() }),
 	}

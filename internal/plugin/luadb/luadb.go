@@ -12,6 +12,7 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
+	"github.com/mqadmin/mqadmin/internal/clienttls"
 	"github.com/mqadmin/mqadmin/internal/plugin/database"
 )
 
@@ -21,6 +22,8 @@ type Options struct {
 	// Settings returns how a kind of database is reached, for the keys that ensure_pool is not
 	// given.
 	Settings func(kind string) (database.Settings, error)
+	// TLS returns the settings for TLS, whether they are in use or not. ensure_pool can turn TLS on and replace them.
+	TLS func(kind string) clienttls.Options
 	// HashMethod returns the setting password_hash_method.
 	HashMethod func(kind string) string
 }
@@ -109,41 +112,6 @@ func pool[T closer](d *Databases, l *lua.LState, kind string) T {
 		l.RaiseError("%s: there is no pool %q: call ensure_pool at the top of the script", kind, l.Get(1).String())
 	}
 	return p
-}
-
-// settings are those of the configuration with the keys of the table over them.
-func (d *Databases) settings(kind string, t *lua.LTable) (database.Settings, error) {
-	s, err := d.o.Settings(kind)
-	text := func(key string, to *string) {
-		if v := t.RawGetString(key); v != lua.LNil {
-			*to = v.String()
-		}
-	}
-	number := func(key string, to *int) {
-		if v, ok := t.RawGetString(key).(lua.LNumber); ok {
-			*to = int(v)
-		}
-	}
-	text("host", &s.Host)
-	number("port", &s.Port)
-	text("user", &s.User)
-	text("login", &s.User)
-	text("password", &s.Password)
-	text("database", &s.Database)
-	number("size", &s.PoolSize)
-	text("auth_source", &s.Mongo.AuthSource)
-	text("srv", &s.Mongo.SRV)
-	if v, ok := t.RawGetString("ssl").(lua.LBool); ok && !bool(v) {
-		s.TLS = nil
-	}
-	s.OnChange = func(err error) {
-		if err != nil {
-			d.o.Logger.Error("a database of Lua scripts is away", "plugin", "vmq_diversity", "database", kind, "address", s.Address(), "error", err)
-			return
-		}
-		d.o.Logger.Info("a database of Lua scripts answers again", "plugin", "vmq_diversity", "database", kind, "address", s.Address())
-	}
-	return s, err
 }
 
 // fail raises an error that ends the call unless the script catches it.

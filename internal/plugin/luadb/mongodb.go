@@ -1,6 +1,9 @@
 package luadb
 
 import (
+	"cmp"
+	"fmt"
+
 	lua "github.com/yuin/gopher-lua"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/database"
@@ -26,7 +29,10 @@ func (c *cursor) take(n int) []map[string]any {
 
 func (d *Databases) mongodb() map[string]lua.LGFunction {
 	return map[string]lua.LGFunction{
-		"ensure_pool": d.ensure(mongodb, func(s database.Settings) (closer, error) { return database.OpenMongo(s) }),
+		"ensure_pool": d.ensure(mongodb, func(s database.Settings) (closer, error) {
+			s.Database = cmp.Or(s.Database, "admin") // the default of VerneMQ's driver
+			return database.OpenMongo(s)
+		}),
 		"insert": func(l *lua.LState) int {
 			given, isList := document(l, 3).([]any)
 			if !isList {
@@ -49,9 +55,9 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 				out[i] = doc
 			}
 			if isList {
-				l.Push(toLua(l, out))
+				l.Push(toLua(l, out, undefined))
 			} else {
-				l.Push(toLua(l, out[0]))
+				l.Push(toLua(l, out[0], undefined))
 			}
 			return 1
 		},
@@ -62,16 +68,16 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 			return done(l, pool[*database.Mongo](d, l, mongodb).Delete(contextOf(l), value.CheckString(l, 2), object(l, 3)))
 		},
 		"find_one": func(l *lua.LState) int {
-			doc, err := pool[*database.Mongo](d, l, mongodb).FindOne(contextOf(l), value.CheckString(l, 2), object(l, 3), projection(l))
-			if err != nil {
-				fail(l, mongodb, err)
+			docs := d.find(l, 1)
+			if len(docs) == 0 {
+				return found(l, nil, false)
 			}
-			return found(l, doc, doc != nil)
+			return found(l, docs[0], true)
 		},
 		"find": func(l *lua.LState) int {
-			docs, err := pool[*database.Mongo](d, l, mongodb).Find(contextOf(l), value.CheckString(l, 2), object(l, 3), projection(l), maxFound)
-			if err != nil {
-				fail(l, mongodb, err)
+			docs := d.find(l, maxFound+1)
+			if len(docs) > maxFound {
+				l.RaiseError("mongodb.find: more than %d documents match: use a narrower selector", maxFound)
 			}
 			u := l.NewUserData()
 			u.Value = &cursor{docs}
@@ -111,7 +117,7 @@ func cursorOf(l *lua.LState) *cursor {
 // found pushes a value, or false if there is none.
 func found(l *lua.LState, v any, ok bool) int {
 	if ok {
-		l.Push(toLua(l, v))
+		l.Push(toLua(l, v, undefined))
 	} else {
 		l.Push(lua.LFalse)
 	}
@@ -128,13 +134,7 @@ func done(l *lua.LState, err error) int {
 }
 
 // document returns an argument as MongoDB has it.
-func document(l *lua.LState, n int) any {
-	v, err := fromLua(l.Get(n), 0)
-	if err != nil {
-		l.ArgError(n, err.Error())
-	}
-	return v
-}
+func document(l *lua.LState, n int) any { return restoreIDs(fromLua(l, n)) }
 
 // object returns an argument that is a document or a selector; nil is an empty one.
 func object(l *lua.LState, n int) map[string]any {
@@ -149,8 +149,18 @@ func object(l *lua.LState, n int) map[string]any {
 	return o
 }
 
-// projection returns the projector of the options of a find.
-func projection(l *lua.LState) map[string]any {
-	p, _ := object(l, 4)["projector"].(map[string]any)
-	return p
+// find returns at most limit documents for the arguments pool, collection, selector and {projector = , skip = }.
+func (d *Databases) find(l *lua.LState, limit int) []map[string]any {
+	options := object(l, 4)
+	projector, _ := options["projector"].(map[string]any)
+	n, _ := options["skip"].(int64)
+	skip := int(max(0, min(n, maxFound)))
+	if n > maxFound {
+		l.ArgError(4, fmt.Sprintf("skip exceeds the limit of %d", maxFound))
+	}
+	docs, err := pool[*database.Mongo](d, l, mongodb).Find(contextOf(l), value.CheckString(l, 2), object(l, 3), projector, skip+limit)
+	if err != nil {
+		fail(l, mongodb, err)
+	}
+	return docs[min(skip, len(docs)):]
 }

@@ -2,6 +2,8 @@ package luadb
 
 import (
 	"errors"
+	"slices"
+	"unicode/utf8"
 
 	lua "github.com/yuin/gopher-lua"
 
@@ -12,9 +14,9 @@ import (
 // sql has the functions of the modules for tables.
 func (d *Databases) sql(kind string, open func(database.Settings) (*database.SQL, error)) map[string]lua.LGFunction {
 	isMySQL := kind == "mysql" || kind == "mysql2"
-	null := lua.LString("null")
+	missing := null
 	if kind == "mysql" {
-		null = "undefined"
+		missing = undefined
 	}
 	return map[string]lua.LGFunction{
 		"ensure_pool": d.ensure(kind, func(s database.Settings) (closer, error) { return open(s) }),
@@ -28,10 +30,7 @@ func (d *Databases) sql(kind string, open func(database.Settings) (*database.SQL
 		},
 		"execute": func(l *lua.LState) int {
 			db := pool[*database.SQL](d, l, kind)
-			args := make([]any, 0, l.GetTop())
-			for i := 3; i <= l.GetTop(); i++ {
-				args = append(args, argument(l.Get(i)))
-			}
+			args := statementArguments(l, isMySQL)
 			r, err := db.Execute(contextOf(l), value.CheckString(l, 2), args...)
 			switch e, ok := errors.AsType[*database.Error](err); {
 			case err == nil:
@@ -42,40 +41,43 @@ func (d *Databases) sql(kind string, open func(database.Settings) (*database.SQL
 			default:
 				fail(l, kind, err)
 			}
-			if len(r.Columns) == 0 {
-				l.Push(lua.LBool(isMySQL || r.Changed > 0))
-				return 1
+			switch {
+			case isMySQL && len(r.Columns) == 0:
+				l.Push(lua.LTrue)
+			case slices.Contains([]string{"INSERT", "UPDATE", "DELETE"}, r.Command): // also with RETURNING, as in VerneMQ
+				l.Push(lua.LBool(r.Changed > 0))
+			default:
+				l.Push(rowsToLua(l, r, missing))
 			}
-			rows := l.CreateTable(len(r.Rows), 0)
-			for _, values := range r.Rows {
-				row := l.CreateTable(0, len(values))
-				for i, v := range values {
-					if v == nil {
-						row.RawSetString(r.Columns[i], null)
-					} else {
-						row.RawSetString(r.Columns[i], toLua(l, v))
-					}
-				}
-				rows.Append(row)
-			}
-			l.Push(rows)
 			return 1
 		},
 	}
 }
 
-// argument turns a value of a script into one for a statement.
-func argument(v lua.LValue) any {
-	switch v := v.(type) {
-	case *lua.LNilType:
-		return nil
-	case lua.LBool:
-		return bool(v)
-	case lua.LNumber:
-		if v == lua.LNumber(int64(v)) {
-			return int64(v)
+func rowsToLua(l *lua.LState, r *database.Result, missing lua.LString) *lua.LTable {
+	rows := l.CreateTable(len(r.Rows), 0)
+	for _, values := range r.Rows {
+		row := l.CreateTable(0, len(values))
+		for i, v := range values {
+			row.RawSetString(r.Columns[i], toLua(l, v, missing))
 		}
-		return float64(v)
+		rows.Append(row)
 	}
-	return v.String()
+	return rows
+}
+
+// statementArguments returns the arguments of execute that follow the statement.
+func statementArguments(l *lua.LState, isMySQL bool) []any {
+	var args []any
+	for i := 3; i <= l.GetTop(); i++ {
+		if l.Get(i).Type() == lua.LTTable {
+			l.ArgError(i, "a table cannot be a parameter of a statement: pass its items, or use json.encode")
+		}
+		v := fromLua(l, i)
+		if s, ok := v.(string); ok && isMySQL && !utf8.ValidString(s) { // as a string the server would read it as UTF-8
+			v = []byte(s)
+		}
+		args = append(args, v)
+	}
+	return args
 }

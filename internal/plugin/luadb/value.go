@@ -1,34 +1,54 @@
 package luadb
 
 import (
+	"errors"
 	"fmt"
+	"math"
+	"strconv"
 	"strings"
 	"time"
 
 	lua "github.com/yuin/gopher-lua"
 	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // objectID begins the text that stands for an id of MongoDB; its twelve bytes follow.
 const objectID = "vmq-objid"
 
-// toLua turns a value of a database into one for scripts.
-func toLua(l *lua.LState, v any) lua.LValue {
+// A table cannot hold nil, so scripts get a missing value as one of these strings. Which one depends on VerneMQ's driver
+// for the database.
+const (
+	null      = lua.LString("null")
+	undefined = lua.LString("undefined")
+)
+
+// toLua converts a value of a database for scripts. missing replaces nil.
+func toLua(l *lua.LState, v any, missing lua.LString) lua.LValue {
 	switch v := v.(type) {
-	case nil:
-		return lua.LNil
+	case nil, bson.Undefined:
+		return missing
 	case string:
 		return lua.LString(v)
 	case bool:
 		return lua.LBool(v)
 	case int64:
-		return lua.LNumber(v)
+		return value.Int(v)
+	case uint64:
+		if v > math.MaxInt64 { // Lua has no such integer
+			return lua.LString(strconv.FormatUint(v, 10))
+		}
+		return value.Int(int64(v))
+	case float32:
+		f, _ := strconv.ParseFloat(fmt.Sprint(v), 64) // 0.1, not 0.10000000149
+		return value.Float(f)
 	case float64:
-		return lua.LNumber(v)
+		return value.Float(v)
 	case bson.ObjectID:
 		return lua.LString(objectID + string(v[:]))
 	case bson.DateTime:
-		return lua.LNumber(v) // milliseconds since 1970
+		return value.Int(int64(v)) // milliseconds since 1970
 	case bson.Binary:
 		return lua.LString(v.Data)
 	case time.Time:
@@ -36,55 +56,54 @@ func toLua(l *lua.LState, v any) lua.LValue {
 	case []any:
 		t := l.CreateTable(len(v), 0)
 		for _, item := range v {
-			t.Append(toLua(l, item))
+			t.Append(toLua(l, item, missing))
 		}
 		return t
 	case map[string]any:
 		t := l.CreateTable(0, len(v))
 		for k, item := range v {
-			t.RawSetString(k, toLua(l, item))
+			t.RawSetString(k, toLua(l, item, missing))
 		}
 		return t
 	}
 	return lua.LString(fmt.Sprint(v))
 }
 
-// maxDepth bounds tables within tables: a script can put one into itself.
-const maxDepth = 100
+// maxArgument bounds the bytes of a converted argument. It is MongoDB's limit for one message.
+const maxArgument = 48 << 20
 
-// fromLua turns a value of a script into one for MongoDB. A table with a first element is a
-// list, every other one an object.
-func fromLua(v lua.LValue, depth int) (any, error) {
-	t, ok := v.(*lua.LTable)
-	if !ok {
-		if s, isText := v.(lua.LString); isText {
-			if id, isID := strings.CutPrefix(string(s), objectID); isID && len(id) == 12 {
-				return bson.ObjectID([]byte(id)), nil
-			}
-			return string(s), nil
+var errArgumentSize = errors.New("the value exceeds the limit of 48 MB")
+
+// fromLua returns argument n as value.ToGo converts it, or raises an error.
+func fromLua(l *lua.LState, n int) any {
+	size := 0
+	v, err := value.ToGo(l.Get(n), func(bytes int) error {
+		if size += bytes; size > maxArgument {
+			return errArgumentSize
 		}
-		return argument(v), nil
-	}
-	if depth == maxDepth {
-		return nil, fmt.Errorf("a table has more than %d levels", maxDepth)
-	}
-	if t.Len() > 0 {
-		list := make([]any, t.Len())
-		for i := range list {
-			var err error
-			if list[i], err = fromLua(t.RawGetInt(i+1), depth+1); err != nil {
-				return nil, err
-			}
-		}
-		return list, nil
-	}
-	object, failed := map[string]any{}, error(nil)
-	t.ForEach(func(k, v lua.LValue) {
-		item, err := fromLua(v, depth+1)
-		if err != nil {
-			failed = err
-		}
-		object[k.String()] = item
+		return nil
 	})
-	return object, failed
+	if err != nil {
+		l.ArgError(n, err.Error())
+	}
+	return v
+}
+
+// restoreIDs replaces the strings that stand for ids of MongoDB.
+func restoreIDs(v any) any {
+	switch v := v.(type) {
+	case string:
+		if id, ok := strings.CutPrefix(v, objectID); ok && len(id) == len(bson.ObjectID{}) {
+			return bson.ObjectID([]byte(id))
+		}
+	case []any:
+		for i := range v {
+			v[i] = restoreIDs(v[i])
+		}
+	case map[string]any:
+		for key := range v {
+			v[key] = restoreIDs(v[key])
+		}
+	}
+	return v
 }

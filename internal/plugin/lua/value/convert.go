@@ -9,6 +9,10 @@ import (
 // MaxNesting is the deepest level of tables within tables that is converted.
 const MaxNesting = 100
 
+var errTooDeep = fmt.Errorf("a table is nested deeper than %d levels: does it contain itself?", MaxNesting)
+
+func errCannotLeave(v lua.LValue) error { return fmt.Errorf("a %s cannot leave the script", v.Type()) }
+
 // Estimates of the memory that converted values take, in bytes.
 const (
 	itemBytes = 48
@@ -38,16 +42,20 @@ func toGo(v lua.LValue, spend func(int) error, depth int) (any, error) {
 		return nil, nil //nolint:nilnil // nil is the value
 	case *lua.LTable:
 		if depth == MaxNesting {
-			return nil, fmt.Errorf("a table is nested deeper than %d levels: does it contain itself?", MaxNesting)
+			return nil, errTooDeep
 		}
 		return tableToGo(v, spend, depth+1)
 	}
-	return nil, fmt.Errorf("a %s cannot leave the script", v.Type())
+	return nil, errCannotLeave(v)
+}
+
+func countEntries(t *lua.LTable) (n int) {
+	t.ForEach(func(_, _ lua.LValue) { n++ })
+	return n
 }
 
 func tableToGo(t *lua.LTable, spend func(int) error, depth int) (any, error) {
-	entries := 0
-	t.ForEach(func(_, _ lua.LValue) { entries++ })
+	entries := countEntries(t)
 	err := spend(itemBytes * (entries + 1))
 	if err != nil {
 		return nil, err

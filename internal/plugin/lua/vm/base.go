@@ -61,6 +61,29 @@ func (s *State) Register(name string, functions map[string]lua.LGFunction) *lua.
 	return t
 }
 
+// RegisterBlocking makes a module of the table that load pushes. Its functions may wait: L.Context ends with the call.
+func (s *State) RegisterBlocking(name string, load lua.LGFunction) {
+	t, ok := callFunction(s.L, s.L.NewFunction(load), lua.LString(name)).(*lua.LTable)
+	if !ok {
+		return
+	}
+	t.ForEach(func(_, v lua.LValue) {
+		f, ok := v.(*lua.LFunction)
+		if !ok || !f.IsG {
+			return
+		}
+		inner := f.GFunction
+		f.GFunction = func(L *lua.LState) (n int) {
+			s.Wait(func() { n = inner(L) })
+			for i := range n {
+				s.Grow(Size(L.Get(-1 - i)))
+			}
+			return n
+		}
+	})
+	s.L.G.Global.RawSetString(name, t)
+}
+
 func (s *State) register(t *lua.LTable, functions map[string]lua.LGFunction) {
 	for name, f := range functions {
 		t.RawSetString(name, s.L.NewFunction(f))

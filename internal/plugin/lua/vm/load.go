@@ -81,6 +81,7 @@ func (s *State) openPackage() {
 	for _, name := range []string{"string", "table", "math", "os", "io", "utf8", "bit32"} {
 		loaded.RawSetString(name, s.Global(name))
 	}
+	loaded.RawSetString("_G", s.L.G.Global)
 	patterns := make([]string, len(s.options.Folders))
 	for i, folder := range s.options.Folders {
 		patterns[i] = filepath.Join(folder, "?.lua")
@@ -144,7 +145,7 @@ func (s *State) find(pkg *lua.LTable, name string) *lua.LFunction {
 	for pattern := range strings.SplitSeq(lua.LVAsString(pkg.RawGetString("path")), ";") {
 		for _, file := range []string{name, strings.ReplaceAll(name, ".", "/")} {
 			path := strings.ReplaceAll(pattern, "?", file)
-			if f := s.module(path); f != nil {
+			if f := s.module(path, s.options.ReadFile); f != nil {
 				return f
 			}
 			tried = append(tried, path)
@@ -153,15 +154,20 @@ func (s *State) find(pkg *lua.LTable, name string) *lua.LFunction {
 			}
 		}
 	}
+	if s.options.Builtin != nil {
+		if f := s.module(strings.ReplaceAll(name, ".", "/")+".lua", s.options.Builtin); f != nil {
+			return f
+		}
+	}
 	s.L.RaiseError("module '%s' not found: there is no %s", name, strings.Join(tried, ", no "))
 	return nil
 }
 
 // module returns the function of a file, nil if there is none. Code is read once for a state.
-func (s *State) module(path string) *lua.LFunction {
+func (s *State) module(path string, read func(string) ([]byte, error)) *lua.LFunction {
 	proto := s.code.files[path]
 	if proto == nil {
-		data, err := s.options.ReadFile(path)
+		data, err := read(path)
 		if os.IsNotExist(err) || path == "" {
 			return nil
 		}

@@ -41,6 +41,8 @@ type Options struct {
 	Folders []string
 	// ReadFile reads scripts and what they open.
 	ReadFile func(path string) ([]byte, error)
+	// Builtin reads a module that require finds in no folder, such as "auth/auth_commons.lua". It may be nil.
+	Builtin func(name string) ([]byte, error)
 	// Print gets what print and io.write say.
 	Print func(text string)
 	// Open adds modules to the globals.
