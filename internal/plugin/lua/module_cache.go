@@ -28,12 +28,8 @@ func (st *state) insertRights(L *gopher.LState) int {
 		ID:       message.SessionID{Mountpoint: value.CheckString(L, 1), ClientID: value.CheckString(L, 2)},
 		Username: string(user), HasUsername: hasUser, Version: packet.V5,
 	}
-	ctx := st.script.engine.life
 	if st.client != nil {
 		c.Version = st.client.Version
-		if st.client.ID == c.ID { // then they end with the connection
-			c.Connection, ctx = st.client.Connection, st.ctx
-		}
 	}
 	acl, err := rights.Parse(st.aclList(4), st.aclList(5), c.Version)
 	if err != nil {
@@ -41,16 +37,35 @@ func (st *state) insertRights(L *gopher.LState) int {
 			st.script.log.Warn("auth_cache.insert: a part of the rights cannot be used and is left out", "client", c.ID.String(), "error", err, "repeated", more)
 		}
 	}
-	e, entry := st.script.engine, rights.Entry{ACL: acl, Username: c.Username, HasUsername: hasUser, Since: time.Now()}
-	e.useCache()
-	if !e.o.Rights.Replace(&c, entry) {
-		if ctx == e.life { // a notification has no context that ends with the connection, so the rights end with the session
-			c.Connection = nil
-		}
-		e.o.Rights.Insert(ctx, &c, entry)
-	}
+	st.cacheRights(c, rights.Entry{ACL: acl, Username: c.Username, HasUsername: hasUser, Since: time.Now()})
 	L.Push(gopher.LTrue)
 	return 1
+}
+
+// cacheRights stores the rights of a session. Those of the calling client end with its connection, and all others when
+// their session goes offline.
+func (st *state) cacheRights(c hook.Client, entry rights.Entry) {
+	e := st.script.engine
+	e.useCache()
+	if st.client != nil && st.client.Connection != nil {
+		// Also if the ids differ: the script may move the client to c.ID with the modifier subscriber_id. The end of the
+		// connection that the client then takes over must not remove the new rights.
+		own := c
+		own.Connection = st.client.Connection
+		isBound := e.o.Rights.Replace(&own, entry)
+		if !isBound && st.ctx != e.life && (st.isLogin || st.client.ID == c.ID) { // the context of a notification outlives the connection
+			e.o.Rights.Insert(st.ctx, &own, entry)
+			isBound = true
+		}
+		if isBound && st.client.ID == c.ID {
+			return
+		}
+	}
+	ctx := e.life
+	if st.client != nil && st.client.Connection == nil && st.client.ID == c.ID {
+		ctx = st.ctx // a call without a connection, such as a publish over HTTP
+	}
+	e.o.Rights.Insert(ctx, &c, entry)
 }
 
 // aclList reads an ACL; nil, an empty table and JSON's null have no entries.

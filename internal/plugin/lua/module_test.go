@@ -84,6 +84,21 @@ func TestCachedRightsWithoutHooks(t *testing.T) {
 	}
 }
 
+// TestCachedRightsSurviveTakeover has a script that moves its clients to a mountpoint, as scripts for several tenants do.
+func TestCachedRightsSurviveTakeover(t *testing.T) {
+	p := start(t, Options{}, writeScript(t, "tenants.lua", `hooks = {auth_on_register = function(r)
+			auth_cache.insert("tenant", r.client_id, r.username, {{pattern = r.username}}, {})
+			return {subscriber_id = {mountpoint = "tenant", client_id = r.client_id}}
+		end}`))
+	former, later := client("c", "ann", 4), client("c", "bob", 4)
+	p.connect(&former, "")
+	p.connect(&later, "")
+	_, ofOther := p.publish(former, "bob", "")
+	p.chain.OnClientGone(former.ID)
+	_, own := p.publish(later, "bob", "")
+	want(t, ofOther+"|"+own, "|bob")
+}
+
 func TestFileReplacesBuiltinModule(t *testing.T) {
 	path := writeScript(t, "login.lua", `assert(require "auth/auth_commons" == "edited")`)
 	folder := filepath.Join(filepath.Dir(path), "auth")

@@ -65,8 +65,9 @@ type state struct {
 	number    int // from 1
 	functions [hookid.Count]*gopher.LFunction
 	// The call under way: its client, for auth_cache.
-	ctx    context.Context
-	client *hook.Client
+	ctx     context.Context
+	client  *hook.Client
+	isLogin bool
 }
 
 const (
@@ -255,6 +256,7 @@ func (s *script) call(ctx context.Context, h hookid.ID, client *hook.Client, arg
 		return nil
 	}
 	if err == nil {
+		st.isLogin = h == hookid.AuthOnRegister || h == hookid.AuthOnRegister5
 		err = s.run(ctx, p, st, client, func() error {
 			return st.Call(ctx, timeout, st.functions[h], argument(st), func(v gopher.LValue) error { return read(st, v) })
 		})
