@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,6 +24,8 @@ const (
 	updateEvery  = 100 * time.Millisecond
 	trimEvery    = time.Second
 	barrierLimit = 5 * time.Second
+	// replaceVoterAfter is how long a voter may be silent before a non-voter takes its place.
+	replaceVoterAfter = 5 * time.Second
 )
 
 // memberProgress is the state of one member as the leader sees it: its lease, and how much of the
@@ -141,6 +144,9 @@ func (l *leadership) updateMembers() {
 	}
 	l.mu.Unlock()
 	if l.addMu.TryLock() {
+		if l.demoteSilentVoter(servers) {
+			servers = l.node.servers()
+		}
 		members, voters := l.store.committed(), len(l.node.voters())
 		for _, sv := range servers {
 			if l.updateServer(sv, members, voters < MaxVoters) {
@@ -154,6 +160,41 @@ func (l *leadership) updateMembers() {
 	l.mu.Unlock()
 }
 
+// demoteSilentVoter takes the vote from a silent member if all seats are taken and a non-voter is ready
+// for one. updateServer then promotes the non-voter. In this order there are never more than MaxVoters, even
+// if the leader fails in between.
+func (l *leadership) demoteSilentVoter(servers []server) (demoted bool) {
+	var silent *server
+	voters, hasCandidate, now := 0, false, time.Now()
+	l.mu.Lock()
+	for _, sv := range servers {
+		pr := l.progress[sv.node]
+		if sv.Suffrage != raft.Voter {
+			hasCandidate = hasCandidate || l.isCaughtUp(pr, now)
+			continue
+		}
+		if voters++; pr != nil && now.Sub(pr.reportedAt) > replaceVoterAfter {
+			silent = &sv
+		}
+	}
+	l.mu.Unlock()
+	if voters < MaxVoters || silent == nil || !hasCandidate {
+		return false
+	}
+	if err := l.node.awaitFuture(l.node.raft.DemoteVoter(silent.ID, 0, barrierLimit)); err != nil {
+		l.store.log.Warn("a silent voter could not be replaced", "member", silent.node, "error", err)
+		return false
+	}
+	l.node.raft.Barrier(0) // see updateServer
+	l.store.log.Warn("a voter does not answer; a non-voter takes its place", "member", silent.node)
+	return true
+}
+
+// isCaughtUp reports whether a member may become a voter. pr is nil for this node. The caller holds mu.
+func (l *leadership) isCaughtUp(pr *memberProgress, now time.Time) bool {
+	return pr != nil && pr.requested && pr.applied >= l.caughtUpIndex && pr.validUntil.After(now)
+}
+
 // updateServer corrects the address of one member, and promotes it if it may and has caught up. It removes a
 // node whose join was not completed: the node has proposed no command, and has been silent for
 // Config.JoinTimeout. After a restart such a node is in its former cluster.
@@ -165,9 +206,13 @@ func (l *leadership) updateServer(sv server, members *state.View, mayVote bool) 
 	} else if isMember && m.Address != "" {
 		addr = raft.ServerAddress(m.Address)
 	}
+	if addr != sv.Address && slices.ContainsFunc(l.node.servers(), func(o server) bool { return o.Address == addr && o.node != id }) {
+		// Members have swapped addresses, and Raft refuses an address twice. The cluster port also dials by id.
+		addr = raft.ServerAddress(id.String())
+	}
 	l.mu.Lock()
 	pr := l.progress[id] // nil for this node
-	caughtUp := pr != nil && pr.requested && pr.applied >= l.caughtUpIndex && pr.validUntil.After(now)
+	caughtUp := l.isCaughtUp(pr, now)
 	isSilent := pr != nil && now.Sub(pr.reportedAt) > l.store.cfg.JoinTimeout
 	l.mu.Unlock()
 	promote := sv.Suffrage != raft.Voter && caughtUp && mayVote
