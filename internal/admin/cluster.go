@@ -52,9 +52,10 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 		},
 	}
 	var wg sync.WaitGroup
-	for _, m := range resp.GetMembers() {
+	spools := make([]map[string]int64, len(resp.GetMembers())) // of each member, by the name of the receiver
+	for i, m := range resp.GetMembers() {
 		self := m.GetNode() == resp.GetNode()
-		if !self && (!m.GetRunning() || c.s.cfg.Peers == nil) {
+		if !self && (!m.GetRunning() || m.GetDiverged() || c.s.cfg.Peers == nil) {
 			continue
 		}
 		wg.Go(func() {
@@ -65,6 +66,7 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 				}
 				return
 			}
+			spools[i] = a.value.GetSpooledBytes()
 			m.Sessions, m.Queued = new(a.value.GetNumOnline()+a.value.GetNumOffline()), new(a.value.GetNumQueued())
 			m.Applied, m.Cordoned, m.Ready = new(a.value.GetApplied()), a.value.GetCordoned(), new(a.value.GetReady())
 			if a.value.GetStartedAt() != nil { // the member's own start time is more accurate
@@ -78,6 +80,9 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 		newest = max(newest, m.GetApplied())
 	}
 	for _, m := range resp.GetMembers() {
+		for _, spool := range spools {
+			m.SpooledBytes += spool[m.GetNode()]
+		}
 		if m.Applied != nil {
 			m.Lag = new(newest - m.GetApplied())
 		}

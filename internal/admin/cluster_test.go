@@ -33,6 +33,33 @@ func TestMembersTellSinceWhenTheyRun(t *testing.T) {
 	}
 }
 
+// spooling is a node with messages for n3 on its disk.
+type spooling struct {
+	Node
+	bytes int64
+}
+
+func (s spooling) Status() *pb.GetNodeStatusResponse {
+	return &pb.GetNodeStatusResponse{SpooledBytes: map[string]int64{"n3": s.bytes}}
+}
+
+func TestSpoolsOfAllMembersAreSummed(t *testing.T) {
+	nodes := &fake{cluster: func() *pb.ShowClusterResponse {
+		return &pb.ShowClusterResponse{Node: "n1", Members: []*pb.Member{{Node: "n1", Running: true}, {Node: "n2", Running: true}, {Node: "n3"}}}
+	}}
+	n2 := start(t, nodes, func(c *Config) { c.Node = spooling{c.Node, 20} }, as(memberID))
+	conn := start(t, nodes, func(c *Config) { c.Node, c.Peers = spooling{c.Node, 100}, fakePeers{"n2": n2} }, as(adminID))
+	resp, err := pb.NewClusterServiceClient(conn).ShowCluster(t.Context(), &pb.ShowClusterRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []int64{0, 0, 120} {
+		if m := resp.GetMembers()[i]; m.GetSpooledBytes() != want {
+			t.Errorf("%d bytes wait for %s, want %d", m.GetSpooledBytes(), m.GetNode(), want)
+		}
+	}
+}
+
 // A member runs if it answers: the link to one that hangs is up for a while.
 func TestWhoDoesNotAnswerDoesNotRun(t *testing.T) {
 	nodes := &fake{cluster: func() *pb.ShowClusterResponse {

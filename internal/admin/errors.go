@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -107,6 +108,9 @@ func toStatus(err error) error {
 		e = classify(err)
 	}
 	if e == nil { // a status from elsewhere, of a peer for instance
+		if isOutdated(err) && strings.HasPrefix(status.Convert(err).Message(), "unknown ") { // gRPC's text names only a service
+			return status.Error(codes.Unimplemented, "the member that has to answer runs a version that is too old for this command; upgrade it first")
+		}
 		return err
 	}
 	code, ok := reasonCodes[e.Reason]

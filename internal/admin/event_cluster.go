@@ -152,7 +152,7 @@ func (w *eventWatch) note(t memberReport) error {
 		delete(w.running, t.node)
 		if (t.err != nil || w.request.GetFollow()) && !w.missing[t.node] {
 			w.missing[t.node] = true
-			return w.send(&pb.WatchEventsResponse{MissingNode: t.node})
+			return w.send(&pb.WatchEventsResponse{MissingNode: t.node, Outdated: isOutdated(t.err)})
 		}
 	case t.resp.GetLive():
 		delete(w.opening, t.node)

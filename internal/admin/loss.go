@@ -24,6 +24,7 @@ type Losses interface {
 	Topics(since time.Duration) loss.Report
 	// Client returns those of one client, in Total.
 	Client(id message.SessionID, since time.Duration) loss.Report
+	Disks(since time.Duration) []loss.Disk
 }
 
 type lossService struct {
@@ -95,6 +96,9 @@ func (v lossService) local(req *pb.ShowLossesRequest, since time.Duration) (*pb.
 	}
 	total := rowToProto(&r.Total)
 	resp := &pb.ShowLossesResponse{Total: total.GetMessages(), Since: timestamppb.New(r.From)}
+	for _, d := range v.s.cfg.Losses.Disks(since) {
+		resp.LostDisks = append(resp.LostDisks, &pb.LostDisk{Node: d.Node, Sessions: uint64(d.Sessions), Time: timestamppb.New(d.At)})
+	}
 	switch req.GetBy() {
 	case pb.LossKey_LOSS_KEY_CLIENT, pb.LossKey_LOSS_KEY_TOPIC:
 		resp.Others = total
@@ -162,10 +166,15 @@ type lossSum struct {
 func (s *lossSum) add(a answer[*pb.ShowLossesResponse]) {
 	if a.err != nil {
 		s.response.MissingNodes = append(s.response.MissingNodes, a.node)
+		if isOutdated(a.err) {
+			s.response.OutdatedNodes = append(s.response.OutdatedNodes, a.node)
+		}
 		return
 	}
 	r := s.response
 	r.Total += a.value.GetTotal()
+	r.LostDisks = append(r.LostDisks, a.value.GetLostDisks()...)
+	slices.SortFunc(r.LostDisks, func(a, b *pb.LostDisk) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
 	if t := a.value.GetSince(); r.Since == nil || t.AsTime().Before(r.Since.AsTime()) {
 		r.Since = t
 	}

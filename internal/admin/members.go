@@ -48,6 +48,9 @@ func (a answer[T]) unreachable() bool {
 	return c == codes.Unavailable || c == codes.DeadlineExceeded
 }
 
+// isOutdated reports whether a member has answered that its version does not have a call.
+func isOutdated(err error) bool { return status.Code(err) == codes.Unimplemented }
+
 // members runs one question on the members of a target.
 type members[T any] struct {
 	s      *Server

@@ -30,6 +30,7 @@ func TestLossesOfAllMembers(t *testing.T) {
 	here.Add(lossOf("b", loss.Expired, 4))
 	there.Add(lossOf("a", loss.Expired, 2))
 	there.Add(lossOf("c", loss.QueueFull, 1))
+	there.AddDisk("n4", 7)
 	n2 := start(t, &fake{}, func(c *Config) { c.Losses = there }, as(memberID))
 	n3 := start(t, &fake{}, nil, as(memberID)) // an older version
 	conn := start(t, &fake{}, func(c *Config) { c.Losses, c.Peers = here, fakePeers{"n2": n2, "n3": n3} }, as(adminID))
@@ -54,8 +55,11 @@ func TestLossesOfAllMembers(t *testing.T) {
 	if d := cmp.Diff([]string{"a queue_full=3 expired=2 5", "b expired=4 4", " queue_full=1 1"}, rows); d != "" || resp.GetTotal() != 10 {
 		t.Errorf("of %d: %s", resp.GetTotal(), d)
 	}
-	if d := cmp.Diff([]string{"n3"}, resp.GetMissingNodes()); d != "" {
+	if d := cmp.Diff([]string{"n3"}, resp.GetMissingNodes()) + cmp.Diff([]string{"n3"}, resp.GetOutdatedNodes()); d != "" {
 		t.Error(d)
+	}
+	if disks := resp.GetLostDisks(); len(disks) != 1 || disks[0].GetNode() != "n4" || disks[0].GetSessions() != 7 {
+		t.Errorf("lost disks: %v", disks)
 	}
 	for _, c := range []struct {
 		req  *pb.ShowLossesRequest

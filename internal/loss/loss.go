@@ -108,6 +108,7 @@ type Ledger struct {
 	all     series
 	clients table
 	topics  table
+	disks   []Disk
 	quarter uint32 // when the tables were last thinned out
 }
 

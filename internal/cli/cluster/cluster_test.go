@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/clitest"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
+	"github.com/mqadmin/mqadmin/internal/meta"
 )
 
 func TestShow(t *testing.T) {
@@ -20,7 +21,7 @@ func TestShow(t *testing.T) {
 		return &pb.ShowClusterResponse{Node: "n1", Members: []*pb.Member{
 			{Node: "n1", Running: true, Role: pb.MemberRole_MEMBER_ROLE_LEADER, Applied: new(uint64(9)), Lag: new(uint64(0)), Cordoned: true},
 			{Node: "n2", Role: pb.MemberRole_MEMBER_ROLE_NON_VOTER, Diverged: true, Cordoned: true},
-			{Node: "n3"},
+			{Node: "n3", SpooledBytes: 4096},
 		}}, nil
 	}}
 	for _, format := range output.Formats() {
@@ -30,7 +31,8 @@ func TestShow(t *testing.T) {
 			t.Fatal(err)
 		}
 		clitest.Golden(t, "show."+format, out.String())
-		if stderr.String() != "warning: n1 sees no majority of the members; it serves alone as the allow_*_during_netsplit settings permit\n" {
+		if stderr.String() != "4096 bytes of messages wait for n3 on the other members, until it is back or removed\n"+
+			"warning: n1 sees no majority of the members; it serves alone as the allow_*_during_netsplit settings permit\n" {
 			t.Errorf("stderr %q", stderr)
 		}
 	}
@@ -160,5 +162,18 @@ func TestNodeNamesAreCompleted(t *testing.T) {
 	}})
 	if d := cmp.Diff([]string{"n1", "n2"}, f.NodeNames()(t.Context())); d != "" {
 		t.Error(d)
+	}
+}
+
+// Non-voters are a problem only while a seat is free.
+func TestCheckAcceptsNonVotersOfLargeCluster(t *testing.T) {
+	for voters, isWell := range map[int]bool{meta.MaxVoters - 1: false, meta.MaxVoters: true} {
+		resp := &pb.ShowClusterResponse{HasQuorum: true, Members: []*pb.Member{{Node: "extra", Running: true, Role: pb.MemberRole_MEMBER_ROLE_NON_VOTER}}}
+		for range voters {
+			resp.Members = append(resp.Members, &pb.Member{Running: true, Role: pb.MemberRole_MEMBER_ROLE_VOTER})
+		}
+		if why := trouble(resp); (why == "") != isWell {
+			t.Errorf("with %d voters: %q", voters, why)
+		}
 	}
 }

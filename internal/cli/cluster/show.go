@@ -26,8 +26,9 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 		Long: "One row per member, ordered by name. Running means that it answers; State says if it takes no clients (not ready,\n" +
 			"cordoned) or has diverged. Sessions counts those that it owns; Since is when it started, or when it went away.\n" +
 			"With --wide: Applied is the last change of the shared metadata that the member has made its own, Lag how many it\n" +
-			"misses; Queued counts waiting messages.\n\n" +
-			"For scripts, all is well when there is a majority and every member runs, takes clients, votes and has not diverged:\n" +
+			"misses; Queued counts waiting messages, Spooled the bytes that wait for it on the disks of the others.\n\n" +
+			"For scripts, all is well when there is a majority, every member runs, takes clients and has not diverged, and all\n" +
+			"members vote (five of them in a larger cluster).\n" +
 			"--check exits with 8 when it is not, --wait-ready waits for it as long as --timeout, and then exits with 8.",
 		Example: "  mqadmin cluster show\n  mqadmin cluster show --check --format json\n  mqadmin cluster show --wait-ready --timeout 60s",
 		Args:    kv.NoWords,
@@ -41,7 +42,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	cmd.Flags().BoolVar(&o.check, "check", false, "exit with 8 unless all is well, see above")
 	cmd.Flags().BoolVar(&o.wait, "wait-ready", false, "wait until all is well, as long as --timeout")
 	command.MarkReading(cmd)
-	command.MarkWide(cmd, "Applied", "Lag", "Version", "Address", "Queued")
+	command.MarkWide(cmd, "Applied", "Lag", "Version", "Address", "Queued", "Spooled")
 	return cmd
 }
 
@@ -55,16 +56,21 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	if err != nil {
 		return err
 	}
-	t := f.Table("Node", "Running", "Role", "Applied", "Lag", "Version", "Address", "State", "Sessions", "Queued", "Since")
+	t := f.Table("Node", "Running", "Role", "Applied", "Lag", "Version", "Address", "State", "Sessions", "Queued", "Since", "Spooled")
 	for _, m := range resp.GetMembers() {
 		err := t.Row(m.GetNode(), m.GetRunning(), roleName(m.GetRole()), output.Value(m.Applied), output.Value(m.Lag),
-			m.GetVersion(), m.GetAddress(), state(m), output.Value(m.Sessions), output.Value(m.Queued), output.Time(m.GetSince()))
+			m.GetVersion(), m.GetAddress(), state(m), output.Value(m.Sessions), output.Value(m.Queued), output.Time(m.GetSince()), m.GetSpooledBytes())
 		if err != nil {
 			return err
 		}
 	}
 	if err := t.Close(); err != nil {
 		return err
+	}
+	for _, m := range resp.GetMembers() {
+		if !m.GetRunning() && m.GetSpooledBytes() > 0 {
+			f.Note("%d bytes of messages wait for %s on the other members, until it is back or removed", m.GetSpooledBytes(), m.GetNode())
+		}
 	}
 	givenUp := false
 	for _, p := range resp.GetParted() {
@@ -125,6 +131,9 @@ func over(ctx context.Context) bool {
 	return ctx.Err() != nil || ok && !time.Now().Before(end)
 }
 
+// maxVoters is the number of members that vote in a large cluster. Further members are non-voters by design.
+const maxVoters = 5
+
 // trouble returns the problem for the exit code, "" without one.
 func trouble(resp *pb.ShowClusterResponse) string {
 	if slices.ContainsFunc(resp.GetParted(), func(p *pb.PartedNode) bool { return p.GetNode() == resp.GetNode() }) {
@@ -132,6 +141,12 @@ func trouble(resp *pb.ShowClusterResponse) string {
 	}
 	if !resp.GetHasQuorum() {
 		return resp.GetNode() + " sees no majority of the members"
+	}
+	voters := 0
+	for _, m := range resp.GetMembers() {
+		if m.GetRole() != pb.MemberRole_MEMBER_ROLE_NON_VOTER {
+			voters++
+		}
 	}
 	var away []string
 	for _, m := range resp.GetMembers() {
@@ -144,7 +159,7 @@ func trouble(resp *pb.ShowClusterResponse) string {
 			away = append(away, m.GetNode()+" is cordoned: it takes no new clients")
 		case m.GetDiverged():
 			away = append(away, m.GetNode()+" has diverged")
-		case m.GetRole() == pb.MemberRole_MEMBER_ROLE_NON_VOTER:
+		case m.GetRole() == pb.MemberRole_MEMBER_ROLE_NON_VOTER && voters < maxVoters:
 			away = append(away, m.GetNode()+" does not vote yet")
 		}
 	}

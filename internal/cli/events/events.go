@@ -153,7 +153,7 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 		return err
 	}
 	var t *output.Table // begun with the first answer, so that an error leaves stdout empty
-	var missing []string
+	var missing command.Missing
 	isEmpty := true
 	for {
 		r, err := stream.Recv()
@@ -171,10 +171,12 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 			err = nil
 		case r.GetLost() > 0:
 			f.Note("warning: %d events are missing here: they came faster than they were read", r.GetLost())
+		case r.GetOutdated() && req.GetFollow():
+			f.Note("warning: the events of %s are missing until it is upgraded", r.GetMissingNode())
 		case r.GetMissingNode() != "" && req.GetFollow():
 			f.Note("warning: the events of %s are missing until it can be reached", r.GetMissingNode())
 		case r.GetMissingNode() != "":
-			missing = append(missing, r.GetMissingNode())
+			missing.Add(r.GetMissingNode(), r.GetOutdated())
 		case r.GetEvent() != nil:
 			isEmpty = false
 			err = write(f, t, r.GetEvent())
@@ -189,10 +191,7 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 	if isEmpty && !req.GetFollow() {
 		f.Note("the members remember no such event")
 	}
-	if len(missing) > 0 {
-		return command.Partial("no answer from %s", strings.Join(missing, ", "))
-	}
-	return nil
+	return missing.Err()
 }
 
 // columns are those of machines.

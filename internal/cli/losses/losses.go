@@ -106,13 +106,44 @@ func show(ctx context.Context, f *command.Factory, req *pb.ShowLossesRequest) er
 			return err
 		}
 	}
-	if err := f.CloseTable(t, "no message was lost since "+resp.GetSince().AsTime().UTC().Format(time.RFC3339)); err != nil {
+	disks, empty := resp.GetLostDisks(), "no message was lost since "
+	if len(disks) > 0 {
+		empty = "no loss was counted since "
+	}
+	if len(disks) > 0 && req.GetBy() == pb.LossKey_LOSS_KEY_REASON && req.GetClientId() == "" {
+		if err := t.Row(diskRow(f, disks)...); err != nil {
+			return err
+		}
+	}
+	if err := f.CloseTable(t, empty+resp.GetSince().AsTime().UTC().Format(time.RFC3339)); err != nil {
 		return err
 	}
-	if missing := resp.GetMissingNodes(); len(missing) > 0 {
-		return command.Partial("no answer from %s", strings.Join(missing, ", "))
+	for _, d := range disks {
+		f.Note("warning: the messages that were queued on %s were lost with its disk: %s", d.GetNode(), describeUnknown(d.GetSessions()))
 	}
-	return nil
+	var missing command.Missing
+	missing.AddAll(resp.GetMissingNodes(), resp.GetOutdatedNodes())
+	return missing.Err()
+}
+
+// diskRow returns the row of the reason disk_lost. In machine-readable formats it has no number of messages.
+func diskRow(f *command.Factory, disks []*pb.LostDisk) []any {
+	cells := []any{"disk_lost", nil, output.Time(disks[len(disks)-1].GetTime())}
+	if f.OutputFormat() == output.Human {
+		var sessions uint64
+		for _, d := range disks {
+			sessions += d.GetSessions()
+		}
+		cells[1] = describeUnknown(sessions)
+	}
+	return cells
+}
+
+func describeUnknown(sessions uint64) string {
+	if sessions == 1 {
+		return "unknown number, 1 session"
+	}
+	return fmt.Sprintf("unknown number, %d sessions", sessions)
 }
 
 func columns(by pb.LossKey) []string {

@@ -1,6 +1,7 @@
 package losses
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -42,5 +43,23 @@ func TestOutput(t *testing.T) {
 		if req.GetBy() != keys[by] || req.GetSince().AsDuration() != 10*time.Minute || req.GetLimit() != 7 || req.GetLocalOnly() {
 			t.Errorf("%v", req)
 		}
+	}
+}
+
+func TestLostDiskAndOutdatedMember(t *testing.T) {
+	f, stdout, stderr := clitest.Factory(t, &clitest.API{WatchingAPI: clitest.WatchingAPI{
+		ShowLossesFunc: func(*pb.ShowLossesRequest) (*pb.ShowLossesResponse, error) {
+			return &pb.ShowLossesResponse{
+				LostDisks:    []*pb.LostDisk{{Node: "dead@h", Sessions: 1500, Time: timestamppb.Now()}},
+				MissingNodes: []string{"down@h", "old@h"}, OutdatedNodes: []string{"old@h"},
+			}, nil
+		},
+	}})
+	e := command.Explain(t.Context(), clitest.Execute(t, newShow(f, nil)), "mqadmin", "")
+	if e.Code != command.ExitPartial || e.Message != "no answer from down@h; the version of old@h is too old for this command" {
+		t.Errorf("%+v", e)
+	}
+	if !strings.Contains(stdout.String(), "| disk_lost | unknown number, 1500 sessions |") || !strings.Contains(stderr.String(), "dead@h") {
+		t.Errorf("stdout %q, stderr %q", stdout, stderr)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -49,7 +48,7 @@ func newInspect(f *command.Factory, runF func(context.Context, *inspection) erro
 type inspection struct {
 	clientID, mountpoint string
 	parts                []part
-	missing              []string // members without an answer about losses or events
+	missing              command.Missing // members without an answer about losses or events
 }
 
 // part is one of the tables.
@@ -69,7 +68,7 @@ func (i *inspection) run(ctx context.Context, f *command.Factory) error {
 	if err != nil {
 		return err
 	}
-	i.parts, i.missing = nil, nil // --watch repeats it
+	i.parts, i.missing = nil, command.Missing{} // --watch repeats it
 	for _, read := range []func(context.Context, grpc.ClientConnInterface) (part, error){
 		i.session, i.subscriptions, i.messages, i.losses, i.events,
 	} {
@@ -85,11 +84,7 @@ func (i *inspection) run(ctx context.Context, f *command.Factory) error {
 	if err := i.print(f); err != nil {
 		return err
 	}
-	if len(i.missing) > 0 {
-		slices.Sort(i.missing)
-		return command.Partial("no answer from %s", strings.Join(slices.Compact(i.missing), ", "))
-	}
-	return nil
+	return i.missing.Err()
 }
 
 func (i *inspection) print(f *command.Factory) error {
@@ -198,7 +193,7 @@ func (i *inspection) losses(ctx context.Context, conn grpc.ClientConnInterface) 
 	for _, l := range resp.GetLosses() {
 		p.Rows = append(p.Rows, []any{l.GetReason(), l.GetMessages()})
 	}
-	i.missing = append(i.missing, resp.GetMissingNodes()...)
+	i.missing.AddAll(resp.GetMissingNodes(), resp.GetOutdatedNodes())
 	return p, err
 }
 
@@ -211,7 +206,7 @@ func (i *inspection) events(ctx context.Context, conn grpc.ClientConnInterface) 
 			break
 		}
 		if resp.GetMissingNode() != "" {
-			i.missing = append(i.missing, resp.GetMissingNode())
+			i.missing.Add(resp.GetMissingNode(), resp.GetOutdated())
 		}
 		if resp.GetEvent() != nil {
 			e := resp.GetEvent()

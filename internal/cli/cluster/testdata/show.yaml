@@ -9,6 +9,7 @@
   Sessions: null
   Queued: null
   Since: null
+  Spooled: 0
 - Node: n2
   Running: false
   Role: non-voter
@@ -20,6 +21,7 @@
   Sessions: null
   Queued: null
   Since: null
+  Spooled: 0
 - Node: n3
   Running: false
   Role: null
@@ -31,3 +33,4 @@
   Sessions: null
   Queued: null
   Since: null
+  Spooled: 4096

@@ -1,0 +1,43 @@
+package command
+
+import (
+	"slices"
+	"strings"
+)
+
+// Missing lists the members whose part of an answer is missing.
+type Missing struct{ silent, outdated []string }
+
+// Add adds a member. isOutdated: it has answered that its version does not have the call.
+func (m *Missing) Add(node string, isOutdated bool) {
+	if isOutdated {
+		m.outdated = append(m.outdated, node)
+	} else {
+		m.silent = append(m.silent, node)
+	}
+}
+
+// AddAll adds members, of which some are outdated.
+func (m *Missing) AddAll(nodes, outdated []string) {
+	for _, node := range nodes {
+		m.Add(node, slices.Contains(outdated, node))
+	}
+}
+
+// Err returns the failure for a partial answer, or nil if no member is missing.
+func (m *Missing) Err() error {
+	var reasons []string
+	list := func(nodes []string) string {
+		return strings.Join(slices.Compact(slices.Sorted(slices.Values(nodes))), ", ")
+	}
+	if len(m.silent) > 0 {
+		reasons = append(reasons, "no answer from "+list(m.silent))
+	}
+	if len(m.outdated) > 0 {
+		reasons = append(reasons, "the version of "+list(m.outdated)+" is too old for this command")
+	}
+	if len(reasons) == 0 {
+		return nil
+	}
+	return Partial("%s", strings.Join(reasons, "; "))
+}
