@@ -50,10 +50,14 @@ func (a *actor) abort() {
 	_, _ = a.dial(func(n *simulation.Node) (bool, error) { return false, a.Abort(n) })
 }
 
-// move chooses the node for the next connection.
+// move chooses the node for the next connection. It prefers nodes with a fault, which may refuse the client.
 func (a *actor) move() {
-	if !a.stays {
-		a.node = a.w.anyNode(a.rng)
+	if a.stays {
+		return
+	}
+	a.node = a.w.anyNode(a.rng)
+	if troubled := a.w.timeline.troubledNodes(); a.rng.IntN(3) == 0 && len(troubled) > 0 {
+		a.node = troubled[a.w.c.Number(len(troubled))]
 	}
 }
 
@@ -189,7 +193,7 @@ func (s *subscriber) run() {
 	for !s.w.over() {
 		if s.sleeps {
 			s.Drop()
-			s.wait(between(s.rng, 5*time.Second, 40*time.Second))
+			s.wait(between(s.rng, 3*time.Second, pick(s.rng, 8*time.Second, 40*time.Second)))
 			s.move()
 		}
 		if s.ensureConnected() != nil {

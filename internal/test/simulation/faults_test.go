@@ -69,6 +69,11 @@ func (w *workload) injectFault(s step, rng *rand.Rand) {
 	case faultIsolate:
 		w.cutLinks(s, way, one, hostNames(rest))
 	case faultCutLink:
+		if i := slices.Index(rest, w.c.Leader()); rng.IntN(3) > 0 && i >= 0 { // the links of the leader matter most
+			rest = rest[i:]
+		} else if n == w.c.Leader() {
+			one, rest = rest[:1], one
+		}
 		w.cutLinks(s, way, one, hostNames(rest[:1]))
 	case faultSplit:
 		half := (len(rest) - 1) / 2

@@ -156,9 +156,9 @@ func drawSteps(rng *rand.Rand, count, nodes int, kinds []stepKind) []step {
 		switch n := rng.IntN(20); {
 		case n < 4:
 			s.lasts = between(rng, 0, time.Second)
-		case n < 13:
+		case n < 12:
 			s.lasts = between(rng, time.Second, 9*time.Second)
-		case n < 18:
+		case n < 17:
 			s.lasts = between(rng, 9*time.Second, 22*time.Second)
 		default: // longer than a session remembers messages for deduplication
 			s.lasts = between(rng, 32*time.Second, 45*time.Second)

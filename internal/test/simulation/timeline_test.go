@@ -80,6 +80,16 @@ func (t *timeline) has(from, to time.Time, match func(span) bool) bool {
 // isCalm reports whether nothing disturbed the cluster during an interval.
 func (t *timeline) isCalm(from, to time.Time) bool { return len(t.during(from, to)) == 0 }
 
+// troubledNodes returns the nodes that run but are separated from others now.
+func (t *timeline) troubledNodes() (nodes []*simulation.Node) {
+	for _, s := range t.during(time.Now(), time.Now()) {
+		if s.to.IsZero() && s.separates() {
+			nodes = append(nodes, s.nodes...)
+		}
+	}
+	return nodes
+}
+
 // calmBefore returns the latest moment, at or before the given one, at which the cluster was calm.
 func (t *timeline) calmBefore(at time.Time) time.Time {
 	for !t.isCalm(at, at) {

@@ -46,20 +46,29 @@ type device struct {
 func (d *device) topic() string { return "w/" + d.ID }
 func (d *device) will() string  { return d.ID + ":offline" }
 
-// runDevices starts one device after the other while faults begin.
-func (w *workload) runDevices() {
+// startDevices lets devices connect at random moments, and to the node of each step shortly before it.
+func (w *workload) startDevices() {
 	rng := w.source(1)
-	for i := 0; time.Since(w.began) < busyTime; i++ {
+	start := func(after time.Duration, node int) {
+		i := len(w.devices)
 		d := &device{actor: w.newActor(fmt.Sprintf("dev%02d", i), 1000+i, rng.IntN(3) > 0)}
-		d.fate = pick(rng, deviceDisconnects, deviceVanishes, deviceVanishes, deviceReturns, deviceReturns, deviceTakesOver)
+		d.fate = pick(rng, deviceDisconnects, deviceVanishes, deviceVanishes, deviceVanishes, deviceReturns, deviceReturns, deviceTakesOver)
 		if d.Durable && rng.IntN(2) == 0 {
 			d.Version, d.delay = 5, pick(rng, time.Second, 8*time.Second)
 		}
-		w.mu.Lock()
 		w.devices = append(w.devices, d)
-		w.mu.Unlock()
-		w.wg.Go(d.run)
-		pause(rng, 3*time.Second)
+		w.wg.Go(func() {
+			time.Sleep(after)
+			d.node = w.target(step{node: node}, d.rng)
+			d.run()
+		})
+	}
+	for range 6 {
+		start(between(rng, 0, busyTime), rng.IntN(w.plan.nodes))
+	}
+	for _, s := range slices.Concat(w.plan.faults, w.plan.actions) {
+		start(s.at-between(rng, 0, time.Second), s.node)
+		start(s.at-between(rng, 0, time.Second), s.node)
 	}
 }
 
@@ -181,13 +190,16 @@ func (k *checker) isWillDue(d *device) bool {
 // known if nothing else disturbed the cluster, and a watcher on another node was there to see it.
 func (k *checker) measureLateness(d *device) time.Duration {
 	p := &k.w.plan
-	spans := k.w.timeline.during(d.began, d.ended)
+	relevant := func(until time.Time) []span {
+		return slices.DeleteFunc(k.w.timeline.during(d.began, until), func(s span) bool { return s.is(faultTear, faultClockStep) })
+	}
+	spans := relevant(d.ended)
 	if d.fate != deviceVanishes || len(spans) != 1 || p.nodes < 3 || p.limitsQueues() || p.detectsSlowly() {
 		return 0
 	}
 	death := spans[0]
 	deadline := death.from.Add(willDeadline + d.delay)
-	if !death.is(faultKill, faultPowerOff) || !death.affects(d.first) || death.from.Before(d.began) || len(k.w.timeline.during(d.began, deadline)) > 1 {
+	if !death.is(faultKill, faultPowerOff, actionRemoveDead, actionReplaceDead) || !death.affects(d.first) || death.from.Before(d.began) || len(relevant(deadline)) > 1 {
 		return 0
 	}
 	var arrivals []time.Time
@@ -199,5 +211,5 @@ func (k *checker) measureLateness(d *device) time.Duration {
 	if len(arrivals) == 0 {
 		return 0
 	}
-	return slices.MinFunc(arrivals, time.Time.Compare).Sub(deadline.Add(willMargin))
+	return slices.MinFunc(arrivals, time.Time.Compare).Sub(deadline)
 }

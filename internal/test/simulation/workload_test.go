@@ -22,10 +22,10 @@ type workload struct {
 	wg       sync.WaitGroup
 	pubs     []*publisher
 	subs     []*subscriber
-
-	mu       sync.Mutex // guards the fields below
 	devices  []*device
-	findings []finding // failures of the cluster that end the run early
+
+	mu       sync.Mutex // guards findings
+	findings []finding  // failures of the cluster that end the run early
 }
 
 func newWorkload(c *simulation.Cluster, p plan) *workload {
@@ -156,7 +156,7 @@ func (w *workload) run() {
 	for _, p := range w.pubs {
 		w.wg.Go(p.run)
 	}
-	w.wg.Go(w.runDevices)
+	w.startDevices()
 	w.wg.Go(w.supervise)
 	w.disturb()
 	w.wg.Wait()
