@@ -84,8 +84,9 @@ bench: ## Measure the broker beside mosquitto, mochi and nats-server (docs/perfo
 microbench: ## Run the benchmarks of every package
 	$(GO) test -run '^$$' -bench . -benchmem ./internal/...
 
-chaos: ## Kill the broker 50 times (KILLS), a cluster's nodes 20 times for each fault (RUNS), cut the disk 3000 times (SEEDS); write docs/reliability.md
-	$(GO) test -count=1 -v -timeout 90m ./internal/test/chaos -kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),10000) -write $(VERSION)
+chaos: ## Kill the broker 50 times (KILLS), a cluster's nodes 20 times for each fault (RUNS), cut links and upgrade a cluster in network namespaces 3 times (LAB_RUNS), cut the disk 3000 times (SEEDS); write docs/reliability.md
+	$(GO) test -count=1 -v -timeout 90m ./internal/test/chaos -kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),10000) \
+		-lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -write $(VERSION)
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/session -seeds $(or $(SEEDS),3000)
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/msgstore -seeds $(or $(SEEDS),3000)
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
@@ -19,7 +20,8 @@ type publisher struct {
 	version  byte
 	qos      byte
 	window   int
-	most     int // messages in total; 0 sends until stop is set
+	most     int           // messages in total; 0 sends until stop is set
+	interval time.Duration // between two messages; 0 sends as fast as they are answered
 	h        *history
 	progress func()
 
@@ -108,6 +110,7 @@ func (p *publisher) session(c *conn) (done bool, err error) {
 }
 
 func (p *publisher) publish(c *conn) {
+	time.Sleep(p.interval)
 	for p.last++; p.last == 0 || slices.ContainsFunc(p.open, func(s *sending) bool { return s.pid == p.last }); p.last++ {
 	}
 	s := &sending{pid: p.last, n: p.sent()}
@@ -160,6 +163,9 @@ type subscriber struct {
 	version  byte
 	h        *history
 	progress func()
+	// mayForget: the broker may answer session present = 0, as it does when two former nodes of the session
+	// cannot be asked. QoS 2 messages that were in flight may then arrive twice.
+	mayForget bool
 	// connected gets one value for the first connection of run.
 	connected chan struct{}
 	dials     atomic.Int32 // connections of run so far
@@ -168,12 +174,14 @@ type subscriber struct {
 	have map[uint16]bool
 	got  map[string][]string // payloads by topic, in the order of arrival
 	n    int
+	// repeatable has the payloads that had arrived when the client last had to forget its session.
+	repeatable map[string]bool
 }
 
 func newSubscriber(id string, version byte, h *history, progress func(), addrs ...string) *subscriber {
 	return &subscriber{
 		id: id, addrs: addrs, filter: "k/#", version: version, h: h, progress: progress, connected: make(chan struct{}, 1),
-		have: map[uint16]bool{}, got: map[string][]string{},
+		have: map[uint16]bool{}, got: map[string][]string{}, repeatable: map[string]bool{},
 	}
 }
 
@@ -203,11 +211,14 @@ func (s *subscriber) subscribe(ctx context.Context) error {
 func (s *subscriber) run(ctx context.Context, limit int) error {
 	for end := 0; ; {
 		c, present, _ := s.addrs.dial(ctx, s.id, s.version)
-		if ctx.Err() != nil {
-			return nil //nolint:nilerr // that ended the attempt
+		if c == nil {
+			return nil // ctx has ended the attempt
+		}
+		if !present && !s.mayForget {
+			return fmt.Errorf("%s: session present is 0", s.id)
 		}
 		if !present {
-			return fmt.Errorf("%s: session present is 0", s.id)
+			s.forget()
 		}
 		s.h.add("%s is connected to %s", s.id, s.addrs[0])
 		s.dials.Add(1)
@@ -226,6 +237,26 @@ func (s *subscriber) run(ctx context.Context, limit int) error {
 			return err
 		}
 	}
+}
+
+// forget discards the state of the session [MQTT-3.2.2-5].
+func (s *subscriber) forget() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.h.add("%s is told that it has no session", s.id)
+	clear(s.have)
+	for _, payloads := range s.got {
+		for _, m := range payloads {
+			s.repeatable[m] = true
+		}
+	}
+}
+
+// mayRepeat reports whether a message had arrived before the client was told to forget its session.
+func (s *subscriber) mayRepeat(payload string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.repeatable[payload]
 }
 
 // receive takes packets until the connection ends or, with end > 0, so many

@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"context"
-	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -24,7 +23,7 @@ type fault struct {
 
 // outcome is the result of a fault.
 type outcome struct {
-	Runs, Faults, Sent, Acked, Lost, Twice, Refused, Disordered int
+	Runs, Faults, Sent, Acked, Lost, Twice, Refused, Disordered, Forgotten int
 	// Slowest is the longest time from CONNECT to the last message that waited.
 	Slowest time.Duration
 	Wrong   string // the first broken promise
@@ -37,6 +36,7 @@ func (o *outcome) add(p outcome) {
 	o.Acked += p.Acked
 	o.Lost += p.Lost
 	o.Twice += p.Twice
+	o.Forgotten += p.Forgotten
 	o.Refused += p.Refused
 	o.Disordered += p.Disordered
 	o.Slowest = max(o.Slowest, p.Slowest)
@@ -59,11 +59,7 @@ func faults() []fault {
 // expects that nothing acknowledged is lost.
 func TestFaults(t *testing.T) {
 	skipRace(t)
-	s := *seed
-	if s == 0 {
-		s = rand.Uint64()
-	}
-	t.Logf("seed %d, %d runs", s, *runs)
+	s := chooseSeed(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(*runs*len(faults()))*patience)
 	defer cancel()
 	r := newRing(ctx, t, s, 3)

@@ -1,7 +1,9 @@
 package chaos
 
 import (
+	"cmp"
 	"flag"
+	"math/rand/v2"
 	"os"
 	"testing"
 
@@ -13,7 +15,22 @@ var (
 	runs       = flag.Int("runs", 2, "how often each fault is injected into a cluster")
 	subscribes = flag.Int("subscribes", 150, "SUBSCRIBEs of each kind that are followed by a PUBLISH on another node")
 	write      = flag.String("write", "", "write the tables of docs/reliability.md, for this version")
+	labRuns    = flag.Int("lab-runs", 0, "how often each network fault is injected, and the rolling upgrade is made, in network namespaces")
+	oldBin     = flag.String("old-bin", "", "directory with the programs of the former release; without it they are built from git")
 	seed       = flag.Uint64("seed", 0, "of the random moments; 0 draws one")
 )
+
+// chooseSeed returns the flag -seed, or a random one.
+func chooseSeed(t *testing.T) uint64 {
+	s := cmp.Or(*seed, rand.Uint64())
+	t.Logf("seed %d", s)
+	return s
+}
+
+// servesAlone are the settings that let a node continue without a majority.
+var servesAlone = []string{
+	"allow_register_during_netsplit = on", "allow_publish_during_netsplit = on",
+	"allow_subscribe_during_netsplit = on", "allow_unsubscribe_during_netsplit = on",
+}
 
 func TestMain(m *testing.M) { os.Exit(clustertest.Main(m)) }

@@ -95,6 +95,49 @@ func faultTable(results map[string]outcome) table {
 	return b
 }
 
+// networkFault is a fault that needs network namespaces.
+type networkFault string
+
+const (
+	cutLink    networkFault = "a link of the leader is cut"
+	cutOneWay  networkFault = "a link of the leader is cut in one direction"
+	pauseNode  networkFault = "a node is paused with SIGSTOP"
+	packetLoss networkFault = "5 % of all packets are lost"
+
+	upgradeRow = "3 nodes: a rolling upgrade with one rollback"
+)
+
+var (
+	networkFaults = []networkFault{cutLink, cutOneWay, pauseNode, packetLoss}
+	labSizes      = []int{2, 3, 5}
+	labColumns    = []string{"situation", "runs", "sent", "acked", "lost", "QoS 2 twice", "again after session present = 0", "refused", "out of order"}
+)
+
+func (f networkFault) rowName(nodes int) string { return fmt.Sprintf("%d nodes: %s", nodes, f) }
+
+func labRow(name string, o outcome) []string {
+	row := []string{name}
+	for _, n := range []int{o.Runs, o.Sent, o.Acked, o.Lost, o.Twice, o.Forgotten, o.Refused, o.Disordered} {
+		row = append(row, fmt.Sprint(n))
+	}
+	return row
+}
+
+// networkTable has a row for each size of cluster and each network fault.
+func networkTable(results map[string]outcome) table {
+	b := table{name: "network", columns: labColumns}
+	for _, size := range labSizes {
+		for _, f := range networkFaults {
+			b.rows = append(b.rows, labRow(f.rowName(size), results[f.rowName(size)]))
+		}
+	}
+	return b
+}
+
+func upgradeTable(o outcome) table {
+	return table{name: "upgrade", columns: labColumns, rows: [][]string{labRow(upgradeRow, o)}}
+}
+
 // TestDocument: the tables of the document have the rows and columns that a run
 // would write now.
 func TestDocument(t *testing.T) {

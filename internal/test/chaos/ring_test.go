@@ -36,13 +36,21 @@ func skipRace(t *testing.T) {
 
 func newRing(ctx context.Context, t *testing.T, seed uint64, nodes int, settings ...string) *ring {
 	t.Helper()
+	configs := make([]clustertest.Config, nodes)
+	for i := range configs {
+		configs[i] = clustertest.Config{Bin: clustertest.Bin(), Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: settings}
+	}
+	return formRing(ctx, t, seed, configs)
+}
+
+// formRing starts brokers with unlimited queues in directories of the test, and joins them.
+func formRing(ctx context.Context, t *testing.T, seed uint64, configs []clustertest.Config) *ring {
+	t.Helper()
 	r := &ring{t: t, h: &history{start: time.Now()}, rng: rand.New(rand.NewPCG(seed, 0))}
-	for i := range nodes {
-		name := fmt.Sprintf("n%d", i+1)
-		n, err := clustertest.New(clustertest.Config{
-			Bin: clustertest.Bin(), Dir: filepath.Join(t.TempDir(), name), Name: name + "@127.0.0.1",
-			Settings: append([]string{"max_offline_messages = -1", "max_online_messages = -1"}, settings...),
-		})
+	for i, config := range configs {
+		config.Dir = filepath.Join(t.TempDir(), fmt.Sprint("n", i+1))
+		config.Settings = append([]string{"max_offline_messages = -1", "max_online_messages = -1"}, config.Settings...)
+		n, err := clustertest.New(config)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -239,6 +247,7 @@ func (f *traffic) count() (o outcome) {
 			}
 			v := judge(p, group...)
 			o.Lost, o.Twice, o.Disordered = o.Lost+v.lost, o.Twice+v.twice, o.Disordered+v.disordered
+			o.Forgotten += v.forgotten
 			if v.wrong != "" && o.Wrong == "" {
 				o.Wrong = v.wrong + "\nwhat happened to it:\n" + f.h.about(v.about)
 			}

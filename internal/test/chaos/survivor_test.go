@@ -3,7 +3,6 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"strings"
 	"testing"
@@ -36,15 +35,10 @@ type pair struct {
 // that the other one has acknowledged is lost, and its clients stay connected.
 func TestLostMajority(t *testing.T) {
 	skipRace(t)
-	s := *seed
-	if s == 0 {
-		s = rand.Uint64()
-	}
-	t.Logf("seed %d, %d runs", s, *runs)
+	s := chooseSeed(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(*runs*len(losses())+1)*patience)
 	defer cancel()
-	r := newRing(ctx, t, s, 2, "allow_register_during_netsplit = on", "allow_publish_during_netsplit = on",
-		"allow_subscribe_during_netsplit = on", "allow_unsubscribe_during_netsplit = on")
+	r := newRing(ctx, t, s, 2, servesAlone...)
 	results := map[string]outcome{}
 	for _, l := range losses() {
 		var sum outcome

@@ -8,6 +8,8 @@ import (
 // verdict is the difference between acknowledged and received messages.
 type verdict struct {
 	lost, twice, disordered int
+	// forgotten counts QoS 2 messages that came again after session present = 0.
+	forgotten int
 	// wrong describes the first difference that breaks a promise, about names
 	// the message, as the history has it.
 	wrong, about string
@@ -30,6 +32,8 @@ func judge(p *publisher, group ...*subscriber) (v verdict) {
 			case !ok:
 				v.note(m, "%s got %q, which nobody sent", s.id, m)
 				continue
+			case seen[n] > 0 && p.qos == 2 && s.mayRepeat(m):
+				v.forgotten++
 			case seen[n] > 0 && p.qos == 2:
 				v.twice++
 				v.note(m, "%s got %q twice", s.id, m)

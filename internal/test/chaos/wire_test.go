@@ -44,7 +44,7 @@ func (h *history) about(words ...string) string {
 		for _, w := range words {
 			ok = ok && strings.Contains(l, w)
 		}
-		if ok || strings.Contains(l, "KILL") || strings.Contains(l, "serves") {
+		if ok || strings.Contains(l, "KILL") || strings.Contains(l, "FAULT") || strings.Contains(l, "serves") {
 			out = append(out, l)
 		}
 	}
@@ -93,6 +93,7 @@ func connect(ctx context.Context, addr string, connect *packet.Connect) (*conn, 
 		return nil, false, err
 	}
 	c := &conn{nc: nc, version: version, dec: packet.Decoder{Version: version, Client: true}, chunk: make([]byte, 16<<10)}
+	defer context.AfterFunc(ctx, func() { nc.Close() })() // a broker that is paused does not answer
 	err = c.send(connect)
 	var p packet.Packet
 	if err == nil {
@@ -120,6 +121,9 @@ func (c *conn) recv() (packet.Packet, error) {
 		p, n, err := c.dec.Decode(c.buf)
 		if err != nil {
 			return nil, err
+		}
+		if d, ok := p.(*packet.Disconnect); ok {
+			return nil, fmt.Errorf("the broker has sent DISCONNECT: %v", d.Reason)
 		}
 		if p != nil {
 			if pub, ok := p.(*packet.Publish); ok {

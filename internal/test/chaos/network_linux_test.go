@@ -1,0 +1,193 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+const (
+	// faultTime is longer than netsplit_grace and remote_enqueue_timeout together.
+	faultTime = 12 * time.Second
+	// calmTime is how long the traffic runs before and after each fault.
+	calmTime = 2 * time.Second
+	// formerRelease is the commit from which a rolling upgrade and a rollback must work.
+	formerRelease = "b07bc2ac"
+)
+
+// injectFault starts a fault that involves the leader and one follower, and returns the functions that end it.
+func (l *lab) injectFault(ctx context.Context, fault networkFault) (restore []func()) {
+	leader := l.leader(ctx)
+	a, b := leader, l.others(leader)[0]
+	if l.rng.IntN(2) == 0 {
+		a, b = b, a
+	}
+	switch fault {
+	case cutLink:
+		return []func(){l.cut(a, b), l.cut(b, a)}
+	case cutOneWay:
+		return []func(){l.cut(a, b)}
+	case pauseNode:
+		l.h.add("FAULT %s is paused", a.Name)
+		if err := a.Hang(); err != nil {
+			l.t.Fatal(err)
+		}
+		return []func(){func() {
+			if err := a.Resume(); err != nil {
+				l.t.Fatal(err)
+			}
+		}}
+	default:
+		for _, n := range l.nodes {
+			restore = append(restore, l.dropPackets(n, "iifname eth0 numgen random mod 100 < 5"))
+		}
+		return restore
+	}
+}
+
+// TestNetworkFaults injects each fault into clusters of each size. The cluster of two serves without a
+// majority; the others have the default settings.
+func TestNetworkFaults(t *testing.T) {
+	requireLab(t)
+	if !isInLab() {
+		runInLab(t)
+		return
+	}
+	createBridge(t)
+	s, results := chooseSeed(t), map[string]outcome{}
+	for _, size := range labSizes {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			var settings []string
+			if size == 2 {
+				settings = servesAlone
+			}
+			l := newLab(t, s, size, clustertest.Bin(), settings...)
+			for _, fault := range networkFaults {
+				name, sum := fault.rowName(size), outcome{}
+				for range *labRuns {
+					sum.add(l.underLoad(name, func(ctx context.Context) {
+						restore := l.injectFault(ctx, fault)
+						time.Sleep(faultTime)
+						for _, end := range restore {
+							end()
+						}
+						l.h.add("FAULT has ended")
+					}))
+				}
+				results[name] = sum
+			}
+		})
+	}
+	networkTable(results).write(t)
+}
+
+// underLoad runs disturb while every node has two publishers and a subscriber that stay, and two more
+// subscribers change nodes. Nothing may be lost, and QoS 2 may repeat only after session present = 0.
+func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
+	ctx, cancel := context.WithTimeout(l.t.Context(), 10*patience)
+	defer cancel()
+	f := l.traffic(false)
+	for _, n := range l.nodes {
+		f.subscriber(ctx, n).addrs = addresses{n.MQTT}
+		f.publishers(n)
+		for _, p := range f.pubs[len(f.pubs)-2:] {
+			p.addrs, p.interval = addresses{n.MQTT}, 40*time.Millisecond
+		}
+	}
+	hoppers := []*subscriber{f.subscriber(ctx, l.anyNode()), f.subscriber(ctx, l.anyNode())}
+	online, leave := context.WithCancel(ctx)
+	hopping, settle := context.WithCancel(ctx)
+	f.leave = leave
+	for _, s := range f.subs[:len(l.nodes)] {
+		f.receiving.Go(func() { f.report(s.run(online, 0)) })
+	}
+	for _, s := range hoppers {
+		rng := rand.New(rand.NewPCG(l.rng.Uint64(), 0))
+		f.receiving.Go(func() {
+			f.hop(hopping, s, rng)
+			f.report(s.run(online, 0))
+		})
+	}
+	f.send(ctx)
+	time.Sleep(calmTime)
+	disturb(ctx)
+	l.whole(ctx)
+	time.Sleep(calmTime)
+	settle()
+	o := f.end(ctx)
+	l.t.Logf("%s: %d acknowledged, %d lost, %d twice", name, o.Acked, o.Lost, o.Twice)
+	if o.Lost > 0 || o.Twice > 0 || o.Acked == 0 {
+		l.t.Errorf("%s: %+v", name, o)
+	}
+	return o
+}
+
+// hop connects a subscriber to one random node after the other, until ctx ends.
+func (f *traffic) hop(ctx context.Context, s *subscriber, rng *rand.Rand) {
+	s.mayForget = true
+	for ctx.Err() == nil {
+		s.addrs = addresses{f.nodes[rng.IntN(len(f.nodes))].MQTT}
+		stay, cancel := context.WithTimeout(ctx, time.Duration(500+rng.IntN(6000))*time.Millisecond)
+		f.report(s.run(stay, 0))
+		cancel()
+	}
+}
+
+// TestRollingUpgrade upgrades three nodes of the former release one after the other, under load. While
+// the cluster is mixed, one upgraded node is rolled back and upgraded again.
+func TestRollingUpgrade(t *testing.T) {
+	requireLab(t)
+	if !isInLab() {
+		runInLab(t, "-old-bin="+findFormerRelease(t))
+		return
+	}
+	createBridge(t)
+	s, sum := chooseSeed(t), outcome{}
+	for i := range *labRuns {
+		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
+			l := newLab(t, s+uint64(i), 3, *oldBin)
+			order := l.others(nil)
+			sum.add(l.underLoad(upgradeRow, func(ctx context.Context) {
+				l.restartWith(ctx, order[0], clustertest.Bin())
+				l.restartWith(ctx, order[1], clustertest.Bin())
+				l.restartWith(ctx, order[1], *oldBin)
+				l.restartWith(ctx, order[1], clustertest.Bin())
+				l.restartWith(ctx, order[2], clustertest.Bin())
+			}))
+		})
+	}
+	upgradeTable(sum).write(t)
+}
+
+// restartWith stops a node and starts it with other programs, as docs/clustering.md describes.
+func (l *lab) restartWith(ctx context.Context, n *clustertest.Node, programs string) {
+	l.t.Helper()
+	l.h.add("FAULT %s stops, to run %s", n.Name, programs)
+	if err := n.Stop(patience); err != nil {
+		l.t.Fatal(err)
+	}
+	l.hostOf(n).install(l.t, programs)
+	l.start(ctx, n)
+	l.whole(ctx)
+	time.Sleep(2 * calmTime)
+}
+
+// findFormerRelease returns the directory of the flag -old-bin, or builds the programs from the repository's history.
+func findFormerRelease(t *testing.T) string {
+	t.Helper()
+	if *oldBin != "" {
+		return *oldBin
+	}
+	if r := clustertest.Run(t.Context(), "git", "cat-file", "-e", formerRelease); r.Code != 0 {
+		t.Skipf("needs the commit %s in the git history, or its programs in -old-bin: %s", formerRelease, r.Stderr)
+	}
+	source := t.TempDir()
+	shell(t, `git -C "$(git rev-parse --show-toplevel)" archive %s | tar -x -C '%s'`, formerRelease, source)
+	shell(t, "go build -C '%s' -o bin/ ./cmd/broker ./cmd/mqadmin", source)
+	return filepath.Join(source, "bin")
+}
