@@ -18,6 +18,7 @@ const (
 	allowCleanSession   allowance = "lost for a clean session during a fault"
 	allowCleanMember    allowance = "lost with a clean member of a group on the publisher's node"
 	allowPublisherMoved allowance = "QoS 2 twice: the publisher repeated it after its session had moved during a fault"
+	allowRefused        allowance = "QoS 2 twice: the publisher repeated a message that a full spool had refused after other subscribers got it"
 	allowForgotten      allowance = "QoS 2 twice: the subscriber was told to forget its messages in flight"
 	allowReset          allowance = "session present = 0 after two former nodes could not be asked"
 	allowLatePart       allowance = "out of order: the session moved while a node did not answer in time"
@@ -81,6 +82,7 @@ func (k *checker) hasPublisherMoved(p *publisher, m *simulation.Sending) bool {
 func (k *checker) excuseDuplicate(d delivery) bool {
 	first, last := d.copies[0], d.copies[len(d.copies)-1]
 	return d.QoS == 2 && (k.allow(allowPublisherMoved, k.hasPublisherMoved(d.from, d.Sending)) ||
+		k.allow(allowRefused, d.Repeated && k.w.plan.settings["cluster_spool_max_bytes"] != "") ||
 		k.allow(allowForgotten, first.Resets != last.Resets || len(d.to) > 1 && max(first.Resets, last.Resets) > 0))
 }
 
@@ -136,7 +138,7 @@ func (k *checker) excuseWillLost(d *device) bool {
 	return k.allow(allowLostDisk, onLostDisk && k.hasLostMetadata(d.began)) || k.allow(allowRetainedWiped, dropped && k.hasLostMetadata(d.ended))
 }
 
-func (k *checker) excuseWillTwice(d *device, _ *subscriber, copies []simulation.Received) bool {
+func (k *checker) excuseWillTwice(d *device, copies []simulation.Received) bool {
 	failed := k.w.timeline.has(d.ended, copies[len(copies)-1].At, func(s span) bool { return s.crashes() || s.separates() || s.is(faultBadDisk) })
 	return k.allow(allowForgotten, copies[0].Resets != copies[len(copies)-1].Resets) || k.allow(allowWillRepeated, failed)
 }

@@ -145,6 +145,9 @@ func (p *publisher) send() {
 	if p.w.plan.limitsQueues() {
 		qos = max(qos, 1) // dropped messages of QoS 0 would be counted too, and could hide a loss
 	}
+	if p.w.plan.basic && !p.stays {
+		qos = min(qos, 1)
+	}
 	if p.rng.IntN(8) == 0 {
 		topic, qos, retain = "r/"+p.ID, 1, true
 	}

@@ -110,6 +110,8 @@ type plan struct {
 	settings        map[string]string
 	delay           time.Duration // the longest that a segment ordinarily takes
 	faults, actions []step
+	// basic plans have no wills, and the publisher that changes nodes sends no QoS 2.
+	basic bool
 }
 
 // pick returns a random element.
@@ -145,6 +147,17 @@ func newPlan(seed uint64) plan {
 	}
 	p.faults = drawSteps(rng, rng.IntN(7), p.nodes, kinds)
 	p.actions = drawSteps(rng, pick(rng, 0, 0, 0, 1, 1, 2), p.nodes, actionKinds)
+	return p
+}
+
+// newBasicPlan draws a plan for three nodes with the default settings, and one short fault at a time.
+func newBasicPlan(seed uint64) plan {
+	rng := rand.New(rand.NewPCG(seed, 98))
+	p := plan{seed: seed, nodes: 3, delay: time.Millisecond, basic: true}
+	p.faults = drawSteps(rng, 3, p.nodes, []stepKind{faultKill, faultPowerOff, faultStop, faultBlackout, faultIsolate, faultTear, faultSlow})
+	for i := range p.faults {
+		p.faults[i].at, p.faults[i].lasts = time.Duration(1+9*i)*time.Second, between(rng, 0, 5*time.Second)
+	}
 	return p
 }
 

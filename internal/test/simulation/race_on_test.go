@@ -2,9 +2,9 @@
 
 package simulation_test
 
-// defaultSeeds of random workloads: the detector makes each ten times as
+// defaultSeeds of basic workloads: the detector makes each ten times as
 // expensive.
-const defaultSeeds = 0
+const defaultSeeds = 2
 
 // defaultLinearSeeds of histories that are checked for linearizability.
 const defaultLinearSeeds = 1

@@ -18,20 +18,32 @@ import (
 )
 
 var (
-	seeds     = flag.Uint64("seeds", defaultSeeds, "number of random workloads to run")
-	firstSeed = flag.Uint64("first-seed", 1, "the seed of the first workload")
-	without   = flag.String("without", "", "kinds of faults and actions, and settings, that are removed from each plan, separated by commas")
-	histories = flag.String("history", "", "write the whole history of each failed seed to this path, with the seed appended")
-	logLevel  = flag.String("logs", "", "show the brokers' logs of this level (warn, info, debug) in the trail of a failure")
+	seeds      = flag.Uint64("seeds", 0, "number of random workloads to run")
+	basicSeeds = flag.Uint64("basic-seeds", defaultSeeds, "number of basic workloads to run")
+	firstSeed  = flag.Uint64("first-seed", 1, "the seed of the first workload")
+	without    = flag.String("without", "", "kinds of faults and actions, and settings, that are removed from each plan, separated by commas")
+	histories  = flag.String("history", "", "write the whole history of each failed seed to this path, with the seed appended")
+	logLevel   = flag.String("logs", "", "show the brokers' logs of this level (warn, info, debug) in the trail of a failure")
 )
 
 // TestRandomWorkload runs the plan of each seed and checks the promises in DESIGN.md.
 func TestRandomWorkload(t *testing.T) {
+	if *seeds == 0 {
+		t.Skip("runs in make soak, or with -seeds")
+	}
+	runSeeds(t, *seeds, newPlan)
+}
+
+// TestBasicWorkload runs the same clients and checks with one fault at a time.
+func TestBasicWorkload(t *testing.T) { runSeeds(t, *basicSeeds, newBasicPlan) }
+
+// runSeeds runs the plans of some seeds, and ends with one line for each seed that failed.
+func runSeeds(t *testing.T, count uint64, draw func(seed uint64) plan) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the heap is small and most of it is garbage
 	allowed, messages, wills := map[allowance]int{}, 0, 0
 	var failures []string
-	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-		p := newPlan(seed)
+	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
+		p := draw(seed)
 		p.drop(strings.Split(*without, ","))
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			k := runPlan(t, p)
@@ -50,13 +62,13 @@ func TestRandomWorkload(t *testing.T) {
 			wills += len(k.w.devices)
 		})
 	}
-	t.Logf("%d workloads, %d messages, %d wills", *seeds, messages, wills)
+	t.Logf("%d workloads, %d messages, %d wills", count, messages, wills)
 	for _, a := range slices.Sorted(maps.Keys(allowed)) {
 		t.Logf("allowed %d times: %s", allowed[a], a)
 	}
 	if len(failures) > 0 {
-		t.Errorf("%d of %d seeds failed; repeat one with -run RandomWorkload -first-seed N -seeds 1 -count 10 -logs info\n%s",
-			len(failures), *seeds, strings.Join(failures, "\n"))
+		t.Errorf("%d of %d seeds failed; repeat one with -run %s/N$ -first-seed N -seeds 1 -count 10 -logs info\n%s",
+			len(failures), count, t.Name(), strings.Join(failures, "\n"))
 	}
 }
 

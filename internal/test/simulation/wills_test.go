@@ -135,7 +135,7 @@ func (k *checker) checkWill(d *device) {
 	for _, s := range k.watchers() {
 		copies := k.received[s][d.will()]
 		published = published || len(copies) > 0
-		if len(copies) > 1 && !k.excuseWillTwice(d, s, copies) {
+		if len(copies) > 1 && !k.excuseWillTwice(d, copies) {
 			report(kindWillTwice, "had its will delivered to %s %d times", s.ID, len(copies))
 		}
 	}
@@ -152,10 +152,9 @@ func (k *checker) checkWill(d *device) {
 		report(kindWillStale, "is online, but its former will has replaced the retained status")
 	case !published && k.isWillDue(d) && !k.excuseWillLost(d):
 		report(kindWillLost, "never had its will published")
-	case published:
-		if late := k.measureLateness(d); late > 0 {
-			report(kindWillLate, "lost its node, and its will came %v late", late.Round(time.Millisecond))
-		}
+	}
+	if d.err == nil && k.isWillLate(d) {
+		report(kindWillLate, "lost its node, and the other nodes did not publish its will within %v", willDeadline+d.delay)
 	}
 }
 
@@ -186,30 +185,26 @@ func (k *checker) isWillDue(d *device) bool {
 	}
 }
 
-// measureLateness returns by how much the will of a dead node's client missed its deadline. That is only
+// isWillLate reports whether the will of a dead node's client missed its deadline. That is only
 // known if nothing else disturbed the cluster, and a watcher on another node was there to see it.
-func (k *checker) measureLateness(d *device) time.Duration {
+func (k *checker) isWillLate(d *device) bool {
 	p := &k.w.plan
 	relevant := func(until time.Time) []span {
 		return slices.DeleteFunc(k.w.timeline.during(d.began, until), func(s span) bool { return s.is(faultTear, faultClockStep) })
 	}
 	spans := relevant(d.ended)
 	if d.fate != deviceVanishes || len(spans) != 1 || p.nodes < 3 || p.limitsQueues() || p.detectsSlowly() {
-		return 0
+		return false
 	}
 	death := spans[0]
 	deadline := death.from.Add(willDeadline + d.delay)
 	if !death.is(faultKill, faultPowerOff, actionRemoveDead, actionReplaceDead) || !death.affects(d.first) || death.from.Before(d.began) || len(relevant(deadline)) > 1 {
-		return 0
+		return false
 	}
-	var arrivals []time.Time
-	for _, s := range k.watchers() {
-		if copies := k.received[s][d.will()]; s.node != d.first && len(copies) > 0 {
-			arrivals = append(arrivals, copies[0].At)
-		}
-	}
-	if len(arrivals) == 0 {
-		return 0
-	}
-	return slices.MinFunc(arrivals, time.Time.Compare).Sub(deadline)
+	watchers := slices.DeleteFunc(k.watchers(), func(s *subscriber) bool { return s.node == d.first })
+	isDown := death.to.After(deadline) // a node that returns earlier publishes the will itself
+	return isDown && len(watchers) > 0 && !slices.ContainsFunc(watchers, func(s *subscriber) bool {
+		copies := k.received[s][d.will()]
+		return len(copies) > 0 && copies[0].At.Before(deadline)
+	})
 }

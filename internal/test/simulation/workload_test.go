@@ -156,7 +156,9 @@ func (w *workload) run() {
 	for _, p := range w.pubs {
 		w.wg.Go(p.run)
 	}
-	w.startDevices()
+	if !w.plan.basic {
+		w.startDevices()
+	}
 	w.wg.Go(w.supervise)
 	w.disturb()
 	w.wg.Wait()
