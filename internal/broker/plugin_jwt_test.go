@@ -42,7 +42,8 @@ func tokenProbes(t *testing.T, dir string) map[string]probe {
 		"jwks_retry_interval Retry": "77s", "jwks_timeout Timeout": "77s",
 		"issuer Issuers": "a,b", "audience Audiences": "a", "leeway Leeway": "7s", "require_expiry RequireExpiry": "on", "disconnect_expired EndExpired": "off",
 		"username_claim UsernameClaim": "name", "client_id_claim ClientIDClaim": "id", "publish_claim PublishClaims": "pub", "subscribe_claim SubscribeClaims": "sub",
-		"publish Publish": "a/%{b}", "subscribe Subscribe": "a/+", "max_patterns MaxPatterns": "7",
+		"audience_claim AudienceClaim": "client_id", "token_type Types": "at+jwt",
+		"publish Publish": "a/%{https://example.com/b}", "subscribe Subscribe": "a/+", "max_patterns MaxPatterns": "7",
 	} {
 		setting, field, _ := strings.Cut(name, " ")
 		out["vmq_jwt."+setting] = probe{value, func(b *Broker) any {

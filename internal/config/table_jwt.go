@@ -2,6 +2,7 @@ package config
 
 import (
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -20,6 +21,8 @@ func jwtSettings() []Setting {
 		{Key: "jwks_timeout", Type: TypeDuration, Unit: Seconds, Min: 100, Max: maxPause, Default: "5s", Doc: "How long such a request may take."},
 		{Key: "issuer", Form: list, Doc: "Issuers (claim iss) whose tokens are accepted; without it all whose signature is right."},
 		{Key: "audience", Form: list, Doc: "Audiences (claim aud) of which a token must name one; without it any."},
+		{Key: "audience_claim", Default: "aud", Doc: "Claim that is compared with vmq_jwt.audience. Some issuers put the audience of access tokens into client_id or azp."},
+		{Key: "token_type", Form: list, Doc: "Types (header typ) of which a token must have one, such as at+jwt. Without it, only types that end in +jwt are refused, except at+jwt: they mark tokens for other purposes."},
 		{Key: "leeway", Type: TypeDuration, Unit: Seconds, Min: 0, Max: maxPause, Default: "30s", Doc: "By how much the clocks of issuer and broker may differ when exp, nbf and iat are checked."},
 		{Key: "require_expiry", Type: TypeFlag, Default: off, Doc: "Refuse tokens that never expire, those without the claim exp."},
 		{Key: "disconnect_expired", Type: TypeFlag, Default: on, Doc: "End a connection when its token expires."},
@@ -49,6 +52,9 @@ func checkKeyURL(v any) bool {
 // checkFixedPatterns is checkPatterns for settings without placeholders, which would match no topic.
 func checkFixedPatterns(v any) bool { return !strings.Contains(v.(string), "%{") && checkPatterns(v) }
 
+// claimPlaceholder matches %{claim}. The name of a claim may be a URL, with slashes.
+var claimPlaceholder = regexp.MustCompile(`%\{[^{}]+\}`)
+
 // checkPatterns requires that wildcards and placeholders are whole levels, and that # is the last
 // one. A slash at the end is the rest of a/# without quotes.
 func checkPatterns(v any) bool {
@@ -60,7 +66,7 @@ func checkPatterns(v any) bool {
 		if i := strings.IndexByte(pattern, '#'); i >= 0 && i != len(pattern)-1 || pattern == "" || strings.HasSuffix(pattern, "/") {
 			return false
 		}
-		for level := range strings.SplitSeq(pattern, "/") {
+		for level := range strings.SplitSeq(claimPlaceholder.ReplaceAllLiteralString(pattern, "%{claim}"), "/") {
 			placeholder := strings.HasPrefix(level, "%{") && strings.HasSuffix(level, "}") && len(level) > len("%{}")
 			if len(level) > 1 && !placeholder && (strings.ContainsAny(level, "+#") || strings.Contains(level, "%{")) {
 				return false

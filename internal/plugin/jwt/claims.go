@@ -3,6 +3,7 @@ package jwt
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -49,24 +50,28 @@ func textClaim(claims map[string]any, path string) (string, error) {
 }
 
 // template is a pattern of the settings. Levels %{claim} stand for claims of the token.
-type template struct {
-	pattern string
-	filled  bool // it has such levels
-}
+type template struct{ levels []string }
+
+// templateLevel matches the first level of a template. The name of a claim may be a URL, with slashes.
+var templateLevel = regexp.MustCompile(`^(%\{[^{}]*\})?[^/]*`)
 
 // parseTemplate reads a pattern. The placeholders are whole levels, as in ACL files.
 func parseTemplate(pattern string) (template, error) {
-	t := template{pattern: pattern}
-	for level := range strings.SplitSeq(pattern, "/") {
-		name, ok := claimLevel(level)
-		if ok {
-			t.filled = true
+	var t template
+	var example []string // the levels with a name in the place of each claim
+	for rest, more := pattern, true; more; {
+		level := templateLevel.FindString(rest)
+		rest, more = strings.CutPrefix(rest[len(level):], "/")
+		t.levels = append(t.levels, level)
+		if name, ok := claimLevel(level); ok && name != "" {
+			level = "name"
 		}
-		if ok && name == "" || !ok && strings.Contains(level, "%{") {
+		if strings.Contains(level, "%{") {
 			return t, fmt.Errorf("pattern %q: want %%{claim} as a whole level", pattern)
 		}
+		example = append(example, level)
 	}
-	if err := topic.ValidateFilter(pattern, 0); err != nil {
+	if err := topic.ValidateFilter(strings.Join(example, "/"), 0); err != nil {
 		return t, fmt.Errorf("pattern %q: %w", pattern, err)
 	}
 	return t, nil
@@ -81,20 +86,21 @@ func claimLevel(level string) (name string, ok bool) {
 	return rest[:len(rest)-1], true
 }
 
-// fill inserts the claims. If the token lacks a claim, or its value cannot be a level of a topic,
-// the template grants nothing: a tenant named "+" must not get the topics of all tenants.
+// fill inserts the claims. If the token lacks a claim, or its value would be more than a name, the
+// template grants nothing: a tenant named "+" or "$share" must not get the topics of all tenants.
 func (t *template) fill(claims map[string]any) (pattern string, ok bool) {
-	if !t.filled {
-		return t.pattern, true
+	levels := slices.Clone(t.levels)
+	first := 0 // the first level of the topic
+	if levels[0] == "$share" {
+		first = 2
 	}
-	levels := strings.Split(t.pattern, "/")
 	for i, level := range levels {
 		name, ok := claimLevel(level)
 		if !ok {
 			continue
 		}
 		text, err := textClaim(claims, name)
-		if err != nil || strings.ContainsAny(text, "+#/") || slices.Contains(placeholders, text) {
+		if err != nil || strings.ContainsAny(text, "+#/") || slices.Contains(placeholders, text) || i == first && text[0] == '$' {
 			return "", false
 		}
 		levels[i] = text
@@ -103,7 +109,7 @@ func (t *template) fill(claims map[string]any) (pattern string, ok bool) {
 }
 
 // placeholders are the levels of patterns that stand for user, client id and mountpoint.
-var placeholders = []string{"%u", "%c", "%m"}
+var placeholders = []string{"%u", "%c", "%m", "${username}", "${clientid}"}
 
 // grants collects the entries of an ACL from the token and the settings; nil if neither
 // says anything.

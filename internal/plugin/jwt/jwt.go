@@ -3,7 +3,7 @@
 // that its issuer publishes (JWKS); its claims give the client a user name, a client id
 // and patterns of topics.
 //
-// Signatures and times are the business of github.com/golang-jwt/jwt/v5.
+// github.com/golang-jwt/jwt/v5 checks signatures and times.
 package jwt
 
 import (
@@ -40,6 +40,8 @@ type Settings struct {
 	Interval       time.Duration // how often the files are read again; 0 is never
 
 	Issuers, Audiences string // one of each must be the token's; empty is any
+	AudienceClaim      string // the claim that has the audience
+	Types              string // values of the header typ; empty is any but those of other kinds of tokens
 	Leeway             time.Duration
 	RequireExpiry      bool
 	// EndExpired ends connections when their token expires.
@@ -86,7 +88,7 @@ type rules struct {
 	Settings
 	parser                         *jwtlib.Parser
 	keys                           keyring // from files
-	issuers, audiences             []string
+	issuers, audiences, types      []string
 	publishClaims, subscribeClaims []string
 	publish, subscribe             []template
 }
@@ -128,7 +130,7 @@ func compile(s Settings, readFile func(string) ([]byte, error)) (r *rules, warni
 	}
 	r = &rules{
 		Settings: s, parser: jwtlib.NewParser(options...), issuers: textfile.SplitList(s.Issuers), audiences: textfile.SplitList(s.Audiences),
-		publishClaims: textfile.SplitList(s.PublishClaims), subscribeClaims: textfile.SplitList(s.SubscribeClaims),
+		publishClaims: textfile.SplitList(s.PublishClaims), subscribeClaims: textfile.SplitList(s.SubscribeClaims), types: textfile.SplitList(s.Types),
 	}
 	var errs []error
 	if s.KeyFile == "" && s.SecretFile == "" && s.Source.URL == "" {
@@ -318,6 +320,7 @@ func (p *Plugin) OnAuth(ctx context.Context, a *hook.Auth) (hook.AuthAnswer, hoo
 	if refused != nil {
 		return hook.AuthAnswer{}, p.refuse(refused)
 	}
+	answer.CheckSubscriptions = m.CheckSubscriptions
 	answer.MaxConnectionLifetime, answer.LifetimeCause = new(time.Duration), m.LifetimeCause
 	if m.MaxConnectionLifetime != nil {
 		answer.MaxConnectionLifetime = m.MaxConnectionLifetime
@@ -328,7 +331,7 @@ func (p *Plugin) OnAuth(ctx context.Context, a *hook.Auth) (hook.AuthAnswer, hoo
 // admit converts the claims of a client to modifiers, and stores its rights.
 func (p *Plugin) admit(ctx context.Context, c *hook.Client, claims proof) (*hook.RegisterModifiers, *refusal) {
 	s := p.rules.Load()
-	client, m := *c, &hook.RegisterModifiers{}
+	client, m := *c, &hook.RegisterModifiers{CheckSubscriptions: s.canGrantSubscriptions()}
 	if s.UsernameClaim != "" {
 		name, err := textClaim(claims, s.UsernameClaim)
 		if err != nil {
@@ -351,53 +354,3 @@ func (p *Plugin) admit(ctx context.Context, c *hook.Client, claims proof) (*hook
 	}
 	return m, p.grant(ctx, s, &client, claims)
 }
-
-// grant notes the patterns of topics that the token and the settings give a client. If
-// neither gives any, other plugins decide.
-func (p *Plugin) grant(ctx context.Context, s *rules, c *hook.Client, claims proof) *refusal {
-	publish, err := grants(claims, s.publishClaims, s.publish)
-	if err != nil {
-		return refuse("%v", err)
-	}
-	subscribe, err := grants(claims, s.subscribeClaims, s.subscribe)
-	if err != nil {
-		return refuse("%v", err)
-	}
-	if publish == nil && subscribe == nil {
-		if _, renewed := p.rights.Lookup(c); !renewed {
-			return nil
-		} // else the former token's rights end
-	}
-	if n := len(publish) + len(subscribe); n > s.MaxPatterns {
-		return refuse("the token has %d patterns of topics, more than vmq_jwt.max_patterns, %d", n, s.MaxPatterns)
-	}
-	acl, err := rights.Parse(publish, subscribe, c.Version)
-	if err != nil {
-		return refuse("a pattern of topics in the token cannot be used: %v", err)
-	}
-	p.rights.Insert(ctx, c, rights.Entry{ACL: acl, Username: c.Username, HasUsername: c.HasUsername, Since: time.Now()})
-	return nil
-}
-
-// AuthOnPublish allows the message if the client's token does. Otherwise another plugin may allow
-// it.
-func (p *Plugin) AuthOnPublish(ctx context.Context, m *hook.Publish) (*hook.PublishModifiers, hook.Result) {
-	changes, res := p.rights.AuthOnPublish(ctx, m)
-	if res.Verdict == hook.Refuse {
-		return nil, hook.Pass().Because(notGranted)
-	}
-	return changes, res
-}
-
-// AuthOnSubscribe allows the filters if the client's token allows all of them. Otherwise the chain
-// calls all plugins for each filter.
-func (p *Plugin) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.SubscribeModifiers, hook.Result) {
-	changes, res := p.rights.AuthOnSubscribe(ctx, s)
-	refused := func(t hook.TopicModifier) bool { return t.Refuse != 0 }
-	if res.Verdict == hook.Refuse || changes != nil && slices.ContainsFunc(changes.Topics, refused) {
-		return nil, hook.Pass().Because(notGranted)
-	}
-	return changes, res
-}
-
-const notGranted = "no pattern of the client's token allows it, and no other plugin"

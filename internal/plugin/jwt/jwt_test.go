@@ -85,7 +85,7 @@ func (f files) read(path string) ([]byte, error) {
 // defaults are the settings of a broker without its own.
 func defaults(change func(*Settings)) Settings {
 	s := Settings{
-		SecretEncoding: Text, Leeway: 30 * time.Second, EndExpired: true, UsernameClaim: "sub", MaxPatterns: 200,
+		SecretEncoding: Text, Leeway: 30 * time.Second, EndExpired: true, AudienceClaim: "aud", UsernameClaim: "sub", MaxPatterns: 200,
 		PublishClaims: "publish_acl", SubscribeClaims: "subscribe_acl",
 	}
 	change(&s)

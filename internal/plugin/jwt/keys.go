@@ -25,12 +25,18 @@ type key struct {
 	algorithms []string
 }
 
+// minRSABits is required by RFC 7518 §3.3 and §3.5.
+const minRSABits = 2048
+
 // newKey pins the algorithms to the type of value. only, if not empty, is the one that
 // the key is for.
 func newKey(id string, value any, only string) (key, error) {
 	var algorithms []string
 	switch v := value.(type) {
 	case *rsa.PublicKey:
+		if bits := v.N.BitLen(); bits < minRSABits {
+			return key{}, fmt.Errorf("the RSA key has %d bits, and at least %d are required: the issuer needs a new key", bits, minRSABits)
+		}
 		algorithms = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512"}
 	case *ecdsa.PublicKey:
 		algorithm, ok := map[int]string{256: "ES256", 384: "ES384", 521: "ES512"}[v.Curve.Params().BitSize]
@@ -62,7 +68,7 @@ type keyring []key
 func parseKeys(data []byte) (keyring, error) {
 	text := bytes.TrimSpace(textfile.Decode(data))
 	if bytes.HasPrefix(text, []byte("{")) || bytes.HasPrefix(text, []byte("[")) {
-		return parseJWKs(text, false)
+		return parseJWKFile(text)
 	}
 	blocks, err := textfile.Blocks(data)
 	if err != nil {

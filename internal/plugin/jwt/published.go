@@ -22,6 +22,9 @@ import (
 // maxPublished is the largest set of published keys that is read, in bytes.
 const maxPublished = 1 << 20
 
+// maxReportedKeys limits the unusable keys that one line of the log names.
+const maxReportedKeys = 5
+
 // Source is where an issuer publishes its keys.
 type Source struct {
 	URL    string
@@ -42,8 +45,9 @@ type published struct {
 
 	mu      sync.Mutex // guards the fields below
 	source  Source
-	keys    keyring // nil until the first success
-	err     error   // why the last request has failed
+	keys    keyring
+	err     error  // why the last request has failed
+	warning string // the last one about unusable keys, so that it is logged once
 	asked   time.Time
 	pending chan struct{} // closed when the request ends that is under way or wanted; nil without one
 }
@@ -131,7 +135,7 @@ func (p *published) read(ctx context.Context) {
 		p.pending = make(chan struct{})
 	}
 	p.mu.Unlock()
-	keys, err := p.fetch(ctx, source)
+	set, err := p.fetch(ctx, source)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if source != p.source { // another one is wanted meanwhile
@@ -141,7 +145,7 @@ func (p *published) read(ctx context.Context) {
 	p.pending = nil
 	before := p.err
 	if p.err = err; err == nil {
-		p.keys = keys
+		p.replaceKeys(set)
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -155,11 +159,27 @@ func (p *published) read(ctx context.Context) {
 			p.log.Error("keys of vmq_jwt.jwks_url cannot be read: "+effect, "plugin", Name, "url", withoutSecrets(source.URL), "error", err)
 		}
 	case before != nil:
-		p.log.Info("keys of vmq_jwt.jwks_url can be read again", "plugin", Name, "url", withoutSecrets(source.URL), "keys", len(keys))
+		p.log.Info("keys of vmq_jwt.jwks_url can be read again", "plugin", Name, "url", withoutSecrets(source.URL), "keys", len(set.keys))
 	}
 }
 
-func (p *published) fetch(ctx context.Context, s Source) (keyring, error) {
+// replaceKeys puts a set into force, also an empty one: the issuer has then withdrawn its keys. p.mu is held.
+func (p *published) replaceKeys(set *keySet) {
+	p.keys = set.keys
+	warning := ""
+	if len(set.keys) == 0 {
+		set.unusable = append(set.unusable, errNoKey)
+	}
+	if err := errors.Join(set.unusable[:min(len(set.unusable), maxReportedKeys)]...); err != nil {
+		warning = err.Error()
+	}
+	if warning != "" && warning != p.warning {
+		p.log.Warn("keys of vmq_jwt.jwks_url cannot be used, so their tokens are refused", "plugin", Name, "error", warning)
+	}
+	p.warning = warning
+}
+
+func (p *published) fetch(ctx context.Context, s Source) (*keySet, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	client, err := p.client(s)
@@ -193,7 +213,7 @@ func (p *published) fetch(ctx context.Context, s Source) (keyring, error) {
 	case len(data) > maxPublished:
 		return nil, fmt.Errorf("the answer has more than %d bytes", maxPublished)
 	}
-	return parseJWKs(bytes.TrimSpace(textfile.Decode(data)), true)
+	return parseJWKs(bytes.TrimSpace(textfile.Decode(data)), false)
 }
 
 // client is made for each request: there is one in minutes, and the file of authorities

@@ -149,7 +149,9 @@ func TestIssuerAway(t *testing.T) {
 		"rubbish": {func(i *issuer) {
 			i.serve(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) })
 		}, "not a JSON Web Key"},
-		"empty": {func(i *issuer) { i.publish() }, "no key"},
+		"no set": {func(i *issuer) {
+			i.serve(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"error": "try later"}`)) })
+		}, "not a JSON Web Key"},
 		"large": {func(i *issuer) {
 			i.serve(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 10<<20)) })
 		}, "more than 1048576 bytes"},

@@ -58,9 +58,12 @@ func (p *Plugin) verify(ctx context.Context, token string) (jwtlib.MapClaims, *r
 func (p *Plugin) parse(r *rules, text string) (jwtlib.MapClaims, *refusal) {
 	claims := jwtlib.MapClaims{}
 	var refused *refusal
-	token, err := r.parser.ParseWithClaims(text, claims, func(t *jwtlib.Token) (any, error) {
+	var isNamed bool
+	_, err := r.parser.ParseWithClaims(text, claims, func(t *jwtlib.Token) (any, error) {
 		var keys jwtlib.VerificationKeySet
-		keys, refused = p.find(r, t)
+		if refused = r.checkHeader(t.Header); refused == nil {
+			keys, isNamed, refused = p.find(r, t)
+		}
 		if refused != nil {
 			return nil, refused
 		}
@@ -73,7 +76,10 @@ func (p *Plugin) parse(r *rules, text string) (jwtlib.MapClaims, *refusal) {
 		return claims, nil
 	case errors.Is(err, jwtlib.ErrTokenSignatureInvalid):
 		refused = refuse("the signature of the token is wrong: it was changed, or signed with a key that the broker does not have (vmq_jwt.key_file, vmq_jwt.secret_file, vmq_jwt.jwks_url)")
-		refused.unknownKey = token.Header["kid"] == nil
+		refused.unknownKey = !isNamed // the issuer may have a new key (OpenID Connect Core §10.1.1)
+		if _, err := p.published.current(); err != nil && !isNamed {
+			refused.away, refused.text = true, fmt.Sprintf("no known key has signed the token, and vmq_jwt.jwks_url cannot be read: %v", err)
+		}
 		return nil, refused
 	case errors.Is(err, jwtlib.ErrTokenMalformed), errors.Is(err, jwtlib.ErrTokenUnverifiable):
 		return nil, refuse("the token is damaged, or signed in a way that is not known")
@@ -81,12 +87,36 @@ func (p *Plugin) parse(r *rules, text string) (jwtlib.MapClaims, *refusal) {
 	return nil, explainTimes(err, claims)
 }
 
-// find returns the keys that may have signed a token: those with its key id, or else
+// checkHeader refuses tokens that need an extension (RFC 7515 §4.1.11), and tokens that were issued
+// for another purpose, such as a logout (RFC 8725 §3.11).
+func (r *rules) checkHeader(header map[string]any) *refusal {
+	if _, ok := header["crit"]; ok {
+		return refuse("the token requires extensions (header crit), and the broker supports none")
+	}
+	given, _ := header["typ"].(string)
+	typ := normalizeType(given)
+	switch {
+	case slices.ContainsFunc(r.types, func(t string) bool { return normalizeType(t) == typ }):
+		return nil
+	case len(r.types) > 0:
+		return refuse("the token has the type %.64q, and vmq_jwt.token_type is %s", given, r.Types)
+	case strings.HasSuffix(typ, "+jwt") && typ != "at+jwt":
+		return refuse("the token has the type %.64q, which is not that of an access token: to accept it, set vmq_jwt.token_type", given)
+	}
+	return nil
+}
+
+// normalizeType returns the short form of a media type (RFC 7515 §4.1.9).
+func normalizeType(typ string) string {
+	return strings.TrimPrefix(strings.ToLower(typ), "application/")
+}
+
+// find returns the keys that may have signed a token: those with its key id (isNamed), or else
 // those without one.
-func (p *Plugin) find(r *rules, t *jwtlib.Token) (set jwtlib.VerificationKeySet, _ *refusal) {
+func (p *Plugin) find(r *rules, t *jwtlib.Token) (set jwtlib.VerificationKeySet, isNamed bool, _ *refusal) {
 	algorithm := t.Method.Alg()
 	if algorithm == jwtlib.SigningMethodNone.Alg() {
-		return set, refuse("the token is not signed (alg none), which is never accepted: the issuer has to sign it")
+		return set, false, refuse("the token is not signed (alg none), which is never accepted: the issuer has to sign it")
 	}
 	id, _ := t.Header["kid"].(string)
 	published, away := p.published.current()
@@ -112,17 +142,17 @@ func (p *Plugin) find(r *rules, t *jwtlib.Token) (set jwtlib.VerificationKeySet,
 	}
 	switch {
 	case len(set.Keys) > 0:
-		return set, nil
+		return set, len(named) > 0, nil
 	case away != nil:
-		return set, &refusal{unknownKey: true, away: true, text: fmt.Sprintf("the key of the token (kid %.64q) is unknown, and vmq_jwt.jwks_url cannot be read: %v", id, away)}
+		return set, false, &refusal{unknownKey: true, away: true, text: fmt.Sprintf("the key of the token (kid %.64q) is unknown, and vmq_jwt.jwks_url cannot be read: %v", id, away)}
 	case fits:
-		return set, &refusal{unknownKey: true, text: fmt.Sprintf("no key has the id of the token (kid %.64q): it is another issuer's, or the key is missing in vmq_jwt.key_file or at vmq_jwt.jwks_url", id)}
+		return set, false, &refusal{unknownKey: true, text: fmt.Sprintf("no key has the id of the token (kid %.64q): it is another issuer's, or the key is missing in vmq_jwt.key_file or at vmq_jwt.jwks_url", id)}
 	}
 	where := "a public key in vmq_jwt.key_file or at vmq_jwt.jwks_url"
 	if strings.HasPrefix(algorithm, "HS") {
 		where = "a secret in vmq_jwt.secret_file"
 	}
-	return set, &refusal{unknownKey: true, text: fmt.Sprintf("the token is signed with %s, and there is no key for it: that takes %s", algorithm, where)}
+	return set, false, &refusal{unknownKey: true, text: fmt.Sprintf("the token is signed with %s, and there is no key for it: that takes %s", algorithm, where)}
 }
 
 // explainTimes converts errors of the library to ones with a remedy.
@@ -154,9 +184,11 @@ func (r *rules) checkClaims(claims jwtlib.MapClaims) *refusal {
 	if len(r.issuers) > 0 && !slices.Contains(r.issuers, issuer) {
 		return refuse("the token is from the issuer %.200q, and vmq_jwt.issuer is %s", issuer, r.Issuers)
 	}
-	audience, _ := claims.GetAudience()
+	value, _ := claim(claims, r.AudienceClaim)
+	audience, _ := jwtlib.MapClaims{"aud": value}.GetAudience()
 	if len(r.audiences) > 0 && !slices.ContainsFunc(audience, func(a string) bool { return slices.Contains(r.audiences, a) }) {
-		return refuse("the token is for the audience %.200q, and vmq_jwt.audience is %s", strings.Join(audience, ","), r.Audiences)
+		return refuse("the token is for the audience %.200q, and vmq_jwt.audience is %s (vmq_jwt.audience_claim is %s)",
+			strings.Join(audience, ","), r.Audiences, r.AudienceClaim)
 	}
 	return nil
 }

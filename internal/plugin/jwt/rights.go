@@ -1,0 +1,66 @@
+package jwt
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/plugin/rights"
+)
+
+// grant notes the patterns of topics that the token and the settings give a client. If
+// neither gives any, other plugins decide.
+func (p *Plugin) grant(ctx context.Context, s *rules, c *hook.Client, claims proof) *refusal {
+	publish, err := grants(claims, s.publishClaims, s.publish)
+	if err != nil {
+		return refuse("%v", err)
+	}
+	subscribe, err := grants(claims, s.subscribeClaims, s.subscribe)
+	if err != nil {
+		return refuse("%v", err)
+	}
+	if publish == nil && subscribe == nil {
+		if _, renewed := p.rights.Lookup(c); !renewed {
+			return nil
+		} // else the former token's rights end
+	}
+	if n := len(publish) + len(subscribe); n > s.MaxPatterns {
+		return refuse("the token has %d patterns of topics, more than vmq_jwt.max_patterns, %d", n, s.MaxPatterns)
+	}
+	acl, err := rights.Parse(publish, subscribe, c.Version)
+	if err != nil {
+		return refuse("a pattern of topics in the token cannot be used: %v", err)
+	}
+	p.rights.Insert(ctx, c, rights.Entry{ACL: acl, Username: c.Username, HasUsername: c.HasUsername, Since: time.Now()})
+	return nil
+}
+
+// AuthOnPublish allows the message if the client's token does. Otherwise another plugin may allow
+// it.
+func (p *Plugin) AuthOnPublish(ctx context.Context, m *hook.Publish) (*hook.PublishModifiers, hook.Result) {
+	changes, res := p.rights.AuthOnPublish(ctx, m)
+	if res.Verdict == hook.Refuse {
+		return nil, hook.Pass().Because(notGranted)
+	}
+	return changes, res
+}
+
+// AuthOnSubscribe allows the filters if the client's token allows all of them. Otherwise the chain
+// calls all plugins for each filter.
+func (p *Plugin) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.SubscribeModifiers, hook.Result) {
+	changes, res := p.rights.AuthOnSubscribe(ctx, s)
+	if res.Verdict == hook.Next && s.Client.Connection == nil && p.rules.Load().canGrantSubscriptions() {
+		return nil, hook.Pass().Because("the client is offline, and it may have a token that allows it").AsUndecided()
+	}
+	refused := func(t hook.TopicModifier) bool { return t.Refuse != 0 }
+	if res.Verdict == hook.Refuse || changes != nil && slices.ContainsFunc(changes.Topics, refused) {
+		return nil, hook.Pass().Because(notGranted)
+	}
+	return changes, res
+}
+
+// canGrantSubscriptions reports whether the settings let a token give the right to subscribe.
+func (r *rules) canGrantSubscriptions() bool { return len(r.subscribeClaims)+len(r.subscribe) > 0 }
+
+const notGranted = "no pattern of the client's token allows it, and no other plugin"
