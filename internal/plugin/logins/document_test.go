@@ -78,7 +78,7 @@ func TestMongoPassword(t *testing.T) {
 	l, log := open(t, logins.Settings{Databases: []logins.Database{{Kind: "mongodb", Settings: s, Method: "bcrypt"}}})
 	for range 3 {
 		_, res := l.AuthOnRegister(t.Context(), register("", "x", "meter", "pw"))
-		if res.Verdict != hook.Next || res.Reason != packet.ServerUnavailable {
+		if res.Verdict != hook.Refuse || res.Reason != packet.ServerUnavailable {
 			t.Fatalf("%+v", res)
 		}
 	}

@@ -164,13 +164,13 @@ func (l *Logins) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 		}
 		if l.state.Load() == s { // else the database was closed, because its settings have changed
 			l.failed.Inc()
-			return nil, hook.Result{Reason: packet.ServerUnavailable, Cause: problem.Error()} // another plugin may have the user
+			return nil, hook.Deny(packet.ServerUnavailable, "").Because(problem.Error())
 		}
 	}
 }
 
-// login queries the databases. problem is the error of a database without an answer that may have
-// the user.
+// login queries the databases. problem is the error of a database that has not answered. Later
+// databases are not asked then, because this one might have refused the client.
 func (l *Logins) login(ctx context.Context, s *state, r *hook.Register) (_ hook.Result, problem error) {
 	for _, src := range s.sources {
 		rows, err := src.find(ctx, &r.Client, s.MaxACL)
@@ -187,8 +187,7 @@ func (l *Logins) login(ctx context.Context, s *state, r *hook.Register) (_ hook.
 		case ctx.Err() != nil || errors.Is(err, auth.ErrGone):
 			return hook.Deny(0, "").Because("the client has gone before its password was checked"), nil //nolint:nilerr // that is the error
 		case err != nil:
-			problem = src.explain(err)
-			continue
+			return hook.Result{}, src.explain(err)
 		case found == nil:
 			l.refused.Inc()
 			return hook.DenyCredentials().Because("wrong password"), nil
@@ -201,10 +200,10 @@ func (l *Logins) login(ctx context.Context, s *state, r *hook.Register) (_ hook.
 		l.rights.Insert(ctx, &r.Client, e)
 		return hook.Allow(), nil
 	}
-	if problem == nil && len(s.sources) > 0 {
+	if len(s.sources) > 0 {
 		return l.refuseStranger(ctx, s, r), nil
 	}
-	return hook.Pass(), problem
+	return hook.Deny(packet.ServerUnavailable, "").Because("the databases were turned off during the login"), nil
 }
 
 // refuseStranger refuses an unknown user after the same time as a wrong password, so clients cannot

@@ -51,7 +51,7 @@ func TestOutage(t *testing.T) {
 			}()
 			defer load.end()
 			server.Kill(t)
-			load.await(t, "refused", func(r hook.Result) bool { return r.Verdict == hook.Next && r.Reason == packet.ServerUnavailable })
+			load.await(t, "refused", func(r hook.Result) bool { return r.Verdict == hook.Refuse && r.Reason == packet.ServerUnavailable })
 			if !may(t, l, connected, "a") {
 				t.Error("a connected client has lost its rights")
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/database"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
 )
@@ -91,5 +92,18 @@ func TestConnectionLimit(t *testing.T) {
 	wg.Wait()
 	if t.Failed() {
 		t.Log(log)
+	}
+}
+
+// TestFirstDatabaseIsDown: the second one may have a password that the first has replaced.
+func TestFirstDatabaseIsDown(t *testing.T) {
+	second := sqlServer(t, "postgres", postgresTable, "INSERT INTO vmq_auth_acl VALUES ('', '*', 'ann', '"+hashed(t, "old")+"', NULL, NULL)")
+	first := second
+	first.Database = "none"
+	l, _ := open(t, logins.Settings{Databases: []logins.Database{
+		{Kind: "postgres", Settings: first, Method: "bcrypt"}, {Kind: "cockroachdb", Settings: second, Method: "bcrypt"},
+	}})
+	if _, res := l.AuthOnRegister(t.Context(), register("", "x", "ann", "old")); res.Verdict != hook.Refuse || res.Reason != packet.ServerUnavailable {
+		t.Errorf("%+v", res)
 	}
 }

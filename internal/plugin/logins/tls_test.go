@@ -51,7 +51,7 @@ func TestTLS(t *testing.T) {
 				if trusted && (!res.Allowed() || !may(t, l, meter, "a")) {
 					t.Errorf("%+v\n%s", res, log)
 				}
-				if !trusted && (res.Verdict != hook.Next || res.Reason != packet.ServerUnavailable || !strings.Contains(log.String(), "certificate")) {
+				if !trusted && (res.Verdict != hook.Refuse || res.Reason != packet.ServerUnavailable || !strings.Contains(log.String(), "certificate")) {
 					t.Errorf("a server of an unknown authority: %+v\n%s", res, log)
 				}
 			}

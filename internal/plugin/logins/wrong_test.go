@@ -44,7 +44,7 @@ func TestWrongDatabases(t *testing.T) {
 			l, log := open(t, logins.Settings{Databases: []logins.Database{{Kind: kind, Settings: s, Method: method}}})
 			for range 3 {
 				_, res := l.AuthOnRegister(t.Context(), register("", "x", "meter", "pw"))
-				if res.Verdict != hook.Next || res.Reason != packet.ServerUnavailable || res.Cause == "" {
+				if res.Verdict != hook.Refuse || res.Reason != packet.ServerUnavailable || res.Cause == "" {
 					t.Fatalf("%+v", res)
 				}
 			}
