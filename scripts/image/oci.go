@@ -22,6 +22,14 @@ type image struct {
 	created time.Time
 	blobs   []blob
 	index   v1.Index // one manifest for each processor
+	classic []classicImage
+}
+
+// classicImage is an entry of manifest.json. Docker's classic image store reads that file instead
+// of the OCI index.
+type classicImage struct {
+	Config           string
+	RepoTags, Layers []string
 }
 
 type blob struct {
@@ -92,7 +100,17 @@ func (i *image) add(arch string, entries []entry) error {
 	})
 	manifest.Platform = &platform
 	i.index.Manifests = append(i.index.Manifests, manifest)
+	// A tag of the classic store has one processor. The plain tag is for the first one.
+	tags := []string{"mqadmin:" + tag + "-" + arch}
+	if len(i.classic) == 0 {
+		tags = append(tags, "mqadmin:"+tag)
+	}
+	i.classic = append(i.classic, classicImage{Config: blobPath(conf.Digest), RepoTags: tags, Layers: []string{blobPath(layer.Digest)}})
 	return err
+}
+
+func blobPath(d digest.Digest) string {
+	return v1.ImageBlobsDir + "/" + d.Algorithm().String() + "/" + d.Encoded()
 }
 
 func (i *image) blob(mediaType string, data []byte) v1.Descriptor {
@@ -121,6 +139,10 @@ func (i *image) write(out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	classic, err := json.Marshal(i.classic)
+	if err != nil {
+		return err
+	}
 	w := tar.NewWriter(out)
 	put := func(name string, data []byte) {
 		if err == nil {
@@ -132,8 +154,9 @@ func (i *image) write(out io.Writer) error {
 	}
 	put(v1.ImageLayoutFile, layout)
 	put(v1.ImageIndexFile, index)
+	put("manifest.json", classic)
 	for _, b := range i.blobs {
-		put(v1.ImageBlobsDir+"/"+b.digest.Algorithm().String()+"/"+b.digest.Encoded(), b.data)
+		put(blobPath(b.digest), b.data)
 	}
 	if err != nil {
 		return err
