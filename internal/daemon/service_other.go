@@ -6,12 +6,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 )
 
 var errNoService = fmt.Errorf("%w: services are registered on Windows only; elsewhere the packages do it, with systemd", ErrUnsupported)
 
 // Install registers a service on Windows.
-func Install([]string) error { return errNoService }
+func Install([]string, time.Duration) error { return errNoService }
 
 // Uninstall removes the service of Install.
 func Uninstall(context.Context) error { return errNoService }
@@ -20,7 +21,7 @@ func Uninstall(context.Context) error { return errNoService }
 func HasService() bool { return false }
 
 // StartService starts the service of Install.
-func StartService() error { return errNoService }
+func StartService(context.Context) error { return errNoService }
 
 // StopService stops the service of Install.
 func StopService(context.Context) error { return errNoService }

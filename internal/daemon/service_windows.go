@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
+	"slices"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/windows"
 	"golang.org/x/sys/windows/svc"
@@ -17,8 +20,13 @@ import (
 // restartPause is how long Windows waits until it starts a service that has failed again.
 const restartPause = 2 * time.Second
 
-// Install registers this program, with these arguments, as a service that starts with Windows.
-func Install(args []string) error {
+// startGrace is how long the service counts as starting at most. A node may wait for its cluster for
+// longer, and Windows cannot stop a service that is starting.
+const startGrace = 20 * time.Second
+
+// Install registers this program, with these arguments, as a service that starts with Windows. When
+// Windows shuts down, it waits up to stopTimeout for the service.
+func Install(args []string, stopTimeout time.Duration) error {
 	program, err := os.Executable()
 	if err != nil {
 		return err
@@ -45,6 +53,10 @@ func Install(args []string) error {
 	if err != nil {
 		return fmt.Errorf("having the service restarted when it fails: %w", err)
 	}
+	milliseconds := uint32(min(stopTimeout.Milliseconds(), math.MaxUint32)) // the only field of SERVICE_PRESHUTDOWN_INFO
+	if err := windows.ChangeServiceConfig2(s.Handle, windows.SERVICE_CONFIG_PRESHUTDOWN_INFO, (*byte)(unsafe.Pointer(&milliseconds))); err != nil {
+		return fmt.Errorf("setting the time that the service has to stop: %w", err)
+	}
 	_ = eventlog.Remove(ServiceName) // of an installation that was not removed
 	if err := eventlog.InstallAsEventCreate(ServiceName, eventlog.Error|eventlog.Warning|eventlog.Info); err != nil {
 		return fmt.Errorf("registering with the event log: %w", err)
@@ -68,8 +80,22 @@ func HasService() bool {
 	return withService(func(*mgr.Service) error { return nil }) == nil
 }
 
-// StartService starts the registered service.
-func StartService() error { return withService(func(s *mgr.Service) error { return s.Start() }) }
+// StartService starts the registered service and waits until it runs.
+func StartService(ctx context.Context) error {
+	return withService(func(s *mgr.Service) error {
+		if err := s.Start(); err != nil {
+			return fmt.Errorf("starting the service %s: %w", ServiceName, err)
+		}
+		state, err := awaitState(ctx, s, svc.Running, svc.Stopped)
+		if err != nil {
+			return fmt.Errorf("waiting for the service to start: %w", err)
+		}
+		if state == svc.Stopped {
+			return fmt.Errorf("the service %s has stopped while starting; the event log has the reason, and chkconfig checks the configuration", ServiceName)
+		}
+		return nil
+	})
+}
 
 // StopService stops the registered service and waits for its end.
 func StopService(ctx context.Context) error {
@@ -94,17 +120,25 @@ func stopService(ctx context.Context, s *mgr.Service) error {
 	if _, err := s.Control(svc.Stop); err != nil && !errors.Is(err, windows.ERROR_SERVICE_NOT_ACTIVE) {
 		return fmt.Errorf("stopping the service: %w", err)
 	}
+	if _, err := awaitState(ctx, s, svc.Stopped); err != nil {
+		return fmt.Errorf("waiting for the service to stop: %w", err)
+	}
+	return nil
+}
+
+// awaitState returns the state of the service once it is one of states.
+func awaitState(ctx context.Context, s *mgr.Service, states ...svc.State) (svc.State, error) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		state, err := s.Query()
-		if err != nil || state.State == svc.Stopped {
-			return err
+		status, err := s.Query()
+		if err != nil || slices.Contains(states, status.State) {
+			return status.State, err
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("the service does not stop: %w", ctx.Err())
+			return status.State, ctx.Err()
 		}
 	}
 }
@@ -132,18 +166,22 @@ type service struct {
 func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest, changes chan<- svc.Status) (bool, uint32) {
 	ctx, stop := context.WithCancel(s.ctx)
 	defer stop()
+	ctx, ready := withReadiness(ctx, startGrace)
 	var said lastWords
 	ended := make(chan int, 1)
 	go func() { ended <- s.run(ctx, &said) }()
-	running := svc.Status{State: svc.Running, Accepts: svc.AcceptStop | svc.AcceptShutdown}
-	changes <- running
+	changes <- svc.Status{State: svc.StartPending, WaitHint: uint32(2 * startGrace.Milliseconds())}
 	for {
 		select {
+		case <-ready:
+			ready = nil
+			// Shutdown would leave a few seconds only, PreShutdown leaves the time that Install has set.
+			changes <- svc.Status{State: svc.Running, Accepts: svc.AcceptStop | svc.AcceptPreShutdown | svc.AcceptShutdown}
 		case r := <-requests:
 			switch r.Cmd {
 			case svc.Interrogate:
 				changes <- r.CurrentStatus
-			case svc.Stop, svc.Shutdown:
+			case svc.Stop, svc.PreShutdown, svc.Shutdown:
 				changes <- svc.Status{State: svc.StopPending, WaitHint: uint32(time.Minute.Milliseconds())}
 				stop()
 			}
@@ -151,7 +189,8 @@ func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest, changes
 			if s.code != 0 {
 				report(said.String())
 			}
-			return s.code != 0, uint32(s.code)
+			code := serviceExitCode(s.code)
+			return code != 0, code
 		}
 	}
 }

@@ -20,8 +20,8 @@ import (
 
 // Exit codes of the command line.
 const (
-	exitFailed = 1 // the operation failed
-	exitConfig = 2 // bad configuration or arguments; nothing was started
+	exitFailed = 1                 // the operation failed
+	exitConfig = daemon.ExitConfig // bad configuration or arguments; nothing was started
 )
 
 // vernemqConfig is where `vernemq` (a symlink to broker) looks for its file.

@@ -100,6 +100,7 @@ func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.
 	return b.Run(ctx, func(text string) {
 		fmt.Fprintln(cmd.OutOrStdout(), text)
 		log.Info(text, "version", version.String())
+		daemon.ReportReady(ctx)
 		if err := notify.Ready(text); err != nil {
 			log.Warn("whoever started this process could not be told that it serves", "error", err)
 		}

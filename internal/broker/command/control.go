@@ -29,13 +29,24 @@ func (c *command) start(cmd *cobra.Command) error {
 		return fmt.Errorf("the broker is already running (pid %d)", pid)
 	}
 	if daemon.HasService() {
-		return daemon.StartService()
+		return startService(cmd)
 	}
 	_, message, err := daemon.Start(cmd.Context(), daemon.StartOptions{Args: c.childArgs(), Env: c.childEnv(), Timeout: startTimeout})
 	if err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), message)
+	return err
+}
+
+// startService starts the service of Windows.
+func startService(cmd *cobra.Command) error {
+	ctx, cancel := context.WithTimeout(cmd.Context(), startTimeout)
+	defer cancel()
+	if err := daemon.StartService(ctx); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "the service %s is running\n", daemon.ServiceName)
 	return err
 }
 

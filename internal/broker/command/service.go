@@ -19,14 +19,15 @@ func (c *command) serviceCommands() []*cobra.Command {
 		Long:    "Registers the broker, with the flags that stand here, as a service that starts with\nWindows; start and stop are then about that service. Run it as an administrator.",
 		Example: "  " + c.name + " install --config broker.conf",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if _, err := c.load(); err != nil {
+			cfg, err := c.load()
+			if err != nil {
 				return err
 			}
 			args, err := c.serviceArgs()
 			if err != nil {
 				return err
 			}
-			if err := daemon.Install(args); err != nil {
+			if err := daemon.Install(args, cfg.Duration("shutdown_timeout")+closeTimeout); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the service %s is installed; start it: %s start\n", daemon.ServiceName, c.name)
