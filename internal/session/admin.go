@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -131,10 +132,18 @@ func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, usernam
 	client.Username, client.HasUsername = username, true
 	ctx, cancel := context.WithCancel(ctx) // releases the data that plugins have loaded for this call
 	defer cancel()
-	if err := chain.Renew(ctx, &client); err != nil {
-		return nil, nil, fmt.Errorf("reading what %s may do: %w", id, err)
+	if err = chain.Renew(ctx, &client); err != nil {
+		err = fmt.Errorf("reading what %s may do: %w", id, err)
+	} else {
+		removed, replaced, err = m.reauthorizeSubscriptions(ctx, s, chain, client, true)
 	}
-	if removed, replaced, err = m.reauthorizeSubscriptions(ctx, s, chain, client); err != nil {
+	if errors.Is(err, hook.ErrUndecided) && client.Connection == nil {
+		if failed := m.postponeAuthorization(ctx, s); failed != nil {
+			return nil, nil, fmt.Errorf("postponing the authorization of %s: %w", id, failed)
+		}
+		err = fmt.Errorf("%w; the subscriptions stay, and are authorized when the client connects", err)
+	}
+	if err != nil {
 		return removed, replaced, err
 	}
 	if len(removed) > 0 {
@@ -146,14 +155,25 @@ func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, usernam
 	return removed, replaced, nil
 }
 
-// authorizeSubscription returns a subscription as changed by the plugins, and whether they grant
-// it.
-func authorizeSubscription(ctx context.Context, chain *hook.Chain, client hook.Client, sub message.Subscription) (message.Subscription, bool) {
+// decision is the answer of the plugins about an existing subscription.
+type decision struct {
+	subscription message.Subscription // as the plugins have changed it
+	isGranted    bool
+	err          error // wraps hook.ErrUndecided
+}
+
+// authorizeSubscription asks the plugins about an existing subscription.
+func authorizeSubscription(ctx context.Context, chain *hook.Chain, client hook.Client, sub message.Subscription) decision {
 	h := &hook.Subscribe{Client: client, Subscriptions: []message.Subscription{sub}}
-	if !chain.AuthOnSubscribe(ctx, h).Allowed() || len(h.Reasons) > 0 && h.Reasons[0].Failed() {
-		return sub, false
+	res := chain.AuthOnSubscribe(ctx, h)
+	d := decision{subscription: sub}
+	if res.Allowed() && (len(h.Reasons) == 0 || !h.Reasons[0].Failed()) {
+		d.subscription, d.isGranted = h.Subscriptions[0], true
 	}
-	return h.Subscriptions[0], true
+	if res.Undecided && (!d.isGranted || d.subscription != sub) {
+		d.err = fmt.Errorf("%w: filter %q: %s", hook.ErrUndecided, sub.Filter, res.Cause)
+	}
+	return d
 }
 
 // subjectOf returns the Subject for changing the subscriptions of a session.

@@ -88,6 +88,11 @@ func (c *conn) finishAuth() bool {
 	if name != x.provedUser {
 		return c.fail(packet.NotAuthorized, "the connection belongs to another user")
 	}
+	if x.step.Answer.CheckSubscriptions {
+		if res := c.authorizeAfterAuth(); !res.Allowed() {
+			return c.refuse(res)
+		}
+	}
 	c.setTimer(reauthTimer, 0, nil)
 	if a := &x.step.Answer; a.MaxConnectionLifetime != nil {
 		c.limitLifetime(lifetimeTimer, *a.MaxConnectionLifetime, a.LifetimeCause)

@@ -28,12 +28,13 @@ func (c *conn) openSession(r *hook.Register, p *packet.Connect) (present, ok boo
 // registerSession is openSession for a client that has locked its slot.
 func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present bool, res hook.Result) {
 	c.startedAt = time.Now().UnixNano()
+	check := r.Modifiers != nil && r.Modifiers.CheckSubscriptions
 	other, ok := c.joinSession()
 	switch {
 	case !ok:
 		return false, deny(packet.ServerUnavailable, "the client has gone")
-	case other != nil && !c.canShareWith(other):
-		return false, deny(packet.NotAuthorized, "another user's connections share the session, and their subscriptions are not allowed to this one")
+	case other != nil && !c.canShareWith(other, check):
+		return false, deny(packet.NotAuthorized, "other connections share the session, and this one may not have their subscriptions")
 	}
 	var dropped []string // filters deleted by a clean start
 	if r.CleanStart && c.listener.Chain.Has(hook.PointOnTopicUnsubscribed) {
@@ -54,7 +55,7 @@ func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present boo
 			dropped = nil // reported at the end of the former connection
 		}
 	}
-	isNew, res := c.attachToQueue(&registration)
+	isNew, res := c.attachToQueue(&registration, check)
 	if len(dropped) > 0 { // in another goroutine, so that the session is not locked meanwhile
 		c.spawn(func() { c.listener.Chain.OnTopicUnsubscribed(c.client.ID, dropped) })
 	}
@@ -101,9 +102,9 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 
 // attachToQueue attaches c to the queue of its session, and returns when the will is on disk. isNew: CONNACK must
 // have session present = 0.
-func (c *conn) attachToQueue(registration *Registration) (isNew bool, res hook.Result) {
+func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool) (isNew bool, res hook.Result) {
 	if registration.Present {
-		if isNew, res = c.authorizeForNewUser(registration); !res.Allowed() {
+		if isNew, res = c.authorizeResumed(registration, checkSubscriptions); !res.Allowed() {
 			registration.Queue.SetOfflineSince(time.Now())
 			c.m.cfg.Queues.EndImport(c.client.ID)
 			return false, res

@@ -60,10 +60,11 @@ func (m *Manager) addSharing(c *conn) (closed, other *conn) {
 
 // canShareWith reports whether the client may share the session with a connection of another user. It must be
 // allowed all subscriptions, because it receives the same messages.
-func (c *conn) canShareWith(other *conn) bool {
-	return other.user() == c.user() || !slices.ContainsFunc(c.m.cfg.Router.Subscriptions(c.client.ID), func(s message.Subscription) bool {
-		now, granted := authorizeSubscription(c.ctx, c.listener.Chain, c.client, s)
-		return !granted || now.Filter != s.Filter
+func (c *conn) canShareWith(other *conn, checkSubscriptions bool) bool {
+	isSame := other.user() == c.user()
+	return isSame && !checkSubscriptions || !slices.ContainsFunc(c.m.cfg.Router.Subscriptions(c.client.ID), func(s message.Subscription) bool {
+		d := authorizeSubscription(c.ctx, c.listener.Chain, c.client, s)
+		return !d.isGranted || !isSame && d.subscription.Filter != s.Filter
 	})
 }
 

@@ -13,37 +13,35 @@ import (
 	"github.com/mqadmin/mqadmin/internal/topic"
 )
 
-// This file protects the messages of a user from another user who takes over the session.
-// Subscriptions are authorized again, and messages for refused ones are not sent.
+// This file protects the messages of a session from a client with fewer rights: another user, or the same
+// user with a narrower token. Subscriptions are authorized again, and messages for refused ones are not sent.
 
 func (c *conn) user() message.User {
 	return message.User{Name: c.client.Username, Named: c.client.HasUsername}
 }
 
-// authorizeForNewUser authorizes the subscriptions of an existing session again if another user
-// resumes it. isNew: CONNACK must have session present = 0, because the client may rely on
-// subscriptions that were removed.
-func (c *conn) authorizeForNewUser(registration *Registration) (isNew bool, res hook.Result) {
+// authorizeResumed authorizes the subscriptions of an existing session again if another user
+// resumes it, or if a plugin asks for that (check). isNew: CONNACK must have session present = 0,
+// because the client may rely on subscriptions that were removed.
+func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew bool, res hook.Result) {
 	if registration.SubscriptionsRemoved {
 		c.sendFilter.enable()
 	}
-	if !registration.OtherUser {
+	if !registration.OtherUser && !check {
 		return false, hook.Allow()
 	}
-	removed, _, err := c.m.reauthorizeSubscriptions(c.ctx, c.subject(c.settings.AllowUnsubscribe), c.listener.Chain, c.client)
-	if err != nil {
-		return false, deny(packet.ServerUnavailable, "the subscriptions of the session, which was another user's, could not be authorized: %v", err)
+	hasRemoved, res := c.removeRefusedSubscriptions(registration.OtherUser)
+	if !res.Allowed() {
+		return false, res
 	}
-	if len(removed) > 0 {
-		c.sendFilter.enable()
-		c.m.log.Info("subscriptions were removed: the session is another user's now, who may not have them", "client", c.client.ID.String(), "user", c.client.Username, "removed", len(removed))
-		c.spawn(func() { c.listener.Chain.OnTopicUnsubscribed(c.client.ID, removed) })
-	}
-	if isNew = registration.SubscriptionsRemoved || len(removed) > 0; isNew {
+	if isNew = hasRemoved || registration.OtherUser && registration.SubscriptionsRemoved; isNew {
 		if err := registration.Queue.ResetInFlight(); err != nil {
-			c.m.log.Error("messages in flight could not be prepared for another user", "client", c.client.ID.String(), "error", err)
-			return false, deny(packet.ServerUnavailable, "the session was another user's, and its messages in flight could not be prepared")
+			c.m.log.Error("messages in flight could not be prepared for a client with other rights", "client", c.client.ID.String(), "error", err)
+			return false, deny(packet.ServerUnavailable, "the client has other rights than before, and its messages in flight could not be prepared")
 		}
+	}
+	if !registration.OtherUser {
+		return isNew, hook.Allow()
 	}
 	s, user := c.subject(true), c.user()
 	c.spawn(func() { // until this is stored, each CONNECT authorizes the subscriptions again
@@ -54,14 +52,62 @@ func (c *conn) authorizeForNewUser(registration *Registration) (isNew bool, res 
 	return isNew, hook.Allow()
 }
 
+// authorizeAfterAuth authorizes the subscriptions again after a re-authentication.
+func (c *conn) authorizeAfterAuth() hook.Result {
+	unlock, err := c.m.lockSession(c.ctx, c.client.ID, nil)
+	if err != nil {
+		return deny(packet.ServerUnavailable, "%v", err)
+	}
+	defer unlock()
+	_, res := c.removeRefusedSubscriptions(false)
+	return res
+}
+
+// removeRefusedSubscriptions is reauthorizeSubscriptions with the rights of c. The session is locked.
+func (c *conn) removeRefusedSubscriptions(replace bool) (hasRemoved bool, _ hook.Result) {
+	removed, _, err := c.m.reauthorizeSubscriptions(c.ctx, c.subject(c.settings.AllowUnsubscribe), c.listener.Chain, c.client, replace)
+	if err != nil {
+		return false, deny(packet.ServerUnavailable, "the subscriptions of the session could not be authorized again: %v", err)
+	}
+	if len(removed) == 0 {
+		return false, hook.Allow()
+	}
+	for _, other := range c.m.connsOf(c.client.ID) {
+		other.sendFilter.enable()
+	}
+	c.m.log.Info("subscriptions were removed, because the client's user or token does not allow them",
+		"client", c.client.ID.String(), "user", c.client.Username, "removed", len(removed))
+	c.spawn(func() { c.listener.Chain.OnTopicUnsubscribed(c.client.ID, removed) })
+	return true, hook.Allow()
+}
+
+// postponeAuthorization makes the next CONNECT of an offline session authorize its subscriptions, by
+// recording a user that no client has. The client gets no message until then.
+func (m *Manager) postponeAuthorization(ctx context.Context, s Subject) error {
+	if _, imported := m.cfg.Registrar.Find(s.ID); imported { // it has such a user already
+		return nil
+	}
+	return m.cfg.Registrar.NoteUser(ctx, s, &message.User{Name: "$unchecked"}, false)
+}
+
 // reauthorizeSubscriptions authorizes all subscriptions of a session again. It removes those that
-// plugins refuse and replaces those that plugins change. It returns the former filters of both.
-func (m *Manager) reauthorizeSubscriptions(ctx context.Context, s Subject, chain *hook.Chain, client hook.Client) (removed, replaced []string, err error) {
+// plugins refuse and, with replace, replaces those that plugins change. It returns the former filters
+// of both. If the plugins cannot decide about one, nothing changes and the error is hook.ErrUndecided.
+func (m *Manager) reauthorizeSubscriptions(
+	ctx context.Context, s Subject, chain *hook.Chain, client hook.Client, replace bool,
+) (removed, replaced []string, err error) {
+	subs := m.cfg.Router.Subscriptions(s.ID)
+	decisions := make([]decision, len(subs))
+	for i, old := range subs {
+		if decisions[i] = authorizeSubscription(ctx, chain, client, old); decisions[i].err != nil {
+			return nil, nil, decisions[i].err
+		}
+	}
 	var obsolete []string
-	for _, old := range m.cfg.Router.Subscriptions(s.ID) {
-		now, granted := authorizeSubscription(ctx, chain, client, old)
+	for i, old := range subs {
+		now, granted := decisions[i].subscription, decisions[i].isGranted
 		switch {
-		case granted && now == old:
+		case granted && (now == old || !replace):
 			continue
 		case granted:
 			now.RetainHandling = 2 // the session already has the retained messages
