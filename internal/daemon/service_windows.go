@@ -46,7 +46,15 @@ func Install(args []string, stopTimeout time.Duration) error {
 		return fmt.Errorf("registering the service %s: %w", ServiceName, err)
 	}
 	defer s.Close()
-	err = errors.Join(
+	if err := configureService(s, stopTimeout); err != nil {
+		return errors.Join(err, s.Delete()) // else it would start with Windows although install has failed
+	}
+	return nil
+}
+
+// configureService sets the restart after failures, the time to stop, and the source in the event log.
+func configureService(s *mgr.Service, stopTimeout time.Duration) error {
+	err := errors.Join(
 		s.SetRecoveryActions([]mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: restartPause}}, uint32(time.Hour.Seconds())),
 		s.SetRecoveryActionsOnNonCrashFailures(true),
 	)
@@ -72,7 +80,10 @@ func Uninstall(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return eventlog.Remove(ServiceName)
+	if err := eventlog.Remove(ServiceName); err != nil && !errors.Is(err, windows.ERROR_FILE_NOT_FOUND) {
+		return fmt.Errorf("removing the source %s from the event log: %w", ServiceName, err)
+	}
+	return nil
 }
 
 // HasService reports whether Install has registered the broker.
