@@ -24,7 +24,6 @@ func (c *Chain) AuthOnRegister(ctx context.Context, r *Register, anonymous bool)
 	if t == nil {
 		return exhausted("")
 	}
-	var unsure Result // first answer of a plugin that could not decide, for example without its database
 	cause := ""
 	for _, s := range t.authOnRegister {
 		m, res := guard(c, s, PointAuthOnRegister, func(h AuthOnRegister) (*RegisterModifiers, Result) {
@@ -40,15 +39,9 @@ func (c *Chain) AuthOnRegister(ctx context.Context, r *Register, anonymous bool)
 			return res
 		}
 		cause = cmp.Or(cause, res.Cause)
-		if res.Reason.Failed() && !unsure.Reason.Failed() {
-			unsure = res
-		}
 	}
-	switch {
-	case r.Method != "":
+	if r.Method != "" {
 		return Allow()
-	case unsure.Reason.Failed():
-		return Deny(unsure.Reason, unsure.Text).Because(unsure.Cause)
 	}
 	return c.refuseStranger(ctx, t, r, cause)
 }

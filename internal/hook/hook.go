@@ -101,8 +101,7 @@ func (v Verdict) String() string {
 type Result struct {
 	Verdict Verdict
 	// Reason is the reason code for the client, 0x80 or above for a refusal. 3.x
-	// clients get packet.ConnackV3 of it. With Next it belongs to a plugin that could not
-	// decide about a CONNECT, and is used if no other plugin decides.
+	// clients get packet.ConnackV3 of it.
 	Reason packet.Reason
 	// Text is the Reason String for MQTT 5 clients; it is also logged. It must not
 	// contain a credential.
