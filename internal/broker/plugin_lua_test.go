@@ -192,3 +192,23 @@ func TestModifiersOfSharedSessions(t *testing.T) {
 	login("exclusive")
 	expectTakeover(first, second)
 }
+
+func TestReauthorizeToSeveralFilters(t *testing.T) {
+	b := runScripts(t, map[string]string{"login.lua": `local function allow() return true end
+		hooks = {auth_on_register_m5 = allow, auth_on_publish_m5 = allow, auth_on_subscribe_m5 = function(sub)
+			return sub.username == "ann" or {topics = {{"one", 0}, {"refused", 135}, {"two", 0}}}
+		end}`})
+	c, _ := loginToScript(t, b, 5, "c", "ann", "pw")
+	c.subscribe("feed")
+	if _, _, err := b.sessions.Reauthorize(t.Context(), message.SessionID{ClientID: "c"}, "bob"); err != nil {
+		t.Fatal(err)
+	}
+	for _, topic := range []string{"feed", "refused", "two", "one"} {
+		c.write(&packet.Publish{Topic: topic})
+	}
+	for _, want := range []string{"two", "one"} {
+		if p, ok := c.read().(*packet.Publish); !ok || p.Topic != want {
+			t.Fatalf("got %+v, want a message on %s", p, want)
+		}
+	}
+}

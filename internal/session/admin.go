@@ -157,7 +157,8 @@ func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, usernam
 
 // decision is the answer of the plugins about an existing subscription.
 type decision struct {
-	subscription message.Subscription // as the plugins have changed it
+	subscription message.Subscription   // as the plugins have changed it
+	further      []message.Subscription // also granted, if plugins replace one filter by several
 	isGranted    bool
 	err          error // wraps hook.ErrUndecided
 }
@@ -169,6 +170,11 @@ func authorizeSubscription(ctx context.Context, chain *hook.Chain, client hook.C
 	d := decision{subscription: sub}
 	if res.Allowed() && (len(h.Reasons) == 0 || !h.Reasons[0].Failed()) {
 		d.subscription, d.isGranted = h.Subscriptions[0], true
+		for i := 1; i < len(h.Subscriptions); i++ {
+			if len(h.Reasons) == 0 || !h.Reasons[i].Failed() {
+				d.further = append(d.further, h.Subscriptions[i])
+			}
+		}
 	}
 	if res.Undecided && (!d.isGranted || d.subscription != sub) {
 		d.err = fmt.Errorf("%w: filter %q: %s", hook.ErrUndecided, sub.Filter, res.Cause)

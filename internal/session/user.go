@@ -110,8 +110,11 @@ func (m *Manager) reauthorizeSubscriptions(
 		case granted && (now == old || !replace):
 			continue
 		case granted:
-			now.RetainHandling = 2 // the session already has the retained messages
-			if _, err := m.subscribe(ctx, s, now); err != nil {
+			replacements := append([]message.Subscription{now}, decisions[i].further...)
+			for j := range replacements {
+				replacements[j].RetainHandling = 2 // the session already has the retained messages
+			}
+			if _, err := m.subscribe(ctx, s, replacements...); err != nil {
 				return nil, replaced, err
 			}
 			replaced = append(replaced, old.Filter)
