@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/textfile"
+
+	"github.com/mqadmin/mqadmin/internal/redact"
 )
 
 // Warning is about a setting that was given but does nothing (yet), or that
@@ -175,7 +177,7 @@ func (e *entry) shown() string {
 	case e.value == "":
 		return "nothing"
 	default:
-		return `"` + shorten(e.value) + `"`
+		return `"` + shorten(redact.URL(e.value)) + `"`
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/mqadmin/mqadmin/internal/redact"
 )
 
 // redacted stands for a secret that has a value.
@@ -20,10 +22,7 @@ func (c *Config) Show(key string) string {
 	if text != "" && (s.Secret || e != nil && e.secret) {
 		return redacted
 	}
-	if s.hide != nil {
-		return s.hide(text)
-	}
-	return text
+	return redact.URL(text)
 }
 
 // Effective writes sorted `key = value` lines: every setting that has a

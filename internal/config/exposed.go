@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/redact"
 )
 
 // exposed warns about each file with a secret or a private key that every user of
@@ -37,10 +39,10 @@ func (e *entry) secretFile() string {
 	switch {
 	case e.bad || e.value == "":
 		return ""
-	case e.set.Type == TypeFile && strings.HasSuffix(e.key, "keyfile"):
+	case e.set.Type == TypeFile && (strings.HasSuffix(e.key, "keyfile") || strings.HasSuffix(e.key, "secret_file")):
 		path, _ := e.parsed.(string)
 		return path
-	case !e.set.Secret:
+	case !e.set.Secret && redact.URL(e.value) == e.value:
 		return ""
 	case e.readFrom != "":
 		return e.readFrom
@@ -49,8 +51,13 @@ func (e *entry) secretFile() string {
 }
 
 func secretName(e *entry) string {
-	if e.set.Secret {
+	switch {
+	case e.set.Secret:
 		return e.key
+	case strings.HasSuffix(e.key, "keyfile"):
+		return "a private key"
+	case e.set.Type == TypeFile:
+		return "the secrets of " + e.key
 	}
-	return "a private key"
+	return "the credentials or query in the URL of " + e.key
 }

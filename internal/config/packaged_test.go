@@ -61,7 +61,7 @@ func TestWebhooks(t *testing.T) {
 			}
 		case err != nil:
 			t.Errorf("%s: %v", text, err)
-		case strings.Contains(text, "pw") && (c.Show("vmq_webhooks.a.endpoint") != "http://u:xxxxx@h/x?a=b" || c.String("vmq_webhooks.a.endpoint") != "http://u:pw@h/x?a=b"):
+		case strings.Contains(text, "pw") && (c.Show("vmq_webhooks.a.endpoint") != "http://xxxxx:xxxxx@h/x?a=xxxxx" || c.String("vmq_webhooks.a.endpoint") != "http://u:pw@h/x?a=b"):
 			t.Errorf("%s: %s", text, c.Show("vmq_webhooks.a.endpoint"))
 		}
 	}

@@ -114,8 +114,6 @@ type Setting struct {
 	minusOneIsDefault bool
 	// check looks at a parsed value more closely, for Form.
 	check func(v any) bool
-	// hide takes the secret part out of a value.
-	hide  func(string) string
 	words []string
 	area  string
 }

@@ -14,7 +14,7 @@ func jwtSettings() []Setting {
 		{Key: "secret_file", Type: TypeFile, Doc: "File with the secrets of tokens that are signed with HS256, HS384 or HS512, one in each line."},
 		{Key: "secret_encoding", Type: TypeEnum, Words: []string{"text", "base64", "hex"}, Default: "text", Doc: "How the secrets are written."},
 		{Key: "reload_interval", Type: TypeDuration, Unit: Seconds, Default: "10", Doc: "How often these files are read again; 0 is never."},
-		{Key: "jwks_url", Form: "a URL that begins with https:// or http://", check: checkKeyURL, hide: hidePassword, Doc: "Where the issuer publishes its keys as a JWK set. While it cannot be read, the keys that were read last stay in force. Whoever can change an answer without TLS can sign tokens."},
+		{Key: "jwks_url", Form: "a URL that begins with https:// or http://", check: checkKeyURL, Doc: "Where the issuer publishes its keys as a JWK set. While it cannot be read, the keys that were read last stay in force. Whoever can change an answer without TLS can sign tokens."},
 		{Key: "jwks_cafile", Type: TypeFile, Doc: "Certificates (PEM) of the authorities that sign the certificate of that server; without it those of the system."},
 		{Key: "jwks_refresh_interval", Type: TypeDuration, Unit: Seconds, Min: 1000, Max: maxPause, Default: "5m", Doc: "How often the published keys are read."},
 		{Key: "jwks_retry_interval", Type: TypeDuration, Unit: Seconds, Min: 1000, Max: maxPause, Default: "5s", Doc: "The shortest time between two requests for them: after one that failed, and when tokens come with an unknown key id."},

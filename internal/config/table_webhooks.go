@@ -14,7 +14,7 @@ func webhookSettings() []Setting {
 	bools := []string{"true", "false"}
 	rows := []Setting{
 		{Key: "$name.hook", Type: TypeEnum, Words: hooks, Doc: "Hook that calls the endpoint. Clients of MQTT 5 have hooks of their own, which end in _m5. Several names may have one URL; endpoints of one hook are called in the order of their names."},
-		{Key: "$name.endpoint", Form: "http://host:port/path or https://…", check: checkEndpoint, hide: hidePassword, Doc: "URL that is called. It may have user:password@ and a query."},
+		{Key: "$name.endpoint", Form: "http://host:port/path or https://…", check: checkEndpoint, Doc: "URL that is called. It may have user:password@ and a query."},
 		{Key: "$name.base64encode", Type: TypeFlag, Words: bools, Default: on, Doc: "Payloads are in base64, in both directions."},
 		{Key: "$name.no_payload", Type: TypeFlag, Words: bools, Default: off, Doc: "Leave the payload out of auth_on_publish."},
 		{Key: "$name.response_timeout", Type: TypeDuration, Min: 1, Max: 86_400_000, Default: "5000", Doc: "How long the endpoint may take, from connecting to the end of its answer."},
@@ -46,15 +46,6 @@ func webhookSettings() []Setting {
 func checkEndpoint(v any) bool {
 	u, err := url.Parse(v.(string))
 	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
-}
-
-// hidePassword hides that of a URL.
-func hidePassword(text string) string {
-	u, err := url.Parse(text)
-	if err != nil || u.User == nil {
-		return text
-	}
-	return u.Redacted()
 }
 
 // webhooks refuses endpoints of which a half is missing.

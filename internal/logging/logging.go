@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/redact"
 )
 
 // Options are the log.* settings.
@@ -234,10 +236,25 @@ func (l *Logger) WarnOfRotation(err error) {
 	l.Warn("a log file cannot be rotated and grows: its directory must be writable, and the file itself no mount", "error", err)
 }
 
+// hideURLSecrets removes the secrets from URLs in texts and errors. Errors of HTTP clients quote their URL,
+// so no part of the broker can be sure that it logs none.
+func hideURLSecrets(a slog.Attr) slog.Attr {
+	switch a.Value.Kind() {
+	case slog.KindString:
+		a.Value = slog.StringValue(redact.URLs(a.Value.String()))
+	case slog.KindAny:
+		if err, ok := a.Value.Any().(error); ok {
+			a.Value = slog.StringValue(redact.URLs(fmt.Sprint(err))) // unlike Error, it accepts a nil pointer
+		}
+	default:
+	}
+	return a
+}
+
 func handler(w io.Writer, format string, level slog.Leveler) slog.Handler {
 	o := &slog.HandlerOptions{Level: level, ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
 		if len(groups) > 0 || a.Key != slog.LevelKey { // before Any, which allocates
-			return a
+			return hideURLSecrets(a)
 		}
 		if l, ok := a.Value.Any().(slog.Level); ok {
 			return slog.String(slog.LevelKey, LevelText(l))

@@ -208,7 +208,7 @@ func newSyslogHandler(s *syslogger, level slog.Leveler) *syslogHandler {
 			if len(groups) == 0 && (a.Key == slog.TimeKey || a.Key == slog.LevelKey) {
 				return slog.Attr{}
 			}
-			return a
+			return hideURLSecrets(a)
 		},
 	})}
 }

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"runtime/debug"
 	"runtime/pprof"
@@ -22,6 +21,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/logging"
 	"github.com/mqadmin/mqadmin/internal/meta"
+	"github.com/mqadmin/mqadmin/internal/redact"
 	"github.com/mqadmin/mqadmin/internal/version"
 )
 
@@ -82,16 +82,10 @@ func (a Diagnosis) Files() []admin.ReportFile {
 	return files
 }
 
-// Parts of a URL that may have secrets: the password and the query.
-var (
-	urlPassword = regexp.MustCompile(`(://[^/?#@\s:]*:)[^/?#@\s]*@`)
-	urlQuery    = regexp.MustCompile(`(://[^\s?#"']*\?)[^\s#"']+`)
-)
-
 // withoutCredentials is a text that may leave the operator's hands: plugins call URLs, and
 // name them when they fail.
 func withoutCredentials(text []byte) []byte {
-	return urlQuery.ReplaceAll(urlPassword.ReplaceAll(text, []byte("${1}<redacted>@")), []byte("${1}<redacted>"))
+	return []byte(redact.URLs(string(text)))
 }
 
 // writeSettings writes all that have a value.

@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/hook"
 	"github.com/mqadmin/mqadmin/internal/metrics"
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/redact"
 )
 
 // Name is that of the plugin in settings, logs and metrics.
@@ -172,8 +174,11 @@ func (p *Plugin) Deregister(hookName, address string) error {
 	defer p.mu.Unlock()
 	next := *p.table.Load()
 	i := slices.IndexFunc(next[h], func(o *endpoint) bool { return o.URL == address })
-	if i < 0 {
-		i = slices.IndexFunc(next[h], func(o *endpoint) bool { return Redact(o.URL) == address })
+	if i < 0 && strings.Contains(address, redact.Mask) {
+		isShownSo := func(o *endpoint) bool { return Redact(o.URL) == Redact(address) }
+		if i = slices.IndexFunc(next[h], isShownSo); i >= 0 && slices.ContainsFunc(next[h][i+1:], isShownSo) {
+			return fmt.Errorf("%w: several endpoints are shown as %s; give the URL with its secrets", ErrEndpoint, address)
+		}
 	}
 	if i < 0 {
 		return ErrNotRegistered
@@ -244,19 +249,10 @@ func parseURL(address string) (*url.URL, error) {
 	case err != nil: // the error has the URL, and so a password perhaps
 		return nil, fmt.Errorf("%w: it is no URL such as http://127.0.0.1:8080/mqtt", ErrEndpoint)
 	case u.Scheme != "http" && u.Scheme != "https", u.Host == "":
-		return nil, fmt.Errorf("%w: want a URL such as http://127.0.0.1:8080/mqtt, not %.200q", ErrEndpoint, u.Redacted())
+		return nil, fmt.Errorf("%w: want a URL such as http://127.0.0.1:8080/mqtt, not %.200q", ErrEndpoint, Redact(address))
 	}
 	return u, nil
 }
 
-// Redact hides the password of a URL and changes nothing else.
-func Redact(address string) string {
-	u, err := url.Parse(address)
-	if err != nil || u.User == nil {
-		return address
-	}
-	if _, has := u.User.Password(); !has {
-		return address
-	}
-	return u.Redacted()
-}
+// Redact hides the credentials and the query of a URL.
+func Redact(address string) string { return redact.URL(address) }
