@@ -56,8 +56,8 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 		return c.refuse(res)
 	}
 	c.client = r.Client
-	if c.client.ID.IsBridge() && c.listener.Internal == nil { // after the plugins, which may change the id
-		return c.refuse(deny(packet.ClientIdentifierNotValid, "%v", ErrReservedID))
+	if res := checkReservedID(c.client.ID); !res.Allowed() && c.listener.Internal == nil { // after the plugins, which may change the id
+		return c.refuse(res)
 	}
 	if assigned != "" { // [MQTT-3.2.2-16]
 		assigned = c.client.ID.ClientID
@@ -122,8 +122,8 @@ func (c *conn) identifyClient(p *packet.Connect) (assigned string, r hook.Result
 		if p.Version == packet.V5 { // [MQTT-3.1.3-7]
 			assigned = name
 		}
-	} else if c.settings.MaxClientIDSize > 0 && len(name) > c.settings.MaxClientIDSize {
-		return "", deny(packet.ClientIdentifierNotValid, "client id has %d bytes, more than max_client_id_size, %d", len(name), c.settings.MaxClientIDSize)
+	} else if res := c.settings.checkClientIDSize(name); !res.Allowed() {
+		return "", res
 	}
 	c.client.ID.ClientID = name
 	return assigned, hook.Allow()
@@ -161,31 +161,39 @@ func setIfPresent[T any](dst, v *T) {
 	}
 }
 
+// withModifiers returns the settings with the changes that plugins have made for one client. m may be nil.
+func (s *Settings) withModifiers(m *hook.RegisterModifiers) *Settings {
+	if m == nil {
+		return s
+	}
+	own := *s
+	setIfPresent(&own.AllowRegister, m.AllowRegister)
+	setIfPresent(&own.AllowPublish, m.AllowPublish)
+	setIfPresent(&own.AllowSubscribe, m.AllowSubscribe)
+	setIfPresent(&own.AllowUnsubscribe, m.AllowUnsubscribe)
+	setIfPresent(&own.MaxMessageSize, m.MaxMessageSize)
+	setIfPresent(&own.MaxMessageRate, m.MaxMessageRate)
+	setIfPresent(&own.MaxInflight, m.MaxInflightMessages)
+	setIfPresent(&own.RetryInterval, m.RetryInterval)
+	setIfPresent(&own.UpgradeQoS, m.UpgradeQoS)
+	setIfPresent(&own.MaxOnline, m.MaxOnlineMessages)
+	setIfPresent(&own.MaxOffline, m.MaxOfflineMessages)
+	setIfPresent(&own.SharePolicy, m.SharedSubscriptionPolicy)
+	if m.QueueType != nil {
+		own.LIFO = *m.QueueType == "lifo"
+	}
+	own.DeliverMode = modifyDeliverMode(own.DeliverMode, m)
+	return &own
+}
+
 // applyModifiers applies the limits that plugins have set for this client.
 func (c *conn) applyModifiers(m *hook.RegisterModifiers) {
 	if m != nil {
-		s := *c.settings
-		setIfPresent(&s.AllowRegister, m.AllowRegister)
-		setIfPresent(&s.AllowPublish, m.AllowPublish)
-		setIfPresent(&s.AllowSubscribe, m.AllowSubscribe)
-		setIfPresent(&s.AllowUnsubscribe, m.AllowUnsubscribe)
-		setIfPresent(&s.MaxMessageSize, m.MaxMessageSize)
-		setIfPresent(&s.MaxMessageRate, m.MaxMessageRate)
-		setIfPresent(&s.MaxInflight, m.MaxInflightMessages)
-		setIfPresent(&s.RetryInterval, m.RetryInterval)
-		setIfPresent(&s.UpgradeQoS, m.UpgradeQoS)
-		setIfPresent(&s.MaxOnline, m.MaxOnlineMessages)
-		setIfPresent(&s.MaxOffline, m.MaxOfflineMessages)
-		setIfPresent(&s.SharePolicy, m.SharedSubscriptionPolicy)
-		if m.QueueType != nil {
-			s.LIFO = *m.QueueType == "lifo"
-		}
-		s.DeliverMode = modifyDeliverMode(s.DeliverMode, m)
 		if d := m.MaxConnectionLifetime; d != nil {
 			c.limitLifetime(lifetimeTimer, *d, m.LifetimeCause)
 		}
-		c.settings = &s
-		c.dec.MaxSize = packetLimit(s.MaxMessageSize)
+		c.settings = c.settings.withModifiers(m)
+		c.dec.MaxSize = packetLimit(c.settings.MaxMessageSize)
 	}
 	c.limitLifetime(listenerLifetimeTimer, c.listener.MaxConnectionLifetime, "")
 }
@@ -213,7 +221,7 @@ func (c *conn) authorizeWill(w *packet.Will) hook.Result {
 		return res
 	}
 	if isReserved(w.Topic) { // as with PUBLISH, the topic is not routed and the client stays connected
-		c.reportDeniedPublish(w.Topic, "will: topics that begin with $ are the broker's own")
+		c.reportDeniedPublish(w.Topic, "will: "+reservedTopic)
 		return hook.Allow()
 	}
 	delay := time.Duration(p.WillDelay) * time.Second

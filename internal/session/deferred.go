@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/latch"
@@ -51,7 +52,7 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 	d := c.deferred
 	switch p := p.(type) {
 	case *packet.Publish:
-		return d != nil || c.m.publishHold.Load().appliesTo(c)
+		return d != nil || c.m.publishHold.Load().appliesTo(c.settings)
 	case *packet.Subscribe, *packet.Unsubscribe:
 		return c.isAttached()
 	case *packet.Ack:
@@ -122,7 +123,7 @@ func (c *conn) handleDeferred(d *deferredPackets, dec *packet.Decoder) {
 		case finished:
 			return
 		case len(changes) == 0:
-			c.awaitPublishHold()
+			c.m.awaitPublishHold(c.ctx, c.settings)
 		default:
 			if p, ok := changes[0].(*packet.Unsubscribe); ok {
 				c.processUnsubscribe(p)
@@ -167,7 +168,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 			return changes, false
 		}
 		if p, ok := p.(*packet.Publish); ok {
-			if c.m.publishHold.Load().appliesTo(c) {
+			if c.m.publishHold.Load().appliesTo(c.settings) {
 				return nil, false
 			}
 			if p.QoS == 2 {
@@ -213,15 +214,15 @@ func (m *Manager) HoldPublishes(on, all bool) {
 	}
 }
 
-// appliesTo reports whether the PUBLISHes of this client are delayed. h may be nil.
-func (h *publishHold) appliesTo(c *conn) bool { return h != nil && (h.all || !c.settings.AllowPublish) }
+// appliesTo reports whether the PUBLISHes of a client with these settings are delayed. h may be nil.
+func (h *publishHold) appliesTo(s *Settings) bool { return h != nil && (h.all || !s.AllowPublish) }
 
-// awaitPublishHold returns when the client may publish, or the connection has ended.
-func (c *conn) awaitPublishHold() {
-	for h := c.m.publishHold.Load(); h.appliesTo(c); h = c.m.publishHold.Load() {
+// awaitPublishHold returns when a client with these settings may publish, or ctx has ended.
+func (m *Manager) awaitPublishHold(ctx context.Context, s *Settings) {
+	for h := m.publishHold.Load(); h.appliesTo(s); h = m.publishHold.Load() {
 		select {
 		case <-h.ended:
-		case <-c.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 	}

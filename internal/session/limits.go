@@ -2,6 +2,7 @@ package session
 
 import (
 	"hash/maphash"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -11,14 +12,37 @@ import (
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
+// checkClientIDSize denies a client id that exceeds max_client_id_size.
+func (s *Settings) checkClientIDSize(id string) hook.Result {
+	if s.MaxClientIDSize > 0 && len(id) > s.MaxClientIDSize {
+		return deny(packet.ClientIdentifierNotValid, "client id has %d bytes, more than max_client_id_size, %d", len(id), s.MaxClientIDSize)
+	}
+	return hook.Allow()
+}
+
+// checkReservedID denies the client id of a bridge.
+func checkReservedID(id message.SessionID) hook.Result {
+	if id.IsBridge() {
+		return deny(packet.ClientIdentifierNotValid, "%v", ErrReservedID)
+	}
+	return hook.Allow()
+}
+
 // checkBan denies a banned client.
-func (c *conn) checkBan() hook.Result {
-	if c.m.cfg.Banned != nil && c.listener.Internal == nil {
-		if cause := c.m.cfg.Banned(c.client.ID, c.client.Username, c.listener.Peer.Addr()); cause != "" {
+func (m *Manager) checkBan(id message.SessionID, user string, address netip.Addr) hook.Result {
+	if m.cfg.Banned != nil {
+		if cause := m.cfg.Banned(id, user, address); cause != "" {
 			return hook.Deny(packet.Banned, "").Because(cause)
 		}
 	}
 	return hook.Allow()
+}
+
+func (c *conn) checkBan() hook.Result {
+	if c.listener.Internal != nil {
+		return hook.Allow()
+	}
+	return c.m.checkBan(c.client.ID, c.client.Username, c.listener.Peer.Addr())
 }
 
 // CloseBanned ends the connections of banned clients, after a new ban. Their DISCONNECT has reason
@@ -159,9 +183,11 @@ func (u *userRate) add(limit int) time.Duration {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.next.Before(now) {
-		u.next = now
-	}
-	u.next = u.next.Add(time.Second / time.Duration(limit))
+	u.next = u.nextAfter(now, limit)
 	return max(u.next.Sub(now)-time.Second, 0)
+}
+
+// nextAfter returns the value of next after one more PUBLISH. The caller holds mu.
+func (u *userRate) nextAfter(now time.Time, limit int) time.Time {
+	return now.Add(max(u.next.Sub(now), 0) + time.Second/time.Duration(limit))
 }

@@ -121,8 +121,9 @@ type Manager struct {
 	onRoutedQoS0 [numVersions]func(PublishResult)
 
 	// Limits that apply to several connections together.
-	connects connectCounter
-	users    userRates
+	connects     connectCounter
+	users        userRates
+	requestRates userRates // max_message_rate of clients without a connection
 
 	publishHold atomic.Pointer[publishHold] // nil while clients may publish, see HoldPublishes; mu serializes changes
 
@@ -142,7 +143,7 @@ func New(cfg Config) *Manager {
 		cfg: cfg, log: cfg.Logger, conns: map[*conn]struct{}{}, slots: map[message.SessionID]*slot{},
 	}
 	m.journal = newJournal(m.log, cfg.Events, cfg.Settings, cfg.Metrics)
-	m.users.by = map[message.SessionID]*userRate{}
+	m.users.by, m.requestRates.by = map[message.SessionID]*userRate{}, map[message.SessionID]*userRate{}
 	m.connects.seed, m.connects.counts = maphash.MakeSeed(), map[uint64]int{}
 	m.ackSlots.New = newAckSlot
 	m.batches.New = func() any { return &publishBatch{} }

@@ -16,6 +16,9 @@ import (
 // Mosquitto's bridges do so by default.
 const bridgeStatePrefix = "$SYS/broker/connection/"
 
+// reservedTopic is the cause of refusing a topic for which isReserved is true.
+const reservedTopic = "topics that begin with $ are the broker's own"
+
 // isReserved reports whether clients cannot publish to a topic, because it belongs to the broker.
 func isReserved(topic string) bool {
 	return strings.HasPrefix(topic, "$") && !strings.HasPrefix(topic, bridgeStatePrefix)
@@ -53,7 +56,7 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time.Duration, ok bool) {
 	if isReserved(p.Topic) { // the client still needs its acknowledgement
 		slot.complete(c.refusalReason(packet.NotAuthorized), "")
-		c.reportDeniedPublish(p.Topic, "topics that begin with $ are the broker's own")
+		c.reportDeniedPublish(p.Topic, reservedTopic)
 		return 0, true
 	}
 	h := c.currentBatch().hookOf(p)

@@ -82,10 +82,13 @@ func deny(r packet.Reason, format string, args ...any) hook.Result {
 
 // reportDeniedPublish reports a PUBLISH that is not routed.
 func (c *conn) reportDeniedPublish(topic, cause string) {
-	c.m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishDenied, Client: c.client.ID, Topic: topic})
-	i := c.newIncident(publishDenied, cause)
+	c.m.reportDeniedPublish(c.newIncident(publishDenied, cause), topic)
+}
+
+func (m *Manager) reportDeniedPublish(i incident, topic string) {
+	m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishDenied, Client: i.id, Topic: topic})
 	i.detail = slog.String("topic", topic)
-	c.m.journal.write(i)
+	m.journal.write(i)
 }
 
 // reportDeniedFilters reports the refused filters of SUBSCRIBEs.
