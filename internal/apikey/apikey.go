@@ -77,8 +77,8 @@ var (
 	ErrExpired = errors.New("the API key has expired")
 	// ErrLimited: too many wrong keys came from the same address.
 	ErrLimited = errors.New("too many failed logins from this address; wait a minute")
-	// ErrExists: the key is there already in that scope.
-	ErrExists = errors.New("the API key exists already")
+	// ErrExists: the key is already in that scope, with another role.
+	ErrExists = errors.New("the API key already exists with another role")
 	// ErrInvalid: a key cannot be made like that; the text says why.
 	ErrInvalid = errors.New("invalid")
 	// ErrFull: there are as many keys as allowed.
@@ -172,6 +172,19 @@ func (r *Keyring) Find(id, scope string) (Key, error) {
 	return Key{}, ErrUnknown
 }
 
+// Verify checks that a key that Check or Find has returned is still valid. Its errors are ErrUnknown and
+// ErrExpired.
+func (r *Keyring) Verify(k Key) error {
+	now, ok := r.cfg.Store.Key(k.Hash, k.Scope)
+	switch {
+	case !ok || now.Role != k.Role:
+		return ErrUnknown
+	case r.Expired(now):
+		return ErrExpired
+	}
+	return nil
+}
+
 // Request describes a key to make.
 type Request struct {
 	// Secret is empty for a random one.
@@ -182,15 +195,12 @@ type Request struct {
 	CreatedBy   string
 }
 
-// Create creates a key and returns its secret, which cannot be read later.
+// Create creates a key and returns its secret, which cannot be read later. Adding a key that exists with the
+// same role succeeds, so that a script can run twice; the key then has the requested expiry.
 func (r *Keyring) Create(ctx context.Context, req Request) (string, Key, error) {
 	k, err := r.key(req)
 	if err != nil {
 		return "", Key{}, err
-	}
-	if r.cfg.MaxKeys > 0 && len(r.cfg.Store.Keys()) >= r.cfg.MaxKeys {
-		r.full.Inc()
-		return "", Key{}, ErrFull
 	}
 	secret := req.Secret
 	if secret == "" {
@@ -199,14 +209,39 @@ func (r *Keyring) Create(ctx context.Context, req Request) (string, Key, error) 
 		}
 	}
 	k.Hash = sha256.Sum256([]byte(secret))
-	existed, err := r.cfg.Store.Put(ctx, k)
-	if err != nil {
+	if k, err = r.storeKey(ctx, k); err != nil {
 		return "", Key{}, err
 	}
-	if existed {
-		return "", Key{}, ErrExists
-	}
 	return secret, k, nil
+}
+
+// storeKey stores k unless it exists, and returns the key in force.
+func (r *Keyring) storeKey(ctx context.Context, k Key) (Key, error) {
+	if _, ok := r.cfg.Store.Key(k.Hash, k.Scope); !ok && r.cfg.MaxKeys > 0 && len(r.keys()) >= r.cfg.MaxKeys {
+		r.full.Inc()
+		return k, ErrFull
+	}
+	existed, err := r.cfg.Store.Put(ctx, k)
+	if err != nil || !existed {
+		return k, err
+	}
+	old, ok := r.cfg.Store.Key(k.Hash, k.Scope)
+	switch {
+	case ok && old.Role != k.Role:
+		return k, ErrExists
+	case ok && old.Expires.UnixMilli() == k.Expires.UnixMilli():
+		return old, nil
+	}
+	if _, err := r.cfg.Store.Drop(ctx, k.Hash, k.Scope); err != nil {
+		return k, err
+	}
+	_, err = r.cfg.Store.Put(ctx, k)
+	return k, err
+}
+
+// keys returns the API keys in the store, which also has the records of logouts.
+func (r *Keyring) keys() []Key {
+	return slices.DeleteFunc(r.cfg.Store.Keys(), func(k Key) bool { return k.Scope == logoutScope })
 }
 
 // key checks a request.
@@ -244,6 +279,9 @@ func (r *Keyring) Delete(ctx context.Context, secretOrID, scope string) error {
 	if scope == "" {
 		scope = Management
 	}
+	if scope == logoutScope {
+		return ErrUnknown
+	}
 	hash := sha256.Sum256([]byte(secretOrID))
 	if _, ok := r.cfg.Store.Key(hash, scope); !ok {
 		for _, k := range r.cfg.Store.Keys() {
@@ -265,7 +303,7 @@ func (r *Keyring) List(scope string) ([]Key, error) {
 		return nil, fmt.Errorf("%w scope %q: valid values are {%s}", ErrInvalid, scope, strings.Join(Scopes(), "|"))
 	}
 	var out []Key
-	for _, k := range r.cfg.Store.Keys() {
+	for _, k := range r.keys() {
 		if scope == "" || k.Scope == scope {
 			out = append(out, k)
 		}

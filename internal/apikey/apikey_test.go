@@ -94,7 +94,7 @@ func TestCreateChecks(t *testing.T) {
 	if err != nil || len(secret) != 40 || k.Scope != Management || k.Role != "admin" {
 		t.Errorf("%q %+v %v", secret, k, err)
 	}
-	if _, _, err := r.Create(t.Context(), Request{Secret: secret, Expires: soon}); !errors.Is(err, ErrExists) {
+	if _, _, err := r.Create(t.Context(), Request{Secret: secret, Role: "viewer", Expires: soon}); !errors.Is(err, ErrExists) {
 		t.Error(err)
 	}
 	if _, _, err := r.Create(t.Context(), Request{Secret: secret, Scope: Status, Expires: soon}); err != nil {

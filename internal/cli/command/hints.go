@@ -32,7 +32,7 @@ var hints = map[string]string{
 	"NOT_AUTHENTICATED": `use the broker's socket (--socket), a client certificate (--cert, --key) or an API key (--token-file)`,
 	"LOGIN_LIMITED":     `wait a minute, and look at the key in --token-file or MQADMIN_TOKEN`,
 	"API_KEY_UNKNOWN":   `the keys of all scopes are listed by: {mqadmin} api-key show`,
-	"API_KEY_EXISTS":    `nothing needs to be done; the keys are listed by: {mqadmin} api-key show`,
+	"API_KEY_EXISTS":    `to change its role, delete it first: {mqadmin} api-key delete`,
 	"AUDIT_OFF":         `turn it on in the configuration file: {setting} = on`,
 	"ROLE_TOO_LOW":      `run it as root or as the broker's user, with a client certificate whose organizational unit is {required_role}, or with an API key of that role`,
 	"UNKNOWN_FIELD":     `the fields are listed by: {mqadmin} session show --help`,
