@@ -176,7 +176,7 @@ func TestAPIKeysOverTLS(t *testing.T) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
-	for want, req := range map[string]*pb.CreateApiKeyRequest{"API_KEY_EXISTS": {Secret: root}, "INVALID_ARGUMENT": {Scope: "x"}} {
+	for want, req := range map[string]*pb.CreateApiKeyRequest{"API_KEY_EXISTS": {Secret: root, KeyRole: "viewer"}, "INVALID_ARGUMENT": {Scope: "x"}} {
 		if _, err := api.CreateApiKey(t.Context(), req); reasonOf(err) != want {
 			t.Errorf("%v, want %s", err, want)
 		}

@@ -70,8 +70,8 @@ type Sessions interface {
 	// session that is gone has none.
 	Subscriptions(ctx context.Context, id message.SessionID) ([]message.Subscription, error)
 	// Messages returns the stored messages of one queue, oldest first, and their payloads only
-	// if wanted: these can be large.
-	Messages(ctx context.Context, id message.SessionID, withPayloads bool) ([]msgstore.Stored, error)
+	// if wanted: these can be large. It returns search.ErrTooLarge if they exceed maxBytes, unless that is 0.
+	Messages(ctx context.Context, id message.SessionID, withPayloads bool, maxBytes int) ([]msgstore.Stored, error)
 	// Missing returns the names of the members that had a session before and
 	// from which a part of its queue may still come, oldest first.
 	Missing(id message.SessionID) []string
@@ -130,6 +130,8 @@ type APIKeys interface {
 	List(scope string) ([]apikey.Key, error)
 	// Check finds the key that a caller at the address remote has sent.
 	Check(remote, secret, scope string) (apikey.Key, error)
+	// Verify checks that a key is still valid.
+	Verify(k apikey.Key) error
 	Expired(k apikey.Key) bool
 }
 

@@ -143,7 +143,7 @@ func (f *fake) Subscriptions(ctx context.Context, id message.SessionID) ([]messa
 	return f.subs(ctx, id)
 }
 
-func (f *fake) Messages(ctx context.Context, id message.SessionID, _ bool) ([]msgstore.Stored, error) {
+func (f *fake) Messages(ctx context.Context, id message.SessionID, _ bool, _ int) ([]msgstore.Stored, error) {
 	if f.msgs == nil {
 		return nil, nil
 	}

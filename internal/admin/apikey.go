@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -73,10 +72,4 @@ func (k keyService) toProto(key apikey.Key) *pb.ApiKey {
 }
 
 // actor returns the original caller of a call that another member may have passed on.
-func actor(ctx context.Context) string {
-	md, _ := metadata.FromOutgoingContext(ctx)
-	if a := md.Get(actorKey); len(a) > 0 {
-		return a[0]
-	}
-	return ""
-}
+func actor(ctx context.Context) string { return origin(ctx, actorKey) }

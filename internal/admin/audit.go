@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -22,6 +21,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/apierror"
 	"github.com/mqadmin/mqadmin/internal/audit"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/redact"
 )
 
 type auditService struct {
@@ -75,9 +75,11 @@ func entryToProto(e audit.Entry) *pb.AuditEntry {
 	}
 }
 
-// call describes a call for the audit log.
+// call is a running call, as the limits and the audit log see it.
 type call struct {
 	id      Identity
+	class   class
+	slot    *slot
 	method  string
 	target  string // the member that was to answer, "" for this one
 	request proto.Message
@@ -92,35 +94,29 @@ func (s *Server) audit(ctx context.Context, c call, err error) {
 	refused := code == codes.Unauthenticated || code == codes.PermissionDenied
 	reads := s.roles[c.method] == pb.Role_ROLE_VIEWER && !refused
 	level := slog.LevelInfo
-	switch {
-	case refused:
-		level = slog.LevelWarn
-	case reads:
+	if reads {
 		level = slog.LevelDebug
 	}
 	keep := s.cfg.Audit != nil && (!reads || s.cfg.AuditReads)
-	if !keep && !s.cfg.Logger.Enabled(ctx, level) {
+	if !keep && !refused && !s.cfg.Logger.Enabled(ctx, level) {
 		return
 	}
 	e := audit.Entry{
 		Time: time.Now(), Caller: c.id.Name, Method: strings.TrimPrefix(c.method, ownPrefix), Arguments: arguments(c.request),
 		Target: c.target, Code: code.String(), Took: time.Since(c.start),
 	}
-	if md, ok := metadata.FromIncomingContext(ctx); ok && c.id.isNode() {
-		e.For = strings.Join(md.Get(actorKey), "")
+	if c.id.isNode() {
+		e.For = incoming(ctx, actorKey)
 	}
 	if p, ok := peer.FromContext(ctx); ok && p.Addr != nil && p.Addr.Network() == "tcp" {
 		e.Remote = p.Addr.String()
 	}
 	if err != nil {
-		e.Error = status.Convert(err).Message()
+		e.Error = redact.URLs(status.Convert(err).Message())
 	}
 	if refused {
-		e.Arguments = audit.Shorten(e.Arguments, refusedArguments)
-		if !s.refusals.add(refusedCaller(e)) {
-			s.summed.Inc()
-			return
-		}
+		s.auditRefusal(e)
+		return
 	}
 	e = e.Bounded()
 	s.logEntry(ctx, level, e)
@@ -162,7 +158,7 @@ func arguments(req proto.Message) string {
 		return ""
 	}
 	clean := proto.Clone(req)
-	redact(clean.ProtoReflect())
+	hideSecrets(clean.ProtoReflect())
 	b, err := protojson.Marshal(clean)
 	if err != nil {
 		return "not printable"
@@ -173,11 +169,12 @@ func arguments(req proto.Message) string {
 // redacted stands for a secret.
 const redacted = "***"
 
-// redact replaces fields that are marked as secret, at any depth, and values of secret settings.
+// hideSecrets replaces fields that are marked as secret, at any depth, values of secret settings, and secrets in URLs.
 // The value of an unknown setting may be a secret too, behind a mistyped name.
-func redact(m protoreflect.Message) {
+func hideSecrets(m protoreflect.Message) {
 	switch x := m.Interface().(type) {
 	case *pb.SettingChange:
+		x.Value = redact.URL(x.GetValue())
 		if s, ok := config.Lookup(x.GetKey()); !ok || s.Secret {
 			x.Value = redacted
 		}
@@ -194,12 +191,14 @@ func redact(m protoreflect.Message) {
 		case opts.GetDebugRedact():
 			m.Clear(fd)
 		case fd.IsMap():
+		case fd.Kind() == protoreflect.StringKind && !fd.IsList():
+			m.Set(fd, protoreflect.ValueOfString(redact.URLs(v.String())))
 		case fd.IsList() && fd.Message() != nil:
 			for i := range v.List().Len() {
-				redact(v.List().Get(i).Message())
+				hideSecrets(v.List().Get(i).Message())
 			}
 		case fd.Message() != nil:
-			redact(v.Message())
+			hideSecrets(v.Message())
 		}
 		return true
 	})

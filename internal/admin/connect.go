@@ -9,6 +9,10 @@ import (
 	"github.com/fullstorydev/grpchan/inprocgrpc"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
 // Connect returns this API for a caller that another listener of this process has identified, for
@@ -20,7 +24,7 @@ func (s *Server) Connect(id Identity, remote net.Addr) grpc.ClientConnInterface 
 
 // openLocal makes the channel of all callers within this process.
 func (s *Server) openLocal() *inprocgrpc.Channel {
-	c := (&inprocgrpc.Channel{}).
+	c := (&inprocgrpc.Channel{}).WithCloner(rowSharer{}).
 		WithServerUnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			return s.interceptUnary(withCaller(ctx), req, info, next)
 		}).
@@ -29,6 +33,40 @@ func (s *Server) openLocal() *inprocgrpc.Channel {
 		})
 	s.Register(c)
 	return c
+}
+
+// rowSharer passes the rows of lists on without copying them, as their payloads may be large. Neither
+// side changes a row after it was sent. All other messages are copied.
+type rowSharer struct{ inprocgrpc.ProtoCloner }
+
+func hasPayloadRows(m any) bool {
+	switch m.(type) {
+	case *pb.ShowRetainedResponse, *pb.ShowQueueResponse, *pb.ShowSessionsResponse:
+		return true
+	}
+	return false
+}
+
+// Clone implements inprocgrpc.Cloner.
+func (r rowSharer) Clone(in any) (any, error) {
+	if hasPayloadRows(in) {
+		return in, nil
+	}
+	return r.ProtoCloner.Clone(in)
+}
+
+// Copy implements inprocgrpc.Cloner.
+func (r rowSharer) Copy(out, in any) error {
+	to, isMessage := out.(proto.Message)
+	if !isMessage || !hasPayloadRows(in) {
+		return r.ProtoCloner.Copy(out, in)
+	}
+	proto.Reset(to)
+	in.(proto.Message).ProtoReflect().Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool { //nolint:forcetypeassert // see hasPayloadRows
+		to.ProtoReflect().Set(fd, v)
+		return true
+	})
+	return nil
 }
 
 // callerKey is the key of a caller in the context of a call within this process.

@@ -47,11 +47,12 @@ type field struct {
 
 // sessionSchema describes the rows of session show.
 var sessionSchema = &schema{
-	noun:     "sessions",
-	row:      (*pb.SessionRow)(nil).ProtoReflect().Type(),
-	defaults: []string{"client_id", "is_online", "mountpoint", "peer_host", "peer_port", "user"},
-	keys:     []string{"mountpoint", "client_id", "node"},
-	detail:   func(field string) bool { return rowFields[field].group.isDetail() },
+	ownsPayloads: true,
+	noun:         "sessions",
+	row:          (*pb.SessionRow)(nil).ProtoReflect().Type(),
+	defaults:     []string{"client_id", "is_online", "mountpoint", "peer_host", "peer_port", "user"},
+	keys:         []string{"mountpoint", "client_id", "node"},
+	detail:       func(field string) bool { return rowFields[field].group.isDetail() },
 }
 
 // rowFields fills SessionRow by field name; a test proves it complete.

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
@@ -26,8 +25,7 @@ const nodeKey = "mqadmin-node"
 // targetNode returns the member that the call is for, "" for this one. Calls from other members are
 // always for this one.
 func (s *Server) targetNode(ctx context.Context, id Identity) (string, error) {
-	md, _ := metadata.FromIncomingContext(ctx)
-	name := strings.Join(md.Get(nodeKey), "")
+	name := incoming(ctx, nodeKey)
 	if name == "" || id.isNode() {
 		return "", nil
 	}

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -27,6 +26,10 @@ type Identity struct {
 	// VerneMQ@10.0.0.1.
 	Name string
 	Role pb.Role
+	// Key is the API key that the caller has sent, if any. Its calls end when the key does.
+	Key *apikey.Key
+	// IsOnSocket is set for callers on the unix socket, who have limits of their own.
+	IsOnSocket bool
 }
 
 // isNode: the caller is another member, which has identified the original caller.
@@ -94,7 +97,7 @@ func UnixTransport(group string) (credentials.TransportCredentials, error) {
 
 // unixIdentity decides on a uid and its groups.
 func unixIdentity(uid int, gids []int, own, group int) Identity {
-	id := Identity{Name: "uid " + strconv.Itoa(uid)}
+	id := Identity{Name: "uid " + strconv.Itoa(uid), IsOnSocket: true}
 	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
 		id.Name += " (" + u.Username + ")"
 	}
@@ -206,8 +209,7 @@ func (s *Server) identity(ctx context.Context) (Identity, error) {
 
 // bearer returns the API key that came with a call.
 func bearer(ctx context.Context) string {
-	md, _ := metadata.FromIncomingContext(ctx)
-	scheme, token, _ := strings.Cut(strings.Join(md.Get("authorization"), ""), " ")
+	scheme, token, _ := strings.Cut(incoming(ctx, "authorization"), " ")
 	if !strings.EqualFold(scheme, "bearer") {
 		return ""
 	}
@@ -225,10 +227,15 @@ func (s *Server) tokenIdentity(remote net.Addr, token string) (Identity, error) 
 	case err != nil:
 		return Identity{}, &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, Err: err}
 	}
-	return KeyIdentity(key.ID(), key.Role), nil
+	return KeyIdentity(key), nil
 }
 
-// KeyIdentity returns the identity of an API key with the role viewer, operator or admin.
-func KeyIdentity(id, role string) Identity {
-	return Identity{Name: "key " + id, Role: pb.Role(pb.Role_value["ROLE_"+strings.ToUpper(role)])}
+// KeyIdentity returns the identity of an API key. Keys of the scope api2 have no role of their own. They
+// search and disconnect clients, as operators do.
+func KeyIdentity(key apikey.Key) Identity {
+	id := Identity{Name: "key " + key.ID(), Role: pb.Role(pb.Role_value["ROLE_"+strings.ToUpper(key.Role)]), Key: &key}
+	if key.Scope == apikey.API2 {
+		id.Role = pb.Role_ROLE_OPERATOR
+	}
+	return id
 }

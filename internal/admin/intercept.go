@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime/debug"
@@ -78,9 +79,12 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 	defer s.unary.Since(time.Now())
 	var resp any
 	m, _ := req.(proto.Message)
-	err := s.run(ctx, info.FullMethod, func() proto.Message { return m }, func(ctx context.Context, node string) (err error) {
-		if node != "" {
-			resp, err = s.forwardUnary(ctx, node, info.FullMethod, req)
+	err := s.run(ctx, info.FullMethod, func() proto.Message { return m }, func(ctx context.Context, c *call) (err error) {
+		if err := s.admitRequest(c, m); err != nil {
+			return err
+		}
+		if c.target != "" {
+			resp, err = s.forwardUnary(ctx, c.target, info.FullMethod, req)
 			return err
 		}
 		resp, err = next(ctx, req)
@@ -95,12 +99,19 @@ func (s *Server) interceptStream(srv any, ss grpc.ServerStream, info *grpc.Strea
 	}
 	defer s.streams.Since(time.Now())
 	w := &watchedStream{ServerStream: ss}
-	return s.run(ss.Context(), info.FullMethod, func() proto.Message { return w.request }, func(ctx context.Context, node string) error {
-		w.ctx = ctx
-		if node != "" {
-			return s.forwardStream(ctx, node, info.FullMethod, w)
+	return s.run(ss.Context(), info.FullMethod, func() proto.Message { return w.request }, func(ctx context.Context, c *call) error {
+		w.onRequest = func(req proto.Message) error { return s.admitRequest(c, req) }
+		serve := func(ctx context.Context) error {
+			if w.ctx = ctx; c.target != "" {
+				return s.forwardStream(ctx, c.target, info.FullMethod, w)
+			}
+			return next(srv, w)
 		}
-		return next(srv, w)
+		if !c.endsWithKey() {
+			return serve(ctx)
+		}
+		w.beforeSend = func() error { return s.verifyKey(c.id) }
+		return s.runWhileKeyIsValid(ctx, c, serve)
 	})
 }
 
@@ -110,6 +121,9 @@ type watchedStream struct {
 	grpc.ServerStream
 	ctx     context.Context //nolint:containedctx // streams keep their context
 	request proto.Message
+	// onRequest and beforeSend may end the stream with an error. Both are optional.
+	onRequest  func(proto.Message) error
+	beforeSend func() error
 }
 
 func (w *watchedStream) Context() context.Context { return w.ctx }
@@ -117,14 +131,25 @@ func (w *watchedStream) Context() context.Context { return w.ctx }
 func (w *watchedStream) RecvMsg(m any) error {
 	err := w.ServerStream.RecvMsg(m)
 	if p, ok := m.(proto.Message); ok && err == nil && w.request == nil {
-		w.request = p
+		if w.request = p; w.onRequest != nil {
+			return w.onRequest(p)
+		}
 	}
 	return err
 }
 
+func (w *watchedStream) SendMsg(m any) error {
+	if w.beforeSend != nil {
+		if err := w.beforeSend(); err != nil {
+			return err
+		}
+	}
+	return w.ServerStream.SendMsg(m)
+}
+
 // run is the chain around every call: authorize, find the member that shall
 // answer ("" is this one), recover, map the error, audit.
-func (s *Server) run(ctx context.Context, method string, request func() proto.Message, do func(ctx context.Context, node string) error) error {
+func (s *Server) run(ctx context.Context, method string, request func() proto.Message, do func(context.Context, *call) error) error {
 	c := call{method: method, start: time.Now()}
 	s.calls.Inc()
 	var err error
@@ -143,16 +168,19 @@ func (s *Server) run(ctx context.Context, method string, request func() proto.Me
 }
 
 // perform runs a call that is allowed, when there is a place for it.
-func (s *Server) perform(ctx context.Context, c *call, do func(ctx context.Context, node string) error) error {
-	leave, err := s.enter(ctx)
-	if err != nil {
+func (s *Server) perform(ctx context.Context, c *call, do func(context.Context, *call) error) (err error) {
+	c.class = classOf(ctx, c.id)
+	if c.slot, err = s.acquireSlot(ctx, c.class); err != nil {
 		return err
 	}
-	defer leave()
+	defer c.slot.release()
+	if err := s.verifyKey(c.id); err != nil { // the call may have waited for long
+		return err
+	}
 	if c.target, err = s.targetNode(ctx, c.id); err != nil {
 		return err
 	}
-	return s.guard(withActor(ctx, c.id), c.method, func(ctx context.Context) error { return do(ctx, c.target) })
+	return s.guard(withOrigin(ctx, c), c.method, func(ctx context.Context) error { return do(ctx, c) })
 }
 
 // guard turns a panic into an error of this one call.
@@ -166,13 +194,26 @@ func (s *Server) guard(ctx context.Context, method string, call func(context.Con
 	return call(ctx)
 }
 
-// withActor hands the caller's name on to calls that this one makes to other
-// members. Members are trusted to name the one they act for.
-func withActor(ctx context.Context, id Identity) context.Context {
-	if md, ok := metadata.FromIncomingContext(ctx); ok && id.isNode() {
-		if a := md.Get(actorKey); len(a) > 0 {
-			return metadata.AppendToOutgoingContext(ctx, actorKey, a[0])
-		}
+// withOrigin passes the name, class and options of the first caller on to the calls that this one makes
+// to other members. Members are trusted to name the caller that they act for.
+func withOrigin(ctx context.Context, c *call) context.Context {
+	name := c.id.Name
+	if c.id.isNode() {
+		name = cmp.Or(incoming(ctx, actorKey), name)
 	}
-	return metadata.AppendToOutgoingContext(ctx, actorKey, id.Name)
+	return metadata.AppendToOutgoingContext(ctx, actorKey, name, classKey, string(c.class), previewKey, incoming(ctx, previewKey))
+}
+
+// incoming returns a value of the metadata that the caller has sent.
+func incoming(ctx context.Context, key string) string {
+	return strings.Join(metadata.ValueFromIncomingContext(ctx, key), "")
+}
+
+// origin returns a value that withOrigin has set.
+func origin(ctx context.Context, key string) string {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	if values := md.Get(key); len(values) > 0 {
+		return values[0]
+	}
+	return ""
 }

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"net"
 	"sync"
 
@@ -65,20 +64,4 @@ func inside(c net.Conn) net.Conn {
 		return l.Conn
 	}
 	return c
-}
-
-// enter counts a running call. It returns the function that ends it, or an error if too many calls
-// are running.
-func (s *Server) enter(ctx context.Context) (func(), error) {
-	select {
-	case s.slots <- struct{}{}:
-	default:
-		s.waited.Inc()
-		select {
-		case s.slots <- struct{}{}:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	return func() { <-s.slots }, nil
 }

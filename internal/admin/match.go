@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"context"
+	"errors"
 	"regexp"
 	"regexp/syntax"
 	"slices"
@@ -54,16 +56,94 @@ func (p plain) match(s string) bool {
 	}
 }
 
+// regexpBudget is the size that the regular expressions of a request may still have. The size of an
+// expression is its length with all repetitions written out, which is about the number of instructions of
+// its program. One instruction takes some 100 bytes of memory.
+type regexpBudget int
+
+// errRegexpSize: the expressions of a request exceed their budget.
+var errRegexpSize = errors.New("regular expression too large")
+
+// unicodeClass finds classes and ranges of characters beyond ASCII. Parsing one takes up to several
+// kilobytes and milliseconds, so each has the size unicodeClassSize.
+var unicodeClass = regexp.MustCompile(`\\[pP]|-(?:\\x\{|[^\x00-\x7f])`)
+
+const unicodeClassSize = 1000
+
+// spend subtracts the size of an expression and returns it.
+func (b *regexpBudget) spend(expr string) (int, error) {
+	classes := unicodeClassSize * len(unicodeClass.FindAllStringIndex(expr, int(*b)/unicodeClassSize+1))
+	if len(expr)+classes > int(*b) {
+		return 0, errRegexpSize
+	}
+	re, err := syntax.Parse(expr, syntax.Perl)
+	if e, ok := errors.AsType[*syntax.Error](err); ok && e.Code == syntax.ErrLarge {
+		return 0, errRegexpSize
+	}
+	if err != nil {
+		return 0, err
+	}
+	size := max(len(expr), expandedSize(re)) + classes
+	if *b -= regexpBudget(size); *b < 0 {
+		return 0, errRegexpSize
+	}
+	return size, nil
+}
+
+// expandedSize cannot overflow, because the parser refuses more than 1000 nested repetitions.
+func expandedSize(re *syntax.Regexp) int {
+	size := 0
+	for _, sub := range re.Sub {
+		size += expandedSize(sub)
+	}
+	switch re.Op {
+	case syntax.OpLiteral:
+		return len(re.Rune)
+	case syntax.OpRepeat:
+		return size*max(re.Min, re.Max, 1) + max(re.Max-re.Min, 1)
+	default:
+		return size + 1
+	}
+}
+
+// maxUninterruptedSteps is the product of the sizes of expression and text up to which a match runs to
+// its end: some 10 ms.
+const maxUninterruptedSteps = 1 << 20
+
 // matcher returns a function that reports whether a text contains a match of a regular expression.
-func matcher(expr string) (func(string) bool, error) {
+// After the end of ctx it returns at once, and its result means nothing.
+func matcher(ctx context.Context, expr string, budget *regexpBudget) (func(string) bool, error) {
+	size, err := budget.spend(expr)
+	if err != nil {
+		return nil, err
+	}
 	if p, ok := parsePlain(expr); ok {
-		return p.match, nil
+		return func(s string) bool { return ctx.Err() == nil && p.match(s) }, nil
 	}
 	re, err := regexp.Compile(expr)
 	if err != nil {
 		return nil, err
 	}
-	return re.MatchString, nil
+	return func(s string) bool {
+		if len(s) > maxUninterruptedSteps/size {
+			return re.MatchReader(cancelableText{ctx.Err, strings.NewReader(s)})
+		}
+		return ctx.Err() == nil && re.MatchString(s)
+	}, nil
+}
+
+// cancelableText is a text that ends when its call does.
+type cancelableText struct {
+	err  func() error
+	text *strings.Reader
+}
+
+// ReadRune implements io.RuneReader.
+func (t cancelableText) ReadRune() (rune, int, error) {
+	if err := t.err(); err != nil {
+		return 0, 0, err
+	}
+	return t.text.ReadRune()
 }
 
 // prefix returns a text with which a field of every row begins, as far as a

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"errors"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -10,7 +12,7 @@ func TestMatcherIsARegularExpression(t *testing.T) {
 	for _, expr := range []string{
 		"", "a", "^ab", "ab$", "^ab$", `\Aab\z`, "(?i)ab", "(?m)^ab$", "(?s)ab", "a.b", `a\.b`, "^", "$", "^$", "ab|x", "(ab)", "[a]b", "^^ab", "ab$$", "�", `\^ab`, `\xff`, "a^b", `\bab`,
 	} {
-		match, err := matcher(expr)
+		match, err := matcher(t.Context(), expr, new(regexpBudget(1000)))
 		if err != nil {
 			t.Errorf("%q: %v", expr, err)
 			continue
@@ -22,7 +24,25 @@ func TestMatcherIsARegularExpression(t *testing.T) {
 			}
 		}
 	}
-	if _, err := matcher("("); err == nil {
+	if _, err := matcher(t.Context(), "(", new(regexpBudget(1000))); err == nil {
 		t.Error("accepted a broken expression")
+	}
+}
+
+func TestExpressionsShareOneBudget(t *testing.T) {
+	budget := new(regexpBudget(2500))
+	for i, want := range []error{nil, nil, errRegexpSize} {
+		if _, err := matcher(t.Context(), "(.{10}){90}", budget); !errors.Is(err, want) {
+			t.Errorf("expression %d: %v", i, err)
+		}
+	}
+}
+
+func TestLongTextsMatchLikeShortOnes(t *testing.T) {
+	text := "\xff" + strings.Repeat("a", maxUninterruptedSteps/4) + "b"
+	for expr, want := range map[string]bool{"a+b$": true, "^a+b": false, "^.a*b$": true} {
+		if match, err := matcher(t.Context(), expr, new(regexpBudget(1000))); err != nil || match(text) != want {
+			t.Errorf("%s: want %t: %v", expr, want, err)
+		}
 	}
 }

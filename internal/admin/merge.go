@@ -77,11 +77,11 @@ func (s *Server) merge(ctx context.Context, q *sessionQuery, out *outlet) ([]*fe
 	defer wg.Wait()
 	defer cancel() // runs first: it ends the feeds
 
-	feeds := []*feed{s.start(ctx, &wg, "", func(emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
+	feeds := []*feed{s.start(ctx, &wg, q, "", func(emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
 		return s.walk(ctx, q, emit)
 	})}
 	for _, name := range names {
-		feeds = append(feeds, s.start(ctx, &wg, name, func(emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
+		feeds = append(feeds, s.start(ctx, &wg, q, name, func(emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
 			return s.ask(ctx, name, q, emit)
 		}))
 	}
@@ -110,10 +110,14 @@ func (s *Server) asked(q *sessionQuery) []string {
 	return slices.DeleteFunc(names, func(n string) bool { return !slices.Contains(found, n) })
 }
 
-func (s *Server) start(ctx context.Context, wg *sync.WaitGroup, name string,
+func (s *Server) start(ctx context.Context, wg *sync.WaitGroup, q *sessionQuery, name string,
 	run func(func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error),
 ) *feed {
-	f := &feed{name: name, rows: make(chan *pb.SessionRow, batchRows)}
+	buffered := batchRows
+	if q.needs&ofPayload != 0 { // each row may have megabytes
+		buffered = 0
+	}
+	f := &feed{name: name, rows: make(chan *pb.SessionRow, buffered)}
 	wg.Go(func() {
 		defer close(f.rows)
 		f.sum, f.err = s.guardFeed(func() (*pb.ShowSessionsSummary, error) {

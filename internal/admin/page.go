@@ -101,6 +101,7 @@ type selection struct {
 	skipped        uint64 // rows that compare equal to q.after
 	total, emitted uint64
 	kept           rowHeap // of a sorted query
+	keptBytes      int
 }
 
 func newSelection(q *query, emit func(proto.Message) error) *selection {
@@ -119,8 +120,7 @@ func (s *selection) add(row proto.Message) error {
 	}
 	s.total++
 	if s.q.sorted {
-		s.keep(row)
-		return nil
+		return s.keep(row)
 	}
 	if s.emitted >= s.q.limit {
 		return nil
@@ -156,16 +156,26 @@ func (s *selection) isDone() bool {
 }
 
 // keep keeps row if it is among the first q.limit ones.
-func (s *selection) keep(row proto.Message) {
-	item := rowItem{row, s.total}
-	if uint64(s.kept.Len()) < s.q.limit {
-		heap.Push(&s.kept, item)
-		return
+func (s *selection) keep(row proto.Message) error {
+	item := rowItem{row: row, at: s.total}
+	isFull := uint64(s.kept.Len()) >= s.q.limit
+	if isFull && s.kept.order(item, s.kept.items[0]) > 0 {
+		return nil
 	}
-	if s.kept.order(item, s.kept.items[0]) < 0 {
+	if s.q.maxBytes > 0 && s.q.schema.ownsPayloads {
+		item.size = proto.Size(row)
+	}
+	if s.keptBytes += item.size; isFull {
+		s.keptBytes -= s.kept.items[0].size
 		s.kept.items[0] = item
 		heap.Fix(&s.kept, 0)
+	} else {
+		heap.Push(&s.kept, item)
 	}
+	if s.keptBytes > s.q.maxBytes {
+		return s.q.refuse("the rows to be ordered", "lower the limit, or leave out the field payload")
+	}
+	return nil
 }
 
 // close emits the rows that had to be sorted.
@@ -182,8 +192,9 @@ func (s *selection) close() error {
 
 // rowItem is a row and when it came, which decides between equal ones.
 type rowItem struct {
-	row proto.Message
-	at  uint64
+	row  proto.Message
+	at   uint64
+	size int // 0 unless the size of all rows is limited
 }
 
 // rowHeap has its last row on top.
@@ -256,6 +267,9 @@ func (o *outlet) release(row proto.Message) error {
 	m := row.ProtoReflect()
 	for _, fd := range o.q.strip {
 		m.Clear(fd)
+	}
+	if err := o.q.limitPayload(row); err != nil {
+		return err
 	}
 	return o.emit(row)
 }

@@ -187,7 +187,11 @@ func TestATokenOfAnotherQuestionIsRefused(t *testing.T) {
 func TestThePlaceIsHandedDown(t *testing.T) {
 	f := threeSessions()
 	var got search.Scope
-	f.scope = func(s search.Scope) { got = s }
+	f.scope = func(s search.Scope) { // Accept works during the call only
+		if got = s; s.Accept == nil || !s.Accept(message.SessionID{ClientID: "x1"}) || s.Accept(message.SessionID{ClientID: "x3"}) {
+			t.Error("the scope does not have the filter")
+		}
+	}
 	conn := start(t, f, nil, as(adminID))
 	req := &pb.ShowSessionsRequest{Limit: 2, Filters: []*pb.Filter{re("client_id", "^.[12]")}}
 	_, sum, err := list(t, conn, req)
@@ -197,8 +201,5 @@ func TestThePlaceIsHandedDown(t *testing.T) {
 	req.PageToken = sum.GetNextPageToken()
 	if _, _, err := list(t, conn, req); err != nil || got.From != (message.SessionID{ClientID: "a2"}) {
 		t.Errorf("%+v, %v", got.From, err)
-	}
-	if got.Accept == nil || !got.Accept(message.SessionID{ClientID: "x1"}) || got.Accept(message.SessionID{ClientID: "x3"}) {
-		t.Error("what is of no interest is not told")
 	}
 }

@@ -3,10 +3,13 @@ package admin
 import (
 	"bytes"
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
+	"unsafe"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -31,6 +34,8 @@ type schema struct {
 	keys     []string // fields by which rows are ordered
 	// detail reports whether a field is read for each row; nil if no field is
 	detail func(field string) bool
+	// ownsPayloads: the payloads of rows may be read from the disk, and so take memory for as long as the rows do.
+	ownsPayloads bool
 }
 
 func (s *schema) field(name string) (protoreflect.FieldDescriptor, error) {
@@ -61,6 +66,7 @@ type query struct {
 	sorted bool                           // by other fields than the keys
 	limit  uint64
 	after  *position // rows up to there are those of former pages
+	payloadLimits
 }
 
 type orderKey struct {
@@ -68,14 +74,24 @@ type orderKey struct {
 	descending bool
 }
 
-func newQuery(s *schema, req request) (*query, error) {
-	q := &query{schema: s, limit: cmp.Or(uint64(req.GetLimit()), defaultLimit), sorted: len(req.GetOrderBy()) > 0}
+// newQuery checks a request. Its filters stop working when ctx ends, so a caller must check ctx before it
+// reports the end of the list.
+func (s *Server) newQuery(ctx context.Context, rows *schema, req request) (*query, error) {
+	q := &query{schema: rows, limit: cmp.Or(uint64(req.GetLimit()), defaultLimit), sorted: len(req.GetOrderBy()) > 0, payloadLimits: s.payloadLimitsOf(ctx)}
 	if q.asked = req.GetFields(); len(q.asked) == 0 {
-		q.asked = s.defaults
+		q.asked = rows.defaults
 	}
-	q.filled = slices.Concat(q.asked, s.keys)
+	q.filled = slices.Concat(q.asked, rows.keys)
+	budget := regexpBudget(s.cfg.MaxRegexpSize)
 	for _, f := range req.GetFilters() {
-		if err := q.addFilter(f); err != nil {
+		err := q.addFilter(ctx, f, &budget)
+		if errors.Is(err, errRegexpSize) {
+			s.overLimit.Inc()
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf(
+				"filter on %s: the regular expressions of this request exceed the size of %d (admin.max_regexp_size); use shorter ones, or fewer repetitions",
+				f.GetField(), s.cfg.MaxRegexpSize), "argument", f.GetField())
+		}
+		if err != nil {
 			return nil, err
 		}
 		q.filled = append(q.filled, f.GetField())
@@ -84,20 +100,20 @@ func newQuery(s *schema, req request) (*query, error) {
 		q.limit = min(q.limit, maxOrdered)
 	}
 	for _, o := range req.GetOrderBy() {
-		fd, err := s.field(o.GetField())
+		fd, err := rows.field(o.GetField())
 		if err != nil {
 			return nil, err
 		}
 		q.order = append(q.order, orderKey{fd, o.GetDescending()})
 		q.filled = append(q.filled, o.GetField())
 	}
-	for _, k := range s.keys {
-		q.order = append(q.order, orderKey{fd: s.row.Descriptor().Fields().ByName(protoreflect.Name(k))})
+	for _, k := range rows.keys {
+		q.order = append(q.order, orderKey{fd: rows.row.Descriptor().Fields().ByName(protoreflect.Name(k))})
 	}
 	slices.Sort(q.filled)
 	q.filled = slices.Compact(q.filled)
 	for _, name := range q.filled {
-		fd, err := s.field(name)
+		fd, err := rows.field(name)
 		if err != nil {
 			return nil, err
 		}
@@ -179,7 +195,7 @@ var comparisons = map[pb.Filter_Operator]func(int) bool{
 	pb.Filter_OPERATOR_GREATER_OR_EQUAL: func(c int) bool { return c >= 0 },
 }
 
-func (q *query) addFilter(f *pb.Filter) error {
+func (q *query) addFilter(ctx context.Context, f *pb.Filter, budget *regexpBudget) error {
 	fd, err := q.schema.field(f.GetField())
 	if err != nil {
 		return err
@@ -187,15 +203,20 @@ func (q *query) addFilter(f *pb.Filter) error {
 	out := filter{fd: fd}
 	switch op := f.GetOperator(); op {
 	case pb.Filter_OPERATOR_MATCH, pb.Filter_OPERATOR_NOT_MATCH:
-		match, err := matcher(f.GetValue())
+		match, err := matcher(ctx, f.GetValue(), budget)
+		if errors.Is(err, errRegexpSize) {
+			return err
+		}
 		if err != nil {
 			return badFilter(f.GetField(), f.GetValue(), "is no regular expression: "+err.Error())
 		}
 		not := op == pb.Filter_OPERATOR_NOT_MATCH
 		out.absent = not
-		out.match = func(v protoreflect.Value) bool { return match(v.String()) != not }
+		out.match = func(v protoreflect.Value) bool { return match(v.String()) != not && ctx.Err() == nil }
 		if fd.Kind() == protoreflect.BytesKind {
-			out.match = func(v protoreflect.Value) bool { return match(string(v.Bytes())) != not }
+			out.match = func(v protoreflect.Value) bool { // payloads never change, and may be too large to copy
+				return match(unsafe.String(unsafe.SliceData(v.Bytes()), len(v.Bytes()))) != not && ctx.Err() == nil
+			}
 		}
 	default:
 		satisfied, ok := comparisons[op]

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -32,6 +33,8 @@ var queueSchema = &schema{
 	row:      (*pb.QueueRow)(nil).ProtoReflect().Type(),
 	defaults: []string{"state", "qos", "topic", "payload"},
 	keys:     []string{"position"},
+
+	ownsPayloads: true,
 }
 
 // queueFields fills QueueRow by field name; a test proves it complete.
@@ -74,11 +77,11 @@ func (qs queueService) ShowQueue(req *pb.ShowQueueRequest, stream grpc.ServerStr
 	if err != nil {
 		return err
 	}
-	q, err := newQuery(queueSchema, req)
+	ctx := stream.Context()
+	q, err := qs.s.newQuery(ctx, queueSchema, req)
 	if err != nil {
 		return err
 	}
-	ctx := stream.Context()
 	_, err = onOwner(ctx, qs.s, id, req.GetLocalOnly(), func() (struct{}, error) {
 		return struct{}{}, qs.show(ctx, id, q, req, stream.Send)
 	}, func(conn grpc.ClientConnInterface) (struct{}, error) {
@@ -123,7 +126,7 @@ func (qs queueService) show(ctx context.Context, id message.SessionID, q *query,
 			}
 			return failed == nil && ctx.Err() == nil && !sel.isDone()
 		})
-		return errors.Join(failed, err)
+		return cmp.Or(failed, err, ctx.Err())
 	})
 	if err != nil {
 		return err

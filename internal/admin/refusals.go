@@ -81,16 +81,46 @@ func (r *refusals) flush() {
 	}
 }
 
-// refusedCaller identifies a refused caller: by its address without the port, which changes with
-// each connection, or by its name on this machine.
+// refusedCaller identifies a refused caller: by its name, or else by its address without the port, which
+// changes with each connection. So strangers behind the same proxy cannot hide the refusals of a key.
 func refusedCaller(e audit.Entry) string {
-	if host, _, err := net.SplitHostPort(e.Remote); err == nil {
+	if host, _, err := net.SplitHostPort(e.Remote); err == nil && e.Caller == "" {
 		return host
 	}
 	return e.Caller
 }
 
-// writeRefusals writes an entry that stands for many refused calls.
+// Refusal is a request that another listener of this process has refused before it became a call.
+type Refusal struct {
+	// Caller is the zero Identity if the sender could not be identified.
+	Caller Identity
+	// Remote is the address of the sender, host:port.
+	Remote string
+	// Route is the method and path of the request, without values that might be secrets.
+	Route  string
+	Reason error
+}
+
+// AuditRefusal writes a refused request to the audit log, like a refused call.
+func (s *Server) AuditRefusal(r Refusal) {
+	code := codes.PermissionDenied
+	if r.Caller.Name == "" {
+		code = codes.Unauthenticated
+	}
+	s.auditRefusal(audit.Entry{Time: time.Now(), Caller: r.Caller.Name, Remote: r.Remote, Method: r.Route, Code: code.String(), Error: r.Reason.Error()})
+}
+
+// auditRefusal writes the entry of a refused call, or only counts it.
+func (s *Server) auditRefusal(e audit.Entry) {
+	if !s.refusals.add(refusedCaller(e)) {
+		s.summed.Inc()
+		return
+	}
+	e.Arguments = audit.Shorten(e.Arguments, refusedArguments)
+	s.writeRefusals(e.Bounded())
+}
+
+// writeRefusals writes an entry for one refused call, or for many.
 func (s *Server) writeRefusals(e audit.Entry) {
 	ctx := context.Background()
 	s.logEntry(ctx, slog.LevelWarn, e)

@@ -67,7 +67,7 @@ var retainFields = map[string]func(*pb.RetainedRow, *message.Message){
 }
 
 func (rs retainService) ShowRetained(req *pb.ShowRetainedRequest, stream grpc.ServerStreamingServer[pb.ShowRetainedResponse]) error {
-	q, err := newQuery(retainSchema, req)
+	q, err := rs.s.newQuery(stream.Context(), retainSchema, req)
 	if err != nil {
 		return err
 	}

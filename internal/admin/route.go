@@ -1,8 +1,8 @@
 package admin
 
 import (
+	"cmp"
 	"context"
-	"errors"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -48,7 +48,7 @@ func (d *routeDraft) fill(r search.Route) *pb.RouteRow {
 }
 
 func (rs routeService) ShowRoutes(req *pb.ShowRoutesRequest, stream grpc.ServerStreamingServer[pb.ShowRoutesResponse]) error {
-	q, err := newQuery(routeSchema, req)
+	q, err := rs.s.newQuery(stream.Context(), routeSchema, req)
 	if err != nil {
 		return err
 	}
@@ -80,5 +80,5 @@ func (rs routeService) walk(ctx context.Context, q *query, sel *selection) error
 		}
 		return failed == nil && ctx.Err() == nil && !sel.isDone()
 	})
-	return errors.Join(failed, err)
+	return cmp.Or(failed, err, ctx.Err())
 }

@@ -32,8 +32,8 @@ type sessionQuery struct {
 	remote     *pb.ShowSessionsRequest // the request for the other members
 }
 
-func newSessionQuery(req *pb.ShowSessionsRequest) (*sessionQuery, error) {
-	base, err := newQuery(sessionSchema, req)
+func (s *Server) newSessionQuery(ctx context.Context, req *pb.ShowSessionsRequest) (*sessionQuery, error) {
+	base, err := s.newQuery(ctx, sessionSchema, req)
 	if err != nil {
 		return nil, err
 	}
@@ -158,6 +158,9 @@ func (s *Server) expand(ctx context.Context, q *sessionQuery, sess *session.Info
 			det = d
 		}
 		if err := det.each(&src, func() error {
+			if err := ctx.Err(); err != nil { // one session may have millions of combinations
+				return err
+			}
 			row := q.row(&src)
 			if !pass(q.detail, row) {
 				return nil
@@ -209,7 +212,10 @@ func (s *Server) details(ctx context.Context, q *sessionQuery, id message.Sessio
 		}
 	}
 	if err == nil && q.needs&ofMessage != 0 {
-		d.msgs, err = s.cfg.Sessions.Messages(limited, id, q.needs&ofPayload != 0)
+		d.msgs, err = s.cfg.Sessions.Messages(ctx, id, q.needs&ofPayload != 0, q.maxBytes)
+	}
+	if errors.Is(err, search.ErrTooLarge) {
+		return nil, q.refuse("the messages of "+id.String(), "list them with queue show")
 	}
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 		return nil, errSlow

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -74,8 +75,14 @@ type Config struct {
 	// PeerTimeout is how long another member may be silent before the answer
 	// goes out without it; 5 s when nil.
 	PeerTimeout func() time.Duration
-	// MaxCalls bounds the calls that run at once; further ones wait. 100 when 0.
+	// MaxCalls bounds the calls of one role, or on the unix socket, that run at once; further ones wait. 100 when 0.
 	MaxCalls int
+	// MaxStreams bounds their streams of events and traces; further ones are refused. 100 when 0.
+	MaxStreams int
+	// MaxRegexpSize bounds the regular expressions of one request, see regexpBudget. 100,000 when 0.
+	MaxRegexpSize int
+	// MaxViewerBytes bounds the payloads that a call of a viewer holds at once; 0 is no limit.
+	MaxViewerBytes int
 	// MaxConnections bounds the connections of one listener; 1000 when 0.
 	MaxConnections int
 }
@@ -99,8 +106,9 @@ type Server struct {
 	// refusals limits the entries for refused callers; summed counts the others.
 	refusals refusals
 	summed   *metrics.Counter
-	// slots bound the calls that run.
-	slots chan struct{}
+	// capacity bounds the calls that run; overLimit counts those that a limit has refused.
+	capacity  map[class]capacity
+	overLimit *metrics.Counter
 	// local is the channel for callers within this process, see Connect.
 	local func() *inprocgrpc.Channel
 
@@ -126,16 +134,13 @@ func New(cfg Config) (*Server, error) {
 	if cfg.MaxTopicDepth == nil {
 		cfg.MaxTopicDepth = func() int { return 0 }
 	}
-	if cfg.MaxCalls == 0 {
-		cfg.MaxCalls = 100
-	}
+	cfg.MaxCalls, cfg.MaxStreams, cfg.MaxRegexpSize = cmp.Or(cfg.MaxCalls, 100), cmp.Or(cfg.MaxStreams, 100), cmp.Or(cfg.MaxRegexpSize, 100_000)
 	if cfg.MaxConnections == 0 {
 		cfg.MaxConnections = 1000
 	}
 	s := &Server{
 		cfg:     cfg,
 		roles:   methodRoles(),
-		slots:   make(chan struct{}, cfg.MaxCalls),
 		waited:  cfg.Registry.Counter("admin_calls_waited", "Calls of the admin API that waited because admin.max_concurrent_calls were running."),
 		crowded: cfg.Registry.Counter("admin_connections_waited", "Connections to the admin API that waited because there were admin.max_connections."),
 		unkept:  cfg.Registry.Counter("audit_failed", "Calls of the admin API that could not be written to the audit log."),
@@ -143,6 +148,12 @@ func New(cfg Config) (*Server, error) {
 		calls:   cfg.Registry.Counter("admin_calls", "Calls of the admin API."),
 		failed:  cfg.Registry.Counter("admin_calls_failed", "Calls of the admin API that failed."),
 		refused: cfg.Registry.Counter("admin_calls_refused", "Calls of the admin API that were refused for want of identity or role."),
+	}
+	s.overLimit = cfg.Registry.Counter("admin_calls_over_limit",
+		"Calls of the admin API that were refused because of admin.max_streams, admin.max_regexp_size or admin.max_viewer_bytes.")
+	s.capacity = map[class]capacity{}
+	for _, c := range allClasses() {
+		s.capacity[c] = capacity{calls: make(pool, cfg.MaxCalls), streams: make(pool, cfg.MaxStreams)}
 	}
 	s.refusals.write = s.writeRefusals
 	s.local = sync.OnceValue(s.openLocal)
@@ -160,7 +171,7 @@ func (s *Server) Serve(l net.Listener, transport credentials.TransportCredential
 	opts := append(s.ServerOptions(),
 		grpc.Creds(transport),
 		grpc.MaxRecvMsgSize(maxRequest),
-		grpc.MaxConcurrentStreams(uint32(s.cfg.MaxCalls)),
+		grpc.MaxConcurrentStreams(uint32(s.cfg.MaxCalls+s.cfg.MaxStreams+1)), // one more, which gets the refusal
 		grpc.ConnectionTimeout(10*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: 20 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 10 * time.Second, PermitWithoutStream: true}),

@@ -17,7 +17,7 @@ type sessionService struct {
 const batchRows = 64
 
 func (ss sessionService) ShowSessions(req *pb.ShowSessionsRequest, stream grpc.ServerStreamingServer[pb.ShowSessionsResponse]) error {
-	q, err := newSessionQuery(req)
+	q, err := ss.s.newSessionQuery(stream.Context(), req)
 	if err != nil {
 		return err
 	}

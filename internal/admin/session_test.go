@@ -68,7 +68,7 @@ func TestSearchOfConnections(t *testing.T) {
 		false: {eq("user", ""), re("user", ".*"), {Field: "user", Operator: pb.Filter_OPERATOR_NOT_EQUAL, Value: "ann"}, eq("is_online", "true"), re("client_id", "a")},
 	} {
 		for _, f := range filters {
-			q, err := newSessionQuery(&pb.ShowSessionsRequest{Filters: []*pb.Filter{f}})
+			q, err := (&Server{cfg: Config{MaxRegexpSize: 100}}).newSessionQuery(t.Context(), &pb.ShowSessionsRequest{Filters: []*pb.Filter{f}})
 			if err != nil || q.scope.IsConnected != want {
 				t.Errorf("%v: %v, %v", f, q.scope.IsConnected, err)
 			}
@@ -406,11 +406,11 @@ func BenchmarkShowSessions(b *testing.B) {
 	for i := range 100_000 {
 		f.sessions = append(f.sessions, online(fmt.Sprintf("client-%06d", i), "u", 1))
 	}
-	q, err := newSessionQuery(&pb.ShowSessionsRequest{Filters: []*pb.Filter{re("client_id", "9$")}, Limit: 1000})
+	s := &Server{cfg: Config{Sessions: f, MaxRegexpSize: 100}}
+	q, err := s.newSessionQuery(b.Context(), &pb.ShowSessionsRequest{Filters: []*pb.Filter{re("client_id", "9$")}, Limit: 1000})
 	if err != nil {
 		b.Fatal(err)
 	}
-	s := &Server{cfg: Config{Sessions: f}}
 	for b.Loop() {
 		if _, err := s.sessions(b.Context(), q, func(*pb.SessionRow) error { return nil }); err != nil {
 			b.Fatal(err)

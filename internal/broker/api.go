@@ -42,6 +42,9 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		MaxTopicDepth: func() int { return b.settings.load().TopicMaxDepth },
 		Keys:          b.keys, Audit: b.auditLog(), AuditReads: b.cfg.Flag("log.audit.reads"),
 		MaxCalls:         b.cfg.Int("admin.max_concurrent_calls"),
+		MaxStreams:       b.cfg.Int("admin.max_streams"),
+		MaxRegexpSize:    b.cfg.Int("admin.max_regexp_size"),
+		MaxViewerBytes:   int(b.cfg.Bytes("admin.max_viewer_bytes")),
 		MaxConnections:   b.limits.boundAdmin(b.cfg.Int("admin.max_connections")),
 		MetricsNamespace: b.cfg.String("prometheus_namespace"),
 	}

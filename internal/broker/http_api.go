@@ -28,12 +28,12 @@ func (b *Broker) pages(c *listener.Config) (http.Handler, error) {
 	isOpen := slices.Contains(modules, web.Module{Name: web.ModuleConsole})
 	pages := console.New(console.Config{
 		Keys: b.keys, IsOpen: isOpen, Secret: b.consoleSecret, MaxAge: b.cfg.Duration("console.login_lifetime"),
-		Connect: b.connectIdentity, Logger: b.log.With("part", "console"),
+		Connect: b.connectIdentity, OnRefused: func(r admin.Refusal) { b.httpAdmin.AuditRefusal(r) }, Logger: b.log.With("part", "console"),
 	})
 	return web.Handler(web.Config{
 		Node: b.name, Namespace: b.cfg.String("prometheus_namespace"), Modules: modules, Keys: httpKeys{b.keys}, Registry: b.metrics,
 		Readiness: b.readiness(), Metrics: b.metrics, Status: adapter.StatusPage{Node: b.node(), Peers: b.peers()}, Logger: b.log.With("part", "web"),
-		Connect: b.connectCaller, Commands: b.commands, Publish: b.httpPublisher(c).publish, Console: pages,
+		Connect: b.connectCaller, Commands: b.commands, Publish: b.httpPublisher(c).publish, Console: pages, OnRefused: b.auditRefusedRequest,
 	})
 }
 
@@ -59,8 +59,7 @@ func (b *Broker) wantsKey(c *listener.Config, module string) bool {
 // httpKeys implements web.Keys.
 type httpKeys struct{ ring *apikey.Keyring }
 
-// Check implements web.Keys. Keys of the scope api2 have no role: with them clients can be searched
-// and disconnected.
+// Check implements web.Keys.
 func (k httpKeys) Check(remote, key, scope string) (web.Caller, error) {
 	found, err := k.ring.Check(remote, key, scope)
 	switch {
@@ -68,20 +67,27 @@ func (k httpKeys) Check(remote, key, scope string) (web.Caller, error) {
 		return web.Caller{}, fmt.Errorf("%w: %w", web.ErrLimited, err)
 	case err != nil:
 		return web.Caller{}, err
-	case scope == apikey.API2:
-		return web.Caller{Key: found.ID(), Role: "operator"}, nil
 	}
-	return web.Caller{Key: found.ID(), Role: found.Role}, nil
+	return web.Caller{Key: &found}, nil
 }
 
 // connectCaller returns the admin API for the sender of an HTTP request. Without api_keys the
 // sender is an administrator.
 func (b *Broker) connectCaller(c web.Caller, remote string) grpc.ClientConnInterface {
 	id := admin.Identity{Name: "HTTP without an API key", Role: adminRole}
-	if c.Key != "" {
-		id = admin.KeyIdentity(c.Key, c.Role)
+	if c.Key != nil {
+		id = admin.KeyIdentity(*c.Key)
 	}
 	return b.connectIdentity(id, remote)
+}
+
+// auditRefusedRequest implements web.Config.OnRefused.
+func (b *Broker) auditRefusedRequest(c web.Caller, remote, route string, reason error) {
+	r := admin.Refusal{Remote: remote, Route: route, Reason: reason}
+	if c.Key != nil {
+		r.Caller = admin.KeyIdentity(*c.Key)
+	}
+	b.httpAdmin.AuditRefusal(r)
 }
 
 // connectIdentity returns the admin API for an identified caller with the address remote,

@@ -227,7 +227,7 @@ func TestPublishOverHTTP(t *testing.T) {
 		{own, "400 the body is not JSON", []string{"-d", `{"topic":`}, nil},
 		{own, "400 payload is missing, or not a text", []string{"-d", `{"topic":"lab/t","payload":{"a":1}}`}, nil},
 		{own + "?encoding=hex", "400 encoding=hex: valid values are {plain|base64}", []string{"-d", `{"topic":"lab/t","payload":"x"}`}, nil},
-		{own + "?topic=lab/t&user=u&password=p", "413 the payload is longer than max_message_size", []string{"-d", strings.Repeat("x", 1001)}, nil},
+		{own + "?topic=lab/t&user=u&password=p", "413 the message is too large: topic, properties and payload exceed max_message_size", []string{"-d", strings.Repeat("x", 1001)}, nil},
 		{own + "?topic=lab/t", "405 ", []string{"-X", "GET"}, nil},
 		{fixed + "?topic=fixed/rest&user=u&password=wrong", "200 Published", []string{"-d", "x"}, nil},
 		{fixed + "?topic=lab/t&user=u&password=p", "403 ", []string{"-d", "x"}, nil},

@@ -1,16 +1,15 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/hook"
 	"github.com/mqadmin/mqadmin/internal/listener"
-	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/session"
@@ -63,97 +62,54 @@ func (b *Broker) httpPublisher(c *listener.Config) httpPublisher {
 // noClientID is the client id of a request that names none, as in VerneMQ.
 const noClientID = "none"
 
-// publish asks the plugins as if a client had connected and published, and routes the
-// message. No session is made: a client with the same id is not disturbed.
+// publish publishes a message as if its client had connected for it.
 func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
 	if !p.b.plugins.has(httpPubName) {
 		return web.ErrPublishOff
 	}
-	set := p.b.settings.load()
-	if err := topic.ValidateName(m.Topic, set.TopicMaxDepth); err != nil {
-		return fmt.Errorf("%w: %w", web.ErrForbidden, err)
-	}
-	r, err := p.register(ctx, m, set)
-	if err != nil {
-		return err
-	}
-	maxSize, allowNetsplit := set.MaxMessageSize, set.AllowPublish
-	if changed := r.Modifiers; changed != nil {
-		if changed.MaxMessageSize != nil {
-			maxSize = *changed.MaxMessageSize
-		}
-		if changed.AllowPublish != nil {
-			allowNetsplit = *changed.AllowPublish
-		}
-	}
-	if maxSize > 0 && len(m.Payload) > maxSize {
-		return web.ErrTooLarge
-	}
-	h := &hook.Publish{
-		Client: r.Client, Mountpoint: r.Client.ID.Mountpoint, Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain,
+	r := session.Request{
+		Register: p.newRegisterHook(ctx, m), LoginChain: p.b.chain,
+		Publish: &packet.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain},
 	}
 	if len(m.User) > 0 {
-		h.Properties = &message.Properties{User: m.User}
+		r.Publish.Properties = &message.Properties{User: m.User}
 	}
-	if res := p.b.chain.AuthOnPublish(ctx, h); !res.Allowed() {
-		p.b.losses.Add(loss.Loss{Reason: loss.PublishDenied, Client: r.Client.ID, Topic: m.Topic})
+	if p.authPlugin != "mqtt" {
+		var err error
+		if r.LoginChain, err = p.b.hooks.Chain([]string{p.authPlugin}, nil); err != nil {
+			return fmt.Errorf("vmq_http_pub.mqtt_auth.auth_plugin: %w", err)
+		}
+	}
+	switch err := p.b.sessions.PublishRequest(ctx, r); {
+	case errors.Is(err, session.ErrLoginRefused):
+		return web.ErrLogin // the cause is in the log
+	case errors.Is(err, session.ErrPublishRefused):
 		return fmt.Errorf("%w: %s", web.ErrForbidden, m.Topic)
+	case errors.Is(err, topic.ErrLevels):
+		return fmt.Errorf("%w: %w", web.ErrForbidden, err)
+	case errors.Is(err, session.ErrMessageTooLarge), errors.Is(err, session.ErrRetainTooLarge):
+		return fmt.Errorf("%w: %w", web.ErrTooLarge, err)
+	case errors.Is(err, session.ErrRateExceeded):
+		return fmt.Errorf("%w: %w", web.ErrRate, err)
+	case errors.Is(err, session.ErrRetainFull):
+		return fmt.Errorf("%w: %w", web.ErrRetainFull, err)
+	case errors.Is(err, session.ErrNotReady):
+		return fmt.Errorf("%w: %w", web.ErrUnavailable, err)
+	default:
+		return err
 	}
-	return p.route(ctx, h, allowNetsplit)
 }
 
-// register asks whether the client may connect.
-func (p httpPublisher) register(ctx context.Context, m *web.Publication, set *session.Settings) (*hook.Register, error) {
-	who := m
-	if p.predefined != nil {
-		who = p.predefined
-	}
+// newRegisterHook describes the client of a message.
+func (p httpPublisher) newRegisterHook(ctx context.Context, m *web.Publication) *hook.Register {
+	who := cmp.Or(p.predefined, m)
 	peer, _ := netip.ParseAddrPort(m.Remote) // a unix socket has none
-	r := &hook.Register{
+	return &hook.Register{
 		Client: hook.Client{
-			ID: message.SessionID{Mountpoint: p.mountpoint, ClientID: who.ClientID}, Username: who.Username, HasUsername: who.Username != "",
-			Version: packet.V311, Connection: &hook.Connection{Peer: peer},
+			ID:       message.SessionID{Mountpoint: p.mountpoint, ClientID: cmp.Or(who.ClientID, noClientID)},
+			Username: who.Username, HasUsername: who.Username != "", Version: packet.V311, Connection: &hook.Connection{Peer: peer},
 		},
 		Password: []byte(who.Password), HasPassword: who.Password != "", CleanStart: true,
 		Gone: func() bool { return ctx.Err() != nil },
-	}
-	if r.Client.ID.ClientID == "" {
-		r.Client.ID.ClientID = noClientID
-	}
-	if p.b.banned.reason(r.Client.ID, r.Client.Username, peer.Addr()) != "" {
-		return nil, web.ErrLogin
-	}
-	chain := p.b.chain
-	if p.authPlugin != "mqtt" {
-		var err error
-		if chain, err = p.b.hooks.Chain([]string{p.authPlugin}, nil); err != nil {
-			return nil, fmt.Errorf("vmq_http_pub.mqtt_auth.auth_plugin: %w", err)
-		}
-	}
-	if res := chain.AuthOnRegister(ctx, r, set.AllowAnonymous); !res.Allowed() {
-		return nil, web.ErrLogin
-	}
-	return r, nil
-}
-
-// route returns once every destination has the message.
-func (p httpPublisher) route(ctx context.Context, h *hook.Publish, allowNetsplit bool) error {
-	m := &message.Message{
-		Mountpoint: h.Mountpoint, Topic: h.Topic, Payload: h.Payload, QoS: h.QoS, Retain: h.Retain,
-		Publisher: h.Client.ID.ClientID, Properties: h.Properties,
-	}
-	if h.HasExpiry {
-		m.Expires = time.Now().Add(time.Duration(h.Expiry) * time.Second).UnixMilli()
-	}
-	done := make(chan error, 1)
-	p.b.sessions.Publish(m, allowNetsplit, func(err error) { done <- err })
-	select {
-	case err := <-done:
-		if errors.Is(err, session.ErrNotReady) {
-			return fmt.Errorf("%w: %w", web.ErrUnavailable, err)
-		}
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

@@ -4,29 +4,26 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"strings"
+	"net/http"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
-
-// processFlags are for the process of mqadmin: its connection, files and terminal. A line that a
-// broker runs for an HTTP request cannot have them.
-var processFlags = []string{"address", "cacert", "cert", "color", "context", "key", "server-name", "socket", "token-file", "watch"}
 
 // patience is how long a command may go on that ends when it is interrupted.
 const patience = "10s"
 
-// Answer runs a line of vmq-admin for a caller of the broker's HTTP API: on conn, without
-// the environment and the files of this process. out gets the result in VerneMQ's JSON,
-// errOut the notes and, in JSON as well, the error. It returns the exit code.
-func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, out, errOut io.Writer) int {
+// Answer runs a line of vmq-admin for a caller of the broker's HTTP API: on conn, without the
+// environment and the files of this process. out gets the result in VerneMQ's JSON. Only the commands
+// and flags in httpCommands are available. The error is an *AnswerError.
+func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, out io.Writer) error {
 	f := &command.Factory{
 		Name: "vmq-admin", HTTP: true, Getenv: func(string) string { return "" }, Close: func() {},
-		IO:   command.IO{In: bytes.NewReader(nil), Out: out, Err: errOut},
+		IO:   command.IO{In: bytes.NewReader(nil), Out: out, Err: io.Discard},
 		Dial: func(context.Context) (grpc.ClientConnInterface, error) { return conn, nil },
 	}
 	root := branchOf(f, words)
@@ -41,13 +38,8 @@ func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, 
 	})
 	check := root.PersistentPreRunE
 	root.PersistentPreRunE = func(cmd *cobra.Command, words []string) error {
-		if cmd.Runnable() && !command.IsGroup(cmd) && !command.AsksBroker(cmd) || strings.HasPrefix(cmd.Name(), "__") { // those of completion
-			return command.Usage("this is a command of the program, not of a broker")
-		}
-		for _, name := range processFlags {
-			if fl := cmd.Flag(name); fl != nil && fl.Changed {
-				return command.Usage("--%s means nothing over HTTP", name)
-			}
+		if err := checkAllowedOverHTTP(cmd); err != nil {
+			return err
 		}
 		if fl := cmd.Flag("for"); fl != nil && !fl.Changed && fl.DefValue == "0s" {
 			_ = fl.Value.Set(patience) // it is a time
@@ -55,5 +47,47 @@ func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, 
 		f.Format = string(output.JSON) // also if the line has another format
 		return check(cmd, words)
 	}
-	return executeOn(ctx, f, root, append([]string{"--format=json"}, words...))
+	if failure := executeOn(ctx, f, root, kv.FillEmptyFlags(root, words)); failure != nil {
+		return &AnswerError{*failure}
+	}
+	return nil
+}
+
+// AnswerError is the failure of a line that came over HTTP.
+type AnswerError struct{ failure command.Failure }
+
+// Error returns the message.
+func (e *AnswerError) Error() string { return e.failure.Message }
+
+// Hint returns the remedy, which may be empty.
+func (e *AnswerError) Hint() string { return e.failure.Hint }
+
+// IsPartial reports whether the command has written a result in which some members or items are missing.
+func (e *AnswerError) IsPartial() bool { return e.failure.Code == command.ExitPartial }
+
+// IsForbidden reports whether the command, or one of its flags, is not available over HTTP.
+func (e *AnswerError) IsForbidden() bool { return e.failure.Reason == notOverHTTP }
+
+// HTTPStatus returns the status of the answer. A valid command that fails has 200, as in VerneMQ.
+func (e *AnswerError) HTTPStatus() int {
+	switch e.failure.Code {
+	case command.ExitUsage:
+		return http.StatusBadRequest
+	case command.ExitNotAllowed:
+		return http.StatusForbidden
+	case command.ExitUnreachable:
+		return http.StatusServiceUnavailable
+	case command.ExitTimeout:
+		return http.StatusGatewayTimeout
+	}
+	return http.StatusOK
+}
+
+// notOverHTTP is the reason of a failure for which IsForbidden is true.
+const notOverHTTP = "NOT_OVER_HTTP"
+
+func refuseOverHTTP(subject string) error {
+	return &command.Failure{
+		Code: command.ExitUsage, Reason: notOverHTTP, Message: subject + " is not available over HTTP", Hint: "use the program mqadmin for it",
+	}
 }

@@ -2,10 +2,14 @@ package cli
 
 import (
 	"bytes"
+	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -31,37 +35,79 @@ func TestAnswer(t *testing.T) {
 	}
 	t.Setenv(command.SocketEnv, "/nowhere")
 	for _, c := range []struct {
-		line        string
-		code        int
-		out, errOut string
+		line         string
+		status       int // of the error
+		out, message string
 	}{
 		{line: "metrics show", out: `{"type":"text","text":"counter.a = 1\ngauge.b = 2"}`},
 		{line: "session disconnect client-id=x --cleanup", out: `{"type":"text","text":"Done"}`},
-		{line: "session disconnect client-id=refused", code: command.ExitNotAllowed, errOut: `"message":"session disconnect: no"`},
+		{line: "session disconnect client-id=refused", status: 403, message: "session disconnect: no"},
 		{line: "session", out: `{"type":"text","text":"Sessions of all members`},
 		{line: "session show --help", out: `{"type":"text","text":"`},
-		{line: "metrics show --socket=/run/other", code: command.ExitUsage, errOut: "--socket means nothing over HTTP"},
-		{line: "metrics show --watch", code: command.ExitUsage, errOut: "--watch means nothing over HTTP"},
+		{line: "metrics show --socket=/run/other", status: 400, message: "--socket is not available over HTTP"},
+		{line: "metrics show --watch", status: 400, message: "--watch is not available over HTTP"},
 		{line: "metrics show --format=csv", out: `{"type":"text"`},
-		{line: "context list", code: command.ExitUsage, errOut: "not of a broker"},
-		{line: "version", code: command.ExitUsage, errOut: "not of a broker"},
-		{line: "completion bash", code: command.ExitUsage, errOut: "unknown command"},
-		{line: "__complete session", code: command.ExitUsage, errOut: "not of a broker"},
+		{line: "context list", status: 400, message: "not available over HTTP"},
+		{line: "version", status: 400, message: "not available over HTTP"},
+		{line: "completion bash", status: 400, message: "unknown command"},
+		{line: "__complete session", status: 400, message: "not available over HTTP"},
 		{line: "metrics show --", out: `{"type":"text"`},
-		{line: "node report file=/tmp/x", code: command.ExitUsage, errOut: "the program mqadmin writes this file"},
-		{line: "node profile heap", code: command.ExitUsage, errOut: "the program mqadmin writes this file"},
-		{line: "nonsense", code: command.ExitUsage, errOut: `unknown command \"nonsense\"`},
+		{line: "node report file=/tmp/x", status: 400, message: "not available over HTTP"},
+		{line: "node profile heap", status: 400, message: "not available over HTTP"},
+		{line: "nonsense", status: 400, message: `unknown command "nonsense"`},
+		{line: "migrate vernemq=127.0.0.1:1 --credentials=/nonexistent", status: 400, message: "not available over HTTP"},
 	} {
 		f, _, _ := clitest.Factory(t, api)
 		conn, err := f.Dial(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		var out, errOut bytes.Buffer
-		if code := Answer(t.Context(), conn, strings.Fields(c.line), &out, &errOut); code != c.code ||
-			!strings.HasPrefix(out.String(), c.out) || !strings.Contains(errOut.String(), c.errOut) || c.out == "" && out.Len() > 0 {
-			t.Errorf("%s: exit %d, %s %s", c.line, code, &out, &errOut)
+		var out bytes.Buffer
+		status, message := 0, ""
+		if e, ok := errors.AsType[*AnswerError](Answer(t.Context(), conn, strings.Fields(c.line), &out)); ok {
+			status, message = e.HTTPStatus(), e.Error()
 		}
+		if status != c.status || !strings.HasPrefix(out.String(), c.out) || !strings.Contains(message, c.message) || c.out == "" && out.Len() > 0 {
+			t.Errorf("%s: status %d, %s %s", c.line, status, &out, message)
+		}
+	}
+}
+
+// Every command and flag is available over HTTP unless it is named here, and the list has no others.
+func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
+	local := []string{"completion", "context", "help", "migrate", "node profile", "node report", "node upgrade", "version"}
+	found := 0
+	var visit func(*cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		for _, sub := range cmd.Commands() {
+			visit(sub)
+		}
+		path := pathOf(cmd)
+		flags, isAllowed := httpCommands[path]
+		isLocal := slices.ContainsFunc(local, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
+		if cmd.Runnable() && !command.IsGroup(cmd) && isAllowed == isLocal {
+			t.Errorf("%q must be in either httpCommands or this test", path)
+		}
+		if !isAllowed {
+			return
+		}
+		found++
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if !isFlagAllowedOverHTTP(cmd, f) && f.Name != "watch" {
+				t.Errorf("%s --%s is not in httpCommands; add it if it only calls the admin API", path, f.Name)
+			}
+			if cmd.Root().PersistentFlags().Lookup(f.Name) != nil && !slices.Contains([]string{"address", "key", "timeout"}, f.Name) {
+				t.Errorf("%s --%s hides a flag of the program; see takeConnectionFlags", path, f.Name)
+			}
+		})
+		for name := range strings.FieldsSeq(flags) {
+			if cmd.LocalFlags().Lookup(name) == nil {
+				t.Errorf("%s has no flag --%s", path, name)
+			}
+		}
+	}
+	if visit(Tree()); found != len(httpCommands) {
+		t.Errorf("httpCommands has %d commands that do not exist", len(httpCommands)-found)
 	}
 }
 
@@ -73,8 +119,8 @@ func TestAnswerBuildsOneBranch(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := testing.AllocsPerRun(10, func() {
-		if code := Answer(t.Context(), conn, []string{"node", "ping"}, io.Discard, io.Discard); code != 0 {
-			t.Error(code)
+		if err := Answer(t.Context(), conn, []string{"node", "ping"}, io.Discard); err != nil {
+			t.Error(err)
 		}
 	}); n > 3000 {
 		t.Errorf("node ping costs %v allocations", n)
@@ -88,9 +134,8 @@ func BenchmarkAnswer(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		var out bytes.Buffer
-		if code := Answer(b.Context(), conn, []string{"node", "ping"}, &out, &out); code != 0 {
-			b.Fatal(&out)
+		if err := Answer(b.Context(), conn, []string{"node", "ping"}, io.Discard); err != nil {
+			b.Fatal(err)
 		}
 	}
 }

@@ -77,22 +77,30 @@ func execute(ctx context.Context, f *command.Factory, words []string) int {
 	if root == nil {
 		root = newRoot(f)
 	}
-	return executeOn(ctx, f, root, words)
-}
-
-func executeOn(ctx context.Context, f *command.Factory, root *cobra.Command, words []string) int {
-	root.SetArgs(kv.Normalize(root, words))
-	cmd, err := root.ExecuteContextC(ctx)
-	if err == nil {
+	failure := executeOn(ctx, f, root, takeConnectionFlags(f, root, words))
+	if failure == nil {
 		return command.ExitOK
 	}
-	path := strings.TrimSpace(strings.TrimPrefix(cmd.CommandPath(), root.Name()))
-	failure := command.Explain(ctx, err, f.Name, path)
 	if format := formatOf(words); format != "" { // the flags may not have been parsed
 		f.Format = format
 	}
 	f.Report(failure)
 	return failure.Code
+}
+
+// executeOn runs a line and returns its failure, or nil.
+func executeOn(ctx context.Context, f *command.Factory, root *cobra.Command, words []string) *command.Failure {
+	root.SetArgs(kv.Normalize(root, words))
+	cmd, err := root.ExecuteContextC(ctx)
+	if err == nil {
+		return nil
+	}
+	return command.Explain(ctx, err, f.Name, pathOf(cmd))
+}
+
+// pathOf returns the words of a command without the name of the program.
+func pathOf(cmd *cobra.Command) string {
+	return strings.TrimSpace(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()))
 }
 
 // formatOf finds a valid --format in a line that may have mistakes elsewhere.

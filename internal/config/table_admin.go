@@ -33,7 +33,21 @@ func adminSettings() []Setting {
 		{Key: "admin.cafile", Type: TypeFile, MustExist: true, Doc: "Certificates (PEM) of the authorities that sign the certificates of people who use admin.listener. Without it they need an API key."},
 		{Key: "admin.certfile", Type: TypeFile, MustExist: true, Doc: "The broker's certificate (PEM) on admin.listener."},
 		{Key: "admin.keyfile", Type: TypeFile, MustExist: true, Doc: "The private key (PEM) of that certificate."},
-		{Key: "admin.max_concurrent_calls", Type: TypeInt, Min: 1, Max: 65536, Default: "64", Doc: "How many calls of mqadmin may run at once; further ones wait."},
+		{Key: "admin.max_concurrent_calls", Type: TypeInt, Min: 1, Max: 65536, Default: "64", Doc: "How many calls of the admin API may run at once; further ones wait. Each role has this many, over admin.listener and again over HTTP, and so has admin.socket."},
+		{
+			Key: "admin.max_streams", Type: TypeInt, Min: 1, Max: 65536, Default: "64",
+			Doc: "How many streams of events and traces may be open at once; further ones are refused. They are counted by role, like admin.max_concurrent_calls.",
+		},
+		{
+			Key: "admin.max_regexp_size", Type: TypeInt, Min: 1, Max: 1 << 24, Default: "100000",
+			Doc: "The largest size of all regular expressions in the filters of one request: their length with repetitions written out. " +
+				"A class or range of characters beyond ASCII counts as 1000.",
+		},
+		{
+			Key: "admin.max_viewer_bytes", Type: TypeBytes, Default: "8MB",
+			Doc: "The largest payload that a viewer may list, and the largest size of the rows that a viewer's call may hold at once to order or combine them; " +
+				"0 is no limit. Lists as a whole may be larger.",
+		},
 		{Key: "admin.max_connections", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "1000", Doc: "How many connections each of the two may have; further ones wait."},
 		{Key: "admin.max_failed_logins", Type: TypeInt, Min: 0, Max: 1 << 20, Default: "10", Doc: "How many wrong or expired API keys an address may send in a minute before further ones are refused; 0 is no limit. Valid keys of 16 characters and more pass all the same. It goes for admin.listener and for HTTP."},
 		{Key: "admin.max_failed_addresses", Type: TypeInt, Min: 2, Max: 1 << 24, Default: "4096", Doc: "How many such addresses are remembered at once; when there are more, the older half is forgotten."},

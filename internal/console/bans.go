@@ -1,7 +1,12 @@
 package console
 
 import (
+	"cmp"
 	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -14,18 +19,40 @@ type banPage struct {
 	Bans []*pb.Ban
 	// Done confirms the last action.
 	Done string
+	// Search is a part of the names that are shown.
+	Search string
+	// First and Next are addresses of other pages; empty for none.
+	First, Next string
 }
 
 // banLives are how long a ban can hold; 0 is for ever.
 var banLives = map[string]time.Duration{"1h": time.Hour, "24h": 24 * time.Hour, "7d": 7 * 24 * time.Hour, "": 0}
 
-// bans shows the bans in force.
+// bans shows a page of the bans in force.
 func (s *Console) bans(r *request) error {
 	resp, err := pb.NewBanServiceClient(r.conn).ShowBans(r.Context(), &pb.ShowBansRequest{})
 	if err != nil {
 		return err
 	}
-	s.render(r, http.StatusOK, "bans", "Bans", banPage{resp.GetBans(), done[r.URL.Query().Get("done")]})
+	q := r.URL.Query()
+	p := banPage{Done: done[q.Get("done")], Search: q.Get("q")}
+	found := slices.DeleteFunc(resp.GetBans(), func(b *pb.Ban) bool {
+		return !strings.Contains(cmp.Or(b.GetClientId(), b.GetUser(), b.GetAddress()), p.Search)
+	})
+	from, _ := strconv.Atoi(q.Get("from")) // 0 unless it is a number
+	from = min(max(from, 0), len(found))
+	to := min(from+pageRows, len(found))
+	link := func(from int) string {
+		return Path + "bans?" + url.Values{"q": {p.Search}, "from": {strconv.Itoa(from)}}.Encode()
+	}
+	if from > 0 {
+		p.First = link(0)
+	}
+	if to < len(found) {
+		p.Next = link(to)
+	}
+	p.Bans = found[from:to]
+	s.render(r, http.StatusOK, "bans", "Bans", p)
 	return nil
 }
 
@@ -33,13 +60,13 @@ func (s *Console) bans(r *request) error {
 func (s *Console) addBan(r *request) error {
 	f := r.PostForm
 	req := &pb.AddBanRequest{Reason: f.Get("reason")}
-	switch what := f.Get("what"); f.Get("by") {
+	switch what := r.formText("what"); f.Get("by") {
 	case "user":
-		req.User, req.Mountpoint = what, f.Get("mountpoint")
+		req.User, req.Mountpoint = what, r.formText("mountpoint")
 	case "address":
 		req.Address = what
 	default:
-		req.ClientId, req.Mountpoint = what, f.Get("mountpoint")
+		req.ClientId, req.Mountpoint = what, r.formText("mountpoint")
 	}
 	if life := banLives[f.Get("life")]; life > 0 {
 		req.ExpiresAt = timestamppb.New(time.Now().Add(life))
@@ -53,9 +80,8 @@ func (s *Console) addBan(r *request) error {
 
 // deleteBan lets them in again.
 func (s *Console) deleteBan(r *request) error {
-	f := r.PostForm
 	_, err := pb.NewBanServiceClient(r.conn).DeleteBan(r.Context(), &pb.DeleteBanRequest{
-		ClientId: f.Get("client"), User: f.Get("user"), Address: f.Get("address"), Mountpoint: f.Get("mountpoint"),
+		ClientId: r.formText("client"), User: r.formText("user"), Address: r.formText("address"), Mountpoint: r.formText("mountpoint"),
 	})
 	if err != nil {
 		return err

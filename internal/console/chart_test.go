@@ -77,7 +77,7 @@ func TestFormats(t *testing.T) {
 		span(1500 * time.Millisecond): "1 s", span(90 * time.Minute): "1 h 30 min", span(72 * time.Hour): "3 days", span(-time.Second): "0 ms",
 		delay(250): "250 µs", delay(1500): "1.5 ms", delay(25_000): "25 ms", shellWord("VerneMQ@10.0.0.1"): "VerneMQ@10.0.0.1", shellWord("$(reboot) it's"): `'$(reboot) it'\''s'`, plural(1, "day"): "1 day", plural(2000, "day"): "2,000 days",
 		name("a\u200bb\tc"): "a⟨U+200B⟩b⟨U+0009⟩c", name("größe 7"): "größe 7",
-		preview([]byte("21.5 °C")).Text: "21.5 °C", preview([]byte{0, 1, 0xfe}).Text: "0001 fe", preview([]byte(strings.Repeat("é", 200))).Text: strings.Repeat("é", 128),
+		preview([]byte("21.5 °C"), 0).Text: "21.5 °C", preview([]byte{0, 1, 0xfe}, 0).Text: "0001 fe", preview([]byte(strings.Repeat("é", 200)), 0).Text: strings.Repeat("é", 128),
 		protocolName(4): "MQTT 3.1.1", protocolName(131): "MQTT 3.1, bridge",
 	} {
 		if got != want {

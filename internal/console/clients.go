@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
 )
 
 // pageRows is how many rows a list has on a page.
@@ -237,7 +238,9 @@ func (s *Console) client(r *request) error {
 func (p *clientPage) showQueue(r *request) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	stream, err := pb.NewQueueServiceClient(r.conn).ShowQueue(ctx, &pb.ShowQueueRequest{ClientId: p.ID, Mountpoint: p.Mountpoint, Limit: pageRows})
+	stream, err := pb.NewQueueServiceClient(r.conn).ShowQueue(admin.WithPreview(ctx, shownPayload), &pb.ShowQueueRequest{
+		ClientId: p.ID, Mountpoint: p.Mountpoint, Limit: pageRows, Fields: []string{"state", "qos", "topic", "payload", "payload_size"},
+	})
 	return receiveAll(stream, err, func(resp *pb.ShowQueueResponse) {
 		p.Messages = append(p.Messages, resp.GetRows()...)
 		p.HasMoreMessages = resp.GetSummary().GetNextPageToken() != ""
@@ -246,7 +249,7 @@ func (p *clientPage) showQueue(r *request) error {
 
 // purge deletes the messages that wait for a client.
 func (s *Console) purge(r *request) error {
-	mountpoint, id := r.PostForm.Get("mountpoint"), r.PostForm.Get("id")
+	mountpoint, id := r.formText("mountpoint"), r.formText("id")
 	if _, err := pb.NewQueueServiceClient(r.conn).PurgeQueue(r.Context(), &pb.PurgeQueueRequest{ClientId: id, Mountpoint: mountpoint}); err != nil {
 		return err
 	}
@@ -256,7 +259,7 @@ func (s *Console) purge(r *request) error {
 
 // disconnect ends a client's connection, and its session if the form says so.
 func (s *Console) disconnect(r *request) error {
-	mountpoint, id, cleanup := r.PostForm.Get("mountpoint"), r.PostForm.Get("id"), r.PostForm.Get("cleanup") != ""
+	mountpoint, id, cleanup := r.formText("mountpoint"), r.formText("id"), r.PostForm.Get("cleanup") != ""
 	resp, err := pb.NewSessionServiceClient(r.conn).DisconnectSession(r.Context(), &pb.DisconnectSessionRequest{ClientId: id, Mountpoint: mountpoint, Cleanup: cleanup})
 	if err != nil {
 		return err

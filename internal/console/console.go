@@ -7,8 +7,11 @@
 package console
 
 import (
+	"context"
+	"errors"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -31,6 +34,9 @@ type Keys interface {
 	Check(remote, secret, scope string) (apikey.Key, error)
 	// Find returns the key with that ID if it holds.
 	Find(id, scope string) (apikey.Key, error)
+	// LogOut ends a login on all members, and IsLoggedOut reports whether it was ended.
+	LogOut(ctx context.Context, l apikey.Login) error
+	IsLoggedOut(l apikey.Login) bool
 }
 
 // Config has the settings and collaborators of a Console.
@@ -45,7 +51,9 @@ type Config struct {
 	MaxAge time.Duration
 	// Connect returns the admin API for a caller with the address remote, host:port.
 	Connect func(id admin.Identity, remote string) grpc.ClientConnInterface
-	Logger  *slog.Logger
+	// OnRefused is called for refused logins and forms; optional.
+	OnRefused func(admin.Refusal)
+	Logger    *slog.Logger
 }
 
 // Console serves the pages.
@@ -92,10 +100,27 @@ func (s *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err := http.NewCrossOriginProtection().Check(r); err != nil {
+		s.reportRefusal(r, admin.Identity{}, err)
 		http.Error(w, "pages of other sites cannot use the console", http.StatusForbidden)
 		return
 	}
+	if _, err := url.ParseQuery(r.URL.RawQuery); err != nil { // URL.Query would drop a part, and show another client
+		http.Error(w, "the query is malformed: "+err.Error(), http.StatusBadRequest)
+		return
+	}
 	s.mux.ServeHTTP(w, r)
+}
+
+// Reasons for refusing a form.
+var (
+	errNoLogin      = errors.New("the form was sent without a valid login")
+	errForeignToken = errors.New("the form is from another login")
+)
+
+func (s *Console) reportRefusal(r *http.Request, id admin.Identity, reason error) {
+	if s.OnRefused != nil {
+		s.OnRefused(admin.Refusal{Caller: id, Remote: r.RemoteAddr, Route: r.Pattern, Reason: reason})
+	}
 }
 
 // request is a request of a user who has logged in.
@@ -113,6 +138,9 @@ func (s *Console) page(show func(*request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id, ok := s.identify(r)
 		if !ok {
+			if r.Method == http.MethodPost {
+				s.reportRefusal(r, id, errNoLogin)
+			}
 			s.sendToLogin(w, r)
 			return
 		}
@@ -124,6 +152,7 @@ func (s *Console) page(show func(*request) error) http.Handler {
 				return
 			}
 			if !isSame(r.PostForm.Get("token"), req.token) {
+				s.reportRefusal(r, id, errForeignToken)
 				s.fail(req, http.StatusForbidden, "The form is from another login. Go back, reload the page, and try again.")
 				return
 			}

@@ -1,13 +1,16 @@
 package console
 
 import (
+	"context"
 	"errors"
+	"html"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -44,6 +47,9 @@ func (r ring) Find(id, _ string) (apikey.Key, error) {
 	}
 	return apikey.Key{}, apikey.ErrUnknown
 }
+
+func (ring) LogOut(context.Context, apikey.Login) error { return nil }
+func (ring) IsLoggedOut(apikey.Login) bool              { return false }
 
 func keyRing() ring {
 	return ring{"boss": {Hash: apikey.Hash{1}, Role: "admin"}, "guest": {Hash: apikey.Hash{2}, Role: "viewer"}}
@@ -366,6 +372,57 @@ func TestSearch(t *testing.T) {
 		}
 		if text := strings.Join(got, "; "); text != want || !r.GetPageOnly() {
 			t.Errorf("%s: %q, want %q", query, text, want)
+		}
+	}
+}
+
+// submit sends a form of a page as browsers do, which turn each line break into CR LF.
+func (v *visitor) submit(path, action string) {
+	v.t.Helper()
+	_, page := v.page(path)
+	form := regexp.MustCompile(`(?s)<form[^>]*action="` + Path + action + `"(.*?)</form>`).FindStringSubmatch(page)
+	if form == nil {
+		v.t.Fatalf("%s has no form for %s", path, action)
+	}
+	fields := url.Values{}
+	for _, f := range regexp.MustCompile(`type="hidden" name="(\w+)" value="([^"]*)"`).FindAllStringSubmatch(form[1], -1) {
+		fields.Set(f[1], regexp.MustCompile(`\r\n|\r|\n`).ReplaceAllString(html.UnescapeString(f[2]), "\r\n"))
+	}
+	v.send(http.MethodPost, Path+action, fields)
+}
+
+func TestFormsKeepLineBreaksInNames(t *testing.T) {
+	for _, id := range []string{"a\nb", "a\rb", "a\r\nb", "a%0Ab"} {
+		a := &api{id: id}
+		v := enter(t, newConsole(a, keyRing(), 1), "boss")
+		page := "client?id=" + url.QueryEscape(id)
+		v.submit(page, "client/purge")
+		v.submit(page, "bans/add")
+		a.bans = []*pb.Ban{{ClientId: id}}
+		v.submit("bans", "bans/delete")
+		if a.purged[0] != id || a.banned[0].GetClientId() != id || a.unbanned[0].GetClientId() != id {
+			t.Errorf("%q became %q, %v and %v", id, a.purged, a.banned, a.unbanned)
+		}
+	}
+}
+
+func TestPayloadsCannotReorderText(t *testing.T) {
+	text := []byte("pay \u202e0001\n\tend")
+	if got := preview(text, int64(len(text))); got.Text != "pay ⟨U+202E⟩0001\n\tend" || got.More != 0 {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestBansHavePages(t *testing.T) {
+	a := &api{}
+	for i := range pageRows + 1 {
+		a.bans = append(a.bans, &pb.Ban{User: "user-" + strconv.Itoa(i)})
+	}
+	v := enter(t, newConsole(a, keyRing(), 1), "guest")
+	for path, want := range map[string]int{"bans": pageRows, "bans?from=50": 1, "bans?from=-1": pageRows, "bans?from=999": 0, "bans?q=user-5": 2} {
+		_, page := v.page(path)
+		if got := strings.Count(page, "<bdi>user-"); got != want || strings.Contains(page, `rel="next"`) != (want == pageRows) {
+			t.Errorf("%s has %d bans, want %d", path, got, want)
 		}
 	}
 }

@@ -29,6 +29,7 @@ type services interface {
 
 // api answers the calls of the pages.
 type api struct {
+	bans []*pb.Ban // replaces the one of the client
 	pb.UnimplementedClusterServiceServer
 	pb.UnimplementedSessionServiceServer
 	pb.UnimplementedMetricsServiceServer
@@ -137,6 +138,9 @@ func (a *api) WatchEvents(_ *pb.WatchEventsRequest, s grpc.ServerStreamingServer
 }
 
 func (a *api) ShowBans(context.Context, *pb.ShowBansRequest) (*pb.ShowBansResponse, error) {
+	if a.bans != nil {
+		return &pb.ShowBansResponse{Bans: a.bans}, nil
+	}
 	return &pb.ShowBansResponse{Bans: []*pb.Ban{{User: a.id, Reason: a.id, CreatedBy: a.id}}}, nil
 }
 

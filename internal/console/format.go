@@ -18,7 +18,7 @@ import (
 // functions are those of the templates.
 var functions = template.FuncMap{
 	"asset": assetURL, "count": count, "size": size, "rate": rate, "name": name, "ago": ago, "moment": moment, "span": span,
-	"clientURL": clientURL, "preview": preview, "plural": plural, "delay": delay, "share": share, "at": at,
+	"hidden": hiddenField, "clientURL": clientURL, "preview": preview, "plural": plural, "delay": delay, "share": share, "at": at,
 	"tab": tabOf, "options": optionsOf, "who": targetOf, "inner": innerFilter, "group": groupOf, "protocol": protocolName, "role": roleName,
 	"hasTopics": hasTopics, "method": shortMethod, "shell": shellWord, "words": words, "title": func(s string) string { return strings.ToUpper(s[:1]) + s[1:] }, "eventText": eventText, "eventState": eventState, "int64": func(n uint64) int64 { return int64(n) }, "labels": func(texts ...string) []string { return texts },
 }
@@ -142,9 +142,15 @@ func moment(t time.Time) string {
 
 // name returns a text from a client for display. Characters that are invisible, or change the order
 // of others, are replaced by their numbers.
-func name(s string) string {
+func name(s string) string { return escapeHidden(s, "") }
+
+// layoutControls are the control characters that a payload may have as text.
+const layoutControls = "\n\r\t"
+
+// escapeHidden is name, but leaves the characters of keep.
+func escapeHidden(s, keep string) string {
 	isHidden := func(r rune) bool {
-		return unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || unicode.Is(unicode.Zl, r) || unicode.Is(unicode.Zp, r)
+		return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp) && !strings.ContainsRune(keep, r)
 	}
 	if !strings.ContainsFunc(s, isHidden) {
 		return s
@@ -199,17 +205,19 @@ type payload struct {
 	More int64
 }
 
-// preview returns text as text and other bytes in hexadecimal digits.
-func preview(b []byte) payload {
+// preview returns text as text and other bytes in hexadecimal digits. b is the beginning of a payload of
+// that size.
+func preview(b []byte, size int64) payload {
+	size = max(size, int64(len(b)))
 	head := b[:min(len(b), shownPayload)]
 	for range utf8.UTFMax - 1 { // a character may be cut in two
-		if len(head) < len(b) && !utf8.Valid(head) {
+		if int64(len(head)) < size && !utf8.Valid(head) {
 			head = head[:len(head)-1]
 		}
 	}
-	isText := utf8.Valid(head) && !strings.ContainsFunc(string(head), func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\n\r\t", r) })
+	isText := utf8.Valid(head) && !strings.ContainsFunc(string(head), func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune(layoutControls, r) })
 	if isText {
-		return payload{Text: string(head), More: int64(len(b) - len(head))}
+		return payload{Text: escapeHidden(string(head), layoutControls), More: size - int64(len(head))}
 	}
 	const perLine = 16
 	head = b[:min(len(b), shownPayload/4)]
@@ -224,5 +232,5 @@ func preview(b []byte) payload {
 		}
 		out.WriteString(hex.EncodeToString(head[i:min(i+2, len(head))]))
 	}
-	return payload{Text: out.String(), IsHex: true, More: int64(len(b) - len(head))}
+	return payload{Text: out.String(), IsHex: true, More: size - int64(len(head))}
 }

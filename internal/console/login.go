@@ -1,7 +1,9 @@
 package console
 
 import (
+	"context"
 	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -25,10 +27,8 @@ func (s *Console) identify(r *http.Request) (admin.Identity, bool) {
 	if s.IsOpen {
 		return admin.Identity{Name: "HTTP without an API key", Role: pb.Role_ROLE_ADMIN}, true
 	}
-	if c, err := r.Cookie(cookieName); err == nil {
-		if key, ok := s.keyOf(c.Value, time.Now()); ok {
-			return admin.KeyIdentity(key.ID(), key.Role), true
-		}
+	if login, ok := s.loginOf(r); ok {
+		return admin.KeyIdentity(login.Key), true
 	}
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 		id := admin.CertificateIdentity(r.TLS.PeerCertificates[0])
@@ -49,26 +49,32 @@ func (s *Console) sign(texts ...string) string {
 
 func isSame(a, b string) bool { return hmac.Equal([]byte(a), []byte(b)) }
 
-// cookieOf is the value of a login's cookie: the key's ID, the end in Unix seconds, and the
-// signature of both.
+// cookieOf returns the value of a new login's cookie: the key's ID, the end in Unix seconds with a random
+// text that makes the login unique, and the signature of both.
 func (s *Console) cookieOf(k apikey.Key, ends time.Time) string {
-	end := strconv.FormatInt(ends.Unix(), 10)
+	end := strconv.FormatInt(ends.Unix(), 10) + "-" + rand.Text()
 	return k.ID() + "." + end + "." + s.sign("login", string(k.Hash[:]), end)
 }
 
-// keyOf returns the key that a cookie was made for, if both hold. A key that is deleted or
-// has expired ends its logins.
-func (s *Console) keyOf(cookie string, now time.Time) (apikey.Key, bool) {
-	parts := strings.Split(cookie, ".")
-	if len(parts) != 3 {
-		return apikey.Key{}, false
+// loginOf returns the login of a request if it is valid. It ends with its time, with a logout, and when
+// its key is deleted or expires.
+func (s *Console) loginOf(r *http.Request) (apikey.Login, bool) {
+	c, err := r.Cookie(cookieName)
+	if err != nil {
+		return apikey.Login{}, false
 	}
-	end, err := strconv.ParseInt(parts[1], 10, 64)
-	if err != nil || now.Unix() >= end {
-		return apikey.Key{}, false
+	parts := strings.Split(c.Value, ".")
+	if len(parts) != 3 {
+		return apikey.Login{}, false
+	}
+	seconds, _, _ := strings.Cut(parts[1], "-") // cookies of older versions have no random text
+	end, err := strconv.ParseInt(seconds, 10, 64)
+	if err != nil || time.Now().Unix() >= end {
+		return apikey.Login{}, false
 	}
 	k, err := s.Keys.Find(parts[0], apikey.Management)
-	return k, err == nil && isSame(parts[2], s.sign("login", string(k.Hash[:]), parts[1]))
+	login := apikey.Login{Key: k, Cookie: c.Value, Expires: time.Unix(end, 0)}
+	return login, err == nil && isSame(parts[2], s.sign("login", string(k.Hash[:]), parts[1])) && !s.Keys.IsLoggedOut(login)
 }
 
 // formToken is the token of the forms that a request's sender gets.
@@ -125,6 +131,9 @@ func (s *Console) login(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
 	next := pageAfterLogin(r.PostFormValue("next"))
 	key, err := s.Keys.Check(r.RemoteAddr, strings.TrimSpace(r.PostFormValue("key")), apikey.Management)
+	if err != nil {
+		s.reportRefusal(r, admin.Identity{}, err)
+	}
 	switch {
 	case errors.Is(err, apikey.ErrLimited):
 		w.Header().Set("Retry-After", "60")
@@ -148,7 +157,18 @@ func (s *Console) setCookie(w http.ResponseWriter, r *http.Request, value string
 	})
 }
 
+// logout ends the login, also for copies of its cookie. If that fails the cookie stays, so that the user
+// can try again.
 func (s *Console) logout(r *request) error {
+	if login, ok := s.loginOf(r.Request); ok {
+		ctx, cancel := context.WithTimeout(r.Context(), memberTimeout)
+		defer cancel()
+		if err := s.Keys.LogOut(ctx, login); err != nil {
+			s.fail(r, http.StatusServiceUnavailable, "You are still logged in, because the cluster could not record the logout: "+err.Error()+
+				". Try again, or delete this site's cookies in your browser.")
+			return nil //nolint:nilerr // the page shows it
+		}
+	}
 	s.setCookie(r.w, r.Request, "", -1)
 	http.Redirect(r.w, r.Request, Path+"login", http.StatusSeeOther)
 	return nil

@@ -6,6 +6,7 @@ import (
 	"net/url"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
 )
 
 // topicPage describes a topic or a filter.
@@ -98,7 +99,7 @@ func (p *topicPage) showRoutes(r *request, token string) error {
 func (p *topicPage) showRetained(r *request, token string) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	stream, err := pb.NewRetainServiceClient(r.conn).ShowRetained(ctx, &pb.ShowRetainedRequest{
+	stream, err := pb.NewRetainServiceClient(r.conn).ShowRetained(admin.WithPreview(ctx, shownPayload), &pb.ShowRetainedRequest{
 		Fields: []string{"topic", "mountpoint", "payload", "qos", "payload_size", "publisher", "expires_at"}, Limit: pageRows, PageToken: token, TopicFilter: p.Topic,
 	})
 	return receiveAll(stream, err, func(resp *pb.ShowRetainedResponse) {

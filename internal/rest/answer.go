@@ -1,18 +1,17 @@
 package rest
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 // statusOf maps the status of gRPC to that of HTTP. All others are 500.
@@ -60,87 +59,86 @@ func WriteError(w http.ResponseWriter, err error) {
 	_ = json.NewEncoder(w).Encode(f) // fails when the caller has left
 }
 
-// marshal writes a message with the names of the .proto files, and other than protojson
-// with numbers as numbers and with fields that are 0 or empty.
-func marshal(m protoreflect.Message) ([]byte, error) {
-	if m.Descriptor().ParentFile().Package() == "google.protobuf" { // times
-		return protojson.Marshal(m.Interface())
-	}
-	b := []byte{'{'}
-	fields := m.Descriptor().Fields()
-	for i := range fields.Len() {
-		fd := fields.Get(i)
-		if fd.HasPresence() && !m.Has(fd) {
-			continue
-		}
-		if len(b) > 1 {
-			b = append(b, ',')
-		}
-		v, err := marshalField(fd, m.Get(fd))
-		if err != nil {
-			return nil, err
-		}
-		b = append(fmt.Appendf(b, "%q:", fd.Name()), v...)
-	}
-	return append(b, '}'), nil
+// statusCodes are the codes of errors that the HTTP server answers itself, where they differ from the
+// name of the status.
+var statusCodes = map[int]string{
+	http.StatusUnauthorized: "NOT_AUTHENTICATED", http.StatusRequestEntityTooLarge: "TOO_LARGE", http.StatusTooManyRequests: "LOGIN_LIMITED",
 }
 
-func marshalField(fd protoreflect.FieldDescriptor, v protoreflect.Value) ([]byte, error) {
-	switch {
-	case fd.IsMap():
-		return marshalMap(fd, v.Map())
-	case fd.IsList():
-		b := []byte{'['}
-		for i := range v.List().Len() {
-			if i > 0 {
-				b = append(b, ',')
-			}
-			item, err := marshalValue(fd, v.List().Get(i))
-			if err != nil {
-				return nil, err
-			}
-			b = append(b, item...)
-		}
-		return append(b, ']'), nil
-	}
-	return marshalValue(fd, v)
+// JSONErrors returns a ResponseWriter that turns the plain text of http.Error into the JSON of this API.
+// The OpenAPI document promises JSON for all errors, also those of the router and of the key check.
+func JSONErrors(w http.ResponseWriter) http.ResponseWriter { return &jsonErrors{ResponseWriter: w} }
+
+type jsonErrors struct {
+	http.ResponseWriter
+	code string // not empty once a plain error has begun
 }
 
-func marshalMap(fd protoreflect.FieldDescriptor, m protoreflect.Map) ([]byte, error) {
-	var keys []protoreflect.MapKey
-	m.Range(func(k protoreflect.MapKey, _ protoreflect.Value) bool {
-		keys = append(keys, k)
-		return true
-	})
-	slices.SortFunc(keys, func(x, y protoreflect.MapKey) int { return strings.Compare(x.String(), y.String()) })
-	b := []byte{'{'}
-	for i, k := range keys {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		name, err := json.Marshal(k.String())
-		if err != nil {
-			return nil, err
-		}
-		v, err := marshalValue(fd.MapValue(), m.Get(k))
-		if err != nil {
-			return nil, err
-		}
-		b = append(append(append(b, name...), ':'), v...)
+// WriteHeader implements http.ResponseWriter.
+func (w *jsonErrors) WriteHeader(status int) {
+	if status >= http.StatusBadRequest && strings.HasPrefix(w.Header().Get("Content-Type"), "text/plain") {
+		w.code = cmp.Or(statusCodes[status], strings.ToUpper(strings.ReplaceAll(http.StatusText(status), " ", "_")))
+		w.Header().Set("Content-Type", "application/json")
 	}
-	return append(b, '}'), nil
+	w.ResponseWriter.WriteHeader(status)
 }
 
-// marshalValue writes one value; bytes become base64.
-func marshalValue(fd protoreflect.FieldDescriptor, v protoreflect.Value) ([]byte, error) {
-	switch {
-	case fd.Message() != nil:
-		return marshal(v.Message())
-	case fd.Enum() != nil:
-		if value := fd.Enum().Values().ByNumber(v.Enum()); value != nil {
-			return json.Marshal(string(value.Name()))
-		}
-		return json.Marshal(int32(v.Enum()))
+// Write implements http.ResponseWriter. http.Error writes its text in one piece.
+func (w *jsonErrors) Write(text []byte) (int, error) {
+	if w.code == "" {
+		return w.ResponseWriter.Write(text)
 	}
-	return json.Marshal(v.Interface())
+	var f failure
+	f.Error.Code, f.Error.Message = w.code, strings.TrimSpace(string(text))
+	return len(text), json.NewEncoder(w.ResponseWriter).Encode(f)
+}
+
+// Unwrap is for http.ResponseController.
+func (w *jsonErrors) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// maxHeld is how many bytes of a Body wait for the end of the call.
+const maxHeld = 1 << 20
+
+// Body is the JSON of a successful answer. Its beginning is held back, so that a failure can still replace
+// it and choose the status. Longer answers are sent as they come.
+type Body struct {
+	w      http.ResponseWriter
+	held   bytes.Buffer
+	isSent bool
+}
+
+// NewBody returns an empty body for w.
+func NewBody(w http.ResponseWriter) *Body { return &Body{w: w} }
+
+// Write implements io.Writer.
+func (b *Body) Write(p []byte) (int, error) {
+	if !b.isSent && b.held.Len()+len(p) <= maxHeld {
+		return b.held.Write(p)
+	}
+	b.Send()
+	return b.w.Write(p)
+}
+
+// IsEmpty reports whether nothing was written.
+func (b *Body) IsEmpty() bool { return !b.isSent && b.held.Len() == 0 }
+
+// IsComplete reports whether the body is held back, and is a whole JSON value.
+func (b *Body) IsComplete() bool { return !b.isSent && json.Valid(b.held.Bytes()) }
+
+// Send writes the part that was held back.
+func (b *Body) Send() {
+	if !b.isSent {
+		b.isSent = true
+		b.w.Header().Set("Content-Type", "application/json")
+	}
+	_, _ = b.held.WriteTo(b.w) // fails when the caller has left
+}
+
+// Discard gives up the body after a failure. If the status 200 was already sent, it aborts the handler and
+// the connection, so that the caller cannot take a part of the answer for all of it.
+func (b *Body) Discard() {
+	if b.isSent {
+		panic(http.ErrAbortHandler)
+	}
+	b.held.Reset()
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -35,12 +36,8 @@ func (e *endpoint) read(w http.ResponseWriter, r *http.Request, req proto.Messag
 			return &badRequest{"the body is not the JSON of a " + string(e.Call.Input().Name()) + ": " + plainText(err)}
 		}
 	}
-	for name, values := range r.URL.Query() {
-		for _, value := range values {
-			if err := setField(req, name, value); err != nil {
-				return err
-			}
-		}
+	if err := e.readQuery(r.URL.RawQuery, req); err != nil {
+		return err
 	}
 	for _, name := range e.Fields {
 		if err := setField(req, name, r.PathValue(name)); err != nil {
@@ -49,6 +46,37 @@ func (e *endpoint) read(w http.ResponseWriter, r *http.Request, req proto.Messag
 	}
 	if limited, ok := req.(interface{ GetLimit() uint32 }); ok && limited.GetLimit() > MaxRows {
 		return &badRequest{fmt.Sprintf("limit is above %d: get the rest with page_token", MaxRows)}
+	}
+	return nil
+}
+
+// readQuery sets the fields that a query names. It refuses every query that it cannot apply completely,
+// because a request without one of its parameters is usually about more.
+func (e *endpoint) readQuery(raw string, req proto.Message) error {
+	query, err := url.ParseQuery(raw)
+	if err != nil {
+		return &badRequest{"the query is malformed: " + err.Error() + "; write ; as %3B and % as %25"}
+	}
+	var empty string
+	hasText := len(e.Fields) > 0
+	for name, values := range query {
+		fd := e.Call.Input().Fields().ByName(protoreflect.Name(name))
+		if len(values) > 1 && (fd == nil || !fd.IsList()) {
+			return &badRequest{fmt.Sprintf("the parameter %q is given more than once", name)}
+		}
+		for _, value := range values {
+			if err := setField(req, name, value); err != nil {
+				return err
+			}
+		}
+		if fd != nil && fd.Kind() == protoreflect.StringKind {
+			if hasText = hasText || values[0] != ""; values[0] == "" {
+				empty = name
+			}
+		}
+	}
+	if e.Method == http.MethodDelete && empty != "" && !hasText { // such as an unset variable in a script
+		return &badRequest{fmt.Sprintf("the parameter %q is empty, and no other one says what to delete", empty)}
 	}
 	return nil
 }

@@ -123,26 +123,31 @@ func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if node := r.Header.Get(NodeHeader); node != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, strings.ToLower(NodeHeader), node)
 	}
-	resp := e.out.New().Interface()
-	if err := e.call(ctx, e.connect(r), req, resp); err != nil {
-		WriteError(w, err)
-		return
+	body := NewBody(w)
+	out := newEncoder(body)
+	err := e.call(ctx, e.connect(r), req, out)
+	if err == nil {
+		out.writeText("\n")
+		err = out.flush()
 	}
-	b, err := marshal(resp.ProtoReflect())
 	if err != nil {
+		body.Discard()
 		WriteError(w, err)
 		return
 	}
-	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(append(b, '\n')) // fails when the caller has left
+	body.Send()
 }
 
-// call sends the request. Answers that come as a stream are merged: rows follow each other,
-// and the last event, which is the result, replaces those before.
-func (e *endpoint) call(ctx context.Context, conn grpc.ClientConnInterface, req, resp proto.Message) error {
+// call sends the request and writes the answer.
+func (e *endpoint) call(ctx context.Context, conn grpc.ClientConnInterface, req proto.Message, out *encoder) error {
 	method := "/" + string(e.Call.Parent().FullName()) + "/" + string(e.Call.Name())
+	resp := e.out.New()
 	if !e.Call.IsStreamingServer() {
-		return conn.Invoke(ctx, method, req, resp)
+		err := conn.Invoke(ctx, method, req, resp.Interface())
+		if err == nil {
+			out.writeMessage(resp)
+		}
+		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -151,17 +156,42 @@ func (e *endpoint) call(ctx context.Context, conn grpc.ClientConnInterface, req,
 		return err
 	}
 	if err := errors.Join(stream.SendMsg(req), stream.CloseSend()); err != nil {
-		return stream.RecvMsg(resp) // it has the reason
+		return stream.RecvMsg(resp.Interface()) // it has the reason
 	}
-	for {
-		part := e.out.New().Interface()
-		err := stream.RecvMsg(part)
+	return e.writeStream(stream, out)
+}
+
+// writeStream writes a stream of answers as one object. If their first field is a list, its rows are
+// written as they come. The other fields are merged, so the last event of an operation is its result.
+func (e *endpoint) writeStream(stream grpc.ClientStream, out *encoder) error {
+	rows := e.Call.Output().Fields().Get(0)
+	if out.writeText("{"); rows.IsList() {
+		out.writeName(rows)
+		out.writeText("[")
+	}
+	rest, hasRows := e.out.New(), false
+	for out.err == nil {
+		part := e.out.New()
+		err := stream.RecvMsg(part.Interface())
 		if errors.Is(err, io.EOF) {
-			return nil
+			break
 		}
 		if err != nil {
 			return err
 		}
-		proto.Merge(resp, part)
+		if rows.IsList() {
+			out.writeItems(rows, part.Get(rows).List(), hasRows)
+			hasRows = hasRows || part.Has(rows)
+			part.Clear(rows)
+		}
+		proto.Merge(rest.Interface(), part.Interface())
 	}
+	written := 0
+	if rows.IsList() {
+		out.writeText("]")
+		written = 1
+	}
+	out.writeFields(rest, written)
+	out.writeText("}")
+	return out.err
 }

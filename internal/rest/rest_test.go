@@ -161,3 +161,25 @@ func TestAnswers(t *testing.T) {
 		}
 	}
 }
+
+func marshal(m protoreflect.Message) ([]byte, error) {
+	var b bytes.Buffer
+	e := newEncoder(&b)
+	e.writeMessage(m)
+	err := e.flush()
+	return b.Bytes(), err
+}
+
+// A failure after the status 200 must not look like the end of the list.
+func TestLateFailureAbortsTheAnswer(t *testing.T) {
+	body := NewBody(httptest.NewRecorder())
+	body.Write(make([]byte, maxHeld))
+	body.Discard()
+	body.Write(make([]byte, maxHeld+1))
+	defer func() {
+		if r := recover(); r != http.ErrAbortHandler { //nolint:errorlint // net/http compares it, too
+			t.Errorf("recovered %v", r)
+		}
+	}()
+	body.Discard()
+}

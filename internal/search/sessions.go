@@ -5,6 +5,7 @@ package search
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -202,10 +203,14 @@ func (f *Finder) Subscriptions(_ context.Context, id message.SessionID) ([]messa
 // maxMessages is how many messages of one queue a list shows.
 const maxMessages = 1000
 
-// Messages returns the stored messages of one queue, oldest first, and their payloads only if wanted:
-// a thousand can be larger than the memory.
-func (f *Finder) Messages(_ context.Context, id message.SessionID, withPayloads bool) (out []msgstore.Stored, err error) {
-	for from := uint64(0); len(out) < maxMessages; {
+// ErrTooLarge is returned by Messages when the messages exceed the caller's limit.
+var ErrTooLarge = errors.New("the messages of the queue are too large")
+
+// Messages returns the stored messages of one queue, oldest first, without their properties, and their
+// payloads only if wanted: a thousand can be larger than the memory. maxBytes limits their size, unless it is 0.
+func (f *Finder) Messages(ctx context.Context, id message.SessionID, withPayloads bool, maxBytes int) (out []msgstore.Stored, err error) {
+	size := 0
+	for from := uint64(0); len(out) < maxMessages && ctx.Err() == nil; {
 		page, err := f.Store.ReadQueue(id, from, maxMessages-len(out))
 		if err != nil {
 			return nil, fmt.Errorf("reading the queue of %s: %w", id, err)
@@ -214,12 +219,16 @@ func (f *Finder) Messages(_ context.Context, id message.SessionID, withPayloads 
 			break
 		}
 		for _, s := range page {
+			s.Message.Properties = nil // the store has decoded the message for this call
 			if !withPayloads {
-				s.Message.Payload = nil // the store has decoded the message for this call
+				s.Message.Payload = nil
+			}
+			if size += s.Message.Size(); maxBytes > 0 && size > maxBytes {
+				return nil, ErrTooLarge
 			}
 			out = append(out, s)
 		}
 		from = page[len(page)-1].Seq + 1
 	}
-	return out, nil
+	return out, ctx.Err()
 }

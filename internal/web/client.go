@@ -36,7 +36,11 @@ type clientState struct {
 
 // client reports whether a client is connected, and with topics its subscriptions.
 func (h *handler) client(w http.ResponseWriter, r *http.Request) {
-	query := r.URL.Query()
+	query, err := parseQuery(r)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
 	ask := &pb.ShowSessionsRequest{Fields: []string{"is_online"}, Limit: 1, Filters: []*pb.Filter{
 		{Field: "client_id", Operator: pb.Filter_OPERATOR_EQUAL, Value: query.Get("client_id")},
 		{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: query.Get("mountpoint")},
@@ -98,7 +102,11 @@ func sessionRows(ctx context.Context, conn grpc.ClientConnInterface, req *pb.Sho
 // disconnect ends the connection of a client. With cleanup, whatever its value, the session is
 // deleted.
 func (h *handler) disconnect(w http.ResponseWriter, r *http.Request) {
-	query := r.URL.Query()
+	query, err := parseQuery(r)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
 	if query.Get("client_id") == "" {
 		h.write(w, http.StatusOK, "unknown")
 		return

@@ -1,12 +1,18 @@
 package web
 
 import (
-	"bytes"
+	"context"
 	"encoding/json"
+	"errors"
+	"io"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/mqadmin/mqadmin/internal/rest"
 )
 
 // commandPath begins the paths of vmq-admin's lines.
@@ -31,17 +37,22 @@ func preflight(w http.ResponseWriter, _ *http.Request) {
 	header.Set("Access-Control-Allow-Origin", "*")
 }
 
-// Exit codes of vmq-admin with an HTTP status of their own. For all others VerneMQ's status is 200,
-// and the body has the error.
-var statusOfExit = map[int]int{
-	2: http.StatusBadRequest,         // unknown command, key, flag or value
-	4: http.StatusForbidden,          // the key's role is too low
-	5: http.StatusServiceUnavailable, // no majority, or a member is away
-	6: http.StatusGatewayTimeout,
-}
+// Commands runs a line of vmq-admin on a connection to the admin API, and writes its result to out as
+// JSON. Its errors are a CommandError.
+type Commands func(ctx context.Context, conn grpc.ClientConnInterface, words []string, out io.Writer) error
 
-// exitPartial is the exit code of a command with an incomplete result.
-const exitPartial = 3
+// CommandError is the failure of a command.
+type CommandError interface {
+	error
+	// Hint is the remedy; it may be empty.
+	Hint() string
+	// HTTPStatus is 200 if the command was valid and has failed, as in VerneMQ.
+	HTTPStatus() int
+	// IsPartial reports whether the command has written its result, in which some members or items are missing.
+	IsPartial() bool
+	// IsForbidden reports whether the command, or one of its flags, is not available over HTTP.
+	IsForbidden() bool
+}
 
 // command runs one line for as long as it takes.
 func (h *handler) command(w http.ResponseWriter, r *http.Request) {
@@ -53,26 +64,27 @@ func (h *handler) command(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Time{}) // a recorder has none
 	_ = control.SetWriteDeadline(time.Time{})
-	result := &heldResult{w: w}
-	var notes bytes.Buffer
-	code := h.Commands(r.Context(), h.Connect(callerOf(r), r.RemoteAddr), words, result, &notes)
-	failure := failureIn(notes.Bytes())
-	if code == exitPartial && result.begun() {
-		w.Header().Set("Warning", `199 - `+quoted(failure[0]))
-	}
-	if result.begun() {
-		result.send()
-		return
-	}
-	if code == 0 {
+	result := rest.NewBody(w)
+	err = h.Commands(r.Context(), h.Connect(callerOf(r), r.RemoteAddr), words, result)
+	failure, isTyped := errors.AsType[CommandError](err)
+	switch {
+	case err == nil && result.IsEmpty():
 		h.write(w, http.StatusOK, []string{})
-		return
+	case err == nil:
+		result.Send()
+	case !isTyped:
+		result.Discard()
+		h.alert(w, http.StatusInternalServerError, err.Error())
+	case failure.IsPartial() && !result.IsEmpty(), failure.HTTPStatus() == http.StatusOK && result.IsComplete():
+		w.Header().Set("Warning", `199 - `+quoted(failure.Error()))
+		result.Send()
+	default:
+		result.Discard()
+		if failure.IsForbidden() {
+			h.reportRefusal(r, failure)
+		}
+		h.alert(w, failure.HTTPStatus(), failure.Error(), failure.Hint())
 	}
-	status := statusOfExit[code]
-	if status == 0 {
-		status = http.StatusOK
-	}
-	h.alert(w, status, failure...)
 }
 
 // quoted is a text as headers have it.
@@ -131,53 +143,9 @@ type element struct {
 func (h *handler) alert(w http.ResponseWriter, status int, texts ...string) {
 	e := element{Type: "alert"}
 	for _, text := range texts {
-		e.Alert = append(e.Alert, element{Type: "text", Text: text})
+		if text != "" {
+			e.Alert = append(e.Alert, element{Type: "text", Text: text})
+		}
 	}
 	h.write(w, status, e)
-}
-
-// failureIn returns message and hint of the error that ends a command's notes.
-func failureIn(notes []byte) []string {
-	lines := bytes.Split(bytes.TrimSpace(notes), []byte{'\n'})
-	var last struct {
-		Error struct{ Message, Hint string }
-	}
-	if json.Unmarshal(lines[len(lines)-1], &last) != nil || last.Error.Message == "" {
-		return []string{"the command failed"}
-	}
-	if last.Error.Hint == "" {
-		return []string{last.Error.Message}
-	}
-	return []string{last.Error.Message, last.Error.Hint}
-}
-
-// heldResult is the result of a command. Its beginning waits until the end of the command decides
-// the HTTP status; only long lists are sent before.
-type heldResult struct {
-	w    http.ResponseWriter
-	held bytes.Buffer
-	sent bool
-}
-
-// maxHeld is how many bytes wait.
-const maxHeld = 1 << 20
-
-// Write implements io.Writer.
-func (r *heldResult) Write(p []byte) (int, error) {
-	if !r.sent && r.held.Len()+len(p) <= maxHeld {
-		return r.held.Write(p)
-	}
-	r.send()
-	return r.w.Write(p)
-}
-
-func (r *heldResult) begun() bool { return r.sent || r.held.Len() > 0 }
-
-// send writes the waiting part.
-func (r *heldResult) send() {
-	if !r.sent {
-		r.sent = true
-		r.w.Header().Set("Content-Type", "application/json")
-	}
-	_, _ = r.held.WriteTo(r.w) // fails when the caller has left
 }

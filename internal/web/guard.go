@@ -5,9 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
+	"regexp"
 	"strings"
 
+	"github.com/mqadmin/mqadmin/internal/apikey"
 	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/rest"
 )
 
 // Keys are the API keys of the cluster.
@@ -17,12 +21,10 @@ type Keys interface {
 	Check(remote, key, scope string) (Caller, error)
 }
 
-// Caller is the sender of a request. On a listener that wants no key it is the zero Caller.
+// Caller is the sender of a request.
 type Caller struct {
-	// Key identifies the API key without its secret.
-	Key string
-	// Role of the key: viewer, operator or admin.
-	Role string
+	// Key is nil on a listener that wants none.
+	Key *apikey.Key
 }
 
 // callerKey is the key of the Caller in the context of a request.
@@ -39,6 +41,8 @@ var ErrLimited = errors.New("too many wrong API keys")
 
 // errNoKey: none was sent, or there are none.
 var errNoKey = errors.New("no API key")
+
+var errOtherSite = errors.New("pages of other sites cannot use this API")
 
 // counters are of all listeners together.
 type counters struct {
@@ -64,6 +68,9 @@ func newCounters(r *metrics.Registry) counters {
 func (h *handler) bounded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.count.requests.Inc()
+		if strings.HasPrefix(r.URL.Path, restPath) {
+			w = rest.JSONErrors(w)
+		}
 		header := w.Header()
 		header.Set("X-Content-Type-Options", "nosniff")
 		header.Set("Cache-Control", "no-store")
@@ -103,7 +110,8 @@ func (h *handler) ofScripts(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 			h.count.refused.Inc()
-			http.Error(w, "pages of other sites cannot use this API", http.StatusForbidden)
+			h.reportRefusal(r, errOtherSite)
+			http.Error(w, errOtherSite.Error(), http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -134,5 +142,37 @@ func (h *handler) withKey(scope string, next http.Handler) http.Handler {
 			http.Error(w, "an API key of the scope "+scope+" is needed", http.StatusUnauthorized)
 		}
 		h.count.refused.Inc()
+		h.reportRefusal(r, err)
 	})
+}
+
+// commandWords finds the noun and verb in the path of a command. Further parts may be arguments, such as
+// an API key, which has 16 characters or more.
+var commandWords = regexp.MustCompile(`^` + commandPath + `(/[a-z_-]{1,15}\b){1,2}`)
+
+// reportRefusal passes a refused request to OnRefused.
+func (h *handler) reportRefusal(r *http.Request, reason error) {
+	if h.OnRefused == nil {
+		return
+	}
+	route := r.Pattern
+	if words := commandWords.FindString(r.URL.Path); words != "" {
+		route = r.Method + " " + words
+	}
+	h.OnRefused(callerOf(r), r.RemoteAddr, route, reason)
+}
+
+// parseQuery returns the parameters of a request. URL.Query silently drops those that it cannot parse, and a
+// request without its mountpoint or client id is about other clients.
+func parseQuery(r *http.Request) (url.Values, error) {
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return nil, fmt.Errorf("the query is malformed: %w; write ; as %%3B and %% as %%25", err)
+	}
+	for name, values := range query {
+		if len(values) > 1 {
+			return nil, fmt.Errorf("the parameter %q is given more than once", name)
+		}
+	}
+	return query, nil
 }

@@ -21,7 +21,7 @@ func (k keys) Check(remote, key, scope string) (Caller, error) {
 	case k[key] != scope:
 		return Caller{}, errors.New("unknown")
 	}
-	return Caller{Key: key}, nil
+	return Caller{}, nil
 }
 
 // Each page of a protected module wants a key of the module's scope, brought in

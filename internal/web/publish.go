@@ -43,8 +43,12 @@ var (
 	ErrLogin = errors.New("Authentication failure.") //nolint:revive,staticcheck // VerneMQ's text
 	// ErrForbidden: the client may not publish to the topic.
 	ErrForbidden = errors.New("not allowed to publish to this topic")
-	// ErrTooLarge: the payload is longer than max_message_size.
-	ErrTooLarge = errors.New("the payload is longer than max_message_size")
+	// ErrTooLarge: the message exceeds max_message_size or max_retained_message_size.
+	ErrTooLarge = errors.New("the message is too large")
+	// ErrRate: the client or its user publishes too fast.
+	ErrRate = errors.New("too many messages")
+	// ErrRetainFull: there is no room for another retained message.
+	ErrRetainFull = errors.New("the message cannot be retained")
 	// ErrPublishOff: the plugin is not on.
 	ErrPublishOff = errors.New("plugins.vmq_http_pub is off")
 	// ErrUnavailable: the cluster takes no messages now.
@@ -92,6 +96,12 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusForbidden)
 	case errors.Is(err, ErrTooLarge):
 		http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
+	case errors.Is(err, ErrRate):
+		w.Header().Set("Retry-After", "1")
+		http.Error(w, err.Error(), http.StatusTooManyRequests)
+	case errors.Is(err, ErrRetainFull):
+		http.Error(w, err.Error(), http.StatusInsufficientStorage)
+	case r.Context().Err() != nil: // the sender has left
 	case errors.Is(err, ErrPublishOff):
 		http.Error(w, err.Error(), http.StatusNotFound)
 	case errors.Is(err, ErrUnavailable):
@@ -106,7 +116,10 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request) {
 // readPublication reads one of the three forms: the topic is in a header, in the query, or
 // with everything else in the body, which is JSON then.
 func readPublication(r *http.Request, body []byte) (*Publication, error) {
-	query := r.URL.Query()
+	query, err := parseQuery(r)
+	if err != nil {
+		return nil, err
+	}
 	switch inHeader, inQuery := r.Header.Get("Topic") != "", query.Has("topic"); {
 	case inHeader && inQuery:
 		return nil, errors.New("topic is in the header and in the URL: use one of them")

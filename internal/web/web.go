@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -119,10 +118,6 @@ type Module struct {
 	APIKey bool
 }
 
-// Commands runs a line of vmq-admin on a connection to the admin API: its result, in JSON,
-// goes to out, notes and errors to errOut. It returns vmq-admin's exit code.
-type Commands func(ctx context.Context, conn grpc.ClientConnInterface, words []string, out, errOut io.Writer) int
-
 // Config has the collaborators of the pages. Without Status, Connect, Commands or Publish their
 // pages are missing.
 type Config struct {
@@ -145,6 +140,9 @@ type Config struct {
 	Modules []Module
 	// Keys check API keys. With nil all pages that need one are refused.
 	Keys Keys
+	// OnRefused is called for requests that are refused before they reach the admin API; optional. route is
+	// the method and path without their arguments.
+	OnRefused func(c Caller, remote, route string, reason error)
 	// Registry counts requests; optional.
 	Registry *metrics.Registry
 	Logger   *slog.Logger
@@ -236,11 +234,12 @@ func (h *handler) metricsRoutes() (map[string]http.Handler, error) {
 	if err := registry.Register(&collector{node: h.Node, namespace: h.Namespace, metrics: h.Metrics}); err != nil {
 		return nil, fmt.Errorf("registering metrics: %w", err)
 	}
-	return map[string]http.Handler{"/metrics": promhttp.HandlerFor(nodeFirst(registry), promhttp.HandlerOpts{
+	return map[string]http.Handler{"/metrics": withDigits(promhttp.HandlerFor(nodeFirst(registry), promhttp.HandlerOpts{
 		ErrorLog:            promLog{h.Logger},
 		ErrorHandling:       promhttp.ContinueOnError, // one bad sample hides no other
 		MaxRequestsInFlight: maxScrapes,
-	})}, nil
+		DisableCompression:  true,
+	}))}, nil
 }
 
 func (h *handler) healthRoutes() (map[string]http.Handler, error) {

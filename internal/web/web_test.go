@@ -67,7 +67,7 @@ func TestMetrics(t *testing.T) {
 vernemq_mqtt_puback_sent{node="VerneMQ@127.0.0.1",mqtt_version="5",reason_code="a\"b\\"} 1
 # HELP vernemq_mqtt_publish_received PUBLISH packets in
 # TYPE vernemq_mqtt_publish_received counter
-vernemq_mqtt_publish_received{node="VerneMQ@127.0.0.1",mqtt_version="4"} 1e+12
+vernemq_mqtt_publish_received{node="VerneMQ@127.0.0.1",mqtt_version="4"} 1000000000000
 vernemq_mqtt_publish_received{node="VerneMQ@127.0.0.1",mqtt_version="5"} 0
 # HELP vernemq_retain_messages retained messages
 # TYPE vernemq_retain_messages gauge

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -43,6 +44,22 @@ func Normalize(root *cobra.Command, args []string) []string {
 			tok = args[i] // the flag's value in any form
 		}
 		out = append(out, tok)
+	}
+	return out
+}
+
+// FillEmptyFlags rewrites "--flag=" to the flag without a value, if it needs none. HTTP libraries write
+// parameters without a value in this way, and VerneMQ reads them so.
+func FillEmptyFlags(root *cobra.Command, args []string) []string {
+	cmd, _, err := root.Find(args)
+	if err != nil {
+		return args
+	}
+	out := slices.Clone(args)
+	for i, word := range out {
+		if f, name, _ := flagOf(cmd, word); f != nil && f.NoOptDefVal != "" && strings.TrimLeft(word, "-") == name+"=" {
+			out[i] = "--" + f.Name + "=" + f.NoOptDefVal
+		}
 	}
 	return out
 }

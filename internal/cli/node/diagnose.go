@@ -140,9 +140,6 @@ func receive[T interface{ GetData() []byte }](w io.Writer, next func() (T, error
 // save has a file written, and prints its name. It is there whole or not at all, and only
 // its owner can read it.
 func save(ctx context.Context, f *command.Factory, name, otherwise string, write func(context.Context, io.Writer) error) error {
-	if f.HTTP { // it would be on the broker's disk
-		return command.Usage("the program mqadmin writes this file, not the HTTP API")
-	}
 	ctx, cancel := f.LongContext(ctx)
 	defer cancel()
 	if name == "-" {

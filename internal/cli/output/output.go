@@ -181,6 +181,11 @@ func (t *Table) jsonRow(cells []any) error {
 		if i > 0 {
 			fmt.Fprint(t.w, ",")
 		}
+		if payload, ok := c.([]byte); ok {
+			fmt.Fprintf(t.w, "%s:", mustString(t.columns[i]))
+			writePayload(t.w, payload)
+			continue
+		}
 		v, err := jsonValue(c)
 		if err != nil {
 			return err

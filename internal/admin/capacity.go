@@ -1,0 +1,150 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/apierror"
+)
+
+// class is a group of callers that share their limits: those with one role, or those on the unix socket.
+// So no caller can use up the capacity of a caller with more rights.
+type class string
+
+const (
+	viewers   class = "viewer"
+	operators class = "operator"
+	admins    class = "admin"
+	onSocket  class = "socket"
+)
+
+func allClasses() []class { return []class{viewers, operators, admins, onSocket} }
+
+// classKey carries the class of the first caller when one member asks another.
+const classKey = "mqadmin-class"
+
+// classOf returns the class of an authorized caller. Members of older versions do not name a class,
+// and count as administrators.
+func classOf(ctx context.Context, id Identity) class {
+	if named := class(incoming(ctx, classKey)); id.isNode() && slices.Contains(allClasses(), named) {
+		return named
+	}
+	if id.IsOnSocket {
+		return onSocket
+	}
+	return class(roleName(id.Role))
+}
+
+// pool has one element for each running call.
+type pool chan struct{}
+
+// capacity has the limits of one class.
+type capacity struct{ calls, streams pool }
+
+// slot is the place of one call in a pool.
+type slot struct {
+	mu   sync.Mutex // guards pool
+	pool pool       // nil after release
+}
+
+// release frees the slot. Further calls do nothing.
+func (s *slot) release() { s.moveTo(nil) }
+
+// moveTo frees the slot and takes over a place that the caller has acquired in another pool.
+func (s *slot) moveTo(other pool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pool != nil {
+		<-s.pool
+	}
+	s.pool = other
+}
+
+// acquireSlot waits until fewer than MaxCalls calls of a class are running.
+func (s *Server) acquireSlot(ctx context.Context, of class) (*slot, error) {
+	calls := s.capacity[of].calls
+	select {
+	case calls <- struct{}{}:
+	default:
+		s.waited.Inc()
+		select {
+		case calls <- struct{}{}:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return &slot{pool: calls}, nil
+}
+
+// admitRequest applies the limits that depend on the request of a call.
+func (s *Server) admitRequest(c *call, req proto.Message) error {
+	if s.roles[c.method] == pb.Role_ROLE_VIEWER {
+		if err := checkLists(req); err != nil {
+			return err
+		}
+	}
+	if !isEndless(req) {
+		return nil
+	}
+	if c.id.isNode() { // the member that has identified the caller counts the stream
+		c.slot.release()
+		return nil
+	}
+	streams := s.capacity[c.class].streams
+	select {
+	case streams <- struct{}{}:
+		c.slot.moveTo(streams)
+		return nil
+	default: // waiting is of no use, as the other streams may never end
+		s.overLimit.Inc()
+		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED,
+			fmt.Sprintf("callers with your role already have %d streams of events or traces open; end one, or raise admin.max_streams", cap(streams)),
+			"setting", "admin.max_streams")
+	}
+}
+
+// isEndless reports whether a request opens a stream that lasts until its caller ends it.
+func isEndless(req proto.Message) bool {
+	switch r := req.(type) {
+	case *pb.WatchEventsRequest:
+		return r.GetFollow()
+	case *pb.TraceClientRequest:
+		return true
+	}
+	return false
+}
+
+// Limits of the lists in requests that only read: fields, filters, and names of settings or metrics. Each
+// entry causes work for each row, or adds to the answer. No list has that many distinct valid entries.
+const (
+	maxListEntries = 2000
+	maxNameLength  = 1024
+)
+
+// checkLists refuses a request whose lists exceed these limits.
+func checkLists(req proto.Message) (err error) {
+	req.ProtoReflect().Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		if !fd.IsList() {
+			return true
+		}
+		refuse := func(format string, limit int) {
+			err = apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf(format, fd.Name(), limit), "argument", string(fd.Name()))
+		}
+		if v.List().Len() > maxListEntries {
+			refuse("%s has more than %d entries", maxListEntries)
+		}
+		for i := 0; err == nil && fd.Kind() == protoreflect.StringKind && i < v.List().Len(); i++ {
+			if len(v.List().Get(i).String()) > maxNameLength {
+				refuse("an entry of %s is longer than %d bytes", maxNameLength)
+			}
+		}
+		return err == nil
+	})
+	return err
+}

@@ -1,0 +1,62 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/apierror"
+)
+
+// keyCheckInterval is how often the key of a silent stream is checked. A stream that sends checks it
+// before each message.
+const keyCheckInterval = 200 * time.Millisecond
+
+// verifyKey returns an error if the caller's API key was deleted or has expired since it was checked.
+func (s *Server) verifyKey(id Identity) error {
+	if id.Key == nil || s.cfg.Keys == nil {
+		return nil
+	}
+	if err := s.cfg.Keys.Verify(*id.Key); err != nil {
+		return &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, Err: fmt.Errorf("the call has ended: %w", err)}
+	}
+	return nil
+}
+
+// endsWithKey reports whether a stream ends when its caller's key does. Joining and leaving replace the
+// keys of the node, and must not be interrupted by that.
+func (c *call) endsWithKey() bool {
+	return c.id.Key != nil && c.method != pb.ClusterService_JoinCluster_FullMethodName && c.method != pb.ClusterService_LeaveCluster_FullMethodName
+}
+
+// runWhileKeyIsValid runs a stream, and cancels it when the caller's key is deleted or expires.
+func (s *Server) runWhileKeyIsValid(ctx context.Context, c *call, run func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	revoked := make(chan error, 1)
+	go func() {
+		defer close(revoked)
+		tick := time.NewTicker(keyCheckInterval)
+		defer tick.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+			}
+			if err := s.verifyKey(c.id); err != nil {
+				revoked <- err
+				cancel()
+				c.slot.release() // run stays blocked in a send for as long as its caller does not read
+				return
+			}
+		}
+	}()
+	defer cancel() // for a panic
+	err := run(ctx)
+	cancel()
+	if cause := <-revoked; cause != nil {
+		return cause
+	}
+	return err
+}

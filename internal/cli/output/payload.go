@@ -1,0 +1,41 @@
+package output
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/base64"
+	"unicode/utf8"
+)
+
+// payloadPart is how many bytes of a payload are escaped at once.
+const payloadPart = 16 << 10
+
+// writePayload writes the JSON that jsonValue returns for a payload, but in parts. Escaping megabytes at
+// once takes many times their size, and brokers do it for their HTTP API. Errors stay in w.
+func writePayload(w *bufio.Writer, b []byte) {
+	if !utf8.Valid(b) {
+		_, _ = w.WriteString(`{"base64":"`)
+		e := base64.NewEncoder(base64.StdEncoding, w)
+		e.Write(b)
+		e.Close()
+		_, _ = w.WriteString(`"}`)
+		return
+	}
+	_ = w.WriteByte('"')
+	for len(b) > 0 {
+		end := min(len(b), payloadPart)
+		for end < len(b) && !utf8.RuneStart(b[end]) {
+			end++
+		}
+		part := b[:end]
+		if bytes.ContainsFunc(part, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
+			quoted := mustString(string(part))
+			part = quoted[1 : len(quoted)-1]
+		}
+		if _, err := w.Write(part); err != nil {
+			return
+		}
+		b = b[end:]
+	}
+	_ = w.WriteByte('"')
+}

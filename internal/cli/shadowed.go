@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+)
+
+// takeConnectionFlags handles commands with a key address= or key=, whose flag hides the program's --address
+// or --key. It sets the flags that are meant for the connection, and returns the other words.
+//
+// Such a flag is the program's if it precedes the command's name, or if the command's key is given as
+// key=value. Otherwise --address is the program's if it has a port, and --key if there is a --cert for it.
+func takeConnectionFlags(f *command.Factory, root *cobra.Command, words []string) []string {
+	cmd, _, err := root.Find(words)
+	if err != nil || !command.AsksBroker(cmd) {
+		return words
+	}
+	if cmd.LocalNonPersistentFlags().Lookup("address") != nil {
+		words = takeFlag(cmd, words, "address", &f.Address, hasPort)
+	}
+	if cmd.LocalNonPersistentFlags().Lookup("key") != nil {
+		hasCert := slices.ContainsFunc(words, func(w string) bool { return w == "--cert" || strings.HasPrefix(w, "--cert=") })
+		words = takeFlag(cmd, words, "key", &f.Key, func(string) bool { return hasCert })
+	}
+	return words
+}
+
+// takeFlag moves the value of the first --name that is the program's from words to target.
+func takeFlag(cmd *cobra.Command, words []string, name string, target *string, fits func(value string) bool) []string {
+	hasKey := slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(w, name+"=") })
+	commandAt := slices.IndexFunc(words, func(w string) bool { return w == cmd.Name() || cmd.HasAlias(w) })
+	for i, w := range words {
+		value, isFlag := strings.CutPrefix(w, "--"+name+"=")
+		end := i + 1
+		if w == "--"+name && end < len(words) {
+			value, isFlag, end = words[end], true, end+1
+		}
+		switch {
+		case w == "--":
+			return words
+		case isFlag && (i < commandAt || hasKey || fits(value)):
+			*target = value
+			return slices.Concat(words[:i], words[end:])
+		}
+	}
+	return words
+}
+
+func hasPort(address string) bool {
+	_, port, err := net.SplitHostPort(address)
+	if err == nil {
+		_, err = strconv.ParseUint(port, 10, 16)
+	}
+	return err == nil
+}
