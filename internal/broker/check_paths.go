@@ -36,8 +36,10 @@ func listOutputs(cfg *config.Config) []output {
 		key  string
 		isOn bool
 	}{
-		{"log.console.file", console == "file" || console == "both"}, {"log.error.file", cfg.Flag("log.error")},
-		{"log.crash.file", cfg.Flag("log.crash")}, {"log.audit.file", audits},
+		{"log.console.file", console == "file" || console == "both"},
+		{"log.error.file", cfg.Flag("log.error")},
+		{"log.crash.file", cfg.Flag("log.crash")},
+		{"log.audit.file", audits},
 	} {
 		if log.isOn {
 			out = append(out, output{key: log.key, path: cfg.String(log.key)})

@@ -34,6 +34,10 @@ func (k *container) configureCluster() {
 	// VerneMQ's image replaces the host of every name that begins with VerneMQ@.
 	if e := k.c.entries["nodename"]; e == nil || e.at.Kind == FromFile && strings.HasPrefix(e.value, "VerneMQ@") {
 		k.setDefault("nodename", "VerneMQ@"+host)
+		if e := k.c.entries[seedsKey]; e != nil && host == k.address.String() {
+			k.warn("nodename", e.at, "the node is named after its IP address, so it cannot restart with its data at the former address of another member; "+
+				"give the containers fixed addresses, or set "+dockerPrefix+"NODENAME to the DNS name of each")
+		}
 	}
 	k.openClusterPort()
 }
@@ -81,12 +85,13 @@ func (k *container) discoverPods(at Origin) string {
 		return ""
 	}
 	if k.c.entries[seedsKey] == nil {
-		seeds := fmt.Sprintf("%s-0.%s", set[1], domain)
+		seeds := []string{set[1] + "-0." + domain}
 		for i := 1; i <= siblingPods; i++ {
-			seeds += fmt.Sprintf(", %s-%d.%s?", set[1], i, domain)
+			seeds = append(seeds, fmt.Sprintf("%s-%d.%s?", set[1], i, domain))
 		}
-		k.setVerbatim(seedsKey, seeds, at)
+		k.setVerbatim(seedsKey, strings.Join(seeds, ", "), at)
 		k.warn(at.Name, at, "the cluster consists of the pods of the StatefulSet "+set[1]+", found by DNS; label selectors have no effect. "+
+			"If the readiness probe is /health, the headless service needs publishNotReadyAddresses. "+
 			"A pod that has lost its data can only rejoin a majority: use persistent volumes, or at least three replicas")
 	}
 	return pod + "." + domain
