@@ -1,10 +1,15 @@
 package output
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/clipperhouse/displaywidth"
+	"github.com/olekukonko/tablewriter"
+	"github.com/olekukonko/tablewriter/pkg/twwidth"
+	"github.com/olekukonko/tablewriter/renderer"
+	"github.com/olekukonko/tablewriter/tw"
 )
 
 // column is a displayed column: its name and cells.
@@ -22,52 +27,36 @@ func (t *Table) box() error {
 	}
 	columns := t.visible()
 	fit(columns, t.room)
-	var edge strings.Builder
-	edge.WriteString("+")
-	names := make([]string, len(columns))
-	for i := range columns {
-		c := &columns[i]
+	table := tablewriter.NewTable(
+		t.w,
+		tablewriter.WithRenderer(renderer.NewBlueprint(tw.Rendition{Symbols: tw.NewSymbols(tw.StyleASCII)})),
+		tablewriter.WithHeaderAutoFormat(tw.Off),
+		tablewriter.WithHeaderAutoWrap(tw.WrapNone),
+		tablewriter.WithRowAutoWrap(tw.WrapNone),
+		tablewriter.WithHeaderAlignment(tw.AlignLeft),
+		tablewriter.WithRowAlignment(tw.AlignLeft),
+		tablewriter.WithTrimSpace(tw.Off),
+	)
+	header, rows := make([]string, len(columns)), make([][]string, len(t.human))
+	for i, c := range columns {
 		if t.widths != nil { // as wide as in former boxes
 			c.width = max(c.width, t.widths[c.name])
 			t.widths[c.name] = c.width
 		}
-		edge.WriteString(strings.Repeat("-", c.width+2) + "+")
-		names[i] = c.name
-	}
-	border := edge.String() + "\n"
-	t.text(border)
-	t.line(columns, names, t.header, t.footer)
-	t.text(border)
-	cells := make([]string, len(columns))
-	for n := range t.human {
-		for i := range columns {
-			cells[i] = columns[i].cells[n]
+		header[i] = t.header + c.name + t.footer + strings.Repeat(" ", max(c.width-width(c.name), 0))
+		for n, cell := range c.cells {
+			rows[n] = append(rows[n], cell)
 		}
-		t.line(columns, cells, "", "")
 	}
-	t.text(border)
-	return nil // the first error of writing comes back from Flush
-}
-
-// text writes s; an error sticks in the writer.
-func (t *Table) text(s string) { _, _ = t.w.WriteString(s) }
-
-// line draws one row, as high as its highest cell, each cell between on and off.
-func (t *Table) line(columns []column, cells []string, on, off string) {
-	for more := true; more; {
-		more = false
-		t.text("|")
-		for i, c := range columns {
-			part, rest, broken := strings.Cut(cells[i], "\n")
-			cells[i], more = rest, more || broken
-			t.text(" " + on + part + off + strings.Repeat(" ", max(c.width-width(part), 0)) + " |")
-		}
-		t.text("\n")
+	table.Header(header)
+	if err := errors.Join(table.Bulk(rows), table.Render()); err != nil {
+		return fmt.Errorf("drawing table: %w", err)
 	}
+	return nil
 }
 
 // width is how many columns of a terminal a text takes.
-func width(s string) int { return displaywidth.String(s) }
+func width(s string) int { return twwidth.Width(s) }
 
 func (t *Table) visible() []column {
 	var out []column

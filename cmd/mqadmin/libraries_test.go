@@ -1,0 +1,26 @@
+package main
+
+import (
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The project is built on these libraries by decision. A change must not replace one of them, whatever it gains.
+func TestProgramsLinkTheRequiredLibraries(t *testing.T) {
+	for program, libraries := range map[string][]string{
+		".":         {"github.com/spf13/cobra", "google.golang.org/grpc", "github.com/olekukonko/tablewriter"},
+		"../broker": {"github.com/spf13/cobra", "google.golang.org/grpc", "github.com/hashicorp/raft", "github.com/mochi-mqtt/server/v2"},
+	} {
+		out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", "{{with .Module}}{{.Path}}{{end}}", program).Output()
+		if err != nil {
+			t.Fatalf("listing the dependencies of %s: %v", program, err)
+		}
+		for _, library := range libraries {
+			if !slices.Contains(strings.Fields(string(out)), library) {
+				t.Errorf("the program in %s does not link %s", program, library)
+			}
+		}
+	}
+}
