@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 )
 
 // Conn is a TCP connection that is added to Go's poller when a goroutine has to wait in Read or Write. Most MQTT
@@ -24,8 +26,8 @@ type Conn struct {
 
 	mu sync.Mutex // guards the fields below; held during system calls while polled is nil
 	fd int32      // -1 when closed
-	// readUntil and writeUntil are deadlines in Unix nanoseconds; 0 is none. polled has them once it is set.
-	readUntil, writeUntil int64
+	// readUntil and writeUntil are deadlines; 0 is none. polled has them once it is set.
+	readUntil, writeUntil monotonic.Instant
 }
 
 // polled is a socket in Go's poller.
@@ -79,7 +81,7 @@ func (r rawConn) Write(fn func(fd uintptr) (done bool)) error {
 
 // attempt calls fn once, unless Go's poller has the socket already. If fn has to be called again, attempt passes
 // the socket to the poller. p is nil when nothing is left to do.
-func (c *Conn) attempt(until *int64, fn func(fd uintptr) (done bool)) (p *polled, err error) {
+func (c *Conn) attempt(until *monotonic.Instant, fn func(fd uintptr) (done bool)) (p *polled, err error) {
 	if p, err = c.lockUnpolled(until); p != nil || err != nil {
 		return p, err
 	}
@@ -92,7 +94,7 @@ func (c *Conn) attempt(until *int64, fn func(fd uintptr) (done bool)) (p *polled
 
 // lockUnpolled locks c.mu for a system call. If Go's poller has the socket, it returns that and locks nothing; nor
 // does it after an error.
-func (c *Conn) lockUnpolled(until *int64) (p *polled, err error) {
+func (c *Conn) lockUnpolled(until *monotonic.Instant) (p *polled, err error) {
 	if p = c.polled.Load(); p != nil {
 		return p, nil
 	}
@@ -101,7 +103,7 @@ func (c *Conn) lockUnpolled(until *int64) (p *polled, err error) {
 	case p != nil:
 	case c.fd < 0:
 		err = net.ErrClosed
-	case until != nil && *until != 0 && time.Now().UnixNano() >= *until:
+	case until != nil && *until != 0 && monotonic.Now() >= *until:
 		err = os.ErrDeadlineExceeded
 	default:
 		return nil, nil
@@ -119,10 +121,10 @@ func (c *Conn) poll() (*polled, error) {
 	}
 	c.polled.Store(p) // Close then closes the file, and with it the socket
 	if c.readUntil != 0 {
-		err = p.SetReadDeadline(time.Unix(0, c.readUntil))
+		err = p.SetReadDeadline(c.readUntil.Time())
 	}
 	if c.writeUntil != 0 {
-		err = errors.Join(err, p.SetWriteDeadline(time.Unix(0, c.writeUntil)))
+		err = errors.Join(err, p.SetWriteDeadline(c.writeUntil.Time()))
 	}
 	if err != nil {
 		return nil, err
@@ -247,7 +249,7 @@ func (c *Conn) SetWriteDeadline(t time.Time) error {
 	return c.setDeadline(t, &c.writeUntil, (*os.File).SetWriteDeadline)
 }
 
-func (c *Conn) setDeadline(t time.Time, until *int64, set func(*os.File, time.Time) error) error {
+func (c *Conn) setDeadline(t time.Time, until *monotonic.Instant, set func(*os.File, time.Time) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.fd < 0 {
@@ -256,9 +258,7 @@ func (c *Conn) setDeadline(t time.Time, until *int64, set func(*os.File, time.Ti
 	if p := c.polled.Load(); p != nil {
 		return set(p.File, t)
 	}
-	if *until = 0; !t.IsZero() {
-		*until = max(t.UnixNano(), 1)
-	}
+	*until = monotonic.Of(t)
 	return nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 )
 
 // Handler is the logic above a connection, which gets what arrives. One goroutine at a time calls its
@@ -33,7 +35,7 @@ type Reader struct {
 	n       int                   // result of attempt
 	err     error                 // result of attempt
 
-	lastPacket atomic.Int64 // see LastPacket
+	lastPacket monotonic.Atomic // see LastPacket
 	stopped    atomic.Bool
 	hasTimeout bool  // so the connection keeps its goroutine
 	hasResult  bool  // n and err have a result that read has not returned
@@ -66,7 +68,7 @@ var readBuffers = sync.Pool{New: func() any { b := make([]byte, readBuffer); ret
 // gaps of at most livelyGap.
 const (
 	livelyReads = 16
-	livelyGap   = int64(100e6) // nanoseconds
+	livelyGap   = 100 * time.Millisecond
 )
 
 // Init sets the handler, the connection, which is that of w, and the Group in which it is idle, before
@@ -136,8 +138,8 @@ func (r *Reader) cancelIdle() {
 // Resume continues to read after the connection was idle.
 func (r *Reader) Resume() { r.group.Go(r) }
 
-// LastPacket returns when the last packet was handled, in Unix nanoseconds; 0 before the first.
-func (r *Reader) LastPacket() int64 { return r.lastPacket.Load() }
+// LastPacket returns when the last packet was handled; 0 before the first.
+func (r *Reader) LastPacket() monotonic.Instant { return r.lastPacket.Load() }
 
 // Run reads until the connection is idle or ends. It implements Task.
 func (r *Reader) Run() {
@@ -151,7 +153,7 @@ func (r *Reader) Run() {
 				return
 			}
 			if r.r += size; size > 0 { // handling may have taken long, which must not count as silence
-				r.lastPacket.Store(time.Now().UnixNano())
+				r.lastPacket.Store(monotonic.Now())
 			}
 			r.releaseIfEmpty()
 			r.Share.Use(1 + n>>8) // much data is more than one step
@@ -173,8 +175,8 @@ func (r *Reader) end(err error) {
 
 // updateLively counts a read and reports whether the connection is lively. before is the time of the
 // last packet before that read.
-func (r *Reader) updateLively(before int64) bool {
-	if r.lastPacket.Load()-before > livelyGap {
+func (r *Reader) updateLively(before monotonic.Instant) bool {
+	if before == 0 || r.lastPacket.Load().Sub(before) > livelyGap {
 		if r.lively = 0; before != 0 { // the connection was idle, perhaps without a goroutine
 			r.Share.Begin()
 		}

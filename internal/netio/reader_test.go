@@ -4,13 +4,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 )
 
 func TestLivelyConnections(t *testing.T) {
-	r, now := &Reader{}, time.Now().UnixNano()
-	read := func(gap int64) bool {
+	r, now := &Reader{}, monotonic.Now()
+	read := func(gap time.Duration) bool {
 		before := now
-		now += gap
+		now += monotonic.Instant(gap)
 		r.lastPacket.Store(now)
 		return r.updateLively(before)
 	}

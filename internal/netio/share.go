@@ -1,6 +1,10 @@
 package netio
 
-import "time"
+import (
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/monotonic"
+)
 
 // A goroutine that always finds more work yields after shareTime, as others may have to wait for
 // that long when all processors are busy. A yield costs 4 µs. The clock is read only every
@@ -13,7 +17,7 @@ const (
 // Share measures the work of a goroutine since it last waited. The zero value is ready to use.
 type Share struct {
 	steps int
-	since int64 // Unix nanoseconds; 0 until there were shareSteps
+	since monotonic.Instant // 0 until there were shareSteps
 }
 
 // Begin begins a new share: the goroutine has waited for something.
@@ -26,15 +30,15 @@ func (s *Share) Use(steps int) bool {
 		return false
 	}
 	s.steps = 0
-	now := time.Now().UnixNano()
+	now := monotonic.Now()
 	if s.since == 0 {
 		s.since = now
 		return false
 	}
-	if d := now - s.since; d >= 0 && d < int64(shareTime) { // below 0 the clock was set
+	if now.Sub(s.since) < shareTime {
 		return false
 	}
 	Yield()
-	s.since = time.Now().UnixNano()
+	s.since = monotonic.Now()
 	return true
 }

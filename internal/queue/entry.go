@@ -2,6 +2,7 @@ package queue
 
 import (
 	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 	"github.com/mqadmin/mqadmin/internal/msgstore"
 )
 
@@ -10,12 +11,12 @@ import (
 type entry struct {
 	msg *message.Message
 	*entryOrigin
-	seq      uint64 // sequence number in the store; 0 for messages in memory only
-	order    uint64 // position among the messages in flight, from PUBREC on among the PUBRECs
-	sentAt   int64  // when its last packet was sent, repetitions and PUBREL included, in Unix milliseconds; 0 while one is queued
-	size     int    // of msg, which another processor may have in its cache
-	queued   uint32 // at least the number of its packets in inflight.toSend
-	pid      uint16 // packet identifier; 0 outside the window
+	seq      uint64            // sequence number in the store; 0 for messages in memory only
+	order    uint64            // position among the messages in flight, from PUBREC on among the PUBRECs
+	sentAt   monotonic.Instant // when its last packet was sent, repetitions and PUBREL included; 0 while one is queued
+	size     int               // of msg, which another processor may have in its cache
+	queued   uint32            // at least the number of its packets in inflight.toSend
+	pid      uint16            // packet identifier; 0 outside the window
 	qos      byte
 	state    entryState
 	retain   bool

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/fifo"
 	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 )
 
 // inflight is the window of the session: the messages that have a packet identifier and are not
@@ -60,10 +61,11 @@ func (p packetOut) isStale() bool {
 // pull collects the packets that one call of Attachment.Pull returns.
 type pull struct {
 	packets   []Out
-	limit     int   // bounds packets
-	now       int64 // Unix milliseconds
-	bytes     int   // size of the payloads
-	publishes int   // number of PUBLISHes that are not counted yet
+	limit     int               // bounds packets
+	now       int64             // Unix milliseconds, for the expiry of messages
+	instant   monotonic.Instant // the same time, for retries
+	bytes     int               // size of the payloads
+	publishes int               // number of PUBLISHes that are not counted yet
 }
 
 // pullBytes is the approximate size of the packets that one Pull returns, whatever its

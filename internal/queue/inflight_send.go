@@ -1,5 +1,7 @@
 package queue
 
+import "github.com/mqadmin/mqadmin/internal/monotonic"
+
 // sendQueued adds the packets of toSend to p. They precede all QoS 1 and 2 messages of the backlog.
 func (w *inflight) sendQueued(p *pull) {
 	for w.toSend.Len() > 0 && !p.isFull() {
@@ -57,7 +59,7 @@ func (w *inflight) sendPublish(e *entry, p *pull) {
 // sendPacket adds a packet to p and marks it as sent.
 func (w *inflight) sendPacket(o packetOut, p *pull) {
 	e := o.e
-	e.sentAt = p.now
+	e.sentAt = p.instant
 	out := p.addPacket()
 	out.Pubrel, out.PacketID, out.QoS = o.pubrel, e.pid, e.qos
 	if o.pubrel {
@@ -101,9 +103,9 @@ func (w *inflight) resendAll() {
 	}
 }
 
-// resendOlder queues the packets again that were sent at the given time, in Unix milliseconds,
+// resendOlder queues the packets again that were sent at the given time
 // or before. They go before messages that wait because the window is full.
-func (w *inflight) resendOlder(than int64) {
+func (w *inflight) resendOlder(than monotonic.Instant) {
 	if w.toSend.Len() > 0 && !w.exceedsWindow(w.toSend.Front()) { // the connection is too slow even for the first attempt
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/loss"
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 	"github.com/mqadmin/mqadmin/internal/msgstore"
 )
 
@@ -14,7 +15,8 @@ func (a *Attachment) Pull(dst []Out, limit int) []Out {
 	q := a.q
 	p := pull{packets: dst, limit: limit}
 	for {
-		p.now = time.Now().UnixMilli()
+		now := time.Now()
+		p.now, p.instant = now.UnixMilli(), monotonic.Of(now)
 		q.mu.Lock()
 		if q.att != a {
 			q.mu.Unlock()
@@ -144,7 +146,7 @@ func (q *Queue) resendUnacknowledged(a *Attachment) {
 		q.mu.Unlock()
 		return
 	}
-	q.inflight.resendOlder(time.Now().Add(-q.opts.RetryInterval).UnixMilli())
+	q.inflight.resendOlder(monotonic.Of(time.Now().Add(-q.opts.RetryInterval)))
 	q.startRetryTimer()
 	q.mu.Unlock()
 	a.consumer.Wake()

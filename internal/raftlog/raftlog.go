@@ -21,6 +21,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/database"
 	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 )
 
 // Errors of a Log.
@@ -92,8 +93,8 @@ type Log struct {
 
 	// members is the number of members in the latest configuration, 0 while it is unknown.
 	members atomic.Int32
-	// writing is the start of the write in progress in Unix nanoseconds, or 0.
-	writing atomic.Int64
+	// writing is the start of the write in progress, or 0.
+	writing monotonic.Atomic
 
 	// writeMu is held during each write; it is taken before mu.
 	writeMu sync.Mutex
@@ -233,7 +234,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 		return nil
 	}
 	began := time.Now()
-	l.writing.Store(began.UnixNano())
+	l.writing.Store(monotonic.Of(began))
 	defer l.writing.Store(0)
 	defer l.c.Latency.Since(began)
 	replaces, err := l.append(entries)
@@ -266,10 +267,10 @@ func (l *Log) keepLazy(entries []*raft.Log) bool {
 func (l *Log) IsHung(limit time.Duration) bool {
 	began := l.writing.Load()
 	if began != 0 && l.Err() != nil {
-		l.writing.CompareAndSwap(began, time.Now().UnixNano())
+		l.writing.CompareAndSwap(began, monotonic.Now())
 		return false
 	}
-	return began != 0 && time.Since(time.Unix(0, began)) > limit
+	return began != 0 && monotonic.Now().Sub(began) > limit
 }
 
 // append writes entries behind the last one, and the lazy ones before them. replaces: they replace other

@@ -141,8 +141,7 @@ func (c *conn) silenceLimit() time.Duration { return c.keepAlive * 3 / 2 }
 // checkKeepAlive closes the connection if no packet has come for silenceLimit. Otherwise it restarts
 // the timer for the remaining time, so that packets cost no timer operation.
 func (c *conn) checkKeepAlive() {
-	last := time.Unix(0, c.in.LastPacket())
-	left := c.silenceLimit() - time.Since(last)
+	left := c.silenceLimit() - time.Since(c.in.LastPacket().Time())
 	if c.busy.Load() {
 		left = c.silenceLimit()
 	}
