@@ -295,7 +295,8 @@ func (b *Broker) openEngine() (err error) {
 		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, HandoverQueues: b.queues, Records: b.store, Router: b.router,
 		Spool: b.spool, Listeners: suspender{b.listeners},
-		EnqueueTimeout: func() time.Duration { return b.live.Config().Duration("remote_enqueue_timeout") }, JoinTimeout: cfg.Duration("max_joining_time"), QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
+		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
+		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeking: b.id.seeking, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
 		OnLeft:  func() { b.leave.Do(func() { close(b.left) }) },
 		Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
@@ -306,4 +307,8 @@ func (b *Broker) openEngine() (err error) {
 	b.gate.router.Store(b.router)
 	b.gate.attach(b.banned, b.cluster, b.router, b.shared) // the router sends a session's messages here once the cluster expects them
 	return nil
+}
+
+func (b *Broker) enqueueTimeout() time.Duration {
+	return b.live.Config().Duration("remote_enqueue_timeout")
 }

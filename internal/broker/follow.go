@@ -44,7 +44,6 @@ func routerSettings(c *config.Config) *router.Settings {
 	return &router.Settings{
 		Policy:             router.Policy(c.Enum("shared_subscription_policy")),
 		MaxRetainedMessage: int(unlimited(c.Bytes("max_retained_message_size"))), MaxRetainedBytes: unlimited(c.Bytes("max_retained_bytes")),
-		EnqueueTimeout: c.Duration("remote_enqueue_timeout"),
 	}
 }
 

@@ -165,7 +165,7 @@ func probes(dir string) map[string]probe {
 		"max_retained_message_size":           {"5", func(b *Broker) any { return b.routing.Load().MaxRetainedMessage }},
 		"max_retained_bytes":                  {"infinity", func(b *Broker) any { return b.routing.Load().MaxRetainedBytes }},
 		"cluster_spool_full":                  {"drop", func(b *Broker) any { return b.spool.Drops() }},
-		"remote_enqueue_timeout":              {"7s", func(b *Broker) any { return b.routing.Load().EnqueueTimeout }},
+		"remote_enqueue_timeout":              {"7s", func(b *Broker) any { return b.enqueueTimeout() }},
 		"cluster_ready_rpc_timeout":           {"1s", func(b *Broker) any { return b.adminConfig(nil).PeerTimeout() }},
 		"vmq_passwd.password_file":            {filepath.Join(dir, "other"), func(b *Broker) any { return hooksOf[*auth.Passwd](b).File() }},
 		"vmq_acl.acl_file":                    {filepath.Join(dir, "other"), func(b *Broker) any { return hooksOf[*auth.ACL](b).File() }},

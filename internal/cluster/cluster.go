@@ -27,7 +27,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/handover"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta"
-	"github.com/mqadmin/mqadmin/internal/meta/state"
 	"github.com/mqadmin/mqadmin/internal/metrics"
 	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/peer"
@@ -91,12 +90,12 @@ type Router interface {
 	RemoveClean(id message.SessionID)
 	// AnnounceAgain announces the routes of this node again.
 	AnnounceAgain()
-	// DiscardSpooled deletes the spooled messages for a node whose sessions have ended, and returns
+	// DiscardSpooled deletes the messages spooled for a node up to index whose sessions have ended, and returns
 	// their number.
-	DiscardSpooled(node message.NodeID, index uint64, sessions []*state.Session) int
-	// RerouteTo returns a function that delivers a spooled message to the present owners of its
-	// sessions.
-	RerouteTo(moved []*state.Session) func(f peer.Frame, done func(error))
+	DiscardSpooled(node message.NodeID, index uint64) int
+	// Reroute delivers a frame that was spooled for a former member to the present owners of its sessions. done gets
+	// the part that has to stay in the spool, nil for none. isForeign: the node never was a member of this cluster.
+	Reroute(gone message.NodeID, f peer.Frame, isForeign bool, done func(rest peer.Frame))
 }
 
 // Listeners accepts MQTT connections. Implemented by listener.Manager.
@@ -118,7 +117,7 @@ type Config struct {
 	HandoverQueues         handover.Queues // the same ones
 	Records                Records
 	Router                 Router
-	Spool                  peer.Spool
+	Spool                  Spools
 	Listeners              Listeners
 	// EnqueueTimeout (remote_enqueue_timeout) returns how long a CONNECT waits for the queue on the
 	// former owner.
@@ -157,7 +156,9 @@ type Cluster struct {
 	ending         handover.EndingSessions
 	unrecordedEnds atomic.Int64  // connections whose end is being recorded in the metadata
 	staleSpools    sync.Map      // nodes whose spool here may hold messages for durable sessions that have ended
+	rerouting      sync.Map      // nodes for which rerouteSpool runs
 	reconcileMu    sync.Mutex    // held by reconcile
+	willReconcile  atomic.Bool   // see reconcileLater
 	reconciled     chan struct{} // closed once this start is announced and reconcile has run
 
 	// Members.

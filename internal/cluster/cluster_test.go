@@ -465,7 +465,7 @@ func TestDeadNodeIsDeclaredDownAndCanBeForgotten(t *testing.T) {
 		return nil
 	})
 	spooled := make(chan error, 1)
-	a.port.Send(c.cfg.Self, peer.Frame{Kind: peer.FramePublish, Message: &message.Message{Topic: "t", QoS: 1}}, func(_ peer.Code, err error) { spooled <- err })
+	a.port.Send(c.cfg.Self, &peer.Publish{Message: &message.Message{Topic: "t", QoS: 1}}, func(_ peer.Code, err error) { spooled <- err })
 	if err := <-spooled; err != nil || a.spool.len(c.cfg.Self) != 1 {
 		t.Fatalf("spooling a message for the dead node: %v", err)
 	}

@@ -42,8 +42,7 @@ func (c *Cluster) discardStale() {
 		if m, ok := c.cfg.Meta.Member(node); !ok || m.Up {
 			continue
 		}
-		v := c.cfg.Meta.View()
-		c.counters.ended.Add(c.cfg.Router.DiscardSpooled(node, v.Index(), movedSessions(v, node)))
+		c.counters.ended.Add(c.cfg.Router.DiscardSpooled(node, c.cfg.Meta.Applied()))
 	}
 }
 

@@ -301,7 +301,7 @@ func (s *fakeRouter) SendMark(ctx context.Context, to message.NodeID, index uint
 		return err
 	}
 	sent := make(chan error, 1)
-	s.n.port.Send(to, peer.Mark(index), func(_ peer.Code, err error) { sent <- err })
+	s.n.port.Send(to, &peer.Mark{Index: index}, func(_ peer.Code, err error) { sent <- err })
 	return <-sent
 }
 
@@ -325,10 +325,10 @@ func (s *fakeRouter) AwaitMark(ctx context.Context, n message.NodeID, index uint
 }
 
 // Receive implements peer.Receiver.
-func (s *fakeRouter) Receive(from peer.Identity, f peer.Frame, done func(peer.Code)) {
-	if f.IsMark() {
+func (s *fakeRouter) Receive(_ context.Context, from peer.Identity, f peer.Frame, done func(peer.Code)) {
+	if mark, ok := f.(*peer.Mark); ok {
 		s.mu.Lock()
-		s.passed[from.Node] = max(s.passed[from.Node], f.Applied)
+		s.passed[from.Node] = max(s.passed[from.Node], mark.Index)
 		s.mu.Unlock()
 	}
 	done(peer.CodeAccepted)
@@ -337,21 +337,10 @@ func (s *fakeRouter) Receive(from peer.Identity, f peer.Frame, done func(peer.Co
 func (s *fakeRouter) RemoveClean(message.SessionID) {}
 func (s *fakeRouter) AnnounceAgain()                {}
 
-func (s *fakeRouter) DiscardSpooled(message.NodeID, uint64, []*state.Session) int { return 0 }
+func (s *fakeRouter) DiscardSpooled(message.NodeID, uint64) int { return 0 }
 
-// RerouteTo returns a function that delivers messages to sessions of this node only.
-func (s *fakeRouter) RerouteTo(moved []*state.Session) func(peer.Frame, func(error)) {
-	n := s.n
-	return func(f peer.Frame, done func(error)) {
-		for _, h := range moved {
-			if h.Owner == n.cfg.Self {
-				n.queues.mu.Lock()
-				n.queues.entries[h.ID] = append(n.queues.entries[h.ID], queue.Stored{Seq: 1000, Message: f.Message})
-				n.queues.mu.Unlock()
-			}
-		}
-		done(nil)
-	}
+func (s *fakeRouter) Reroute(_ message.NodeID, _ peer.Frame, _ bool, done func(peer.Frame)) {
+	done(nil)
 }
 
 // memorySpool is a spool in memory.
@@ -365,6 +354,12 @@ func (s *memorySpool) Append(n message.NodeID, seq uint64, frame []byte, done fu
 	s.records[n] = append(s.records[n], peer.Spooled{Seq: seq, Frame: frame})
 	s.mu.Unlock()
 	done(nil)
+}
+
+func (s *memorySpool) Nodes() ([]message.NodeID, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.records)), nil
 }
 
 func (s *memorySpool) Replace(_ message.NodeID, _ uint64, _ []byte, done func(error)) { done(nil) }

@@ -1,9 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cadence"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta"
 	"github.com/mqadmin/mqadmin/internal/meta/state"
@@ -37,6 +40,7 @@ func (c *Cluster) syncWithView() {
 	c.refreshMembers()
 	c.syncConnections()
 	c.reconcile()
+	c.wg.Go(c.rerouteLeftovers) // the view may lack members that the last one had
 }
 
 // Quorum implements meta.Observer. It only logs the change and holds publishes if needed; each
@@ -120,35 +124,59 @@ func (c *Cluster) reconcile() {
 		}
 		return true
 	})
+	var failed error
 	for _, id := range gone {
-		c.resolveStored(id)
+		failed = cmp.Or(c.resolveStored(id), failed)
 	}
 	c.receiver.FetchAll()
+	if failed != nil && c.ctx.Err() == nil {
+		c.log.Error("sessions on this node's disk could not be compared with the cluster; they are kept, and compared again", "error", failed)
+		c.reconcileLater()
+	}
+}
+
+// reconcileRetry is the pause before reconcile runs again after an error.
+const reconcileRetry = time.Second
+
+// reconcileLater runs reconcile after a pause, unless that is planned already.
+func (c *Cluster) reconcileLater() {
+	if c.willReconcile.Swap(true) {
+		return
+	}
+	c.wg.Go(func() {
+		if cadence.Sleep(c.ctx, reconcileRetry) {
+			c.willReconcile.Store(false)
+			c.reconcile()
+		}
+	})
 }
 
 // resolveStored handles a durable session on this node's disk that the registry does not assign to
 // this node. If it was registered in this cluster, it has ended or moved since and is deleted.
 // Otherwise the metadata directory was wiped or the node has joined another cluster; then the
 // session is registered again, so that no queued message is lost.
-func (c *Cluster) resolveStored(id message.SessionID) {
+func (c *Cluster) resolveStored(id message.SessionID) error {
 	rec, err := c.cfg.Records.Session(id)
-	if err != nil || rec == nil {
+	if err != nil {
+		return fmt.Errorf("reading the session %s: %w", id, err)
+	}
+	if rec == nil {
 		c.cfg.Queues.Delete(id)
-		return
+		return nil
 	}
 	// The record must be read before the registry: a client that connects now changes them in the
 	// opposite order.
 	now, elsewhere := c.cfg.Meta.Session(id)
 	if elsewhere && (now.Owner == c.cfg.Self || now.HasSource(c.cfg.Self)) {
-		return
+		return nil
 	}
 	if rec.Epoch.Cluster == c.cfg.Meta.Cluster() {
-		c.log.Info("a session that ended or moved while this node was away is deleted here", "client", id.String())
+		c.log.Info("a session that ended or moved while this node was down is deleted here", "client", id.String())
 		c.cfg.Queues.Delete(id)
-		return
+		return nil
 	}
 	if elsewhere {
-		return // the join will add this node as a source, and the owner will pull
+		return nil // the join will add this node as a source, and the owner will pull
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, time.Minute)
 	defer cancel()
@@ -157,10 +185,10 @@ func (c *Cluster) resolveStored(id message.SessionID) {
 		c.cfg.Sessions.SetEpoch(id, epoch)
 	}
 	if err != nil && !isSessionGone(err) {
-		c.log.Error("a session on this node's disk could not be registered again", "client", id.String(), "error", err)
-		return
+		return fmt.Errorf("registering the session %s again: %w", id, err)
 	}
 	c.log.Info("a session on this node's disk was registered again", "client", id.String(), "messages", c.countMessages(id))
+	return nil
 }
 
 // registerOffline registers a session on this node without a connection, and returns its epoch.

@@ -3,101 +3,192 @@ package cluster
 import (
 	"context"
 	"errors"
-	"slices"
+	"fmt"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cadence"
 	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/meta/state"
 	"github.com/mqadmin/mqadmin/internal/peer"
 )
 
-// Rerouting reads the spool in pages, and retries once per reroutePause, rerouteTries times.
-const (
-	reroutePage  = 256
-	reroutePause = time.Second
-	rerouteTries = 120
-)
+// This file empties the spools for nodes that are not members: nodes that were removed, and nodes that got another id
+// when their metadata was wiped.
 
-// rerouteSpool empties the spool for a removed node: messages for its durable sessions go to their
-// new owners. It waits until each session has a new owner, and retries while messages cannot be
-// delivered.
-func (c *Cluster) rerouteSpool(gone message.NodeID) {
-	for range rerouteTries {
-		err := c.rerouteOnce(gone)
-		if err == nil || c.ctx.Err() != nil {
-			return
-		}
-		c.log.Info("messages that waited for a removed node are not all delivered yet", "node", gone.String(), "reason", err)
-		cadence.Sleep(c.ctx, reroutePause)
-	}
-	c.log.Error("messages that waited for a removed node stay in the spool; they are tried again at the next start", "node", gone.String())
+// Spools has the frames that wait for other nodes. Implemented by spool.Spool.
+type Spools interface {
+	peer.Spool
+	// Nodes lists the nodes for which frames wait.
+	Nodes() ([]message.NodeID, error)
 }
 
-func (c *Cluster) rerouteOnce(gone message.NodeID) error {
-	page, err := c.cfg.Spool.Read(gone, 0, reroutePage)
-	if err != nil || len(page) == 0 {
-		return err
+const (
+	// reroutePage is the number of frames that are delivered at the same time.
+	reroutePage = 256
+	// reroutePause is the shortest pause between two passes over a spool.
+	reroutePause = time.Second
+	// rerouteRest multiplies the duration of a pass into the pause behind it. Frames may wait for their
+	// sessions for ever, and reading them again must not keep a core busy.
+	rerouteRest = 20
+)
+
+// rerouteLeftovers empties the spools of all nodes that are not members, in the background.
+func (c *Cluster) rerouteLeftovers() {
+	nodes, err := c.cfg.Spool.Nodes()
+	for ; err != nil && cadence.Sleep(c.ctx, reroutePause); nodes, err = c.cfg.Spool.Nodes() {
+		c.log.Warn("listing the spools failed; trying again", "error", err)
 	}
-	moved := movedSessions(c.cfg.Meta.View(), gone)
-	if slices.ContainsFunc(moved, func(s *state.Session) bool { return s.Owner == gone }) {
-		return errors.New("some sessions have no new owner yet")
+	for _, node := range nodes {
+		c.wg.Go(func() { c.rerouteSpool(node) })
 	}
-	n, reroute := 0, c.cfg.Router.RerouteTo(moved)
-	for len(page) > 0 {
-		if err := c.deliverSpooled(page, reroute); err != nil {
-			return err
+}
+
+// rerouteSpool gives the messages that wait for a node to the present owners of their sessions. It returns when
+// the spool is empty, or when the node is a member, whose link sends them.
+func (c *Cluster) rerouteSpool(gone message.NodeID) {
+	if _, isRunning := c.rerouting.LoadOrStore(gone, nil); isRunning {
+		return
+	}
+	defer c.rerouting.Delete(gone)
+	var last reroutePass
+	for isFirst, wasEmpty := true, false; ; isFirst = false {
+		if _, isMember := c.cfg.Meta.Member(gone); isMember {
+			return
 		}
-		n += len(page)
-		last := page[len(page)-1].Seq
-		if err := c.cfg.Spool.Truncate(gone, last); err != nil {
-			return err
+		began := time.Now()
+		pass, err := c.rerouteOnce(gone)
+		switch {
+		case c.ctx.Err() != nil:
+			return
+		case err != nil:
+			c.log.Debug("spooled messages for a former member cannot be delivered yet", "node", gone.String(), "reason", err)
+		case pass == reroutePass{} && wasEmpty: // the second look finds frames that the closing link was still spooling
+			return
+		case pass.delivered > 0, pass.waiting > 0 && (isFirst || pass.waiting != last.waiting):
+			c.log.Info("spooled messages for a former member go to the present owners of their sessions",
+				"node", gone.String(), "delivered", pass.delivered, "waiting", pass.waiting)
 		}
-		if page, err = c.cfg.Spool.Read(gone, last+1, reroutePage); err != nil {
-			return err
+		if wasEmpty = err == nil && pass.waiting == 0; err == nil {
+			last = pass
+		}
+		pause := reroutePause
+		if pass.delivered == 0 {
+			pause = max(pause, rerouteRest*time.Since(began))
+		}
+		if !cadence.Sleep(c.ctx, pause) {
+			return
 		}
 	}
-	c.log.Info("messages that waited for a removed node went to the new owners of its sessions", "node", gone.String(), "messages", n)
+}
+
+// reroutePass has the numbers of frames that one pass over a spool has deleted and kept.
+type reroutePass struct{ delivered, waiting int }
+
+// checkReroutable returns an error if the metadata does not say yet where the sessions of a former member are.
+func (c *Cluster) checkReroutable(gone message.NodeID) error {
+	if st := c.cfg.Meta.Status(); !st.Quorum || st.Provisional || st.Merging {
+		return errors.New("the metadata of this node is not confirmed")
+	}
+	if _, isMember := c.cfg.Meta.Member(gone); isMember {
+		return errors.New("the node is a member again")
+	}
 	return nil
 }
 
-// deliverSpooled delivers a page of spooled messages and waits until all are stored.
-func (c *Cluster) deliverSpooled(page []peer.Spooled, reroute func(peer.Frame, func(error))) error {
-	answers := make(chan error, len(page))
-	sent := 0
+func (c *Cluster) rerouteOnce(gone message.NodeID) (pass reroutePass, err error) {
+	for from := uint64(0); ; {
+		page, err := c.cfg.Spool.Read(gone, from, reroutePage)
+		if err != nil || len(page) == 0 {
+			return pass, err
+		}
+		if err := c.checkReroutable(gone); err != nil {
+			return pass, err
+		}
+		if from == 0 && c.ownsSessions(gone) { // later messages would overtake those for a session without an owner
+			return pass, errors.New("some sessions have no new owner yet")
+		}
+		if err := c.reroutePage(gone, page, &pass); err != nil {
+			return pass, err
+		}
+		from = page[len(page)-1].Seq + 1
+	}
+}
+
+// ownsSessions reports whether a node is the owner of any session.
+func (c *Cluster) ownsSessions(node message.NodeID) bool {
+	for s := range c.cfg.Meta.Sessions {
+		if s.Owner == node {
+			return true
+		}
+	}
+	return false
+}
+
+// rerouted is the outcome for one record of a spool. rest is nil if nothing of it has to stay.
+type rerouted struct {
+	seq         uint64
+	frame, rest peer.Frame
+}
+
+// reroutePage delivers a page of a spool, and removes from the spool what was delivered.
+func (c *Cluster) reroutePage(gone message.NodeID, page []peer.Spooled, pass *reroutePass) error {
+	outcomes, err := c.deliverSpooled(gone, page)
+	if err != nil {
+		return err
+	}
+	for _, o := range outcomes {
+		if _, isMark := o.frame.(*peer.Mark); o.rest == nil && !isMark {
+			pass.delivered++
+		} else if o.rest != nil {
+			pass.waiting++
+		}
+	}
+	if pass.waiting == 0 {
+		return c.cfg.Spool.Truncate(gone, page[len(page)-1].Seq)
+	}
+	stored, replaced := make(chan error, len(outcomes)), 0
+	for _, o := range outcomes {
+		if _, isMark := o.frame.(*peer.Mark); isMark || o.rest == o.frame {
+			continue
+		}
+		if o.rest == nil {
+			o.rest = &peer.Mark{} // has no effect
+		}
+		replaced++
+		c.cfg.Spool.Replace(gone, o.seq, peer.EncodeSpooled(o.rest), func(err error) { stored <- err })
+	}
+	errs, err := collect(c.ctx, stored, replaced)
+	if err := errors.Join(append(errs, err)...); err != nil {
+		return fmt.Errorf("removing delivered messages from the spool: %w", err)
+	}
+	return nil
+}
+
+// deliverSpooled delivers a page of spooled frames, and waits for all outcomes.
+func (c *Cluster) deliverSpooled(gone message.NodeID, page []peer.Spooled) ([]rerouted, error) {
+	_, wasMember := c.cfg.Meta.View().Origin(gone)
+	outcomes := make(chan rerouted, len(page))
 	for _, s := range page {
 		f, err := peer.DecodeSpooled(s)
 		if err != nil {
-			c.log.Error("a spooled message cannot be read and is lost", "error", err)
+			c.log.Error("a spooled message cannot be read and is lost", "node", gone.String(), "error", err)
+			outcomes <- rerouted{seq: s.Seq}
 			continue
 		}
-		sent++
-		reroute(f, func(err error) { answers <- err })
+		c.cfg.Router.Reroute(gone, f, !wasMember, func(rest peer.Frame) { outcomes <- rerouted{s.Seq, f, rest} })
 	}
-	var errs []error
-	for range sent {
-		select {
-		case err := <-answers:
-			errs = append(errs, err)
-		case <-c.ctx.Done():
-			return context.Cause(c.ctx)
-		}
-	}
-	return errors.Join(errs...)
+	return collect(c.ctx, outcomes, len(page))
 }
 
-// rerouteLeftovers empties, after a start, the spools for removed nodes that sessions still have
-// as sources.
-func (c *Cluster) rerouteLeftovers() {
-	gone := map[message.NodeID]bool{}
-	for s := range c.cfg.Meta.Sessions {
-		for _, src := range s.Sources {
-			if _, member := c.cfg.Meta.Member(src.Node); !member {
-				gone[src.Node] = true
-			}
+// collect receives n values, unless ctx ends before.
+func collect[T any](ctx context.Context, from <-chan T, n int) ([]T, error) {
+	values := make([]T, 0, n)
+	for range n {
+		select {
+		case v := <-from:
+			values = append(values, v)
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
 		}
 	}
-	for node := range gone {
-		c.rerouteSpool(node)
-	}
+	return values, nil
 }

@@ -99,9 +99,21 @@ func (s *Store) isSurvivor(voters []message.NodeID) bool {
 // checkElectable reports whether a majority is connected, and has been for long enough that it is
 // the turn of this node to stand for election. It records when there was no majority.
 func (s *Store) checkElectable(voters []message.NodeID, now time.Time) bool {
-	if !s.links.hasMajority(voters, lost) {
+	if !s.links.hasMajority(voters, lost) && !s.hearsMajority(voters) {
 		s.election.noMajorityAt = now
 		return false
 	}
 	return s.election.noMajorityAt.IsZero() || now.Sub(s.election.noMajorityAt) >= time.Duration(s.electionRank(voters, 0))*electionTurn
+}
+
+// hearsMajority reports whether a majority of the voters is connected or heard. A member stops reading its links while
+// it lacks metadata, and only a leader can send it that metadata. So such a member has to count for an election.
+func (s *Store) hearsMajority(voters []message.NodeID) bool {
+	heard := 0
+	for _, id := range voters {
+		if link := s.links.get(id); link < lost || link == lost && s.cfg.IsHeard != nil && s.cfg.IsHeard(id) {
+			heard++
+		}
+	}
+	return heard > len(voters)/2
 }

@@ -76,6 +76,8 @@ type Config struct {
 	// MayContinueAlone reports whether this node may continue without a quorum, and without NetsplitGrace,
 	// when so many voters have ended that no leader can be elected. Nil stands for false.
 	MayContinueAlone func() bool
+	// IsHeard reports whether data of a member arrives although the link to it is down. It may be nil.
+	IsHeard func(message.NodeID) bool
 
 	// The fields up to SnapshotBytes have defaults.
 

@@ -13,7 +13,7 @@ import (
 
 // TestRandomCuts sends frames while connections fail at random, with random delays and answers.
 // Every frame arrives once and in order, and its reply is called once, with the answer of the
-// receiver.
+// receiver. With a spool, a refused frame whose sender was told that it was accepted arrives again, as spooled.
 func TestRandomCuts(t *testing.T) {
 	seeds := 40
 	if testing.Short() {
@@ -38,14 +38,20 @@ func randomCuts(t *testing.T, seed uint64, spool *memSpool) {
 	f.rng = rand.New(rand.NewPCG(seed, 2))
 	f.mu.Unlock()
 	answers := map[string]Code{}
+	var got []string // in the order of their first arrival
 	in.mu.Lock()
 	in.answer = func(fr Frame, done func(Code)) {
 		in.mu.Lock()
 		code := Code(0)
-		if rng.IntN(10) == 0 {
+		if rng.IntN(10) == 0 && !fr.(*Publish).Spooled {
 			code = CodeFull
 		}
-		answers[fr.Message.Topic] = code
+		if former, isAgain := answers[topicOf(fr)]; !isAgain {
+			got = append(got, topicOf(fr))
+		} else if former == CodeAccepted {
+			t.Errorf("seed %d: %s was accepted twice", seed, topicOf(fr))
+		}
+		answers[topicOf(fr)] = code
 		delay := time.Duration(rng.IntN(20)) * time.Millisecond
 		in.mu.Unlock()
 		time.AfterFunc(delay, func() { done(code) })
@@ -56,6 +62,7 @@ func randomCuts(t *testing.T, seed uint64, spool *memSpool) {
 	for i := range 400 {
 		name := fmt.Sprintf("%d-%04d", i%3, i) // QoS first
 		fr := publish(name, byte(i%3))
+		fr.Addressed = true
 		in.mu.Lock()
 		fr.Message.Payload = make([]byte, rng.IntN(4000))
 		pause, cut := time.Duration(rng.IntN(8))*time.Millisecond, rng.IntN(60)
@@ -83,7 +90,8 @@ func randomCuts(t *testing.T, seed uint64, spool *memSpool) {
 			t.Errorf("seed %d: %s: %s", seed, what, d)
 		}
 	}
-	got := in.topics()
+	in.mu.Lock()
+	defer in.mu.Unlock()
 	if spool == nil {
 		check("received", want, got)
 	}
@@ -92,7 +100,7 @@ func randomCuts(t *testing.T, seed uint64, spool *memSpool) {
 		check(fmt.Sprintf("QoS %d", q), slices.DeleteFunc(slices.Clone(want), only), slices.DeleteFunc(slices.Clone(got), only))
 	}
 	for _, name := range want {
-		if got, want := out.get(name), answers[name].String(); got != want && (spool == nil || got != CodeAccepted.String()) {
+		if got, want := out.get(name), answers[name].String(); got != want {
 			t.Errorf("seed %d: outcome of %s is %q, the receiver said %q", seed, name, got, want)
 		}
 	}

@@ -158,8 +158,14 @@ func newInbox() *inbox {
 	return &inbox{came: make(chan struct{}, 1), answer: func(_ Frame, done func(Code)) { done(CodeAccepted) }}
 }
 
-func (b *inbox) Receive(from Identity, f Frame, done func(Code)) {
-	f.Round = nil
+func (b *inbox) Receive(_ context.Context, from Identity, f Frame, done func(Code)) {
+	switch received := f.(type) {
+	case *Publish: // valid only until Receive returns
+		own := *received
+		own.Round, f = nil, &own
+	case *Direct:
+		received.Round = nil
+	}
 	b.mu.Lock()
 	b.frames, b.from = append(b.frames, f), append(b.from, from)
 	answer := b.answer
@@ -173,7 +179,7 @@ func (b *inbox) topics() []string {
 	defer b.mu.Unlock()
 	var out []string
 	for _, f := range b.frames {
-		out = append(out, f.Message.Topic)
+		out = append(out, topicOf(f))
 	}
 	return out
 }
@@ -322,13 +328,15 @@ func (o *outcomes) get(name string) string {
 	return o.v[name]
 }
 
-func publish(topic string, qos byte) Frame {
-	return Frame{Kind: FramePublish, Applied: 7, Message: &message.Message{Topic: topic, QoS: qos, Payload: []byte("payload")}}
+func publish(topic string, qos byte) *Publish {
+	return &Publish{Applied: 7, Message: &message.Message{Topic: topic, QoS: qos, Payload: []byte("payload")}}
 }
 
-func direct(topic string) Frame {
-	return Frame{
-		Kind: FrameDirect, Applied: 8, Message: &message.Message{Topic: topic, QoS: 2},
+func topicOf(f Frame) string { return f.toQueued().msg.Topic }
+
+func direct(topic string) *Direct {
+	return &Direct{
+		Applied: 8, Message: &message.Message{Topic: topic, QoS: 2},
 		Session: message.SessionID{ClientID: "c"}, QoS: 1, Group: "g", Filter: "a/#", SubscriptionIDs: []uint32{1, 300}, RefuseIfOffline: true,
 	}
 }

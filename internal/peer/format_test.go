@@ -20,8 +20,9 @@ func TestFormats(t *testing.T) {
 	}
 	d, p := direct("a/b"), publish("a/c", 2)
 	d.Clean, d.Repeated = true, true
-	repeat := p
+	repeat, addressed := *p, *p
 	repeat.Repeated = true
+	addressed.Addressed, addressed.Recipients = true, []Recipient{{"c", 300}}
 	for _, c := range []struct {
 		name, want string
 		got        []byte
@@ -39,14 +40,18 @@ func TestFormats(t *testing.T) {
 			"publish", "0000002c0180808080802007010200000000000000000000000000000000000000000003612f6300077061796c6f6164",
 			appendFrame(nil, 1<<40, p),
 		},
-		{"repeat", "00000027050607010200000000000000000000000000000000000000000003612f6300077061796c6f6164", appendFrame(nil, 6, repeat)},
+		{"repeat", "00000027050607010200000000000000000000000000000000000000000003612f6300077061796c6f6164", appendFrame(nil, 6, &repeat)},
+		{
+			"spooled addressed", "060710010163ac02010200000000000000000000000000000000000000000003612f6300077061796c6f6164",
+			EncodeSpooled(&addressed),
+		},
 		{
 			"spooled direct", "02080001633d016703612f230201ac02010200000000000000000000000000000000000000000003612f620000",
-			encodeSpoolRecord(newQueuedFrame(&d, nil)),
+			encodeSpoolRecord(d.toQueued()),
 		},
 		{
 			"spooled repeat", "0507010200000000000000000000000000000000000000000003612f6300077061796c6f6164",
-			encodeSpoolRecord(newQueuedFrame(&repeat, nil)),
+			encodeSpoolRecord(repeat.toQueued()),
 		},
 	} {
 		if got := hex.EncodeToString(c.got); got != c.want {

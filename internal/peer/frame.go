@@ -1,44 +1,67 @@
 package peer
 
 import (
+	"context"
+
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
-// FrameKind selects the treatment of a frame by the receiver.
-type FrameKind byte
+// Frame is one message from one node to another: a *Publish, *Direct, *Mark, *Notes, *GroupQuery or
+// *RetainedQuery. codec.go has their encodings.
+type Frame interface {
+	// toQueued returns the frame in the form in which a link keeps it.
+	toQueued() queuedFrame
+}
 
-// The kinds of frame. Numbers are on the wire.
-const (
-	// FramePublish is a message that the receiver matches against its own sessions.
-	FramePublish FrameKind = 1
-	// FrameDirect is a message for one session, which the sender chose from a shared group.
-	FrameDirect FrameKind = 2
-)
-
-// Frame is one message from one node to another.
-type Frame struct {
-	Kind FrameKind
+// Publish carries a published message to a node that has subscribers of it.
+type Publish struct {
 	// Applied is the metadata index at which the sender matched the message.
 	Applied uint64
 	Message *message.Message
+	// Addressed reports that the sender has decided which durable sessions get the message: those in
+	// Recipients, and no others. Without it the receiver works them out from Applied. Only messages of QoS 0
+	// and clusters with a member older than state.LevelWills use that form.
+	Addressed bool
+	// Recipients are in the mountpoint of the message, and ordered by client id. Nobody changes the slice.
+	Recipients []Recipient
 	// Repeated reports that the publisher has sent the message again and that its node has no
-	// record of the sessions that have received it. For FrameDirect, the owner of the session has
-	// to check whether the session has received it.
+	// record of the sessions that have received it.
 	Repeated bool
-	// Owned: when Send has returned, nothing but the link refers to Message, so its memory can be used again
+	// Spooled is as in Direct. It is transferred only if the frame is Addressed.
+	Spooled bool
+	// Owned: when Forward has returned, nothing but the link refers to Message, so its memory can be used again
 	// after the member has acknowledged it. It is not transferred.
 	Owned bool
+	// Round is the round of the goroutine that sends or receives several frames in a row; nil for
+	// a single frame. It is not transferred and only valid until Forward or Receive returns.
+	Round *netio.Round
+}
 
-	// Only for FrameDirect.
+// Recipient is a durable session that has to get the message of a Publish.
+type Recipient struct {
+	ClientID string
+	// Stamp is the time of the session's last registration that the sender knew. A clean start after it has
+	// begun another session, which does not get the message.
+	Stamp uint64
+}
 
+// Direct carries a message to one session: a member of a shared group that the sender has chosen, or a session
+// that has moved since the message was matched.
+type Direct struct {
+	// Applied is the metadata index at which the sender chose the node.
+	Applied uint64
+	Message *message.Message
 	Session message.SessionID
-	// QoS is the QoS granted to the member of the group.
+	// QoS is the QoS granted to the session.
 	QoS byte
 	// Group and Filter name the shared subscription, so that the receiver can choose another
 	// member if the session has left the group.
 	Group, Filter   string
 	SubscriptionIDs []uint32
+	// Repeated is as in Publish: the owner of the session has to check whether the session has received
+	// the message.
+	Repeated bool
 	// RefuseIfOffline requests CodeOffline instead of queueing while the client is offline. If the link
 	// is down, Send fails with ErrLinkDown.
 	RefuseIfOffline bool
@@ -47,11 +70,30 @@ type Frame struct {
 	// Spooled is set by the link on a frame from the spool. Its sender was already told
 	// CodeAccepted, so a refusal reaches nobody, and the receiver has to store the message.
 	Spooled bool
-
-	// Round is the round of the goroutine that sends or receives several frames in a row; nil for
-	// a single frame. It is not transferred and only valid until Send or Receive returns.
+	// Round is set for the receiver, as in Publish.
 	Round *netio.Round
 }
+
+// Mark reports how far the stream of a node has come: all frames behind it were matched at Index or later. It
+// keeps its position in the stream and in the spool. A mark of index 0 has no effect.
+type Mark struct{ Index uint64 }
+
+// Notes carries data from one router to another. It is never spooled.
+type Notes struct{ Data []byte }
+
+// GroupQuery asks whether a member of a shared group on the receiver has received a message. The answer is
+// CodeAccepted if one has, and CodeNoSession otherwise. If the link is down, Send fails with ErrLinkDown.
+type GroupQuery struct {
+	ID                message.ID
+	Mountpoint, Topic string
+	Group, Filter     string
+	// Redispatched: deliveries at the time of the publication do not count, as those members gave the message up.
+	Redispatched bool
+}
+
+// RetainedQuery asks whether every member has the retained messages that the receiver has routed. The answer is
+// CodeAccepted if so, and CodeOffline otherwise. If the link is down, Send fails with ErrLinkDown.
+type RetainedQuery struct{}
 
 // Reply receives the answer to one frame.
 type Reply interface {
@@ -73,27 +115,6 @@ func (fn replyFunc) Answer(code Code, err error, _ *netio.Round) {
 		fn(code, err)
 	}
 }
-
-// Mark returns a frame that tells the receiver how far the stream of this node has come: all
-// frames behind it were matched at index or later. It is encoded as a PUBLISH of QoS 1 without a
-// topic, which no client can send, so that it keeps its position in the stream and in the spool.
-func Mark(index uint64) Frame {
-	return Frame{Kind: FramePublish, Applied: index, Message: &message.Message{QoS: 1}}
-}
-
-// IsMark reports whether Mark made the frame.
-func (f *Frame) IsMark() bool { return f.isSystem() && f.Message.QoS == 1 }
-
-// Notes returns a frame with data from one router to another. It has no topic and QoS 0, so it is
-// never spooled.
-func Notes(b []byte) Frame {
-	return Frame{Kind: FramePublish, Message: &message.Message{Payload: b}}
-}
-
-// IsNotes reports whether Notes made the frame.
-func (f *Frame) IsNotes() bool { return f.isSystem() && f.Message.QoS == 0 }
-
-func (f *Frame) isSystem() bool { return f.Kind == FramePublish && f.Message.Topic == "" }
 
 // Code is the receiver's answer to one frame.
 type Code byte
@@ -129,7 +150,9 @@ type Receiver interface {
 	// to end; it may be called later, in any order and from any goroutine, and does not block. The
 	// port drops repeated frames by their sequence while this process lives; after a restart, the
 	// store of the destination has to recognise repeated messages of QoS ≥ 1 by their ids.
-	Receive(from Identity, f Frame, done func(Code))
+	//
+	// f is valid until Receive returns; its fields stay valid. ctx ends when the port closes.
+	Receive(ctx context.Context, from Identity, f Frame, done func(Code))
 }
 
 // Spooled is one frame in a Spool.

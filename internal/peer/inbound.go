@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -20,10 +21,12 @@ type inboundLink struct {
 	sender   *sender
 	finished chan struct{} // closed when the Receiver gets no further frame of the connection
 
+	lastReceived lastData
+
 	// Used only by the reader.
 
 	round      netio.Round
-	decoder    message.Decoder
+	decoder    frameDecoder
 	frameCount int // received frames
 
 	// Guarded by the lock of the sender.
@@ -46,6 +49,7 @@ func (p *Port) serveLink(c *conn) {
 		p: p, conn: c, finished: make(chan struct{}),
 		frames: newFrameReader(c, p.cfg.MaxFrame, keepAlive, p.counters.received),
 	}
+	in.frames.lastReceived = &in.lastReceived
 	defer close(in.finished)
 	err := in.answerHello()
 	if err == nil {
@@ -64,6 +68,9 @@ func (in *inboundLink) answerHello() error {
 	if err := in.frames.readNumbers(typeHello, &start, &confirmed); err != nil {
 		return err
 	}
+	if err := in.p.endInbound(in.conn.peer.Node); err != nil {
+		return err
+	}
 	if former := in.p.assignSender(in, start); former != nil {
 		former.conn.abort()
 		<-former.finished
@@ -74,6 +81,27 @@ func (in *inboundLink) answerHello() error {
 	}
 	_, err := in.conn.Write(appendNumbers(nil, typeWelcome, in.sender.receivedSeq))
 	return err
+}
+
+// endInbound ends the present connection from a node. It fails if the Receiver does not return from its last frame in
+// time, so that the attempts of the node to connect do not pile up behind that frame.
+func (p *Port) endInbound(node message.NodeID) error {
+	p.mu.Lock()
+	var current *inboundLink
+	if s := p.senders[node]; s != nil {
+		current = s.current
+	}
+	p.mu.Unlock()
+	if current == nil {
+		return nil
+	}
+	current.conn.abort()
+	select {
+	case <-current.finished:
+		return nil
+	case <-time.After(p.cfg.HandshakeTimeout):
+		return errors.New("an earlier frame of the node is still being processed")
+	}
 }
 
 // readFrames receives frames until the connection fails.
@@ -90,7 +118,7 @@ func (in *inboundLink) readFrames() error {
 			return fmt.Errorf("frame without a number: %w", ErrProtocol)
 		}
 		switch typ {
-		case typePublish, typeRepeat, typeDirect:
+		case typePublish, typeRepeat, typeAddressed, typeDirect:
 			if err := in.acceptFrame(typ, n, f.b); err != nil {
 				return err
 			}
@@ -138,16 +166,21 @@ func (in *inboundLink) acceptFrame(typ byte, seq uint64, b []byte) error {
 // deliverFrame decodes a frame and passes it to the receiver, which may end the round and wait
 // before it answers.
 func (in *inboundLink) deliverFrame(at *receivedFrame, typ byte, b []byte) {
-	var f Frame
-	if err := f.decode(typ, b, &in.decoder); err != nil {
+	frame, err := in.decoder.decode(typ, b)
+	if err != nil {
 		in.p.log.Error("a node sent a frame that cannot be read; it is refused",
 			slog.Any("node", in.conn.peer), slog.String("error", err.Error()))
 		at.answer(CodeError)
 		return
 	}
-	f.Round = &in.round
-	at.isAwaited = f.Message.QoS > 0 || f.IsNotes()
-	in.p.receiver.Receive(in.conn.peer, f, at.answerFunc)
+	at.isAwaited = true
+	switch f := frame.(type) {
+	case *Publish:
+		f.Round, at.isAwaited = &in.round, f.Message.QoS > 0
+	case *Direct:
+		f.Round, at.isAwaited = &in.round, f.Message.QoS > 0
+	}
+	in.p.receiver.Receive(in.p.ctx, in.conn.peer, frame, at.answerFunc)
 }
 
 // The sender does not wait for acknowledgements of QoS 0, so they are written once per ackBytes,

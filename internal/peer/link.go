@@ -39,31 +39,6 @@ const (
 	spoolPage = 64
 )
 
-// queuedFrame is a frame that waits to be written or answered.
-type queuedFrame struct {
-	seq       uint64
-	applied   uint64
-	msg       *message.Message
-	frameType byte
-	owned     bool   // see Frame.Owned
-	direct    *Frame // nil for a publish
-	reply     Reply  // nil once answered
-	size      int
-}
-
-func newQueuedFrame(f *Frame, reply Reply) queuedFrame {
-	e := queuedFrame{applied: f.Applied, msg: f.Message, frameType: typePublish, owned: f.Owned, reply: reply, size: frameSizeBound(f)}
-	switch {
-	case f.Kind == FrameDirect:
-		d := *f
-		d.Round = nil
-		e.frameType, e.direct = typeDirect, &d
-	case f.Repeated:
-		e.frameType = typeRepeat
-	}
-	return e
-}
-
 // link transfers frames to one member. Its buffer outlives connections.
 //
 // Each frame has a sequence number. While mu is free, these orders hold:
@@ -86,8 +61,8 @@ type link struct {
 	retryNow  chan struct{} // the member may be reachable again
 
 	writer       currentWriter
-	lastReceived atomic.Int64 // time of the last data from the member, in Unix nanoseconds
-	readRound    netio.Round  // of the goroutine that reads answers
+	lastReceived lastData    // from the member
+	readRound    netio.Round // of the goroutine that reads answers
 
 	label           metrics.Label // of the member in metrics
 	otherGeneration atomic.Bool   // in the last handshake; see Port.OtherGeneration
@@ -109,9 +84,9 @@ type link struct {
 	ackedSeq     uint64    // highest cumulative acknowledgement
 	ackWaitSince time.Time // last progress of acknowledgements, or first unacknowledged write after it
 	ackRequested bool      // by a ping, because the buffer is half full
-	// unconfirmed are RefuseIfOffline frames that were written and moved to the spool when the
-	// connection ended: the member may have refused them.
-	unconfirmed     map[uint64]*Frame
+	// unconfirmed are frames that were written and moved to the spool when the connection ended: the
+	// member may have refused them.
+	unconfirmed     map[uint64]queuedFrame
 	peerIncarnation uint32 // of the member on the last connection, 0 before the first
 
 	// probeSeq is the sequence whose acknowledgement is being timed, since probedAt; 0 for none.
@@ -129,7 +104,7 @@ type link struct {
 
 func newLink(p *Port, m Member, next uint64) *link {
 	l := &link{
-		p: p, node: m.ID, member: m, address: m.Address, firstSeq: next, nextSeq: next, writtenSeq: next - 1, unconfirmed: map[uint64]*Frame{},
+		p: p, node: m.ID, member: m, address: m.Address, firstSeq: next, nextSeq: next, writtenSeq: next - 1, unconfirmed: map[uint64]queuedFrame{},
 		spoolLock: make(chan struct{}, 1), retryNow: make(chan struct{}, 1),
 	}
 	l.ctx, l.cancel = context.WithCancel(p.ctx)
@@ -190,30 +165,29 @@ func (l *link) buffered() int64 {
 }
 
 // send queues a frame, or answers it with an error; see Port.Send.
-func (l *link) send(f *Frame, reply Reply) {
+func (l *link) send(e queuedFrame, w *netio.Round) {
 	l.mu.Lock()
-	err := l.enqueue(f, reply)
+	err := l.enqueue(e)
 	l.mu.Unlock()
 	if err != nil {
-		reportFailures([]failure{{reply, f.Message, err}})
+		reportFailures([]failure{{e.reply, e.msg, err}})
 		return
 	}
-	l.writer.wake(f.Round)
+	l.writer.wake(w)
 }
 
 // enqueue puts a frame into the buffer or in line for the spool, unless a limit refuses it. mu is
 // held.
-func (l *link) enqueue(f *Frame, reply Reply) error {
-	e := newQueuedFrame(f, reply)
+func (l *link) enqueue(e queuedFrame) error {
 	switch {
 	case l.closed:
 		return ErrClosed
 	case e.size > l.p.cfg.MaxFrame:
 		return ErrTooLarge
-	case f.RefuseIfOffline && l.state == linkDown:
+	case e.direct != nil && e.direct.RefuseIfOffline && l.state == linkDown:
 		return ErrLinkDown
 	case l.bytes+e.size > l.p.cfg.BufferSize:
-		if e.direct == nil && f.Message.QoS == 0 {
+		if e.direct == nil && e.msg.QoS == 0 {
 			l.p.counters.dropped.Add(e.size)
 		}
 		return ErrBufferFull
@@ -221,7 +195,7 @@ func (l *link) enqueue(f *Frame, reply Reply) error {
 	l.bytes += e.size
 	e.seq = l.nextSeq
 	l.nextSeq++
-	if f.Message.QoS > 0 && !f.Clean && l.isSpooling() {
+	if e.msg.QoS > 0 && (e.direct == nil || !e.direct.Clean) && l.isSpooling() {
 		l.spoolFrame(e)
 	} else {
 		l.buffer.Push(e)

@@ -40,7 +40,7 @@ func TestLinkCarriesFrames(t *testing.T) {
 		out := newOutcomes()
 		in.mu.Lock()
 		in.answer = func(f Frame, done func(Code)) {
-			if f.Message.Topic == "full" {
+			if topicOf(f) == "full" {
 				done(CodeFull)
 				return
 			}
@@ -49,7 +49,7 @@ func TestLinkCarriesFrames(t *testing.T) {
 		in.mu.Unlock()
 		frames := []Frame{publish("a", 0), publish("full", 1), direct("b"), publish("c", 2)}
 		for _, f := range frames {
-			one.Send(2, f, out.of(f.Message.Topic))
+			one.Send(2, f, out.of(topicOf(f)))
 		}
 		one.Send(2, publish("nil done", 1), nil)
 		one.Send(9, publish("x", 1), out.of("x"))
@@ -78,7 +78,7 @@ func TestAnswersInAnyOrder(t *testing.T) {
 		one, in := pair(t, newFabric(), nil)
 		dones := map[string]func(Code){}
 		in.mu.Lock()
-		in.answer = func(f Frame, done func(Code)) { dones[f.Message.Topic] = done }
+		in.answer = func(f Frame, done func(Code)) { dones[topicOf(f)] = done }
 		in.mu.Unlock()
 		out := newOutcomes()
 		for _, n := range []string{"1", "2", "3"} {
@@ -113,13 +113,13 @@ func TestDirectsWhenTheLinkFails(t *testing.T) {
 		in.answer = func(Frame, func(Code)) {}
 		in.mu.Unlock()
 		out := newOutcomes()
-		send := func(name string, change func(*Frame)) {
+		send := func(name string, change func(*Direct)) {
 			fr := direct(name)
-			change(&fr)
+			change(fr)
 			one.Send(2, fr, out.of(name))
 		}
-		online, queue := func(*Frame) {}, func(fr *Frame) { fr.RefuseIfOffline = false }
-		clean, qos0 := func(fr *Frame) { fr.Clean = true }, func(fr *Frame) { fr.Message.QoS = 0 }
+		online, queue := func(*Direct) {}, func(fr *Direct) { fr.RefuseIfOffline = false }
+		clean, qos0 := func(fr *Direct) { fr.Clean = true }, func(fr *Direct) { fr.Message.QoS = 0 }
 		send("online", online)
 		send("queue", queue)
 		send("clean", clean)
@@ -147,7 +147,7 @@ func TestDirectsWhenTheLinkFails(t *testing.T) {
 		if d := cmp.Diff([]string{"online", "queue", "clean", "at most once", "late, queue"}, in.topics()); d != "" {
 			t.Error(d)
 		}
-		if last := in.frames[4]; !last.Spooled || last.Session != direct("").Session || last.Group != "g" {
+		if last := in.frames[4].(*Direct); !last.Spooled || last.Session != direct("").Session || last.Group != "g" {
 			t.Errorf("out of the spool came %+v", last)
 		}
 	})
@@ -175,7 +175,7 @@ func TestRefusalOfASpooledFrame(t *testing.T) {
 		if got := out.get("a"); got != "accepted" {
 			t.Fatalf("outcome %q", got)
 		}
-		if len(in.frames) != 2 || in.frames[1].RefuseIfOffline || !in.frames[1].Spooled {
+		if len(in.frames) != 2 || in.frames[1].(*Direct).RefuseIfOffline || !in.frames[1].(*Direct).Spooled {
 			t.Errorf("the node got %+v", in.frames)
 		}
 		f.cut(false) // it hears the refusal again

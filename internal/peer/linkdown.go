@@ -17,8 +17,8 @@ func (l *link) markDown() {
 		if spools := l.p.cfg.Spool != nil && l.ctx.Err() == nil; e.msg.QoS == 0 || !spools {
 			return true, nil
 		}
-		if e.direct != nil && e.direct.RefuseIfOffline {
-			l.unconfirmed[e.seq] = e.direct
+		if e.seq <= l.writtenSeq {
+			l.unconfirmed[e.seq] = *e
 		}
 		l.spoolFrame(*e)
 		return false, nil

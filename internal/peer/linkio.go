@@ -127,7 +127,7 @@ func (l *link) removeAcked(seq uint64, replies []Reply) ([]Reply, error) {
 		return replies, nil
 	}
 	l.ackedSeq, l.ackRequested = seq, false
-	maps.DeleteFunc(l.unconfirmed, func(n uint64, _ *Frame) bool { return n <= seq })
+	maps.DeleteFunc(l.unconfirmed, func(n uint64, _ queuedFrame) bool { return n <= seq })
 	l.ackWaitSince = time.Now()
 	if l.probeSeq != 0 && seq >= l.probeSeq {
 		l.lastAckMicros.Store(l.ackWaitSince.Sub(l.probedAt).Microseconds())
@@ -164,9 +164,9 @@ func (l *link) takeRefused(n uint64) Reply {
 			return reply
 		}
 	}
-	if f := l.unconfirmed[n]; f != nil {
+	if e, ok := l.unconfirmed[n]; ok {
 		delete(l.unconfirmed, n)
-		return replyFunc(func(Code, error) { l.resendRefused(*f) })
+		return replyFunc(func(Code, error) { l.resendRefused(e) })
 	}
 	if n < l.firstSeq && l.p.cfg.Spool != nil {
 		return replyFunc(func(Code, error) { l.resendSpooled(n) })
@@ -191,20 +191,24 @@ func (l *link) resendSpooled(seq uint64) {
 		l.p.log.Error("a message that another node has refused cannot be read again", slog.String("node", l.name()), slog.String("error", err.Error()))
 		return
 	}
-	l.resendRefused(f)
+	l.resendRefused(f.toQueued())
 }
 
 // resendRefused sends a refused frame again whose sender was told that it was accepted: the link
 // broke before the refusal, and the frame was spooled. Spooled obliges the member to store the
 // message.
-func (l *link) resendRefused(f Frame) {
-	f.RefuseIfOffline, f.Spooled = false, true
-	l.send(&f, replyFunc(func(_ Code, err error) {
+func (l *link) resendRefused(e queuedFrame) {
+	if e = e.asSpooled(); e.direct != nil {
+		e.direct.RefuseIfOffline = false
+	}
+	e.owned = false // the spool may still read the message
+	e.reply = replyFunc(func(_ Code, err error) {
 		if err != nil {
 			l.p.counters.refused.Inc()
 			l.p.log.Error("a message for a session on another node is lost", slog.String("node", l.name()), slog.String("error", err.Error()))
 		}
-	}))
+	})
+	l.send(e, nil)
 }
 
 // isAckOverdue reports whether frames await an acknowledgement and AckTimeout has passed without

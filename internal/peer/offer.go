@@ -42,7 +42,7 @@ func (l *link) offerPage(from uint64, offer func(Frame, bool, func(bool))) (next
 	for _, s := range page {
 		next = s.Seq + 1
 		f, err := DecodeSpooled(s)
-		if err != nil || f.isSystem() {
+		if _, isMark := f.(*Mark); err != nil || isMark {
 			continue
 		}
 		offered.Add(1)
@@ -51,8 +51,7 @@ func (l *link) offerPage(from uint64, offer func(Frame, bool, func(bool))) (next
 				offered.Done()
 				return
 			}
-			void := Mark(0) // a mark of index 0 has no effect
-			l.p.cfg.Spool.Replace(l.node, s.Seq, encodeSpoolRecord(newQueuedFrame(&void, nil)), func(error) { offered.Done() })
+			l.p.cfg.Spool.Replace(l.node, s.Seq, EncodeSpooled(&Mark{}), func(error) { offered.Done() })
 		})
 	}
 	offered.Wait()

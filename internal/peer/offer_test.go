@@ -28,7 +28,7 @@ func TestOfferSpooled(t *testing.T) {
 		send("written 2", 2, "g")
 		synctest.Wait()
 		one.OfferSpooled(2, func(fr Frame, _ bool, _ func(bool)) {
-			t.Errorf("%s was offered while the node is there", fr.Message.Topic)
+			t.Errorf("%s was offered while the node is there", topicOf(fr))
 		})
 		in.mu.Lock()
 		in.answer = func(_ Frame, done func(Code)) { done(CodeAccepted) }
@@ -50,11 +50,11 @@ func TestOfferSpooled(t *testing.T) {
 			maps.Copy(want, taken)
 			offered := map[string]int{}
 			one.OfferSpooled(2, func(fr Frame, written bool, done func(bool)) {
-				offered[fr.Message.Topic]++
-				if written != strings.HasPrefix(fr.Message.Topic, "written") {
-					t.Errorf("%s: written %v", fr.Message.Topic, written)
+				offered[topicOf(fr)]++
+				if written != strings.HasPrefix(topicOf(fr), "written") {
+					t.Errorf("%s: written %v", topicOf(fr), written)
 				}
-				go done(taken[fr.Message.Topic] > 0)
+				go done(taken[topicOf(fr)] > 0)
 			})
 			if d := cmp.Diff(want, offered); d != "" {
 				t.Errorf("offered: %s", d)
@@ -64,8 +64,8 @@ func TestOfferSpooled(t *testing.T) {
 		pass(5 * time.Second)
 		var got []string
 		for _, fr := range in.frames {
-			if !fr.IsMark() {
-				got = append(got, fr.Message.Topic)
+			if _, isMark := fr.(*Mark); !isMark {
+				got = append(got, topicOf(fr))
 			}
 		}
 		if d := cmp.Diff([]string{"written 1", "written 2", "nobody's", "refused", "publish"}, got); d != "" {

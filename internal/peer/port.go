@@ -14,6 +14,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/serial"
 )
 
@@ -153,12 +154,19 @@ func (p *Port) IsUp(node message.NodeID) bool {
 	return l != nil && l.isUp()
 }
 
-// IsSilent reports whether a node may be down: its link is down, or has received nothing for 70 %
-// of keepAlive. That is longer than a running node takes between two pings, one lost segment
-// included.
+// IsSilent reports whether a node may be down: its link is down, or has received nothing recently.
 func (p *Port) IsSilent(node message.NodeID) bool {
 	l := p.link(node)
-	return l == nil || !l.isUp() || time.Since(time.Unix(0, l.lastReceived.Load())) > keepAlive*7/10
+	return l == nil || !l.isUp() || !l.lastReceived.isRecent()
+}
+
+// IsHeard reports whether the link from a node to this one works. That may be so while the link to the node is down,
+// for example because the node cannot process frames until it has caught up with the metadata.
+func (p *Port) IsHeard(node message.NodeID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.senders[node]
+	return s != nil && s.current.conn.ctx.Err() == nil && s.current.lastReceived.isRecent()
 }
 
 // Send queues a frame on the link to a member. It never blocks. Frames arrive in the order of Send.
@@ -166,13 +174,18 @@ func (p *Port) IsSilent(node message.NodeID) bool {
 // must not block. With a nil error the code is the answer of the other node, or CodeAccepted after
 // the frame was spooled.
 func (p *Port) Send(to message.NodeID, f Frame, done func(Code, error)) {
-	p.Forward(to, f, replyFunc(done))
+	p.sendQueued(to, f.toQueued(), replyFunc(done), nil)
 }
 
-// Forward is Send with a Reply, which saves callers of many frames a closure for each.
-func (p *Port) Forward(to message.NodeID, f Frame, reply Reply) {
+// Forward is Send for the path that most messages take. It allocates neither a frame nor a closure.
+func (p *Port) Forward(to message.NodeID, f Publish, reply Reply) {
+	p.sendQueued(to, f.toQueued(), reply, f.Round)
+}
+
+func (p *Port) sendQueued(to message.NodeID, e queuedFrame, reply Reply, w *netio.Round) {
 	if l := p.link(to); l != nil {
-		l.send(&f, reply)
+		e.reply = reply
+		l.send(e, w)
 		return
 	}
 	reply.Answer(0, ErrUnknownNode, nil)

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -13,8 +14,8 @@ import (
 // metadata or the disk.
 type pausing struct{ answer func(Frame, func(Code)) }
 
-func (r pausing) Receive(_ Identity, f Frame, done func(Code)) {
-	f.Round.Yield()
+func (r pausing) Receive(_ context.Context, _ Identity, f Frame, done func(Code)) {
+	f.(*Publish).Round.Yield()
 	r.answer(f, done)
 }
 
@@ -72,7 +73,7 @@ func TestAnswersBesideOneThatWaits(t *testing.T) {
 		one, in := pair(t, newFabric(), nil)
 		in.mu.Lock()
 		in.answer = func(f Frame, done func(Code)) {
-			if f.Message.Topic != "slow" {
+			if topicOf(f) != "slow" {
 				done(CodeAccepted)
 			}
 		}

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -21,9 +22,9 @@ type ordered struct {
 	wg   sync.WaitGroup
 }
 
-func (o *ordered) Receive(_ Identity, f Frame, done func(Code)) {
+func (o *ordered) Receive(_ context.Context, _ Identity, f Frame, done func(Code)) {
 	<-o.open
-	m := f.Message
+	m := f.(*Publish).Message
 	o.mu.Lock()
 	if o.last[m.Publisher]++; o.last[m.Publisher] != m.ID.Sequence && o.bad == "" {
 		o.bad = fmt.Sprintf("message %d of %s came as number %d", m.ID.Sequence, m.Publisher, o.last[m.Publisher])
@@ -82,7 +83,7 @@ func TestRoundsOverSockets(t *testing.T) {
 			for i := range rounds {
 				for range perRound {
 					n++
-					one.Forward(2, Frame{Kind: FramePublish, Round: &r, Message: &message.Message{
+					one.Forward(2, Publish{Round: &r, Message: &message.Message{
 						ID: message.ID{Origin: 1, Sequence: n}, Topic: "t", Publisher: fmt.Sprint("sender ", s), QoS: byte(n % 3), Payload: make([]byte, i%40*100),
 					}}, replies)
 				}

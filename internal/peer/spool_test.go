@@ -238,7 +238,7 @@ func TestRefusalHeardAfterRestart(t *testing.T) {
 		again := startPort(t, f, 1, func(c *testConfig) { c.Identity.Incarnation = 2; c.Spool = spool })
 		again.SetMembers([]Member{member(1), member(2)})
 		pass(5 * time.Second)
-		if len(in.frames) != 2 || in.frames[1].RefuseIfOffline || !in.frames[1].Spooled {
+		if len(in.frames) != 2 || in.frames[1].(*Direct).RefuseIfOffline || !in.frames[1].(*Direct).Spooled {
 			t.Errorf("the node got %+v", in.frames)
 		}
 		if spool.len() != 0 {

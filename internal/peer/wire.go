@@ -7,11 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 )
 
 // A frame on a link is a length (four bytes, big endian, without themselves), a type, and fields.
@@ -20,24 +19,16 @@ const headerSize = 4
 
 // Types of frame.
 const (
-	typePublish byte = 1 // sequence, applied index, message
-	typeDirect  byte = 2 // sequence, applied index, session, options, message
-	typeHello   byte = 3 // start id of the sender, last sequence acknowledged to it
-	typePing    byte = 4 // last sequence acknowledged to the sender (0 from the receiver)
-	typeRepeat  byte = 5 // as typePublish, with Frame.Repeated
+	typePublish   byte = 1 // sequence, applied index, message
+	typeDirect    byte = 2 // sequence, applied index, session, options, message
+	typeHello     byte = 3 // start id of the sender, last sequence acknowledged to it
+	typePing      byte = 4 // last sequence acknowledged to the sender (0 from the receiver)
+	typeRepeat    byte = 5 // as typePublish, with Publish.Repeated
+	typeAddressed byte = 6 // sequence, applied index, options, recipients, message
 
 	typeWelcome byte = 16 // last sequence received
 	typeAck     byte = 17 // all frames up to this sequence are answered
 	typeOutcome byte = 18 // sequence, code: a frame that was not accepted
-)
-
-// Bits of the options of a Direct frame.
-const (
-	directQoS             = 0x03
-	directRefuseIfOffline = 0x04
-	directClean           = 0x08
-	directSpooled         = 0x10
-	directRepeated        = 0x20
 )
 
 // beginFrame appends room for the length, and the type. It returns the position of the frame.
@@ -61,87 +52,8 @@ func appendNumbers(b []byte, typ byte, v ...uint64) []byte {
 	return finishFrame(b, at)
 }
 
-// appendTarget appends the fields of a Direct frame between the applied index and the message.
-func (f *Frame) appendTarget(b []byte) []byte {
-	b = appendString(b, f.Session.Mountpoint)
-	b = appendString(b, f.Session.ClientID)
-	opts := f.QoS & directQoS
-	if f.RefuseIfOffline {
-		opts |= directRefuseIfOffline
-	}
-	if f.Clean {
-		opts |= directClean
-	}
-	if f.Spooled {
-		opts |= directSpooled
-	}
-	if f.Repeated {
-		opts |= directRepeated
-	}
-	b = binary.AppendUvarint(b, uint64(opts))
-	b = appendString(b, f.Group)
-	b = appendString(b, f.Filter)
-	b = binary.AppendUvarint(b, uint64(len(f.SubscriptionIDs)))
-	for _, id := range f.SubscriptionIDs {
-		b = binary.AppendUvarint(b, uint64(id))
-	}
-	return b
-}
-
-// appendTo appends the frame as it is written to a link.
-func (e *queuedFrame) appendTo(b []byte) []byte {
-	b, at := beginFrame(b, e.frameType)
-	return finishFrame(e.appendBody(binary.AppendUvarint(b, e.seq)), at)
-}
-
-// appendBody appends the fields behind the sequence.
-func (e *queuedFrame) appendBody(b []byte) []byte {
-	b = binary.AppendUvarint(b, e.applied)
-	if e.direct != nil {
-		b = e.direct.appendTarget(b)
-	}
-	return e.msg.AppendBinary(b)
-}
-
-// encodeSpoolRecord encodes a frame for a Spool: the type and the fields behind the sequence,
-// which is the key of the record.
-func encodeSpoolRecord(e queuedFrame) []byte {
-	if e.direct != nil {
-		f := *e.direct
-		f.Spooled = true
-		e.direct = &f
-	}
-	return e.appendBody(append(make([]byte, 0, e.size), e.frameType))
-}
-
-// spooledType returns the frame type of a record.
-func spooledType(s Spooled) (byte, error) {
-	if len(s.Frame) < 2 || s.Frame[0] != typePublish && s.Frame[0] != typeRepeat && s.Frame[0] != typeDirect {
-		return 0, fmt.Errorf("spooled frame %d has an unknown format", s.Seq)
-	}
-	return s.Frame[0], nil
-}
-
-// appendSpooled appends the frame that a record of a Spool holds.
-func appendSpooled(b []byte, s Spooled) ([]byte, error) {
-	typ, err := spooledType(s)
-	if err != nil {
-		return b, err
-	}
-	b, at := beginFrame(b, typ)
-	b = binary.AppendUvarint(b, s.Seq)
-	return finishFrame(append(b, s.Frame[1:]...), at), nil
-}
-
 func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
-}
-
-// frameSizeBound returns an upper bound of the encoded size, which is also close to the memory
-// that the frame holds.
-func frameSizeBound(f *Frame) int {
-	return 64 + f.Message.Size() + len(f.Session.Mountpoint) + len(f.Session.ClientID) +
-		len(f.Group) + len(f.Filter) + 5*len(f.SubscriptionIDs)
 }
 
 // fieldReader reads the fields of a frame in order. After a failure all further reads return zero
@@ -172,25 +84,21 @@ func (r *fieldReader) string() string {
 	return s
 }
 
+// count reads the length of a list whose elements have at least one byte each.
+func (r *fieldReader) count() int {
+	n := r.uvarint()
+	if n > uint64(len(r.b)) {
+		r.bad, r.b = true, nil
+		return 0
+	}
+	return int(n)
+}
+
 func (r *fieldReader) err() error {
 	if r.bad {
 		return fmt.Errorf("frame is truncated: %w", ErrProtocol)
 	}
 	return nil
-}
-
-// DecodeSpooled decodes a frame from a Spool, for delivery to another node than the one it was
-// spooled for.
-func DecodeSpooled(s Spooled) (Frame, error) {
-	typ, err := spooledType(s)
-	if err != nil {
-		return Frame{}, err
-	}
-	var f Frame
-	if err := f.decode(typ, s.Frame[1:], new(message.Decoder)); err != nil {
-		return Frame{}, fmt.Errorf("spooled frame %d: %w", s.Seq, err)
-	}
-	return f, nil
 }
 
 // decodeNumbers decodes a frame of integers. Further fields belong to later versions and are
@@ -203,38 +111,14 @@ func decodeNumbers(b []byte, v ...*uint64) error {
 	return r.err()
 }
 
-// decode decodes the fields behind the sequence. It reuses the memory of d between frames.
-func (f *Frame) decode(typ byte, b []byte, d *message.Decoder) (err error) {
-	r := fieldReader{b: b}
-	f.Kind, f.Repeated, f.Applied = FramePublish, typ == typeRepeat, r.uvarint()
-	if typ == typeDirect {
-		f.decodeTarget(&r)
-	}
-	if err := r.err(); err != nil {
-		return err
-	}
-	f.Message, err = d.Decode(r.b)
-	return err
-}
+// lastData is the time at which data last arrived on a connection.
+type lastData struct{ monotonic.Atomic }
 
-// decodeTarget decodes the fields that appendTarget appends.
-func (f *Frame) decodeTarget(r *fieldReader) {
-	f.Kind, f.Session = FrameDirect, message.SessionID{Mountpoint: r.string(), ClientID: r.string()}
-	opts := byte(r.uvarint())
-	f.QoS, f.RefuseIfOffline = opts&directQoS, opts&directRefuseIfOffline != 0
-	f.Clean, f.Spooled = opts&directClean != 0, opts&directSpooled != 0
-	f.Repeated = opts&directRepeated != 0
-	f.Group, f.Filter = r.string(), r.string()
-	n := r.uvarint()
-	if n > uint64(len(r.b)) || f.QoS > 2 { // an id has at least one byte
-		r.bad = true
-	}
-	if n > 0 && !r.bad {
-		f.SubscriptionIDs = make([]uint32, n)
-	}
-	for i := range f.SubscriptionIDs {
-		f.SubscriptionIDs[i] = uint32(r.uvarint())
-	}
+// isRecent reports whether data arrived within 70 % of keepAlive. That is longer than a running node takes between two
+// pings, one lost segment included.
+func (t *lastData) isRecent() bool {
+	at := t.Load()
+	return at != 0 && monotonic.Now().Sub(at) <= keepAlive*7/10
 }
 
 // frameReader reads the frames of a link.
@@ -243,7 +127,7 @@ type frameReader struct {
 	buf          *bufio.Reader // reads with Read
 	limit        int
 	maxSilence   time.Duration // time without data after which the connection fails
-	lastReceived *atomic.Int64 // set before each read, in Unix nanoseconds; may be nil
+	lastReceived *lastData     // set before each read; may be nil
 	received     *metrics.Counter
 }
 
@@ -303,7 +187,7 @@ func (f *frameReader) Read(b []byte) (int, error) {
 	now := time.Now()
 	f.conn.SetReadDeadline(now.Add(f.maxSilence))
 	if f.lastReceived != nil {
-		f.lastReceived.Store(now.UnixNano())
+		f.lastReceived.Store(monotonic.Of(now))
 	}
 	n, err := f.conn.Read(b)
 	f.received.Add(n)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"testing"
 	"time"
 
@@ -28,16 +29,13 @@ func (b bytesConn) SetReadDeadline(time.Time) error { return nil }
 
 // appendFrame appends a frame as a link writes it.
 func appendFrame(b []byte, seq uint64, f Frame) []byte {
-	e := newQueuedFrame(&f, nil)
+	e := f.toQueued()
 	e.seq = seq
 	return e.appendTo(b)
 }
 
 // decodeFrame decodes the fields behind the sequence.
-func decodeFrame(typ byte, b []byte) (f Frame, err error) {
-	err = f.decode(typ, b, new(message.Decoder))
-	return f, err
-}
+func decodeFrame(typ byte, b []byte) (Frame, error) { return new(frameDecoder).decode(typ, b) }
 
 func reader(b []byte, limit int) *frameReader {
 	return newFrameReader(bytesConn{Reader: bytes.NewReader(b)}, limit, time.Second, &metrics.Counter{})
@@ -54,8 +52,8 @@ func TestFrameRoundTrip(t *testing.T) {
 	for _, want := range []struct {
 		typ byte
 		n   uint64
-		f   *Frame
-	}{{typeDirect, 5, &d}, {typePublish, 1 << 40, &p}, {typeAck, 9, nil}} {
+		f   Frame
+	}{{typeDirect, 5, d}, {typePublish, 1 << 40, p}, {typeAck, 9, nil}} {
 		typ, b, err := r.next()
 		if err != nil || typ != want.typ {
 			t.Fatalf("type %d, %v", typ, err)
@@ -68,7 +66,7 @@ func TestFrameRoundTrip(t *testing.T) {
 			continue
 		}
 		f, err := decodeFrame(typ, fs.b)
-		if d := cmp.Diff(*want.f, f, cmpopts.IgnoreUnexported(message.Message{})); d != "" || err != nil {
+		if d := cmp.Diff(want.f, f, cmpopts.IgnoreUnexported(message.Message{})); d != "" || err != nil {
 			t.Errorf("%v %s", err, d)
 		}
 	}
@@ -98,10 +96,11 @@ func TestSizeIsAnUpperBound(t *testing.T) {
 	}
 	f := direct("x")
 	f.Message = m
-	if got, bound := len(appendFrame(nil, 1<<63, f)), frameSizeBound(&f); got > bound {
+	if got, bound := len(appendFrame(nil, 1<<63, f)), f.toQueued().size; got > bound {
 		t.Errorf("direct of %d bytes, bound %d", got, bound)
 	}
-	if got, bound := len(appendFrame(nil, 1<<63, Frame{Kind: FramePublish, Applied: 1 << 63, Message: m})), frameSizeBound(&Frame{Message: m}); got > bound {
+	p := &Publish{Applied: 1 << 63, Message: m, Addressed: true, Recipients: slices.Repeat([]Recipient{{"c", 1 << 63}}, 100)}
+	if got, bound := len(appendFrame(nil, 1<<63, p)), p.toQueued().size; got > bound {
 		t.Errorf("publish of %d bytes, bound %d", got, bound)
 	}
 }
@@ -201,19 +200,27 @@ func BenchmarkLink(b *testing.B) {
 
 type receiverFunc func(Identity, Frame, func(Code))
 
-func (fn receiverFunc) Receive(from Identity, f Frame, done func(Code)) { fn(from, f, done) }
+func (fn receiverFunc) Receive(_ context.Context, from Identity, f Frame, done func(Code)) {
+	fn(from, f, done)
+}
 
-// The type of a repeated publish survives the spool.
-func TestRepeatedFrame(t *testing.T) {
-	for typ, want := range map[byte]bool{typePublish: false, typeRepeat: true} {
-		f, err := DecodeSpooled(Spooled{Seq: 1, Frame: encodeSpoolRecord(queuedFrame{frameType: typ, applied: 7, msg: publish("m", 2).Message})})
-		if err != nil || f.Repeated != want || f.Applied != 7 {
-			t.Errorf("type %d: %+v, %v", typ, f, err)
-		}
+// Each kind of frame keeps its type and its fields, on a link and in a spool.
+func TestEveryKindOfFrame(t *testing.T) {
+	repeated, addressed, nobody, again := publish("r", 2), publish("a", 1), publish("n", 1), direct("d")
+	repeated.Repeated, again.Repeated, nobody.Addressed = true, true, true
+	addressed.Addressed, addressed.Repeated, addressed.Recipients = true, true, []Recipient{{"a", 1 << 62}, {"b", 0}}
+	for _, f := range []Frame{
+		publish("p", 0), repeated, addressed, nobody, again, &Mark{Index: 9}, &Notes{Data: []byte{1}}, &RetainedQuery{},
+		&GroupQuery{ID: message.ID{Sequence: 3}, Mountpoint: "m", Topic: "t", Group: "g", Filter: "#", Redispatched: true},
+	} {
+		sameFrame(t, f, appendFrame(nil, 1, f))
 	}
-	d := direct("m")
-	d.Repeated = true
-	if f, err := DecodeSpooled(Spooled{Seq: 1, Frame: encodeSpoolRecord(newQueuedFrame(&d, nil))}); err != nil || !f.Repeated {
-		t.Errorf("for one session: %+v, %v", f, err)
+	records := [][]byte{EncodeSpooled(repeated), EncodeSpooled(addressed), EncodeSpooled(again), EncodeSpooled(&Mark{Index: 9})}
+	addressed.Spooled, again.Spooled = true, true
+	for i, want := range []Frame{repeated, addressed, again, &Mark{Index: 9}} {
+		got, err := DecodeSpooled(Spooled{Seq: 1, Frame: records[i]})
+		if d := cmp.Diff(want, got, cmpopts.IgnoreUnexported(message.Message{})); d != "" || err != nil {
+			t.Errorf("%v %s", err, d)
+		}
 	}
 }

@@ -181,7 +181,7 @@ func (c *cleanTable) removeSubscription(s session.Subject, filter string) (exist
 			return c.r.cfg.Routes.LeaveShared(ctx, s.ID, filter, meta.Options{WithoutQuorum: s.AllowNetsplit})
 		})
 	}
-	c.r.tables.deleteSubscription(s.ID, filter)
+	c.r.tables.getOrCreate(s.ID.Mountpoint).clean.Delete(filter, s.ID)
 	c.r.version.changeEdition()
 	key := routeKey{s.ID.Mountpoint, filter}
 	c.routes[key].subscribers--

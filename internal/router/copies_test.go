@@ -1,6 +1,7 @@
 package router
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -24,9 +25,9 @@ type neighbours struct {
 func newNeighbours(t *testing.T) *neighbours {
 	n := &neighbours{one: newWorld(t, nil)}
 	n.restartSecond(t)
-	n.one.links.answer = func(_ message.NodeID, f peer.Frame) (peer.Code, error) {
+	n.one.links.answer = func(_ message.NodeID, f sentFrame) (peer.Code, error) {
 		code := n.deliverFrame(self, n.two, f)
-		if n.cut && f.Kind == peer.FrameDirect {
+		if n.cut && f.Message != nil {
 			return 0, peer.ErrUnknownOutcome
 		}
 		return code, nil
@@ -38,11 +39,11 @@ func newNeighbours(t *testing.T) *neighbours {
 // restartSecond replaces the second node by a new process.
 func (n *neighbours) restartSecond(t *testing.T) {
 	n.two = newWorld(t, func(c *testConfig) { c.Self = other })
-	n.two.links.answer = func(_ message.NodeID, f peer.Frame) (peer.Code, error) { return n.deliverFrame(other, n.one, f), nil }
+	n.two.links.answer = func(_ message.NodeID, f sentFrame) (peer.Code, error) { return n.deliverFrame(other, n.one, f), nil }
 }
 
-func (n *neighbours) deliverFrame(from message.NodeID, to *world, f peer.Frame) (code peer.Code) {
-	to.Receive(peer.Identity{Node: from}, f, func(c peer.Code) { code = c })
+func (n *neighbours) deliverFrame(from message.NodeID, to *world, f sentFrame) (code peer.Code) {
+	to.Receive(context.Background(), peer.Identity{Node: from}, f.frame, func(c peer.Code) { code = c })
 	return code
 }
 
@@ -94,7 +95,7 @@ func TestNoCopyOfWhatFollowsItsSession(t *testing.T) {
 			n.two.meta.sessions[clientID("there")] = &state.Session{ID: clientID("there"), Durable: true, Owner: third, Since: since}
 			n.two.queues.deliver = func(message.SessionID, queue.Delivery) error { return queue.ErrNoSession }
 			passed, back := 0, n.two.links.answer
-			n.two.links.answer = func(to message.NodeID, f peer.Frame) (peer.Code, error) {
+			n.two.links.answer = func(to message.NodeID, f sentFrame) (peer.Code, error) {
 				if to == third {
 					passed++
 					return peer.CodeAccepted, nil
@@ -213,7 +214,7 @@ func TestCopiesEndWithTheirNode(t *testing.T) {
 		allowed := make([]bool, 3)
 		got[0].Copy.Ask(func(ok bool) { allowed[0] = ok })
 		synctest.Wait()
-		n.two.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return 0, peer.ErrUnknownNode }
+		n.two.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return 0, peer.ErrUnknownNode }
 		got[1].Copy.Ask(func(ok bool) { allowed[1] = ok })
 		synctest.Wait()
 		if !allowed[0] || allowed[1] {
@@ -282,8 +283,8 @@ func TestCopiesOfANodeThatStartsAnew(t *testing.T) {
 				n.one.onMembersReset([]*state.Member{{ID: other, Up: true, Incarnation: 2}})
 			} else {
 				answer, lost := n.one.links.answer, false
-				n.one.links.answer = func(to message.NodeID, f peer.Frame) (peer.Code, error) {
-					if f.IsNotes() && !lost {
+				n.one.links.answer = func(to message.NodeID, f sentFrame) (peer.Code, error) {
+					if f.isNotes() && !lost {
 						lost = true
 						return 0, peer.ErrUnknownOutcome
 					}

@@ -135,7 +135,7 @@ func newLinkedRouters(b *testing.B, queues Queues) map[message.NodeID]*Router {
 			client := clientID(fmt.Sprint(i))
 			store.sessions[client] = &state.Session{ID: client, Owner: id}
 		}
-		r := New(Config{Self: id, Queues: queues, Links: p, Metadata: store, Subscriptions: store, Routes: store, Retained: store, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler), Settings: func() *Settings { return &Settings{EnqueueTimeout: time.Second} }})
+		r := New(Config{Self: id, Queues: queues, Links: p, Metadata: store, Subscriptions: store, Routes: store, Retained: store, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler), Settings: func() *Settings { return &Settings{} }})
 		store.observer = r
 		r.Quorum(true)
 		p.SetReceiver(r)

@@ -32,10 +32,10 @@ func TestSubscriptionsDuringResetStay(t *testing.T) {
 		})
 		wg.Wait()
 		tb := w.tables.lookup("")
-		if _, ok := tb.sessions.Get(in, clientID("a")); !ok {
+		if _, ok := tb.clean.Get(in, clientID("a")); !ok {
 			t.Fatal("a subscription made during the change of views is lost")
 		}
-		if _, ok := tb.sessions.Get(out, clientID("a")); ok {
+		if _, ok := tb.clean.Get(out, clientID("a")); ok {
 			t.Fatal("a subscription removed during the change of views is still there")
 		}
 	}

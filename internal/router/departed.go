@@ -7,24 +7,11 @@ import (
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/latch"
-	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta/state"
 	"github.com/mqadmin/mqadmin/internal/peer"
 	"github.com/mqadmin/mqadmin/internal/queue"
 )
-
-// followSession delivers m to a session that moved to another node after m was matched. A message
-// for a session that has ended, or has unsubscribed, is not needed any more.
-func (r *Router) followSession(id message.SessionID, m *message.Message, p *pending) {
-	s, ok := r.cfg.Metadata.Session(id)
-	if !ok || !s.Durable {
-		r.recordLoss(loss.SessionEnded, id, m)
-		p.finishDestination(nil)
-		return
-	}
-	r.sendToOwners(m, r.matchSession(s, m), p.finishDestination)
-}
 
 // sendViaFormerOwners handles a QoS 2 message that its publisher sent again, because a former owner
 // may have a record that the session received it. The message passes through all former owners that
@@ -38,8 +25,8 @@ func (r *Router) sendViaFormerOwners(id message.SessionID, d queue.Delivery, don
 	if !ok {
 		return false
 	}
-	to, f := s.Owner, peer.Frame{
-		Kind: peer.FrameDirect, Applied: s.Since, Repeated: true, Message: d.Message, Session: id, QoS: d.QoS, SubscriptionIDs: d.SubscriptionIDs,
+	to, f := s.Owner, &peer.Direct{
+		Applied: s.Since, Repeated: true, Message: d.Message, Session: id, QoS: d.QoS, SubscriptionIDs: d.SubscriptionIDs,
 	}
 	if s.Owner == r.cfg.Self {
 		former := listFormerOwners(s)
@@ -78,7 +65,7 @@ func listFormerOwners(s *state.Session) (nodes []message.NodeID) {
 
 // nextFormerOwner returns the former owner that has to check a QoS 2 message after this node. It
 // returns false if this node is the last one or has a record of the delivery.
-func (r *Router) nextFormerOwner(s *state.Session, f *peer.Frame) (message.NodeID, bool) {
+func (r *Router) nextFormerOwner(s *state.Session, f *peer.Direct) (message.NodeID, bool) {
 	if f.Group != "" || f.QoS < 2 || f.Message.QoS < 2 {
 		return 0, false
 	}
@@ -151,7 +138,7 @@ func (r *Router) SendMark(ctx context.Context, to message.NodeID, index uint64) 
 		return err
 	}
 	sent := make(chan error, 1)
-	r.cfg.Links.Send(to, peer.Mark(index), func(_ peer.Code, err error) { sent <- err })
+	r.cfg.Links.Send(to, &peer.Mark{Index: index}, func(_ peer.Code, err error) { sent <- err })
 	select {
 	case err := <-sent:
 		if err != nil {

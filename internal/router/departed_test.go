@@ -25,7 +25,7 @@ func (w *world) changeSession(index uint64, s state.Session) {
 		w.meta.subs[id] = []message.Subscription{{Filter: "t", QoS: 1}}
 	}
 	w.meta.mu.Unlock()
-	w.Apply(index, []state.Event{state.SessionChanged{Old: old, New: &s}})
+	w.Apply(index, []state.Event{state.SessionChanged{Old: old, New: &s}, state.SubscriptionsChanged{Session: id, Added: w.meta.Subscriptions(id)}})
 }
 
 // receiveFrame receives a message that another node matched at index. It returns the number of
@@ -37,7 +37,7 @@ func (w *world) receiveFrame(t *testing.T, index uint64) (here, on int) {
 	w.queues.mu.Unlock()
 	w.links.sent = nil
 	code := peer.Code(99)
-	w.Receive(peer.Identity{Node: other}, peer.Frame{Kind: peer.FramePublish, Applied: index, Message: &message.Message{Topic: "t", QoS: 1}}, func(c peer.Code) { code = c })
+	w.Receive(context.Background(), peer.Identity{Node: other}, &peer.Publish{Applied: index, Message: &message.Message{Topic: "t", QoS: 1}}, func(c peer.Code) { code = c })
 	if code != peer.CodeAccepted {
 		t.Errorf("frame of index %d: %v", index, code)
 	}
@@ -130,14 +130,14 @@ func TestMessageFollowsItsSession(t *testing.T) {
 		t.Fatalf("sent %+v", w.links.sent)
 	}
 	w.changeSession(10, state.Session{Owner: self, Since: 10})
-	w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return 0, peer.ErrLinkDown }
-	if r := w.publish(t, &message.Message{Topic: "t", QoS: 1}); !errors.Is(r.Err, peer.ErrLinkDown) {
+	w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return 0, peer.ErrLinkDown }
+	if r := w.publish(t, &message.Message{Topic: "t", QoS: 1}); !errors.Is(r.Err, errNotStored) {
 		t.Errorf("acknowledged though nobody has it: %+v", r)
 	}
 	// A direct frame is forwarded as well.
 	w.links.answer, w.links.sent = nil, nil
 	var code peer.Code
-	w.Receive(peer.Identity{Node: 3}, peer.Frame{Kind: peer.FrameDirect, Session: clientID("d"), Group: "g", Message: &message.Message{Topic: "t", QoS: 1}}, func(c peer.Code) { code = c })
+	w.Receive(context.Background(), peer.Identity{Node: 3}, &peer.Direct{Session: clientID("d"), Group: "g", Message: &message.Message{Topic: "t", QoS: 1}}, func(c peer.Code) { code = c })
 	if code != peer.CodeAccepted || len(w.links.sent) != 1 || w.links.sent[0].Group != "g" {
 		t.Errorf("%v, sent %+v", code, w.links.sent)
 	}
@@ -154,7 +154,7 @@ func TestRetainFlagFollowsASession(t *testing.T) {
 	for _, rap := range []bool{false, true} {
 		w := newWorld(t, nil)
 		w.meta.subs[clientID("d")] = []message.Subscription{{Filter: "t", QoS: 1, RetainAsPublished: rap}}
-		w.Receive(peer.Identity{Node: 3}, peer.Frame{Kind: peer.FrameDirect, Session: clientID("d"), QoS: 1, Message: &message.Message{Topic: "t", QoS: 1, Retain: true}}, func(peer.Code) {})
+		w.Receive(context.Background(), peer.Identity{Node: 3}, &peer.Direct{Session: clientID("d"), QoS: 1, Message: &message.Message{Topic: "t", QoS: 1, Retain: true}}, func(peer.Code) {})
 		if got := w.queues.got["d"]; len(got) != 1 || got[0].Retain != rap {
 			t.Errorf("as published %v: delivered %+v", rap, got)
 		}
@@ -167,7 +167,7 @@ func TestMark(t *testing.T) {
 	waited := make(chan error, 1)
 	go func() { waited <- w.AwaitMark(t.Context(), other, 7) }()
 	for _, index := range []uint64{5, 7, 6} {
-		w.Receive(peer.Identity{Node: other}, peer.Mark(index), func(peer.Code) {})
+		w.Receive(context.Background(), peer.Identity{Node: other}, &peer.Mark{Index: index}, func(peer.Code) {})
 	}
 	if err := <-waited; err != nil || w.LastMark(other) != 7 {
 		t.Errorf("%v, passed %d", err, w.LastMark(other))

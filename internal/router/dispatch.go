@@ -227,7 +227,7 @@ func (d *dispatch) tryCurrent(w *netio.Round) {
 	default:
 		d.router.counters.matchesRemote.Inc()
 		d.pending.elsewhere.Store(true)
-		d.router.cfg.Links.Send(to, f, d.onRemoteAnswer)
+		d.router.cfg.Links.Send(to, &f, d.onRemoteAnswer)
 	}
 }
 
@@ -255,10 +255,10 @@ func (d *dispatch) finishRefused() {
 }
 
 // newFrame returns the frame that carries the message to the current member.
-func (d *dispatch) newFrame() peer.Frame {
+func (d *dispatch) newFrame() peer.Direct {
 	m, isOnline := d.current, d.pass == passOnline
-	return peer.Frame{
-		Kind: peer.FrameDirect, Applied: d.router.cfg.Metadata.Applied(), Message: d.message, Session: m.session,
+	return peer.Direct{
+		Applied: d.router.cfg.Metadata.Applied(), Message: d.message, Session: m.session,
 		QoS: m.sub.qos, SubscriptionIDs: m.ids, Group: d.key.name, Filter: d.key.filter,
 		RefuseIfOffline: isOnline, Clean: isOnline && !m.durable, Spooled: !isOnline && d.mode.isResumed(),
 	}

@@ -45,8 +45,8 @@ func (r *Router) EachRoute(routesFrom func(mountpoint, filter string, fn func(st
 		if rt.Node != 0 {
 			current.addNode(rt.Node)
 		} else if t := r.tables.lookup(rt.Mountpoint); t != nil {
-			t.sessions.Of(rt.Filter, func(_ message.SessionID, sub subOptions) {
-				if s := sub.session(); s != nil && s.Large {
+			t.durable.Of(rt.Filter, func(_ message.SessionID, sub subOptions) {
+				if s := sub.session(); s.Large {
 					current.addNode(s.Owner)
 				}
 			})

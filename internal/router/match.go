@@ -3,17 +3,39 @@ package router
 import (
 	"hash/maphash"
 	"slices"
+	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/meta/state"
 	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/peer"
 	"github.com/mqadmin/mqadmin/internal/queue"
 )
 
-// matchKey says for which sessions a message is matched. isFrame: another node matched it at index.
+// matchKey says for which sessions a message is matched.
 type matchKey struct {
-	index   uint64
-	isFrame bool
+	purpose matchPurpose
+	index   uint64 // for forOwnersAt
 }
+
+// matchPurpose selects the destinations of a match. All include the clean sessions of this node.
+type matchPurpose byte
+
+const (
+	// forAll: a message of a client goes to the sessions that this node owns, to other nodes, and to shared groups.
+	forAll matchPurpose = iota
+	// forAllAddressed is forAll with the recipients on each other node.
+	forAllAddressed
+	// forCleanSessions: a frame has no recipients.
+	forCleanSessions
+	// forRecipients: a frame has recipients, which are among the sessions of which this node is the owner or a source.
+	forRecipients
+	// forOwnersAt: a frame that is not addressed is for the sessions that this node owned at its index.
+	forOwnersAt
+)
+
+// isFrame reports whether the message comes from another node.
+func (k matchKey) isFrame() bool { return k.purpose >= forCleanSessions }
 
 // matchInput has all values on which the result of a match depends.
 type matchInput struct {
@@ -41,24 +63,60 @@ func (r *Router) match(s *scratch, m *message.Message, key matchKey) {
 	s.separate = r.cfg.SeparateOverlapping
 	if t := r.tables.lookup(m.Mountpoint); t != nil {
 		r.collectSessions(s, t, m, key)
-		if !key.isFrame {
+		if !key.isFrame() {
 			r.collectRemote(s, t, m)
 		}
+	}
+	if key.purpose == forRecipients {
+		sortHits(s.hits)
+	}
+	for i := range s.nodes {
+		s.nodes[i].recipients = sortRecipients(s.nodes[i].recipients)
 	}
 	s.input = matchInput{m.Topic, m.Publisher, m.Mountpoint, key, edition}
 }
 
-// collectSessions collects the sessions of this node. A message that another node matched at an index is
-// for the sessions that were here at that index, whether they have moved since or not.
+// collectSessions collects the sessions of this node, and the other nodes that own matching durable sessions.
 func (r *Router) collectSessions(s *scratch, t *table, m *message.Message, key matchKey) {
-	t.sessions.Match(m.Topic, func(id message.SessionID, sub subOptions) {
+	t.clean.Match(m.Topic, func(id message.SessionID, sub subOptions) { s.addUnlessOwn(m, id, sub) })
+	if key.purpose == forCleanSessions || t.durable.Len() == 0 {
+		return
+	}
+	t.durable.Match(m.Topic, func(id message.SessionID, sub subOptions) {
 		switch session := sub.session(); {
-		case session == nil, key.isFrame && isOwnerAt(r.cfg.Self, session, key.index), !key.isFrame && session.Owner == r.cfg.Self:
+		case r.isDeliveredHere(session, key):
 			s.addUnlessOwn(m, id, sub)
-		case !key.isFrame && session.Large: // no route names its node
+		case key.isFrame() || s.isOwn(m, id, sub):
+		case key.purpose == forAllAddressed:
+			to := s.addNode(session.Owner)
+			to.recipients = append(to.recipients, recipientOf(session))
+		default:
 			s.addNode(session.Owner)
 		}
 	})
+}
+
+// isDeliveredHere reports whether a match includes the queue of a durable session on this node.
+func (r *Router) isDeliveredHere(s *state.Session, key matchKey) bool {
+	switch key.purpose {
+	case forRecipients:
+		return s.Owner == r.cfg.Self || s.HasSource(r.cfg.Self)
+	case forOwnersAt:
+		return isOwnerAt(r.cfg.Self, s, key.index)
+	default:
+		return s.Owner == r.cfg.Self
+	}
+}
+
+// sortHits orders hits by client id, as the recipients of a frame are.
+func sortHits(hits []hit) {
+	slices.SortStableFunc(hits, func(a, b hit) int { return strings.Compare(a.id.ClientID, b.id.ClientID) })
+}
+
+// sortRecipients orders recipients by client id, and keeps one of each session.
+func sortRecipients(list []peer.Recipient) []peer.Recipient {
+	slices.SortFunc(list, func(a, b peer.Recipient) int { return strings.Compare(a.ClientID, b.ClientID) })
+	return slices.CompactFunc(list, func(a, b peer.Recipient) bool { return a.ClientID == b.ClientID })
 }
 
 // collectRemote collects other nodes and shared groups.
@@ -87,12 +145,18 @@ type hit struct {
 	place queue.Place
 }
 
+// remoteNode is another node that gets a frame. The frames share recipients, so each match allocates its own.
+type remoteNode struct {
+	id         message.NodeID
+	recipients []peer.Recipient
+}
+
 // recentMatches are the last results of matches, for one goroutine at a time. A link has the messages
 // of many publishers in turns, and so has a core that runs their readers.
 type recentMatches struct {
 	byTopic [recentTopics]scratch
 	edition uint64 // of the tables for which there are results
-	// large is the only result with more than largeMatch hits that is kept, as it has much memory.
+	// large is the only result with more than largeMatch hits and recipients that is kept, as it has much memory.
 	large *scratch
 	// delivery is the memory for each delivery of the goroutine.
 	delivery queue.Delivery
@@ -121,7 +185,11 @@ func (m *recentMatches) find(topic string, edition uint64) *scratch {
 
 // limitMemory is called after each match, whose result is s.
 func (m *recentMatches) limitMemory(s *scratch) {
-	if len(s.hits) <= largeMatch || m.large == s {
+	size := len(s.hits)
+	for i := range s.nodes {
+		size += len(s.nodes[i].recipients)
+	}
+	if size <= largeMatch || m.large == s {
 		return
 	}
 	if m.large != nil {
@@ -134,7 +202,7 @@ func (m *recentMatches) limitMemory(s *scratch) {
 type scratch struct {
 	hits   []hit
 	hitOf  map[message.SessionID]int // index into hits, used from linearMerge hits on
-	nodes  []message.NodeID
+	nodes  []remoteNode
 	groups []*group
 	input  matchInput // for which hits, nodes and groups were collected
 	// hasNoLocal: the result depends on the publisher.
@@ -155,18 +223,28 @@ func (s *scratch) isResultOf(m *message.Message, key matchKey, edition uint64) b
 		(!s.hasNoLocal || in.publisher == m.Publisher)
 }
 
-// addUnlessOwn adds a hit, unless the session published m itself and has set No Local.
-func (s *scratch) addUnlessOwn(m *message.Message, id message.SessionID, sub subOptions) {
+// isOwn reports whether the session published m itself and has set No Local.
+func (s *scratch) isOwn(m *message.Message, id message.SessionID, sub subOptions) bool {
 	s.hasNoLocal = s.hasNoLocal || sub.noLocal
-	if !sub.noLocal || id.ClientID != m.Publisher {
+	return sub.noLocal && id.ClientID == m.Publisher
+}
+
+// addUnlessOwn adds a hit, unless isOwn.
+func (s *scratch) addUnlessOwn(m *message.Message, id message.SessionID, sub subOptions) {
+	if !s.isOwn(m, id, sub) {
 		s.addHit(id, sub)
 	}
 }
 
-func (s *scratch) addNode(node message.NodeID) {
-	if !slices.Contains(s.nodes, node) {
-		s.nodes = append(s.nodes, node)
+// addNode returns the entry of a node, which it adds if there is none.
+func (s *scratch) addNode(node message.NodeID) *remoteNode {
+	for i := range s.nodes {
+		if s.nodes[i].id == node {
+			return &s.nodes[i]
+		}
 	}
+	s.nodes = append(s.nodes, remoteNode{id: node})
+	return &s.nodes[len(s.nodes)-1]
 }
 
 func (s *scratch) addHit(id message.SessionID, sub subOptions) {
@@ -216,6 +294,7 @@ func (s *scratch) findHit(id message.SessionID) *hit {
 func (s *scratch) reset() {
 	clear(s.hits)
 	clear(s.hitOf)
+	clear(s.nodes)
 	clear(s.groups)
 	s.hits, s.nodes, s.groups = s.hits[:0], s.nodes[:0], s.groups[:0]
 	s.input, s.hasNoLocal = matchInput{}, false

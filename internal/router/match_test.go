@@ -1,6 +1,7 @@
 package router
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
@@ -17,8 +18,8 @@ func TestFramesAlike(t *testing.T) {
 	frame := func(topic, publisher string) string {
 		t.Helper()
 		w.queues.got = map[string][]queue.Delivery{}
-		f := peer.Frame{Kind: peer.FramePublish, Applied: w.meta.Applied(), Message: &message.Message{Topic: topic, Publisher: publisher}}
-		w.Receive(peer.Identity{Node: other}, f, func(c peer.Code) {
+		f := &peer.Publish{Applied: w.meta.Applied(), Message: &message.Message{Topic: topic, Publisher: publisher}}
+		w.Receive(context.Background(), peer.Identity{Node: other}, f, func(c peer.Code) {
 			if c != peer.CodeAccepted {
 				t.Error(c)
 			}

@@ -53,13 +53,13 @@ func (r *Router) sendWaitingNotes(node message.NodeID) {
 	}
 	r.notes.mu.Unlock()
 	if len(batch) > 0 {
-		r.sendNoteFrame(node, peer.Notes(copies.AppendNotes(nil, batch)))
+		r.sendNoteFrame(node, &peer.Notes{Data: copies.AppendNotes(nil, batch)})
 	}
 }
 
 // sendNoteFrame sends a frame until the node has it. If the node has restarted, its new process ignores
 // the notes that do not concern it.
-func (r *Router) sendNoteFrame(node message.NodeID, f peer.Frame) {
+func (r *Router) sendNoteFrame(node message.NodeID, f *peer.Notes) {
 	r.cfg.Links.Send(node, f, func(_ peer.Code, err error) {
 		if errors.Is(err, peer.ErrBufferFull) || errors.Is(err, peer.ErrUnknownOutcome) {
 			time.AfterFunc(notesRetry, func() { r.startTask(func() { r.sendNoteFrame(node, f) }) })

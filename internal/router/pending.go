@@ -24,6 +24,8 @@ type pending struct {
 	// reply replaces done for a frame of the node named from.
 	reply func(peer.Code)
 	from  string
+	// mustStore: the publisher may have its acknowledgement, so a failed delivery to a durable session is repeated.
+	mustStore bool
 	// router and onDeliveredFunc are set only in the Router's pool. onDeliveredFunc is the method
 	// value onDelivered, allocated once.
 	router          *Router
@@ -38,9 +40,16 @@ func (r *Router) newPending() *pending {
 	return p
 }
 
+// newJoin returns a pending that calls done when all its destinations have answered. The caller is the first.
+func newJoin(done func(error)) *pending {
+	p := &pending{done: func(res session.PublishResult) { done(res.Err) }}
+	p.init()
+	return p
+}
+
 func (p *pending) init() {
 	p.waiting.Store(1)
-	p.matched = 0
+	p.matched, p.mustStore = 0, false
 	if p.elsewhere.Load() { // Store takes longer
 		p.elsewhere.Store(false)
 	}

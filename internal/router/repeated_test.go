@@ -1,6 +1,7 @@
 package router
 
 import (
+	"context"
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/message"
@@ -17,13 +18,13 @@ func TestRepeatedMessageGoesToTheFormerOwner(t *testing.T) {
 	receive := func(repeated bool) (here, there int) {
 		w.queues.got, w.links.sent = map[string][]queue.Delivery{}, nil
 		code := peer.Code(99)
-		f := peer.Frame{Kind: peer.FramePublish, Applied: 20, Repeated: repeated, Message: &message.Message{Topic: "t", QoS: 2}}
-		w.Receive(peer.Identity{Node: 7}, f, func(c peer.Code) { code = c })
+		f := &peer.Publish{Applied: 20, Repeated: repeated, Message: &message.Message{Topic: "t", QoS: 2}}
+		w.Receive(context.Background(), peer.Identity{Node: 7}, f, func(c peer.Code) { code = c })
 		if code != peer.CodeAccepted {
 			t.Errorf("answered %v", code)
 		}
 		for _, f := range w.links.sent {
-			if f.Session != clientID("d") || f.Kind != peer.FrameDirect {
+			if f.Session != clientID("d") {
 				t.Errorf("sent %+v", f)
 			}
 		}
@@ -58,16 +59,16 @@ func TestRepeatedMessageAsksAllFormerOwners(t *testing.T) {
 		here    int
 		to      message.NodeID // 0: no node
 	}{
-		{"the owner", state.Session{Owner: self, Sources: sourcesAt(last, first, self, last)}, false, peer.Frame{Kind: peer.FramePublish, Applied: 20, Repeated: true}, 0, first},
-		{"an owner that knows it", state.Session{Owner: self, Sources: sourcesAt(first, self, last)}, true, peer.Frame{Kind: peer.FramePublish, Applied: 20, Repeated: true}, 0, 0},
-		{"a former owner", state.Session{Owner: other, Sources: sourcesAt(first, self, last)}, false, peer.Frame{Kind: peer.FrameDirect, Applied: 19, Session: clientID("d"), QoS: 2}, 0, last},
-		{"a former owner that knows it", state.Session{Owner: other, Sources: sourcesAt(first, self, last)}, true, peer.Frame{Kind: peer.FrameDirect, Applied: 19, Session: clientID("d"), QoS: 2}, 1, 0},
-		{"a former owner that the message was matched for", state.Session{Owner: other, Sources: sourcesAt(self, last)}, false, peer.Frame{Kind: peer.FramePublish, Applied: 0, Repeated: true}, 0, other},
-		{"one that knows it", state.Session{Owner: other, Sources: sourcesAt(self, last)}, true, peer.Frame{Kind: peer.FramePublish, Applied: 0, Repeated: true}, 0, 0},
-		{"the owner, told by that", state.Session{Owner: self, Sources: sourcesAt(first, self, last)}, false, peer.Frame{Kind: peer.FrameDirect, Applied: 20, Session: clientID("d"), QoS: 2, Repeated: true}, 0, first},
-		{"the owner, without others", state.Session{Owner: self}, false, peer.Frame{Kind: peer.FrameDirect, Applied: 20, Session: clientID("d"), QoS: 2, Repeated: true}, 1, 0},
-		{"an owner that has lost the session since", state.Session{Owner: other, Sources: sourcesAt(first, self)}, false, peer.Frame{Kind: peer.FrameDirect, Applied: 15, Session: clientID("d"), QoS: 2, Repeated: true}, 0, other},
-		{"the last", state.Session{Owner: other, Sources: sourcesAt(first, last, self)}, false, peer.Frame{Kind: peer.FrameDirect, Applied: 19, Session: clientID("d"), QoS: 2}, 1, 0},
+		{"the owner", state.Session{Owner: self, Sources: sourcesAt(last, first, self, last)}, false, &peer.Publish{Applied: 20, Repeated: true}, 0, first},
+		{"an owner that knows it", state.Session{Owner: self, Sources: sourcesAt(first, self, last)}, true, &peer.Publish{Applied: 20, Repeated: true}, 0, 0},
+		{"a former owner", state.Session{Owner: other, Sources: sourcesAt(first, self, last)}, false, &peer.Direct{Applied: 19, Session: clientID("d"), QoS: 2}, 0, last},
+		{"a former owner that knows it", state.Session{Owner: other, Sources: sourcesAt(first, self, last)}, true, &peer.Direct{Applied: 19, Session: clientID("d"), QoS: 2}, 1, 0},
+		{"a former owner that the message was matched for", state.Session{Owner: other, Sources: sourcesAt(self, last)}, false, &peer.Publish{Applied: 0, Repeated: true}, 0, other},
+		{"one that knows it", state.Session{Owner: other, Sources: sourcesAt(self, last)}, true, &peer.Publish{Applied: 0, Repeated: true}, 0, 0},
+		{"the owner, told by that", state.Session{Owner: self, Sources: sourcesAt(first, self, last)}, false, &peer.Direct{Applied: 20, Session: clientID("d"), QoS: 2, Repeated: true}, 0, first},
+		{"the owner, without others", state.Session{Owner: self}, false, &peer.Direct{Applied: 20, Session: clientID("d"), QoS: 2, Repeated: true}, 1, 0},
+		{"an owner that has lost the session since", state.Session{Owner: other, Sources: sourcesAt(first, self)}, false, &peer.Direct{Applied: 15, Session: clientID("d"), QoS: 2, Repeated: true}, 0, other},
+		{"the last", state.Session{Owner: other, Sources: sourcesAt(first, last, self)}, false, &peer.Direct{Applied: 19, Session: clientID("d"), QoS: 2}, 1, 0},
 	} {
 		w := newWorld(t, nil)
 		w.meta.subs[clientID("d")] = []message.Subscription{{Filter: "t", QoS: 2}}
@@ -75,13 +76,18 @@ func TestRepeatedMessageAsksAllFormerOwners(t *testing.T) {
 		w.changeSession(20, c.session)
 		w.queues.has = map[message.ID]bool{m.ID: c.knows}
 		var to message.NodeID
-		w.links.answer = func(n message.NodeID, _ peer.Frame) (peer.Code, error) {
+		w.links.answer = func(n message.NodeID, _ sentFrame) (peer.Code, error) {
 			to = n
 			return peer.CodeAccepted, nil
 		}
 		code := peer.Code(99)
-		c.frame.Message = m
-		w.Receive(peer.Identity{Node: 7}, c.frame, func(got peer.Code) { code = got })
+		switch f := c.frame.(type) {
+		case *peer.Publish:
+			f.Message = m
+		case *peer.Direct:
+			f.Message = m
+		}
+		w.Receive(context.Background(), peer.Identity{Node: 7}, c.frame, func(got peer.Code) { code = got })
 		if here := len(w.queues.got["d"]); here != c.here || to != c.to || code != peer.CodeAccepted {
 			t.Errorf("%s: %d to the queue here, sent to %v, answered %v", c.what, here, to, code)
 		}
@@ -95,10 +101,10 @@ func TestRepeatedMessageThatNobodyTakes(t *testing.T) {
 	w.meta.subs[clientID("d")] = []message.Subscription{{Filter: "t", QoS: 2}}
 	w.changeSession(20, state.Session{Owner: other, Since: 20, Sources: sourcesAt(self)})
 	w.queues.deliver = func(message.SessionID, queue.Delivery) error { return queue.ErrNoSession }
-	w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return 0, peer.ErrBufferFull }
+	w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return 0, peer.ErrBufferFull }
 	code := peer.Code(99)
-	f := peer.Frame{Kind: peer.FramePublish, Repeated: true, Message: &message.Message{Topic: "t", QoS: 2}}
-	w.Receive(peer.Identity{Node: 7}, f, func(c peer.Code) { code = c })
+	f := &peer.Publish{Addressed: true, Recipients: []peer.Recipient{{ClientID: "d"}}, Repeated: true, Message: &message.Message{Topic: "t", QoS: 2}}
+	w.Receive(context.Background(), peer.Identity{Node: 7}, f, func(c peer.Code) { code = c })
 	if code != peer.CodeError {
 		t.Errorf("answered %v", code)
 	}

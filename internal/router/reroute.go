@@ -1,114 +1,145 @@
 package router
 
 import (
+	"errors"
+	"slices"
+
 	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta/state"
 	"github.com/mqadmin/mqadmin/internal/peer"
-	"github.com/mqadmin/mqadmin/internal/session"
-	"github.com/mqadmin/mqadmin/internal/topic"
 )
 
-// indexSessions returns tables with the subscriptions of sessions on any node.
-func (r *Router) indexSessions(sessions []*state.Session) *tables {
-	t := &tables{}
-	t.init(r.cfg.Self)
-	for _, s := range sessions {
-		t.addSubscriptions(s, r.cfg.Subscriptions.Subscriptions(s.ID))
-	}
-	return t
-}
+// This file handles spooled frames that their node will not receive.
 
-// matchSessions returns the sessions that receive m, wherever they are.
-func (t *tables) matchSessions(m *message.Message) []hit {
-	var s scratch
-	if tb := t.lookup(m.Mountpoint); tb != nil {
-		tb.sessions.Match(m.Topic, func(id message.SessionID, sub subOptions) { s.addUnlessOwn(m, id, sub) })
-	}
-	return s.hits
-}
-
-// RerouteTo returns a function that delivers frames which were spooled for a node that is gone. A
-// published message goes to the matching sessions among moved, a direct frame to the session that it
-// names. done is called once, when all of them have stored the message and the spool may delete it.
-func (r *Router) RerouteTo(moved []*state.Session) func(f peer.Frame, done func(error)) {
-	index := r.indexSessions(moved)
-	return func(f peer.Frame, done func(error)) {
-		switch {
-		case f.IsMark(): // the removed node needs no mark
-			done(nil)
-		case f.Kind != peer.FrameDirect:
-			r.sendToOwners(f.Message, index.matchSessions(f.Message), done)
-		default:
-			r.receiveDirect(peer.Identity{Node: r.cfg.Self}, f, nil, func(code peer.Code) {
-				if code == peer.CodeError {
-					done(errNotStored)
-					return
-				}
-				done(nil)
-			})
+// Reroute delivers a frame that was spooled for a node which is not a member, to the present owners of its sessions.
+// done gets the part of the frame that has to stay in the spool: nil if there is none, and the frame itself if
+// nothing was delivered. It is not called if this node stops.
+//
+// isForeign reports that the node belonged to another cluster, as it does after the metadata was wiped. A session
+// that is not known may then still arrive, with the node that has it on its disk.
+func (r *Router) Reroute(gone message.NodeID, frame peer.Frame, isForeign bool, done func(rest peer.Frame)) {
+	switch f := frame.(type) {
+	case *peer.Publish:
+		r.reroutePublish(gone, f, isForeign, done)
+	case *peer.Direct:
+		if isForeign && !r.hasSubscriber(f) {
+			done(f)
+			return
 		}
+		r.storeSpooled(peer.Identity{Node: r.cfg.Self}, *f, nil, func(peer.Code) { done(nil) })
+	default: // a mark
+		done(nil)
 	}
 }
 
-// DiscardSpooled deletes spooled messages for an unreachable node that are wanted only by sessions that
-// have ended, and returns their number. sessions must list all sessions that had moved to that node
-// at index, including those that have left it since: they get messages matched earlier from that
-// node. Messages matched after index stay, and so do messages of shared groups, which other members
-// can get.
-func (r *Router) DiscardSpooled(node message.NodeID, index uint64, sessions []*state.Session) (n int) {
-	wanted := r.indexSessions(sessions)
-	r.cfg.Links.OfferSpooled(node, func(f peer.Frame, _ bool, done func(bool)) {
-		keep := f.Applied > index
-		if f.Kind == peer.FrameDirect {
-			_, ok := r.cfg.Metadata.Session(f.Session)
-			keep = ok || f.Group != ""
-		} else if !keep {
-			keep = len(wanted.matchSessions(f.Message)) > 0
-		}
-		if !keep { // one loss, because the number of former receivers is unknown
-			n++
-			r.recordLoss(loss.SessionEnded, f.Session, f.Message)
-		}
-		done(!keep)
-	})
-	return n
+// hasSubscriber reports whether the metadata has a session that wants the message of f.
+func (r *Router) hasSubscriber(f *peer.Direct) bool {
+	if f.Group != "" {
+		return r.findGroup(f.Message.Mountpoint, groupKey{f.Group, f.Filter}) != nil
+	}
+	return len(r.matchSession(f.Session, f.Message)) > 0
 }
 
-// sendToOwners delivers m to sessions on any node. A queue that already has m reports it as delivered.
-func (r *Router) sendToOwners(m *message.Message, hits []hit, done func(error)) {
-	p := &pending{done: func(res session.PublishResult) { done(res.Err) }}
-	p.init()
-	for _, h := range hits {
-		p.addDestination()
-		s := h.sub.session()
-		if s.Owner == r.cfg.Self {
-			d := newDelivery(m, &h.sub, h.ids)
-			d.MayRepeat = true
-			r.cfg.Queues.Deliver(h.id, d, p.onDelivered)
-			continue
+func (r *Router) reroutePublish(gone message.NodeID, f *peer.Publish, isForeign bool, done func(rest peer.Frame)) {
+	recipients := f.Recipients
+	if !f.Addressed {
+		recipients = r.findRecipients(f.Message, func(s *state.Session) bool {
+			// The index means nothing in this cluster. The sessions of this node got the message when it was published.
+			return isForeign && s.Owner != r.cfg.Self || !isForeign && isOwnerAt(gone, s, f.Applied)
+		})
+		if isForeign && len(recipients) == 0 {
+			done(f)
+			return
 		}
-		r.cfg.Links.Send(s.Owner, peer.Frame{
-			Kind: peer.FrameDirect, Applied: max(r.cfg.Metadata.Applied(), s.Since), Message: m, Session: h.id, QoS: h.sub.qos, SubscriptionIDs: h.ids,
-		}, func(code peer.Code, err error) {
-			if err == nil && code == peer.CodeError {
-				err = errNotStored
+	}
+	isFinished := make([]bool, len(recipients))
+	p := newJoin(func(error) {
+		rest := &peer.Publish{Message: f.Message, Applied: f.Applied, Addressed: true, Repeated: f.Repeated}
+		for i, to := range recipients {
+			if !isFinished[i] {
+				rest.Recipients = append(rest.Recipients, to)
 			}
-			p.finishDestination(err)
+		}
+		switch {
+		case len(rest.Recipients) == 0:
+			done(nil)
+		case len(rest.Recipients) == len(recipients) || !r.addresses.Load(): // after a rollback nobody could read rest
+			done(f)
+		default:
+			done(rest)
+		}
+	})
+	for i, to := range recipients {
+		p.addDestination()
+		r.sendToRecipient(to, f.Message, f.Repeated, func(err error) {
+			if errors.Is(err, errUnknownRecipient) && !isForeign {
+				r.recordUnknown(to, f.Message)
+				err = nil
+			}
+			isFinished[i] = err == nil
+			p.finishDestination(nil)
 		})
 	}
 	p.finishDestination(nil)
 }
 
-// matchSession returns one hit if the session receives m, and none otherwise.
-func (r *Router) matchSession(session *state.Session, m *message.Message) []hit {
-	var s scratch
-	reg := &registration{}
-	reg.Store(session)
-	for _, sub := range r.cfg.Subscriptions.Subscriptions(session.ID) {
-		if !isShared(sub.Filter) && topic.Match(sub.Filter, m.Topic) {
-			s.addUnlessOwn(m, session.ID, subOptionsOf(sub, reg))
+// findRecipients returns the durable sessions that subscribe to m and for which is returns true.
+func (r *Router) findRecipients(m *message.Message, is func(*state.Session) bool) (found []peer.Recipient) {
+	r.version.readTables(func() {
+		found = nil
+		if t := r.tables.lookup(m.Mountpoint); t != nil {
+			t.durable.Match(m.Topic, func(_ message.SessionID, sub subOptions) {
+				if s := sub.session(); is(s) {
+					found = append(found, recipientOf(s))
+				}
+			})
 		}
+	})
+	return sortRecipients(found)
+}
+
+// DiscardSpooled deletes the spooled messages for an unreachable node whose sessions have all ended, and returns
+// their number. It looks only at messages that were matched up to index, which this node must have applied. Messages
+// of shared groups stay, because other members can get them.
+func (r *Router) DiscardSpooled(node message.NodeID, index uint64) (n int) {
+	r.cfg.Links.OfferSpooled(node, func(frame peer.Frame, _ bool, done func(bool)) {
+		isDiscarded := false
+		switch f := frame.(type) {
+		case *peer.Publish:
+			isDiscarded = f.Applied <= index && r.discardIfEnded(node, f)
+		case *peer.Direct:
+			if _, ok := r.cfg.Metadata.Session(f.Session); !ok && f.Group == "" {
+				r.recordLoss(loss.SessionEnded, f.Session, f.Message)
+				isDiscarded = true
+			}
+		}
+		if isDiscarded {
+			n++
+		}
+		done(isDiscarded)
+	})
+	return n
+}
+
+// discardIfEnded counts the message of a spooled frame as lost if none of its sessions exists, and reports that.
+func (r *Router) discardIfEnded(node message.NodeID, f *peer.Publish) bool {
+	m := f.Message
+	idOf := func(to peer.Recipient) message.SessionID {
+		return message.SessionID{Mountpoint: m.Mountpoint, ClientID: to.ClientID}
 	}
-	return s.hits
+	isWanted := slices.ContainsFunc(f.Recipients, func(to peer.Recipient) bool {
+		s, ok := r.cfg.Metadata.Session(idOf(to))
+		return ok && !hasBegunAfter(s, to)
+	})
+	if isWanted || !f.Addressed && len(r.findRecipients(m, func(s *state.Session) bool { return isOwnerAt(node, s, f.Applied) })) > 0 {
+		return false
+	}
+	for _, to := range f.Recipients {
+		r.recordLoss(loss.SessionEnded, idOf(to), m)
+	}
+	if len(f.Recipients) == 0 { // one loss, because the number of former receivers is unknown
+		r.recordLoss(loss.SessionEnded, message.SessionID{}, m)
+	}
+	return true
 }

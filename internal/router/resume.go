@@ -16,7 +16,7 @@ func (d *dispatch) start(w *netio.Round) {
 	switch {
 	case !d.mode.isResumed():
 		d.tryCurrent(w)
-	case d.mode == modeResume && d.router.groupHas(d.message, d.key, false):
+	case d.mode == modeResume && d.router.groupHas(d.message.Mountpoint, d.message.ID, d.key, false):
 		d.pending.finishDestination(nil)
 	default:
 		d.queryNodes(d.router.listMemberNodes(d.group))
@@ -43,7 +43,9 @@ func (d *dispatch) queryNodes(nodes []message.NodeID) {
 		d.tryUnreachable()
 		return
 	}
-	d.router.cfg.Links.Send(nodes[0], newGroupQuery(d.message, d.key, d.mode.isRedispatched()), func(code peer.Code, err error) {
+	m := d.message
+	query := &peer.GroupQuery{ID: m.ID, Mountpoint: m.Mountpoint, Topic: m.Topic, Group: d.key.name, Filter: d.key.filter, Redispatched: d.mode.isRedispatched()}
+	d.router.cfg.Links.Send(nodes[0], query, func(code peer.Code, err error) {
 		if err == nil && code == peer.CodeAccepted {
 			d.pending.finishDestination(nil)
 			return
@@ -65,35 +67,21 @@ func (d *dispatch) tryUnreachable() {
 	d.tryCurrent(nil)
 }
 
-// newGroupQuery returns a frame that asks a node whether a member of a group there received a
-// message. It names no session. handed is set for redispatched messages, see Queues.HasGroupReceived.
-func newGroupQuery(m *message.Message, key groupKey, handed bool) peer.Frame {
-	return peer.Frame{
-		Kind: peer.FrameDirect, Message: &message.Message{ID: m.ID, Mountpoint: m.Mountpoint, Topic: m.Topic, QoS: 1},
-		Group: key.name, Filter: key.filter, RefuseIfOffline: true, Clean: true, Spooled: handed,
+// answerGroupQuery returns the answer to another node that asks whether a member here has a message.
+func (r *Router) answerGroupQuery(q *peer.GroupQuery) peer.Code {
+	if r.groupHas(q.Mountpoint, q.ID, groupKey{q.Group, q.Filter}, q.Redispatched) {
+		return peer.CodeAccepted
 	}
-}
-
-func isQuery(f *peer.Frame) bool { return f.Session.ClientID == "" }
-
-// answerQuery returns the answer to newGroupQuery, or to newRetainedQuery, which names no group.
-func (r *Router) answerQuery(f *peer.Frame) peer.Code {
-	switch {
-	case f.Group == "" && !r.HasCommittedRetained():
-		return peer.CodeOffline
-	case f.Group != "" && !r.groupHas(f.Message, groupKey{f.Group, f.Filter}, f.Spooled):
-		return peer.CodeNoSession
-	}
-	return peer.CodeAccepted
+	return peer.CodeNoSession
 }
 
 // groupHas reports whether a member of the group on this node received a QoS 2 message already.
-func (r *Router) groupHas(m *message.Message, key groupKey, handed bool) bool {
+func (r *Router) groupHas(mountpoint string, id message.ID, key groupKey, handed bool) bool {
 	var members []message.SessionID // HasGroupReceived also checks the queues of members that have just moved away
-	if g := r.findGroup(m.Mountpoint, key); g != nil {
+	if g := r.findGroup(mountpoint, key); g != nil {
 		for _, m := range g.listMembers() {
 			members = append(members, m.session)
 		}
 	}
-	return r.cfg.Queues.HasGroupReceived(m.ID, key.name, key.filter, members, handed)
+	return r.cfg.Queues.HasGroupReceived(id, key.name, key.filter, members, handed)
 }

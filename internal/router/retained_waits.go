@@ -29,9 +29,13 @@ type retainedWaits struct {
 // reachable.
 const linkCheckInterval = 100 * time.Millisecond
 
+// retainedTimeout limits the wait for a member that is reachable but cannot commit its retained messages, as during a
+// netsplit. The subscriber then gets those that this node has.
+const retainedTimeout = 5 * time.Second
+
 // AwaitRetained waits until Retained returns every message published before the call, so that a
 // subscription added before the call misses none. It does not wait for unreachable members, nor for
-// longer than EnqueueTimeout.
+// longer than retainedTimeout.
 func (r *Router) AwaitRetained(ctx context.Context) {
 	if r.HasCommittedRetained() && len(r.cfg.Links.Linked()) == 0 {
 		return
@@ -63,7 +67,7 @@ func (r *Router) awaitAllRetained() {
 	a.answers = answers
 	a.mu.Unlock()
 	for _, n := range nodes {
-		r.cfg.Links.Send(n, newRetainedQuery(), func(code peer.Code, err error) {
+		r.cfg.Links.Send(n, &peer.RetainedQuery{}, func(code peer.Code, err error) {
 			if code == peer.CodeOffline || errors.Is(err, peer.ErrBufferFull) { // notes are repeated until the buffer has room
 				r.sendNote(n, copies.Note{Kind: noteAwaitRetained, Number: number})
 				return
@@ -71,7 +75,7 @@ func (r *Router) awaitAllRetained() {
 			a.onAnswer(number, n)
 		})
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Settings().EnqueueTimeout)
+	ctx, cancel := context.WithTimeout(r.ctx, retainedTimeout)
 	defer cancel()
 	own := a.ownValues.join(r.awaitOwnRetained)
 	for len(nodes) > 0 || own != nil {
@@ -92,11 +96,12 @@ func (r *Router) awaitAllRetained() {
 // this node.
 func (r *Router) awaitOwnRetained() { _ = r.retain.uncommitted.wait(r.ctx) } // fails only after Close
 
-// newRetainedQuery returns a frame that asks a node whether it has uncommitted retained messages.
-// It names neither session nor group, and is answered at once. Only if there are such messages, which
-// CodeOffline says, does the sender wait for them, with noteAwaitRetained.
-func newRetainedQuery() peer.Frame {
-	return peer.Frame{Kind: peer.FrameDirect, Message: &message.Message{QoS: 1}, RefuseIfOffline: true, Clean: true}
+// answerRetainedQuery answers at once. Only after CodeOffline does the sender wait, with noteAwaitRetained.
+func (r *Router) answerRetainedQuery() peer.Code {
+	if r.HasCommittedRetained() {
+		return peer.CodeAccepted
+	}
+	return peer.CodeOffline
 }
 
 // onRetainedNote handles noteAwaitRetained and noteRetainedCommitted.

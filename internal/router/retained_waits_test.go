@@ -18,8 +18,8 @@ import (
 func linkRouters(a, b *world) {
 	for from, to := range map[*world]*world{a: b, b: a} {
 		from.links.linked = []message.NodeID{to.cfg.Self}
-		from.links.answer = func(_ message.NodeID, f peer.Frame) (code peer.Code, _ error) {
-			to.Receive(peer.Identity{Node: from.cfg.Self}, f, func(c peer.Code) { code = c })
+		from.links.answer = func(_ message.NodeID, f sentFrame) (code peer.Code, _ error) {
+			to.Receive(context.Background(), peer.Identity{Node: from.cfg.Self}, f.frame, func(c peer.Code) { code = c })
 			return code, nil // all frames of these tests are answered at once
 		}
 	}
@@ -62,15 +62,15 @@ func TestSubscribeWhileRetaining(t *testing.T) {
 }
 
 // TestAwaitRetainedGivesUp: a member with uncommitted messages, or with a full link, is waited for
-// while its link is up, for at most EnqueueTimeout. A cancelled context ends the wait at once.
+// while its link is up, for at most retainedTimeout. A cancelled context ends the wait at once.
 func TestAwaitRetainedGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(c *testConfig) { c.EnqueueTimeout = time.Second })
+		w := newWorld(t, nil)
 		w.links.linked = []message.NodeID{other}
 		for _, full := range []error{peer.ErrBufferFull, nil} {
-			w.links.answer = func(_ message.NodeID, f peer.Frame) (peer.Code, error) {
+			w.links.answer = func(_ message.NodeID, f sentFrame) (peer.Code, error) {
 				switch {
-				case f.IsNotes():
+				case f.isNotes():
 					return peer.CodeAccepted, nil
 				case full != nil:
 					return 0, full
@@ -79,7 +79,7 @@ func TestAwaitRetainedGivesUp(t *testing.T) {
 			}
 			began := time.Now()
 			w.AwaitRetained(t.Context())
-			if d := time.Since(began); d != time.Second {
+			if d := time.Since(began); d != retainedTimeout {
 				t.Errorf("a member that is silent (%v) was waited for for %v", full, d)
 			}
 			synctest.Wait() // no goroutine uses the links any more

@@ -8,7 +8,7 @@
 //
 //	match                match.go       finds its destinations in the tables, which Apply keeps up to date
 //	deliverToSessions                   queues of this node
-//	forwardToNodes                      one frame for each other node; Receive matches the message again there
+//	forwardToNodes                      one frame for each other node, which names its durable sessions
 //	dispatchToGroups     dispatch.go    one member of each shared group
 //	storeRetained        retain.go      the metadata
 //	pending              pending.go     calls done when all destinations have answered
@@ -20,7 +20,6 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/message"
@@ -54,7 +53,7 @@ type Queues interface {
 // Links sends frames to other nodes. Implemented by peer.Port.
 type Links interface {
 	Send(to message.NodeID, f peer.Frame, done func(peer.Code, error))
-	Forward(to message.NodeID, f peer.Frame, reply peer.Reply)
+	Forward(to message.NodeID, f peer.Publish, reply peer.Reply)
 	IsUp(node message.NodeID) bool
 	// Linked lists the nodes whose link is up.
 	Linked() []message.NodeID
@@ -67,6 +66,8 @@ type Links interface {
 type Metadata interface {
 	Applied() uint64
 	WaitApplied(ctx context.Context, index uint64) error
+	// Sync returns when this node has applied every command that was committed before the call.
+	Sync(ctx context.Context) error
 	WaitVisible(ctx context.Context, index uint64) error
 	Cluster() message.ClusterID
 	Session(id message.SessionID) (*state.Session, bool)
@@ -107,9 +108,6 @@ type Settings struct {
 	MaxRetainedMessage int
 	// MaxRetainedBytes limits the total size of all retained messages; 0 means no limit.
 	MaxRetainedBytes int64
-	// EnqueueTimeout limits the wait for the metadata at which another node matched a frame
-	// (remote_enqueue_timeout).
-	EnqueueTimeout time.Duration
 }
 
 // Router has the routing tables. The metadata store updates them through the meta.Observer methods;
@@ -123,19 +121,20 @@ type Router struct {
 	closeMu  sync.Mutex // held by Close, and while starting work that no connection waits for
 
 	// Subscriptions and members, from the metadata.
-	tables      tables
-	version     version
-	ready       atomic.Bool   // the tables were loaded
-	quorum      atomic.Bool   // this node has a leader with a quorum
-	waivedIndex atomic.Uint64 // highest index for which awaitMetadata gave up without quorum
-	clean       cleanTable    // subscriptions that only this node has
+	tables    tables
+	version   version
+	ready     atomic.Bool // the tables were loaded
+	quorum    atomic.Bool // this node has a leader with a quorum
+	addresses atomic.Bool // every member can read frames that name their sessions
+	clean     cleanTable  // subscriptions that only this node has
 
 	// Messages on their way.
 	routing    barrier    // goroutines that match and send messages
 	matches    sync.Pool  // *recentMatches
 	pendings   sync.Pool  // *pending
 	atMostOnce atMostOnce // the peer.Reply of all QoS 0 messages
-	marks      marks      // received behind all earlier messages of a node
+	retries    retries
+	marks      marks // received behind all earlier messages of a node
 
 	// Shared groups.
 	copies            *copies.Table
@@ -155,7 +154,7 @@ type counters struct {
 	sharedNoMember, sharedRedispatch  *metrics.Counter
 	sharedLost, sharedFull            *metrics.Counter
 	retainTooLarge, retainUnavailable *metrics.Counter
-	remoteFailed                      *metrics.Counter
+	remoteFailed, retried             *metrics.Counter
 }
 
 // New returns a router with empty tables, which meta.Open fills.
@@ -223,6 +222,7 @@ func (r *Router) registerMetrics(m *metrics.Registry) {
 		sharedFull:        m.Counter("router_shared_copies_full", "Times that a clean member on another node was passed over because the copies kept for that node were at outgoing_clustering_buffer_size."),
 		retainTooLarge:    m.Counter("retain_message_too_large", "Messages that were not retained because a limit was reached. MQTT 5 clients are told at QoS 1 and 2 when it is max_retained_message_size; all others are routed."),
 		retainUnavailable: m.Counter("retain_unavailable", "Messages routed but not retained because the cluster had no quorum."),
+		retried:           m.Counter("router_deliveries_retried", "Times that a spooled message from another node could not be stored and was tried again."),
 		remoteFailed:      m.Counter("router_remote_failed", "Messages that another node with a matching subscription did not take."),
 	}
 	m.Gauge("router_subscriptions", "Subscriptions in the routing tables of this node.", func() int64 { return r.tables.countEntries() })
@@ -280,8 +280,12 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	defer r.routing.leave(phase)
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
-	s, index := r.findDestinations(recent, m, matchKey{})
-	r.deliverToSessions(s, &recent.delivery, m, false, o.Resumed, o.Round, p)
+	var key matchKey
+	if m.QoS > 0 && r.addresses.Load() {
+		key.purpose = forAllAddressed
+	}
+	s, index := r.findDestinations(recent, m, key)
+	r.deliverToSessions(s.hits, &recent.delivery, m, arrival{isRepeated: o.Resumed, isOwned: s.isOwned(m, o.Round), round: o.Round}, p)
 	r.forwardToNodes(s, m, index, o, p)
 	r.dispatchToGroups(s, m, o, p)
 }
@@ -297,36 +301,33 @@ func setDelivery(d *queue.Delivery, m *message.Message, sub *subOptions, ids []u
 	d.Message, d.QoS, d.Retain, d.SubscriptionIDs = m, sub.qos, m.Retain && sub.retainAsPublished, ids
 }
 
-// deliverToSessions delivers m to the matching sessions of this node. d is empty memory for the deliveries.
-//
-// A queue may have received m already if another node has forwarded it, because that node may send it
-// again, and if m is repeated: its publisher has sent it again.
-func (r *Router) deliverToSessions(s *scratch, d *queue.Delivery, m *message.Message, isForwarded, isRepeated bool, w *netio.Round, p *pending) {
-	n := len(s.hits)
-	if n == 0 {
+// arrival describes how a message has reached this node.
+type arrival struct {
+	// A queue may have received the message already if another node has forwarded it, because that node may send it
+	// again, and if it is repeated: its publisher has sent it again.
+	isForwarded, isRepeated bool
+	isOwned                 bool // see scratch.isOwned
+	round                   *netio.Round
+}
+
+// deliverToSessions delivers m to sessions of this node. d is empty memory for the deliveries.
+func (r *Router) deliverToSessions(hits []hit, d *queue.Delivery, m *message.Message, a arrival, p *pending) {
+	if len(hits) == 0 {
 		return
 	}
-	r.counters.matchesLocal.Add(n)
-	p.addMatched(n)
-	owned := !isRepeated && s.isOwned(m, w)
-	d.Round = w
-	d.MayRepeat = isRepeated || isForwarded && !r.cfg.SeparateOverlapping // a queue would take separate copies for duplicates
-	for i := range s.hits {
-		h := &s.hits[i]
-		clean := h.sub.registration == nil
+	r.counters.matchesLocal.Add(len(hits))
+	p.addMatched(len(hits))
+	d.Round = a.round
+	d.MayRepeat = a.isRepeated || a.isForwarded && !r.cfg.SeparateOverlapping // a queue would take separate copies for duplicates
+	for i := range hits {
+		h := &hits[i]
+		s := h.sub.session()
 		setDelivery(d, m, &h.sub, h.ids)
-		d.Clean, d.Owned = clean, owned && clean
+		d.Clean, d.Owned = s == nil, s == nil && a.isOwned && !a.isRepeated
 		done := p.onDeliveredFunc
-		if !clean {
-			id := h.id
-			done = func(err error) {
-				if errors.Is(err, queue.ErrNoSession) {
-					r.followSession(id, m, p)
-					return
-				}
-				p.onDelivered(err)
-			}
-			if isRepeated && m.QoS == 2 && r.sendViaFormerOwners(id, *d, done) {
+		if s != nil {
+			done = r.awaitDurable(s, m, a.isRepeated, p)
+			if a.isRepeated && m.QoS == 2 && r.sendViaFormerOwners(h.id, *d, done) {
 				continue
 			}
 		}
@@ -335,8 +336,21 @@ func (r *Router) deliverToSessions(s *scratch, d *queue.Delivery, m *message.Mes
 	*d = queue.Delivery{}
 }
 
-// forwardToNodes sends one copy of m to every other node with a subscription that matched at index.
-// The receiving node matches m again among its own sessions.
+// awaitDurable returns the callback for the answer of the queue of a durable session.
+func (r *Router) awaitDurable(s *state.Session, m *message.Message, isRepeated bool, p *pending) func(error) {
+	return func(err error) {
+		switch {
+		case errors.Is(err, queue.ErrNoSession):
+			r.followSession(recipientOf(s), m, isRepeated, p)
+		case p.mustStore && codeOf(err) == peer.CodeError && !errors.Is(err, queue.ErrClosed):
+			r.retryLater(func() { r.followSession(recipientOf(s), m, isRepeated, p) })
+		default:
+			p.onDelivered(err)
+		}
+	}
+}
+
+// forwardToNodes sends one frame with m to every other node with a subscription that matched at index.
 func (r *Router) forwardToNodes(s *scratch, m *message.Message, index uint64, o *session.PublishOptions, p *pending) {
 	n := len(s.nodes)
 	if n == 0 {
@@ -351,8 +365,11 @@ func (r *Router) forwardToNodes(s *scratch, m *message.Message, index uint64, o 
 	} else {
 		p.addMatched(n)
 	}
-	f := peer.Frame{Kind: peer.FramePublish, Applied: index, Message: m, Repeated: o.Resumed, Round: o.Round, Owned: s.isOwned(m, o.Round)}
+	f := peer.Publish{
+		Applied: index, Message: m, Addressed: s.input.key.purpose == forAllAddressed, Repeated: o.Resumed, Round: o.Round, Owned: s.isOwned(m, o.Round),
+	}
 	for _, node := range s.nodes {
-		r.cfg.Links.Forward(node, f, reply)
+		f.Recipients = node.recipients
+		r.cfg.Links.Forward(node.id, f, reply)
 	}
 }

@@ -86,19 +86,32 @@ func (f *fakeQueues) names() []string {
 }
 
 type fakeLinks struct {
-	answer func(to message.NodeID, f peer.Frame) (peer.Code, error)
+	answer func(to message.NodeID, f sentFrame) (peer.Code, error)
 	down   map[message.NodeID]bool
 	asked  int // number of calls of IsUp
 	linked []message.NodeID
 	mu     sync.Mutex
-	sent   []peer.Frame
+	sent   []sentFrame
 	// spooled are the frames for OfferSpooled, recalled those that were accepted.
 	spooled  []peer.Frame
 	written  bool // the node may have them
 	recalled []int
 }
 
-func (f *fakeLinks) Send(to message.NodeID, fr peer.Frame, done func(peer.Code, error)) {
+// sentFrame is a frame of any type. Most tests look at frames for one session, whose fields it has.
+type sentFrame struct {
+	peer.Direct
+	frame peer.Frame
+}
+
+func (f sentFrame) isNotes() bool { _, ok := f.frame.(*peer.Notes); return ok }
+func (f sentFrame) isQuery() bool { _, ok := f.frame.(*peer.GroupQuery); return ok }
+
+func (f *fakeLinks) Send(to message.NodeID, frame peer.Frame, done func(peer.Code, error)) {
+	fr := sentFrame{frame: frame}
+	if d, ok := frame.(*peer.Direct); ok {
+		fr.Direct = *d
+	}
 	f.mu.Lock()
 	f.sent = append(f.sent, fr)
 	f.mu.Unlock()
@@ -109,8 +122,8 @@ func (f *fakeLinks) Send(to message.NodeID, fr peer.Frame, done func(peer.Code, 
 	done(code, err)
 }
 
-func (f *fakeLinks) Forward(to message.NodeID, fr peer.Frame, reply peer.Reply) {
-	f.Send(to, fr, func(code peer.Code, err error) { reply.Answer(code, err, nil) })
+func (f *fakeLinks) Forward(to message.NodeID, fr peer.Publish, reply peer.Reply) {
+	f.Send(to, &fr, func(code peer.Code, err error) { reply.Answer(code, err, nil) })
 }
 
 func (f *fakeLinks) IsUp(n message.NodeID) bool {
@@ -145,6 +158,7 @@ type fakeMeta struct {
 	blockRoutes    chan struct{} // not nil: SetRoutes blocks until it is closed
 	blocked        int           // number of blocked calls
 	wait           func() error  // not nil: result of WaitApplied
+	isCurrent      bool          // Sync succeeds
 	settled        bool          // result of HasCommittedRetainedAt
 	visible        func()        // not nil: called by WaitVisible
 	awaited        uint64        // last index given to WaitVisible
@@ -159,6 +173,15 @@ func (f *fakeMeta) WaitApplied(ctx context.Context, index uint64) error {
 	}
 	<-ctx.Done()
 	return ctx.Err()
+}
+
+func (f *fakeMeta) Sync(context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.isCurrent {
+		return nil
+	}
+	return meta.ErrNoQuorum
 }
 
 func (f *fakeMeta) HasCommittedRetainedAt(uint64) bool { return f.settled }
@@ -310,7 +333,7 @@ func newWorld(t *testing.T, change func(*testConfig)) *world {
 	}
 	cfg := &testConfig{
 		Config:   Config{Self: self, Queues: w.queues, Links: w.links, Metadata: w.meta, Subscriptions: w.meta, Routes: w.meta, Retained: w.meta, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)},
-		Settings: Settings{Policy: Random, EnqueueTimeout: 10 * time.Millisecond},
+		Settings: Settings{Policy: Random},
 	}
 	if change != nil {
 		change(cfg)
@@ -389,7 +412,7 @@ func TestOverlappingSubscriptionsSeparate(t *testing.T) {
 		},
 		"frame": func() {
 			codes := make(chan peer.Code, 1)
-			w.Receive(peer.Identity{}, peer.Frame{Kind: peer.FramePublish, Message: m}, func(c peer.Code) { codes <- c })
+			w.Receive(context.Background(), peer.Identity{}, &peer.Publish{Message: m}, func(c peer.Code) { codes <- c })
 			if c := <-codes; c != peer.CodeAccepted {
 				t.Error(c)
 			}
@@ -510,8 +533,9 @@ func TestDurableSubscriptionsFollowTheRegistry(t *testing.T) {
 	old := w.meta.sessions[id]
 	w.meta.sessions[id] = &state.Session{ID: id, Owner: other, Durable: true}
 	w.Apply(9, []state.Event{state.SessionChanged{Old: old, New: w.meta.sessions[id]}})
-	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != 0 {
-		t.Errorf("a session that moved away still matches: %d", r.Matched)
+	w.queues.got = map[string][]queue.Delivery{}
+	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != 1 || !r.Remote || len(w.queues.got) > 0 {
+		t.Errorf("a session that moved away does not get its messages on its new node: %+v", r)
 	}
 	w.Apply(10, []state.Event{state.SessionChanged{Old: w.meta.sessions[id], New: old}})
 	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != 1 {
@@ -533,7 +557,7 @@ func TestOneCopyGoesToEachRemoteNode(t *testing.T) {
 
 func TestAFailedNodeFailsQoS1AndNotQoS0(t *testing.T) {
 	w := newWorld(t, nil)
-	w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return 0, peer.ErrBufferFull }
+	w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return 0, peer.ErrBufferFull }
 	w.Apply(1, []state.Event{state.RouteChanged{Filter: "t", Node: other, Present: true}})
 	if r := w.publish(t, &message.Message{Topic: "t", QoS: 1}); !errors.Is(r.Err, peer.ErrBufferFull) {
 		t.Errorf("QoS 1: %v", r.Err)
@@ -609,53 +633,16 @@ func TestReceiveMatchesAgainAmongOwnSessions(t *testing.T) {
 	w := newWorld(t, nil)
 	w.subscribe(t, "c", message.Subscription{Filter: "t", QoS: 1})
 	codes := make(chan peer.Code, 1)
-	w.Receive(peer.Identity{}, peer.Frame{Kind: peer.FramePublish, Message: &message.Message{Topic: "t"}}, func(c peer.Code) { codes <- c })
+	w.Receive(context.Background(), peer.Identity{}, &peer.Publish{Message: &message.Message{Topic: "t"}}, func(c peer.Code) { codes <- c })
 	if c := <-codes; c != peer.CodeAccepted || len(w.queues.got["c"]) != 1 {
 		t.Errorf("%v, %v", c, w.queues.got)
 	}
 	for want, err := range map[peer.Code]error{peer.CodeFull: queue.ErrFull, peer.CodeNoSession: queue.ErrNoSession, peer.CodeOffline: queue.ErrOffline, peer.CodeError: errors.New("disk")} {
 		w.queues.deliver = func(message.SessionID, queue.Delivery) error { return err }
-		w.Receive(peer.Identity{}, peer.Frame{Kind: peer.FrameDirect, Session: clientID("c"), Message: &message.Message{Topic: "t"}}, func(c peer.Code) { codes <- c })
+		w.Receive(context.Background(), peer.Identity{}, &peer.Direct{Session: clientID("c"), Message: &message.Message{Topic: "t"}}, func(c peer.Code) { codes <- c })
 		if c := <-codes; c != want {
 			t.Errorf("%v: %v, want %v", err, c, want)
 		}
-	}
-}
-
-func TestReceiveWaitsForMetadataForALimitedTime(t *testing.T) {
-	w := newWorld(t, nil)
-	codes := make(chan peer.Code, 1)
-	w.Receive(peer.Identity{}, peer.Frame{Kind: peer.FramePublish, Applied: 99, Message: &message.Message{Topic: "t"}}, func(c peer.Code) { codes <- c })
-	if c := <-codes; c != peer.CodeAccepted {
-		t.Errorf("%v", c)
-	}
-}
-
-// TestNodeThatIsReachedAgainWaitsForMetadata: after a reconnect frames may arrive before the node
-// has found the leader. It waits for the metadata that determines the owner of each session.
-// Without quorum it waits once for each index.
-func TestNodeThatIsReachedAgainWaitsForMetadata(t *testing.T) {
-	w := newWorld(t, nil)
-	w.Quorum(false)
-	waits := 0
-	w.meta.wait = func() error {
-		waits++
-		_, err := w.Subscribe(t.Context(), session.Subject{ID: clientID("c"), AllowNetsplit: true}, []message.Subscription{{Filter: "t", QoS: 1}})
-		return err
-	}
-	receive := func() {
-		w.Receive(peer.Identity{}, peer.Frame{Kind: peer.FramePublish, Applied: 99, Message: &message.Message{Topic: "t", QoS: 1}}, func(peer.Code) {})
-	}
-	receive()
-	if got := len(w.queues.got["c"]); got != 1 {
-		t.Errorf("%d copies for a subscription that came while the frame waited", got)
-	}
-	w.meta.wait = func() error { waits++; return context.DeadlineExceeded }
-	waits = 0
-	receive()
-	receive()
-	if waits != 1 {
-		t.Errorf("waited %d times", waits)
 	}
 }
 
@@ -665,9 +652,9 @@ func TestReceiveWhileStopping(t *testing.T) {
 	w := newWorld(t, nil)
 	w.subscribe(t, "c", message.Subscription{Filter: "t", QoS: 1})
 	w.queues.deliver = func(message.SessionID, queue.Delivery) error { return queue.ErrClosed }
-	for _, f := range []peer.Frame{{Kind: peer.FramePublish}, {Kind: peer.FrameDirect, Session: clientID("c")}} {
-		f.Message = &message.Message{Topic: "t", QoS: 1}
-		w.Receive(peer.Identity{}, f, func(c peer.Code) { t.Errorf("kind %d: answered %v", f.Kind, c) })
+	m := &message.Message{Topic: "t", QoS: 1}
+	for _, f := range []peer.Frame{&peer.Publish{Message: m}, &peer.Direct{Session: clientID("c"), Message: m}} {
+		w.Receive(t.Context(), peer.Identity{}, f, func(c peer.Code) { t.Errorf("%T: answered %v", f, c) })
 	}
 }
 
@@ -676,7 +663,7 @@ func TestReceiveWhileStopping(t *testing.T) {
 func TestReceiveWhileStoppingBehind(t *testing.T) {
 	w := newWorld(t, nil)
 	w.meta.wait = func() error { return context.Canceled }
-	w.Receive(peer.Identity{}, peer.Frame{Kind: peer.FramePublish, Applied: 99, Message: &message.Message{Topic: "t", QoS: 1}}, func(c peer.Code) { t.Errorf("answered %v", c) })
+	w.Receive(context.Background(), peer.Identity{}, &peer.Publish{Applied: 99, Message: &message.Message{Topic: "t", QoS: 1}}, func(c peer.Code) { t.Errorf("answered %v", c) })
 }
 
 func TestForgetAndReassert(t *testing.T) {
@@ -685,7 +672,7 @@ func TestForgetAndReassert(t *testing.T) {
 	w.AnnounceAgain()
 	w.RemoveClean(clientID("a"))
 	w.wg.Wait()
-	if w.tables.lookup("").sessions.Entries() != 0 {
+	if w.tables.lookup("").clean.Entries() != 0 {
 		t.Error("the session still has subscriptions here")
 	}
 	w.meta.mu.Lock()

@@ -33,15 +33,8 @@ func (o *subOptions) session() *state.Session {
 	return o.registration.Load()
 }
 
-// isIndexed reports whether the tables have the subscriptions of a durable session: if it is on this
-// node, if this node may receive messages that were matched while it was, and if the session is large,
-// because its routes do not name its node.
-func (t *tables) isIndexed(s *state.Session) bool {
-	return s != nil && (s.Large || s.Owner == t.self || s.HasSource(t.self))
-}
-
 // isOwnerAt reports whether a node was the owner of a session at index, and still is the owner or a
-// source. Then it delivers the messages that were matched at index, whenever they arrive.
+// source. It decides who gets a frame that does not name its sessions.
 func isOwnerAt(node message.NodeID, s *state.Session, index uint64) bool {
 	return s.Owner == node && s.Since <= index || slices.ContainsFunc(s.Sources, func(src state.Source) bool {
 		return src.Node == node && src.Since <= index && index < src.Until
@@ -66,15 +59,17 @@ func (t *tables) addSubscriptions(s *state.Session, subs []message.Subscription)
 	}
 }
 
-// setSubscription adds a subscription, unless it belongs to a shared group.
+// setSubscription adds a subscription, unless it belongs to a shared group. reg is nil for a clean session.
 func (t *tables) setSubscription(id message.SessionID, s message.Subscription, reg *registration) {
-	if !isShared(s.Filter) {
-		t.getOrCreate(id.Mountpoint).sessions.Set(s.Filter, id, subOptionsOf(s, reg))
+	if isShared(s.Filter) {
+		return
 	}
-}
-
-func (t *tables) deleteSubscription(id message.SessionID, filter string) {
-	t.getOrCreate(id.Mountpoint).sessions.Delete(filter, id)
+	tb := t.getOrCreate(id.Mountpoint)
+	index := tb.durable
+	if reg == nil {
+		index = tb.clean
+	}
+	index.Set(s.Filter, id, subOptionsOf(s, reg))
 }
 
 // updateRegistration replaces the registration of a session with subscriptions in the tables.

@@ -150,8 +150,7 @@ func (r *Router) redispatchUntilStored(o undelivered, done func(error)) {
 // redispatchOnce tries all members of the group but o.except. done is called once, without an error
 // if a member has stored the message or the group has no other member.
 func (r *Router) redispatchOnce(o undelivered, done func(error)) {
-	p := &pending{done: func(res session.PublishResult) { done(res.Err) }}
-	p.init()
+	p := newJoin(done)
 	d := &dispatch{undelivered: o, router: r, group: r.findGroup(o.message.Mountpoint, o.key), policy: r.cfg.Settings().Policy, pending: p}
 	switch {
 	case d.findMember():
@@ -166,8 +165,9 @@ func (r *Router) redispatchOnce(o undelivered, done func(error)) {
 
 // offerToOnline sends a message from the spool for an unreachable node to a member that is online,
 // if there is one.
-func (r *Router) offerToOnline(f peer.Frame, written bool, done func(taken bool)) {
-	if f.Group == "" || f.Message.QoS > 1 && written {
+func (r *Router) offerToOnline(frame peer.Frame, written bool, done func(taken bool)) {
+	f, isDirect := frame.(*peer.Direct)
+	if !isDirect || f.Group == "" || f.Message.QoS > 1 && written {
 		done(false)
 		return
 	}

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -91,7 +92,7 @@ func TestSharedMessageFollowsItsMember(t *testing.T) {
 			w.meta.sessions[id] = &state.Session{ID: id, Owner: other, Durable: true}
 			return queue.ErrNoSession
 		}
-		w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return code, nil }
+		w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return code, nil }
 		r := w.publish(t, &message.Message{Topic: "t", QoS: 1})
 		if len(w.links.sent) != 1 || w.links.sent[0].Session != clientID("d") || w.links.sent[0].RefuseIfOffline {
 			t.Errorf("sent %+v", w.links.sent)
@@ -113,7 +114,7 @@ func TestSharedMessageIsAbandoned(t *testing.T) {
 			} else {
 				(&neighbours{one: w}).addMember("there", other)
 			}
-			w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return 0, peer.ErrAbandoned }
+			w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return 0, peer.ErrAbandoned }
 			r := w.publish(t, &message.Message{Topic: "t", QoS: qos})
 			if (r.Err == nil) != (qos == 0) || w.copies.Count() != 0 {
 				t.Errorf("durable %v, QoS %d: %v, %d copies", durable, qos, r.Err, w.copies.Count())
@@ -130,19 +131,18 @@ func TestSharedMessageComesBack(t *testing.T) {
 	w.queues.groupHas = func(_ message.ID, _, _ string, handed bool) bool { return !handed }
 	m := &message.Message{ID: message.ID{Sequence: 7}, Topic: "t", QoS: 2}
 	receive := func(f peer.Frame) (code peer.Code) {
-		w.Receive(peer.Identity{Node: other}, f, func(c peer.Code) { code = c })
+		w.Receive(context.Background(), peer.Identity{Node: other}, f, func(c peer.Code) { code = c })
 		return code
 	}
-	key := groupKey{"g", "t"}
-	if code := receive(newGroupQuery(m, key, true)); code != peer.CodeNoSession {
+	if code := receive(&peer.GroupQuery{ID: m.ID, Group: "g", Filter: "t", Redispatched: true}); code != peer.CodeNoSession {
 		t.Errorf("who was given it by a member is told %v", code)
 	}
-	if code := receive(newGroupQuery(m, key, false)); code != peer.CodeAccepted {
+	if code := receive(&peer.GroupQuery{ID: m.ID, Group: "g", Filter: "t"}); code != peer.CodeAccepted {
 		t.Errorf("who has it from its publisher is told %v", code)
 	}
 	for _, spooled := range []bool{false, true} {
 		w.queues.got = map[string][]queue.Delivery{}
-		f := peer.Frame{Kind: peer.FrameDirect, Message: m, Session: clientID("here"), QoS: 2, Group: "g", Filter: "t", Spooled: spooled}
+		f := &peer.Direct{Message: m, Session: clientID("here"), QoS: 2, Group: "g", Filter: "t", Spooled: spooled}
 		if code, got := receive(f), w.queues.got["here"]; code != peer.CodeAccepted || len(got) != 1 || !got[0].Redispatched || got[0].MayRepeat != spooled { // only a spooled frame may be a duplicate
 			t.Errorf("spooled %v: answered %v, the member got %+v", spooled, code, got)
 		}
@@ -166,8 +166,8 @@ func TestSharedMessageResumedElsewhere(t *testing.T) {
 		w := newWorld(t, func(cfg *testConfig) { cfg.Policy = PreferLocal })
 		w.joinGroup(self, true, "here")
 		w.joinGroup(other, true, "there")
-		w.links.answer = func(_ message.NodeID, f peer.Frame) (peer.Code, error) {
-			if isQuery(&f) {
+		w.links.answer = func(_ message.NodeID, f sentFrame) (peer.Code, error) {
+			if f.isQuery() {
 				return c.answer, c.err
 			}
 			if f.RefuseIfOffline || !f.Spooled {
@@ -188,8 +188,8 @@ func TestSharedMessageResumedWhileItsMemberMoves(t *testing.T) {
 	w := newWorld(t, nil)
 	w.joinGroup(self, true, "moved")
 	w.meta.sessions[clientID("moved")].Sources = []state.Source{{Node: other}}
-	w.links.answer = func(to message.NodeID, f peer.Frame) (peer.Code, error) {
-		if to != other || !isQuery(&f) {
+	w.links.answer = func(to message.NodeID, f sentFrame) (peer.Code, error) {
+		if to != other || !f.isQuery() {
 			t.Errorf("sent %+v to %v", f, to)
 		}
 		return peer.CodeAccepted, nil
@@ -298,7 +298,7 @@ func TestRemoteDispatchIsAcknowledged(t *testing.T) {
 		w := newWorld(t, nil)
 		w.joinGroup(other, true, "there")
 		answer := make(chan struct{})
-		w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { <-answer; return peer.CodeAccepted, nil }
+		w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { <-answer; return peer.CodeAccepted, nil }
 		acked := false
 		go w.Publish(&message.Message{Topic: "t", QoS: 1}, session.PublishOptions{}, func(r session.PublishResult) { acked = r.Err == nil })
 		synctest.Wait()
@@ -338,7 +338,7 @@ func TestSharedTriesTheNextMember(t *testing.T) {
 		}
 		return queue.ErrNoSession
 	}
-	w.links.answer = func(_ message.NodeID, f peer.Frame) (peer.Code, error) {
+	w.links.answer = func(_ message.NodeID, f sentFrame) (peer.Code, error) {
 		if f.Session.ClientID == "remote" {
 			return 0, peer.ErrLinkDown
 		}
@@ -369,7 +369,7 @@ func TestSharedWaitsForANode(t *testing.T) {
 		} else {
 			(&neighbours{one: w}).addMember("away", other)
 		}
-		w.links.answer = func(_ message.NodeID, f peer.Frame) (peer.Code, error) {
+		w.links.answer = func(_ message.NodeID, f sentFrame) (peer.Code, error) {
 			if f.RefuseIfOffline {
 				return 0, peer.ErrLinkDown
 			}
@@ -381,7 +381,7 @@ func TestSharedWaitsForANode(t *testing.T) {
 		if n := len(w.links.sent); n != 2 || w.links.sent[1].RefuseIfOffline || w.links.sent[1].Clean {
 			t.Errorf("durable %v: sent %+v", durable, w.links.sent)
 		}
-		w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return 0, peer.ErrBufferFull }
+		w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return 0, peer.ErrBufferFull }
 		if r := w.publish(t, &message.Message{Topic: "t", QoS: 1}); r.Err == nil && durable {
 			t.Error("a message that nobody could keep was acknowledged")
 		}
@@ -399,11 +399,11 @@ func TestSpooledForAMemberThatLeft(t *testing.T) {
 		}
 		return nil
 	}
-	f := peer.Frame{Kind: peer.FrameDirect, Session: clientID("gone"), Group: "g", Filter: "t", Message: &message.Message{Topic: "t", QoS: 2}}
+	f := &peer.Direct{Session: clientID("gone"), Group: "g", Filter: "t", Message: &message.Message{Topic: "t", QoS: 2}}
 	for _, spooled := range []bool{false, true} {
 		var code peer.Code
 		f.Spooled = spooled
-		w.Receive(peer.Identity{Node: other}, f, func(c peer.Code) { code = c })
+		w.Receive(context.Background(), peer.Identity{Node: other}, f, func(c peer.Code) { code = c })
 		if got := len(w.queues.names()); spooled && (code != peer.CodeAccepted || got != 1) || !spooled && (code != peer.CodeNoSession || got != 0) {
 			t.Errorf("spooled %v: answer %v, %d members got it", spooled, code, got)
 		}
@@ -539,9 +539,9 @@ func TestWaitingGoesToOthers(t *testing.T) {
 			w.joinGroup(other, false, "away")
 			w.joinGroup(self, c.online, "here")
 			w.links.down = map[message.NodeID]bool{other: true}
-			w.links.answer = func(message.NodeID, peer.Frame) (peer.Code, error) { return 0, peer.ErrLinkDown }
+			w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return 0, peer.ErrLinkDown }
 			w.links.written = c.written
-			w.links.spooled = []peer.Frame{{Kind: peer.FrameDirect, Session: clientID("away"), Group: c.group, Filter: "t", Message: &message.Message{Topic: "t", QoS: c.qos}}}
+			w.links.spooled = []peer.Frame{&peer.Direct{Session: clientID("away"), Group: c.group, Filter: "t", Message: &message.Message{Topic: "t", QoS: c.qos}}}
 			w.Apply(2, []state.Event{state.MemberChanged{Old: &state.Member{ID: other, Up: true, Incarnation: 1}, New: &state.Member{ID: other, Incarnation: 1}}})
 			synctest.Wait()
 			if got, taken := len(w.queues.got["here"]), len(w.links.recalled); got != c.want || taken != c.want {
@@ -579,8 +579,8 @@ func TestRedispatchAfterRestart(t *testing.T) {
 		w := newWorld(t, nil)
 		w.joinGroup(self, true, "here")
 		w.joinGroup(other, true, "there")
-		w.links.answer = func(_ message.NodeID, f peer.Frame) (peer.Code, error) {
-			if isQuery(&f) && !has {
+		w.links.answer = func(_ message.NodeID, f sentFrame) (peer.Code, error) {
+			if f.isQuery() && !has {
 				return peer.CodeNoSession, nil
 			}
 			return peer.CodeAccepted, nil

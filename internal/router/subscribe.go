@@ -83,8 +83,9 @@ func (r *Router) Receivers(mountpoint, name string) []message.SessionID {
 		return nil
 	}
 	var ids []message.SessionID
-	t.sessions.Match(name, func(id message.SessionID, sub subOptions) {
-		if s := sub.session(); s == nil || s.Owner == r.cfg.Self {
+	t.clean.Match(name, func(id message.SessionID, _ subOptions) { ids = append(ids, id) })
+	t.durable.Match(name, func(id message.SessionID, sub subOptions) {
+		if sub.session().Owner == r.cfg.Self {
 			ids = append(ids, id)
 		}
 	})

@@ -13,10 +13,12 @@ import (
 
 // table has the routes of one mountpoint.
 type table struct {
-	sessions *topic.Index[message.SessionID, subOptions]
-	remote   *topic.Index[message.NodeID, struct{}]
-	groups   *topic.Index[groupKey, *group]
-	retained *topic.Store[*message.Message]
+	// durable has the sessions of all nodes, clean those of this one. While a client id changes from one kind to
+	// the other, both may have it.
+	durable, clean *topic.Index[message.SessionID, subOptions]
+	remote         *topic.Index[message.NodeID, struct{}]
+	groups         *topic.Index[groupKey, *group]
+	retained       *topic.Store[*message.Message]
 }
 
 // tables has one table per mountpoint. A table is created at first use and never deleted: listeners
@@ -57,7 +59,8 @@ func (t *tables) getOrCreate(mountpoint string) *table {
 	defer t.mu.Unlock()
 	if t.byMountpoint[mountpoint] == nil {
 		t.byMountpoint[mountpoint] = &table{
-			sessions: topic.NewIndex[message.SessionID, subOptions](),
+			durable:  topic.NewIndex[message.SessionID, subOptions](),
+			clean:    topic.NewIndex[message.SessionID, subOptions](),
 			remote:   topic.NewIndex[message.NodeID, struct{}](),
 			groups:   topic.NewIndex[groupKey, *group](),
 			retained: topic.NewStore[*message.Message](),
@@ -77,7 +80,7 @@ func (t *tables) each(fn func(mountpoint string, tb *table)) {
 func (t *tables) countEntries() int64 {
 	var n int
 	t.each(func(_ string, tb *table) {
-		n += tb.sessions.Entries() + tb.remote.Entries() + tb.groups.Entries()
+		n += tb.durable.Entries() + tb.clean.Entries() + tb.remote.Entries() + tb.groups.Entries()
 	})
 	return int64(n)
 }
@@ -125,6 +128,8 @@ func (r *Router) applyEvents(index uint64, events []state.Event) {
 		case state.RetainedChanged:
 			r.retainedIndex.Store(index)
 			r.tables.setRetained(e.Mountpoint, e.Topic, e.Message)
+		case state.LevelChanged:
+			r.addresses.Store(e.Level >= state.LevelWills)
 		case state.MemberChanged: // package peer opens and closes the links
 			r.onMemberChanged(e.Old, e.New)
 		}
@@ -142,22 +147,13 @@ func (r *Router) onSessionChanged(e state.SessionChanged) {
 		r.startTask(func() { r.redispatchToOnline(cameOnline...) })
 	}
 	r.tables.updateRegistration(e.New)
-	switch was, is := r.tables.isIndexed(e.Old), r.tables.isIndexed(e.New); {
-	case is && !was:
-		r.tables.addSubscriptions(e.New, r.cfg.Subscriptions.Subscriptions(id))
-	case was && !is:
-		for _, sub := range r.cfg.Subscriptions.Subscriptions(id) {
-			r.tables.deleteSubscription(id, sub.Filter)
-		}
-		r.tables.deleteRegistration(id)
-	}
 }
 
 func (r *Router) onSubscriptionsChanged(e state.SubscriptionsChanged) {
 	for _, f := range e.Removed {
-		r.tables.deleteSubscription(e.Session, f)
+		r.tables.getOrCreate(e.Session.Mountpoint).durable.Delete(f, e.Session)
 	}
-	if s, _ := r.cfg.Metadata.Session(e.Session); r.tables.isIndexed(s) {
+	if s, ok := r.cfg.Metadata.Session(e.Session); ok {
 		r.tables.addSubscriptions(s, e.Added)
 	}
 }
@@ -177,6 +173,7 @@ func (t *tables) setRoute(mountpoint, filter string, node message.NodeID, presen
 // the view. Clean sessions of this node keep their subscriptions, and their routes are announced
 // again.
 func (r *Router) Reset(index uint64, v *state.View) {
+	r.addresses.Store(v.Level() >= state.LevelWills)
 	r.rebuildTables(index, v)
 	r.onMembersReset(v.Members())
 	// Members on other nodes may have come online without an event.
@@ -204,9 +201,7 @@ func (r *Router) rebuildTables(index uint64, v view) {
 		})
 	})
 	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
-		if fresh.isIndexed(s) {
-			fresh.addSubscriptions(s, v.Subscriptions(s.ID))
-		}
+		fresh.addSubscriptions(s, v.Subscriptions(s.ID))
 		return true
 	})
 	v.SharedMembers(func(m *state.SharedMember) bool {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/loss"
@@ -65,7 +66,22 @@ func New(c Config) *Spool {
 	return s
 }
 
-func logName(node message.NodeID) string { return "spool/" + node.String() }
+const logPrefix = "spool/"
+
+func logName(node message.NodeID) string { return logPrefix + node.String() }
+
+// Nodes lists the nodes for which frames are on disk.
+func (s *Spool) Nodes() ([]message.NodeID, error) {
+	names, err := s.Store.Logs()
+	var nodes []message.NodeID
+	for _, name := range names {
+		id, isSpool := strings.CutPrefix(name, logPrefix)
+		if node, err := message.ParseNodeID(id); isSpool && err == nil {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes, err
+}
 
 func (s *Spool) size() (sum int64) {
 	s.mu.Lock()
@@ -159,13 +175,27 @@ func (s *Spool) Append(node message.NodeID, seq uint64, frame []byte, done func(
 	s.write(node, seq, frame, done)
 }
 
-// lose reports a dropped message. The number of its receivers on the node is unknown here.
-func (s *Spool) lose(seq uint64, frame []byte) {
+// lose reports a dropped message, once for each session that its frame names. The number of clean sessions on the
+// node is unknown here, so a frame that names no session counts as one loss.
+func (s *Spool) lose(seq uint64, record []byte) {
 	x := loss.Loss{Reason: loss.SpoolFull}
-	if f, err := peer.DecodeSpooled(peer.Spooled{Seq: seq, Frame: frame}); err == nil {
+	frame, _ := peer.DecodeSpooled(peer.Spooled{Seq: seq, Frame: record}) // a frame that cannot be read is one loss, too
+	var recipients []peer.Recipient
+	switch f := frame.(type) {
+	case *peer.Direct:
 		x.Client, x.Topic = f.Session, f.Message.Topic
+	case *peer.Publish:
+		x.Client.Mountpoint, x.Topic, recipients = f.Message.Mountpoint, f.Message.Topic, f.Recipients
+	case *peer.Mark:
+		return
 	}
-	s.Losses.Add(x)
+	if len(recipients) == 0 {
+		s.Losses.Add(x)
+	}
+	for _, to := range recipients {
+		x.Client.ClientID = to.ClientID
+		s.Losses.Add(x)
+	}
 }
 
 func (s *Spool) write(node message.NodeID, seq uint64, frame []byte, done func(error)) {

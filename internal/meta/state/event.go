@@ -46,6 +46,9 @@ type MemberChanged struct{ Old, New *Member }
 // SettingsChanged reports that cluster-wide settings changed.
 type SettingsChanged struct{}
 
+// LevelChanged reports the level of a new cluster, or that the level was raised.
+type LevelChanged struct{ Level uint32 }
+
 // ViewConfirmed reports that the provisional view, with the changes since, equals the committed state. The
 // observer need not rebuild its tables.
 type ViewConfirmed struct{}

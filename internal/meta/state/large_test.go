@@ -67,12 +67,12 @@ type links struct {
 	of           *member
 }
 
-func (l links) Forward(to message.NodeID, f peer.Frame, reply peer.Reply) {
-	l.of.all[to].Receive(peer.Identity{Node: l.of.id}, f, func(c peer.Code) { reply.Answer(c, nil, nil) })
+func (l links) Forward(to message.NodeID, f peer.Publish, reply peer.Reply) {
+	l.of.all[to].Receive(context.Background(), peer.Identity{Node: l.of.id}, &f, func(c peer.Code) { reply.Answer(c, nil, nil) })
 }
 
 func (l links) Send(to message.NodeID, f peer.Frame, done func(peer.Code, error)) {
-	l.of.all[to].Receive(peer.Identity{Node: l.of.id}, f, func(c peer.Code) { done(c, nil) })
+	l.of.all[to].Receive(context.Background(), peer.Identity{Node: l.of.id}, f, func(c peer.Code) { done(c, nil) })
 }
 func (links) IsUp(message.NodeID) bool { return true }
 
@@ -84,7 +84,7 @@ func startRouters(t testing.TB) (*state.Machine, map[message.NodeID]*member) {
 		m.Router = router.New(router.Config{
 			Self: m.id, Queues: queues{m}, Links: links{of: m}, Metadata: metadata{of: machine}, Subscriptions: metadata{of: machine}, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
 			Settings: func() *router.Settings {
-				return &router.Settings{Policy: router.PreferLocal, EnqueueTimeout: time.Second}
+				return &router.Settings{Policy: router.PreferLocal}
 			},
 		})
 		t.Cleanup(m.Close)
@@ -210,7 +210,7 @@ func TestRoutingOfLargeSession(t *testing.T) {
 			for _, n := range nodes {
 				mine := n.id == owner && s.Since <= index || slices.ContainsFunc(s.Sources, func(src state.Source) bool { return src.Node == n.id && src.Since <= index && index < src.Until })
 				n.got = 0
-				n.Receive(peer.Identity{Node: 9}, peer.Frame{Kind: peer.FramePublish, Applied: index, Message: m}, func(peer.Code) {})
+				n.Receive(context.Background(), peer.Identity{Node: 9}, &peer.Publish{Applied: index, Message: m}, func(peer.Code) {})
 				if mine = mine && has[filter]; mine != (n.got == 1) || n.got > 1 {
 					t.Fatalf("%s: node %d gave %d of a message that was matched at %d; its own: %v, %+v", step, n.id, n.got, index, mine, s)
 				}

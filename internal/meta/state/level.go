@@ -20,8 +20,11 @@ const (
 	LevelGenerations
 	// levelBans: clients can be banned by id, user or address.
 	levelBans
+	// LevelWills: a registration has the will of its connection, and frames between nodes name the durable
+	// sessions that they are for.
+	LevelWills
 	// Level is the highest level that this version knows.
-	Level = levelBans
+	Level = LevelWills
 )
 
 // LevelOf returns the level that a command belongs to.
@@ -45,5 +48,6 @@ func (s *State) raiseLevel(level uint32) Result {
 		}
 	}
 	s.level = max(s.level, level)
+	s.emit(LevelChanged{Level: s.level})
 	return Result{}
 }

@@ -13,6 +13,7 @@ func (s *State) bootstrap(c *metapb.Command, b *metapb.Bootstrap) Result {
 		return Result{Err: errBootstrapped}
 	}
 	s.cluster, s.level = message.ClusterID(b.GetCluster()), b.GetLevel()
+	s.emit(LevelChanged{Level: s.level})
 	return s.putMember(c, b.GetMember())
 }
 

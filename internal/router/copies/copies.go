@@ -83,14 +83,14 @@ func (t *Table) Count() int64 {
 }
 
 // isCopied reports whether the sender of a frame keeps a copy of its message.
-func isCopied(f *peer.Frame) bool { return f.Clean && min(f.QoS, f.Message.QoS) > 0 }
+func isCopied(f *peer.Direct) bool { return f.Clean && min(f.QoS, f.Message.QoS) > 0 }
 
-func keyOf(f *peer.Frame) Key { return Key{f.Message.ID, f.Group, f.Filter} }
+func keyOf(f *peer.Direct) Key { return Key{f.Message.ID, f.Group, f.Filter} }
 
 // Keep stores a copy of the message in a frame that is about to be sent to a node. It returns nil if no
 // copy is needed. The frame must not be sent if Keep fails: the copies for a node that is down were
 // redispatched already, and nothing would redispatch this one.
-func (t *Table) Keep(to message.NodeID, f *peer.Frame) (*Kept, error) {
+func (t *Table) Keep(to message.NodeID, f *peer.Direct) (*Kept, error) {
 	if !isCopied(f) {
 		return nil, nil //nolint:nilnil // most messages need no copy
 	}

@@ -21,7 +21,7 @@ type remoteKey struct {
 }
 
 // Track records the copy of a received message. It returns nil if the sender keeps none.
-func (t *Table) Track(from peer.Identity, f *peer.Frame) *Remote {
+func (t *Table) Track(from peer.Identity, f *peer.Direct) *Remote {
 	if !isCopied(f) {
 		return nil
 	}
