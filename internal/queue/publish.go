@@ -33,7 +33,9 @@ func (q *Queue) StoreInbound(pid uint16, id message.ID, done func(error)) {
 	}
 	closed := false
 	q.commit(func(b *msgstore.Batch) func(error) {
-		if closed = q.closed; closed { // otherwise a new session with this id would inherit it
+		// A new session with this id would inherit the identifier. The next owner of a draining queue would lack it,
+		// and route the message a second time when the client repeats it there.
+		if closed = q.closed || q.handover.stage == stageDraining; closed {
 			return nil
 		}
 		b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, HasDestinationList: true})
