@@ -247,8 +247,9 @@ func (b *Broker) openStates() error {
 func (b *Broker) openQueues() (err error) {
 	b.queues, err = queue.New(queue.Config{
 		Store: b.store, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "queue"),
-		Dedup:    queue.DedupLimits{Messages: b.cfg.Int("max_remembered_messages"), Nodes: b.cfg.Int("max_remembered_nodes")},
-		Defaults: func() queue.Options { return b.settings.load().Options },
+		Dedup:     queue.DedupLimits{Messages: b.cfg.Int("max_remembered_messages"), Nodes: b.cfg.Int("max_remembered_nodes")},
+		Defaults:  func() queue.Options { return b.settings.load().Options },
+		MayExpire: func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
 		OnExpired: func(id message.SessionID, epoch message.Epoch) {
 			b.news.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })
 			b.cluster.OnSessionExpired(id, epoch)

@@ -28,6 +28,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta"
 	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/peer"
 	"github.com/mqadmin/mqadmin/internal/queue"
@@ -167,7 +168,8 @@ type Cluster struct {
 	cordoned     atomic.Bool // see IsCordoned
 	links        links
 	lease        lease
-	separated    separatedState // nodes that a recovery has separated from the cluster
+	quorumSince  monotonic.Atomic // 0 without a quorum
+	separated    separatedState   // nodes that a recovery has separated from the cluster
 
 	counters struct{ downs, ended *metrics.Counter }
 }

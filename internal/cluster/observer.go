@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta"
 	"github.com/mqadmin/mqadmin/internal/meta/state"
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 	"github.com/mqadmin/mqadmin/internal/queue"
 	"github.com/mqadmin/mqadmin/internal/session"
 )
@@ -47,11 +48,13 @@ func (c *Cluster) syncWithView() {
 // operation checks the quorum itself.
 func (c *Cluster) Quorum(ok bool) {
 	if ok {
+		c.quorumSince.CompareAndSwap(0, monotonic.Now())
 		if c.lease.behind.Load() { // hold before the router accepts messages again
 			c.cfg.Sessions.HoldPublishes(true, false)
 		}
 		c.log.Info("the cluster has a leader with a majority")
 	} else {
+		c.quorumSince.Store(0)
 		c.lease.behind.Store(true)
 		c.log.Warn("no leader with a majority is in reach; what the allow_..._during_netsplit settings permit goes on here")
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta"
 	"github.com/mqadmin/mqadmin/internal/meta/state"
+	"github.com/mqadmin/mqadmin/internal/monotonic"
 	"github.com/mqadmin/mqadmin/internal/queue"
 	"github.com/mqadmin/mqadmin/internal/session"
 )
@@ -133,6 +134,25 @@ func (c *Cluster) AwaitRecordedEnds(ctx context.Context) {
 // registration.
 func isSessionGone(err error) bool {
 	return errors.Is(err, state.ErrStaleEpoch) || errors.Is(err, state.ErrNoSession) || errors.Is(err, state.ErrSuperseded)
+}
+
+// MayExpire reports whether the queue of an offline session may be deleted at its expiry. It may not while the client
+// could have resumed the session on another node, which has yet to fetch the messages.
+func (c *Cluster) MayExpire(id message.SessionID) bool {
+	s, ok := c.cfg.Meta.Session(id)
+	return (!ok || s.Owner == c.cfg.Self) && c.knowsAllRegistrations()
+}
+
+// mergeTime is the time after a netsplit within which the members commit the registrations that they accepted during it.
+const mergeTime = 2 * time.Second
+
+// knowsAllRegistrations reports whether the metadata of this node has the clients that have connected to other members.
+func (c *Cluster) knowsAllRegistrations() bool {
+	if len(c.cfg.Meta.Members()) == 1 {
+		return true
+	}
+	since := c.quorumSince.Load()
+	return since != 0 && monotonic.Now().Sub(since) >= mergeTime && c.cfg.Meta.HasLease() && !c.cfg.Meta.Status().Provisional
 }
 
 // OnSessionExpired deletes a durable session whose expiry has passed on this node.

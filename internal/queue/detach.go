@@ -165,14 +165,24 @@ func (q *Queue) startExpiryTimer() {
 	if q.expiry >= message.MaxOwnExpiry {
 		return
 	}
-	at := q.absence.since
-	remaining := time.Until(at.Add(time.Duration(q.expiry) * time.Second))
+	remaining := time.Until(q.absence.since.Add(time.Duration(q.expiry) * time.Second))
 	var timer *time.Timer
 	timer = time.AfterFunc(max(remaining, 0), func() {
-		q.onExpiry(&timer)
+		if q.m.cfg.MayExpire == nil || q.m.cfg.MayExpire(q.id) {
+			q.onExpiry(&timer)
+			return
+		}
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if q.absence.expiryTimer == timer {
+			timer.Reset(expiryRetry)
+		}
 	})
 	q.absence.expiryTimer = timer
 }
+
+// expiryRetry is the pause before Config.MayExpire is asked again.
+const expiryRetry = 2 * time.Second
 
 // onExpiry ends the session, unless *timer, which q.mu guards, has been replaced meanwhile.
 func (q *Queue) onExpiry(timer **time.Timer) bool {

@@ -23,6 +23,9 @@ import (
 type Config struct {
 	// Store stores durable sessions; with nil they are in memory only.
 	Store Store
+	// MayExpire reports whether this node can be sure that the client of an offline session has not resumed it on
+	// another node. The session is kept until it can. nil is always sure.
+	MayExpire func(id message.SessionID) bool
 	// OnExpired is called after a durable session has been deleted because its
 	// expiry passed, from a goroutine of its own.
 	OnExpired func(id message.SessionID, epoch message.Epoch)

@@ -181,7 +181,7 @@ func (s *stack) openEngine() {
 	})
 	s.must(err)
 	s.router = router.New(router.Config{
-		Self: self, Queues: s.queues, Links: s.port, Metadata: s.meta, Subscriptions: s.meta, Routes: s.meta, Retained: s.meta, Settings: func() *router.Settings { return &router.Settings{EnqueueTimeout: time.Second} }, Metrics: s.registry, Logger: log,
+		Self: self, Queues: s.queues, Links: s.port, Metadata: s.meta, Subscriptions: s.meta, Routes: s.meta, Retained: s.meta, Settings: func() *router.Settings { return &router.Settings{} }, Metrics: s.registry, Logger: log,
 		SeparateOverlapping: s.separate,
 	})
 	var seq atomic.Uint64
@@ -282,3 +282,5 @@ func (r registrar) NoteUser(ctx context.Context, s session.Subject, u *message.U
 func (r registrar) OnConnectionEnded(ctx context.Context, e session.ConnectionEnd) {
 	r.s.cluster.OnConnectionEnded(ctx, e)
 }
+
+func (noSpool) Nodes() ([]message.NodeID, error) { return nil, nil }

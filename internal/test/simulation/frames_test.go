@@ -151,3 +151,23 @@ func TestSpooledFramesSkipSessionsThatHadMoved(t *testing.T) {
 		})
 	}
 }
+
+// A node returns after the expiry interval of a session whose client has resumed it elsewhere.
+func TestReturningNodeKeepsTheQueueOfAResumedSession(t *testing.T) {
+	bubble(t, simulation.Options{Nodes: 3}, func(c *simulation.Cluster) {
+		down, sub := c.Nodes[2], c.Client("sub", 5, true)
+		sub.Expiry = 60
+		if _, err := sub.Connect(down); err != nil {
+			c.T.Fatal(err)
+		}
+		subscribe(c, sub, "t", 2)
+		sub.Disconnect()
+		sent := publishSeries(c, c.Nodes[0], 3, time.Second)
+		down.Kill()
+		time.Sleep(10 * time.Second)
+		mustResume(c, sub, c.Nodes[0])
+		time.Sleep(2 * time.Minute)
+		mustStart(c, down)
+		expect(c, sub, sent...)
+	})
+}
