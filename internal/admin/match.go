@@ -70,9 +70,18 @@ var unicodeClass = regexp.MustCompile(`\\[pP]|-(?:\\x\{|[^\x00-\x7f])`)
 
 const unicodeClassSize = 1000
 
+// ignoresCase finds the flag i. With it the parser visits each character of a class, which cannot be
+// interrupted, so classes count foldedFactor times.
+var ignoresCase = regexp.MustCompile(`\(\?[a-zU-]*i`)
+
+const foldedFactor = 10
+
 // spend subtracts the size of an expression and returns it.
 func (b *regexpBudget) spend(expr string) (int, error) {
 	classes := unicodeClassSize * len(unicodeClass.FindAllStringIndex(expr, int(*b)/unicodeClassSize+1))
+	if ignoresCase.MatchString(expr) {
+		classes *= foldedFactor
+	}
 	if len(expr)+classes > int(*b) {
 		return 0, errRegexpSize
 	}

@@ -46,3 +46,11 @@ func TestLongTextsMatchLikeShortOnes(t *testing.T) {
 		}
 	}
 }
+
+func TestClassesCostMoreWithoutCase(t *testing.T) {
+	for flags, want := range map[string]error{"": nil, "(?si)": errRegexpSize} {
+		if _, err := matcher(t.Context(), flags+strings.Repeat(`[B-\x{1E942}]`, 10), new(regexpBudget(100_000))); !errors.Is(err, want) {
+			t.Errorf("%q: %v", flags, err)
+		}
+	}
+}

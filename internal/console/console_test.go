@@ -426,3 +426,10 @@ func TestBansHavePages(t *testing.T) {
 		}
 	}
 }
+
+func TestLongNamesAreCut(t *testing.T) {
+	long := strings.Repeat("é", shownName)
+	if got := name(long); got != long[:shownName]+"…" || !strings.Contains(shellWord(long), long) {
+		t.Errorf("shown as %s, and in commands as %s", got, shellWord(long))
+	}
+}

@@ -13,6 +13,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/mqadmin/mqadmin/internal/audit"
 )
 
 // functions are those of the templates.
@@ -31,7 +33,7 @@ func shellWord(s string) string {
 	if plainWord.MatchString(s) {
 		return s
 	}
-	return "'" + strings.ReplaceAll(name(s), "'", `'\''`) + "'"
+	return "'" + strings.ReplaceAll(escapeHidden(s, ""), "'", `'\''`) + "'"
 }
 
 // count writes a number with commas.
@@ -142,7 +144,10 @@ func moment(t time.Time) string {
 
 // name returns a text from a client for display. Characters that are invisible, or change the order
 // of others, are replaced by their numbers.
-func name(s string) string { return escapeHidden(s, "") }
+func name(s string) string { return escapeHidden(audit.Shorten(s, shownName), "") }
+
+// shownName is how many bytes of a name a page shows. Names may have 64 KiB, and a page has hundreds.
+const shownName = 512
 
 // layoutControls are the control characters that a payload may have as text.
 const layoutControls = "\n\r\t"
