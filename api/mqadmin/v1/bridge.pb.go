@@ -112,8 +112,8 @@ type Bridge struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Address of the remote broker.
 	Endpoint string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	// connecting, connected, waiting (for the next attempt), standby (another node
-	// runs it) or stopped.
+	// connecting, connected, stalled (connected, but one side accepts no messages),
+	// waiting (for the next attempt), standby (another node runs it) or stopped.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	// When that state began.
 	Since *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
@@ -127,10 +127,14 @@ type Bridge struct {
 	Waiting uint64 `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// How many may wait; 0 is no limit.
 	MaxWaiting uint64 `protobuf:"varint,9,opt,name=max_waiting,json=maxWaiting,proto3" json:"max_waiting,omitempty"`
-	// Messages that the bridge did not hand on.
-	Dropped       uint64 `protobuf:"varint,10,opt,name=dropped,proto3" json:"dropped,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Messages that did not cross the bridge, since the start of this node.
+	Dropped uint64 `protobuf:"varint,10,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	// The dropped messages by reason, ordered by reason.
+	Losses []*BridgeLoss `protobuf:"bytes,11,rep,name=losses,proto3" json:"losses,omitempty"`
+	// Subscriptions that the remote broker has not confirmed on the present connection.
+	MissingSubscriptions []*BridgeSubscription `protobuf:"bytes,12,rep,name=missing_subscriptions,json=missingSubscriptions,proto3" json:"missing_subscriptions,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Bridge) Reset() {
@@ -233,6 +237,131 @@ func (x *Bridge) GetDropped() uint64 {
 	return 0
 }
 
+func (x *Bridge) GetLosses() []*BridgeLoss {
+	if x != nil {
+		return x.Losses
+	}
+	return nil
+}
+
+func (x *Bridge) GetMissingSubscriptions() []*BridgeSubscription {
+	if x != nil {
+		return x.MissingSubscriptions
+	}
+	return nil
+}
+
+// BridgeLoss counts the messages that did not cross a bridge for one reason.
+type BridgeLoss struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// refused, undeliverable, too_large, invalid_topic, no_rule, too_slow, or a reason
+	// of the bridge's queue such as queue_full, expired or offline.
+	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Number of messages.
+	Messages      uint64 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BridgeLoss) Reset() {
+	*x = BridgeLoss{}
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BridgeLoss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BridgeLoss) ProtoMessage() {}
+
+func (x *BridgeLoss) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BridgeLoss.ProtoReflect.Descriptor instead.
+func (*BridgeLoss) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *BridgeLoss) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *BridgeLoss) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+// BridgeSubscription is a subscription of a bridge at the remote broker.
+type BridgeSubscription struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Topic filter at the remote broker.
+	Filter string `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	// Why the last attempt failed; empty if there was none.
+	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BridgeSubscription) Reset() {
+	*x = BridgeSubscription{}
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BridgeSubscription) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BridgeSubscription) ProtoMessage() {}
+
+func (x *BridgeSubscription) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BridgeSubscription.ProtoReflect.Descriptor instead.
+func (*BridgeSubscription) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *BridgeSubscription) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
+func (x *BridgeSubscription) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // StartBridgeRequest names a bridge.
 type StartBridgeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -244,7 +373,7 @@ type StartBridgeRequest struct {
 
 func (x *StartBridgeRequest) Reset() {
 	*x = StartBridgeRequest{}
-	mi := &file_mqadmin_v1_bridge_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -256,7 +385,7 @@ func (x *StartBridgeRequest) String() string {
 func (*StartBridgeRequest) ProtoMessage() {}
 
 func (x *StartBridgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_bridge_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -269,7 +398,7 @@ func (x *StartBridgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBridgeRequest.ProtoReflect.Descriptor instead.
 func (*StartBridgeRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StartBridgeRequest) GetName() string {
@@ -288,7 +417,7 @@ type StartBridgeResponse struct {
 
 func (x *StartBridgeResponse) Reset() {
 	*x = StartBridgeResponse{}
-	mi := &file_mqadmin_v1_bridge_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -300,7 +429,7 @@ func (x *StartBridgeResponse) String() string {
 func (*StartBridgeResponse) ProtoMessage() {}
 
 func (x *StartBridgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_bridge_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -313,7 +442,7 @@ func (x *StartBridgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBridgeResponse.ProtoReflect.Descriptor instead.
 func (*StartBridgeResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{6}
 }
 
 // StopBridgeRequest names a bridge.
@@ -327,7 +456,7 @@ type StopBridgeRequest struct {
 
 func (x *StopBridgeRequest) Reset() {
 	*x = StopBridgeRequest{}
-	mi := &file_mqadmin_v1_bridge_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -339,7 +468,7 @@ func (x *StopBridgeRequest) String() string {
 func (*StopBridgeRequest) ProtoMessage() {}
 
 func (x *StopBridgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_bridge_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -352,7 +481,7 @@ func (x *StopBridgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopBridgeRequest.ProtoReflect.Descriptor instead.
 func (*StopBridgeRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StopBridgeRequest) GetName() string {
@@ -371,7 +500,7 @@ type StopBridgeResponse struct {
 
 func (x *StopBridgeResponse) Reset() {
 	*x = StopBridgeResponse{}
-	mi := &file_mqadmin_v1_bridge_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -383,7 +512,7 @@ func (x *StopBridgeResponse) String() string {
 func (*StopBridgeResponse) ProtoMessage() {}
 
 func (x *StopBridgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_bridge_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_bridge_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -396,7 +525,7 @@ func (x *StopBridgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopBridgeResponse.ProtoReflect.Descriptor instead.
 func (*StopBridgeResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{8}
 }
 
 var File_mqadmin_v1_bridge_proto protoreflect.FileDescriptor
@@ -407,7 +536,7 @@ const file_mqadmin_v1_bridge_proto_rawDesc = "" +
 	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
 	"\x12ShowBridgesRequest\"C\n" +
 	"\x13ShowBridgesResponse\x12,\n" +
-	"\abridges\x18\x01 \x03(\v2\x12.mqadmin.v1.BridgeR\abridges\"\xba\x02\n" +
+	"\abridges\x18\x01 \x03(\v2\x12.mqadmin.v1.BridgeR\abridges\"\xbf\x03\n" +
 	"\x06Bridge\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bendpoint\x18\x02 \x01(\tR\bendpoint\x12\x14\n" +
@@ -421,7 +550,16 @@ const file_mqadmin_v1_bridge_proto_rawDesc = "" +
 	"\vmax_waiting\x18\t \x01(\x04R\n" +
 	"maxWaiting\x12\x18\n" +
 	"\adropped\x18\n" +
-	" \x01(\x04R\adropped\"(\n" +
+	" \x01(\x04R\adropped\x12.\n" +
+	"\x06losses\x18\v \x03(\v2\x16.mqadmin.v1.BridgeLossR\x06losses\x12S\n" +
+	"\x15missing_subscriptions\x18\f \x03(\v2\x1e.mqadmin.v1.BridgeSubscriptionR\x14missingSubscriptions\"@\n" +
+	"\n" +
+	"BridgeLoss\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x1a\n" +
+	"\bmessages\x18\x02 \x01(\x04R\bmessages\"B\n" +
+	"\x12BridgeSubscription\x12\x16\n" +
+	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"(\n" +
 	"\x12StartBridgeRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x15\n" +
 	"\x13StartBridgeResponse\"'\n" +
@@ -446,32 +584,36 @@ func file_mqadmin_v1_bridge_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_bridge_proto_rawDescData
 }
 
-var file_mqadmin_v1_bridge_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_mqadmin_v1_bridge_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_mqadmin_v1_bridge_proto_goTypes = []any{
 	(*ShowBridgesRequest)(nil),    // 0: mqadmin.v1.ShowBridgesRequest
 	(*ShowBridgesResponse)(nil),   // 1: mqadmin.v1.ShowBridgesResponse
 	(*Bridge)(nil),                // 2: mqadmin.v1.Bridge
-	(*StartBridgeRequest)(nil),    // 3: mqadmin.v1.StartBridgeRequest
-	(*StartBridgeResponse)(nil),   // 4: mqadmin.v1.StartBridgeResponse
-	(*StopBridgeRequest)(nil),     // 5: mqadmin.v1.StopBridgeRequest
-	(*StopBridgeResponse)(nil),    // 6: mqadmin.v1.StopBridgeResponse
-	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+	(*BridgeLoss)(nil),            // 3: mqadmin.v1.BridgeLoss
+	(*BridgeSubscription)(nil),    // 4: mqadmin.v1.BridgeSubscription
+	(*StartBridgeRequest)(nil),    // 5: mqadmin.v1.StartBridgeRequest
+	(*StartBridgeResponse)(nil),   // 6: mqadmin.v1.StartBridgeResponse
+	(*StopBridgeRequest)(nil),     // 7: mqadmin.v1.StopBridgeRequest
+	(*StopBridgeResponse)(nil),    // 8: mqadmin.v1.StopBridgeResponse
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
 }
 var file_mqadmin_v1_bridge_proto_depIdxs = []int32{
 	2, // 0: mqadmin.v1.ShowBridgesResponse.bridges:type_name -> mqadmin.v1.Bridge
-	7, // 1: mqadmin.v1.Bridge.since:type_name -> google.protobuf.Timestamp
-	7, // 2: mqadmin.v1.Bridge.error_time:type_name -> google.protobuf.Timestamp
-	0, // 3: mqadmin.v1.BridgeService.ShowBridges:input_type -> mqadmin.v1.ShowBridgesRequest
-	3, // 4: mqadmin.v1.BridgeService.StartBridge:input_type -> mqadmin.v1.StartBridgeRequest
-	5, // 5: mqadmin.v1.BridgeService.StopBridge:input_type -> mqadmin.v1.StopBridgeRequest
-	1, // 6: mqadmin.v1.BridgeService.ShowBridges:output_type -> mqadmin.v1.ShowBridgesResponse
-	4, // 7: mqadmin.v1.BridgeService.StartBridge:output_type -> mqadmin.v1.StartBridgeResponse
-	6, // 8: mqadmin.v1.BridgeService.StopBridge:output_type -> mqadmin.v1.StopBridgeResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	9, // 1: mqadmin.v1.Bridge.since:type_name -> google.protobuf.Timestamp
+	9, // 2: mqadmin.v1.Bridge.error_time:type_name -> google.protobuf.Timestamp
+	3, // 3: mqadmin.v1.Bridge.losses:type_name -> mqadmin.v1.BridgeLoss
+	4, // 4: mqadmin.v1.Bridge.missing_subscriptions:type_name -> mqadmin.v1.BridgeSubscription
+	0, // 5: mqadmin.v1.BridgeService.ShowBridges:input_type -> mqadmin.v1.ShowBridgesRequest
+	5, // 6: mqadmin.v1.BridgeService.StartBridge:input_type -> mqadmin.v1.StartBridgeRequest
+	7, // 7: mqadmin.v1.BridgeService.StopBridge:input_type -> mqadmin.v1.StopBridgeRequest
+	1, // 8: mqadmin.v1.BridgeService.ShowBridges:output_type -> mqadmin.v1.ShowBridgesResponse
+	6, // 9: mqadmin.v1.BridgeService.StartBridge:output_type -> mqadmin.v1.StartBridgeResponse
+	8, // 10: mqadmin.v1.BridgeService.StopBridge:output_type -> mqadmin.v1.StopBridgeResponse
+	8, // [8:11] is the sub-list for method output_type
+	5, // [5:8] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_bridge_proto_init() }
@@ -486,7 +628,7 @@ func file_mqadmin_v1_bridge_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_bridge_proto_rawDesc), len(file_mqadmin_v1_bridge_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
