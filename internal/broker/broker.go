@@ -115,6 +115,8 @@ type Broker struct {
 	fatal        chan error
 	failed       chan struct{} // closed when an error ends Run
 	started      time.Time
+
+	bridgeSessions *bridgeSessions
 }
 
 // New opens everything below the MQTT listeners: lock, stores, cluster port, metadata. After an
@@ -129,6 +131,7 @@ func New(o Options) (_ *Broker, err error) {
 		b.sys = operatingSystem()
 	}
 	b.banned = newBanned(b)
+	b.bridgeSessions = newBridgeSessions(b)
 	defer func() {
 		if err != nil {
 			b.close()
@@ -264,6 +267,7 @@ func (b *Broker) openQueues() (err error) {
 			b.news.MessageDrop(id, m, qos, reason)
 			b.sessions.OnMessageDropped(id, reason)
 		},
+		BridgeOptions:   b.bridgeSessions.adjustOptions,
 		OnStored:        b.news.OfflineMessage,
 		OnlineOnlyTopic: b.onlineOnly.match,
 		PublishWill:     func(id message.SessionID, w queue.Will, done func(error)) { b.sessions.PublishWill(id, w, done) },

@@ -78,6 +78,7 @@ func bridgeProbes() map[string]probe {
 		var out []string
 		for _, s := range b.bridgeSet().List() {
 			out = append(out, fmt.Sprint(s.Config.Name, s.Config.Network, s.Config.Address, s.Config.Mountpoint, s.Config.ClientID, s.Config.CleanStart, s.Config.KeepAlive, s.Config.Username, s.Config.Password, s.Config.Version, s.Config.Private, s.Config.Retry, s.Config.MaxWaiting, s.Config.Rules))
+			out = append(out, fmt.Sprint(s.Config.MaxInflight, s.Config.MaxRate, s.Config.AnswerTimeout, s.Config.MaxAttempts))
 			if s.Config.TLS != nil {
 				out = append(out, fmt.Sprintf("%+v", *s.Config.TLS))
 			}
@@ -88,9 +89,11 @@ func bridgeProbes() map[string]probe {
 		"": "127.0.0.1:2", ".cleansession": "on", ".client_id": "me", ".inet_version": "inet6", ".keepalive_interval": "7",
 		".max_outgoing_buffered_messages": "9", ".mountpoint": "mp", ".mqtt_version": "5", ".password": "secret", ".restart_timeout": "7",
 		".topic.$topic_id": "a in", ".try_private": "off", ".username": "user",
+		".max_inflight_messages": "7", ".max_message_rate": "7", ".answer_timeout": "7", ".max_attempts": "7",
 	}
 	safe := map[string]string{
 		".cafile": "/ca", ".capath": "/cas", ".certfile": "/cert", ".keyfile": "/key", ".depth": "7", ".insecure": "on", ".sni": "host", ".tls_version": "tlsv1.3",
+		".alpn": "mqtt",
 	}
 	out := map[string]probe{}
 	for option, value := range options {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,11 +12,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/clienttls"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
-	"github.com/mqadmin/mqadmin/internal/session"
 )
 
 const bridgeName = "vmq_bridge"
@@ -28,7 +25,7 @@ func bridgeKind() pluginKind {
 				return nil, err
 			}
 			log := b.log.With("part", "bridge")
-			p := &bridgePlugin{log: log, set: bridge.NewSet(bridgeHost{b}, log, b.metrics, b.losses)}
+			p := &bridgePlugin{log: log, set: bridge.NewSet(bridgeHost{b}, log, b.metrics, b.bridgeSessions.losses)}
 			p.set.Configure(list)
 			return p, nil
 		},
@@ -46,7 +43,7 @@ type bridgePlugin struct {
 	set *bridge.Set
 }
 
-// Hooks implements plugin: bridges are clients and need none.
+// Hooks implements plugin: bridges need none.
 func (p *bridgePlugin) Hooks() any { return nil }
 
 // Run implements plugin.
@@ -86,10 +83,12 @@ func (p *bridgePlugin) Configure(_, after *config.Config) {
 	p.set.Configure(list)
 }
 
+func bridgeTypes() []string { return []string{"tcp", "ssl"} }
+
 // bridges returns those that the settings describe. One without an address is left out: so it
 // can be removed at run time.
 func bridges(c *config.Config) (out []*bridge.Config, err error) {
-	for _, kind := range []string{"tcp", "ssl"} {
+	for _, kind := range bridgeTypes() {
 		for _, name := range c.Names("vmq_bridge." + kind) {
 			key := "vmq_bridge." + kind + "." + name
 			if c.String(key) == "" {
@@ -117,13 +116,13 @@ func bridgeConfig(c *config.Config, key, name string) (*bridge.Config, error) {
 		ClientID: c.String(key + ".client_id"), CleanStart: c.Flag(key + ".cleansession"), KeepAlive: c.Duration(key + ".keepalive_interval"),
 		Username: c.String(key + ".username"), Password: c.String(key + ".password"),
 		Version: c.Enum(key + ".mqtt_version")[0] - '0', Private: c.Flag(key + ".try_private"),
-		Retry: c.Duration(key + ".restart_timeout"), MaxWaiting: c.Int(key + ".max_outgoing_buffered_messages"),
+		Retry: c.Duration(key + ".restart_timeout"), MaxWaiting: bridgeQueueLimit(c, key),
+		MaxInflight: c.Int(key + ".max_inflight_messages"), MaxRate: c.Int(key + ".max_message_rate"),
+		AnswerTimeout: c.Duration(key + ".answer_timeout"), MaxAttempts: c.Int(key + ".max_attempts"),
+		MaxMessageSize: int(c.Bytes("max_message_size")), MaxTopicLevels: c.Int("topic_max_depth"),
 	}
 	if out.ClientID == "auto" {
 		out.ClientID = ""
-	}
-	if out.MaxWaiting == 0 {
-		out.MaxWaiting = -1
 	}
 	if c.Enum(key+".inet_version") == "inet6" {
 		out.Network = "tcp6"
@@ -144,88 +143,16 @@ func bridgeConfig(c *config.Config, key, name string) (*bridge.Config, error) {
 	return out, errors.Join(errs...)
 }
 
+// bridgeQueueLimit returns how many messages may wait for a bridge, -1 for no limit.
+func bridgeQueueLimit(c *config.Config, key string) int {
+	return cmp.Or(c.Int(key+".max_outgoing_buffered_messages"), -1)
+}
+
 // bridgeTLS are the settings of a ssl bridge.
 func bridgeTLS(c *config.Config, key string) *clienttls.Options {
 	return &clienttls.Options{
 		CAFile: c.String(key + ".cafile"), CAPath: c.String(key + ".capath"), CertFile: c.String(key + ".certfile"), KeyFile: c.String(key + ".keyfile"),
 		ServerName: c.String(key + ".sni"), MinVersion: tlsVersion(c.Enum(key + ".tls_version")),
-		LimitChain: true, MaxIntermediates: c.Int(key + ".depth"), Insecure: c.Flag(key + ".insecure"),
+		LimitChain: true, MaxIntermediates: c.Int(key + ".depth"), Insecure: c.Flag(key + ".insecure"), ALPN: c.String(key + ".alpn"),
 	}
 }
-
-// clusterName identifies the cluster of this node. Bridges ask for each message.
-func (b *Broker) clusterName() string {
-	return b.meta.Cluster().String()
-}
-
-// greetBridge returns the properties by which the bridge of another cluster recognizes this one.
-func (b *Broker) greetBridge(r *hook.Register) []message.UserProperty {
-	for _, u := range r.User {
-		if u.Name == bridge.Marker {
-			return []message.UserProperty{{Name: bridge.Marker, Value: b.clusterName()}}
-		}
-	}
-	return nil
-}
-
-// bridgeHost implements bridge.Broker.
-type bridgeHost struct{ b *Broker }
-
-// bridgeClient admits the bridges of this broker. They may do everything.
-type bridgeClient struct {
-	hook.Permit
-	limits hook.RegisterModifiers
-}
-
-// AuthOnRegister allows, with the limits of the bridge.
-func (c *bridgeClient) AuthOnRegister(context.Context, *hook.Register) (*hook.RegisterModifiers, hook.Result) {
-	m := c.limits
-	return &m, hook.Allow()
-}
-
-// Dial implements bridge.Broker.
-func (h bridgeHost) Dial(c *bridge.Config) net.Conn {
-	yes, none := true, 0
-	hooks := hook.New(hook.Options{Logger: h.b.log.With("part", "hook")})
-	_ = hooks.Attach("bridge", &bridgeClient{limits: hook.RegisterModifiers{ // it has hooks, and is the first
-		UpgradeQoS: &yes, MaxMessageSize: &none, MaxMessageRate: &none, MaxInflightMessages: &none,
-		MaxOnlineMessages: &c.MaxWaiting, MaxOfflineMessages: &c.MaxWaiting,
-	}})
-	near, far := bridge.Pipe()
-	go h.b.sessions.Serve(far, &session.ListenerInfo{
-		Listener: &session.Listener{Name: c.Name, Type: "bridge", Mountpoint: c.Mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{}}, Chain: hooks.Default(),
-	}, func() {}) // ends with the connection
-	return near
-}
-
-// RunsElsewhere implements bridge.Broker.
-func (h bridgeHost) RunsElsewhere(id message.SessionID) string {
-	s, ok := h.b.meta.Session(id)
-	if !ok || !s.IsConnected() || s.Owner == h.b.id.node {
-		return ""
-	}
-	if m, ok := h.b.meta.Member(s.Owner); ok {
-		return m.Name
-	}
-	return ""
-}
-
-// HasClient implements bridge.Broker.
-func (h bridgeHost) HasClient(clientID string) bool {
-	s, ok := h.b.meta.Session(message.SessionID{ClientID: clientID})
-	return ok && s.IsConnected()
-}
-
-// Subscriptions implements bridge.Broker.
-func (h bridgeHost) Subscriptions(id message.SessionID) []string {
-	return hook.Filters(h.b.router.Subscriptions(id))
-}
-
-// Waiting implements bridge.Broker.
-func (h bridgeHost) Waiting(id message.SessionID) int {
-	i, _ := h.b.sessions.Get(id)
-	return i.Pending + i.Inflight
-}
-
-// Cluster implements bridge.Broker.
-func (h bridgeHost) Cluster() string { return h.b.clusterName() }

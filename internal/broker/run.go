@@ -45,6 +45,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	b.shared.take()
 	b.followExpiration() // not earlier: the cluster's value overrides that of the file
 	group.Go(func() error { b.shared.run(serve); return nil })
+	group.Go(func() error { b.bridgeSessions.run(serve); return nil }) // after the cluster's settings, which may have bridges
 	b.limits.warn(b.cfg, b.log)
 	if b.cluster.IsSeeking() {
 		if err := b.startListeners(false); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/meta"
 	"github.com/mqadmin/mqadmin/internal/metrics"
 	"github.com/mqadmin/mqadmin/internal/peer"
+	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
 	"github.com/mqadmin/mqadmin/internal/queue"
 	"github.com/mqadmin/mqadmin/internal/session"
 )
@@ -34,6 +35,8 @@ type System struct {
 	ListenAdmin func(path, group string) (net.Listener, error)
 	// Dial reaches the cluster port of another node, and Graphite.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// DialBridge reaches the remote broker of a bridge, without the time limit of Dial; nil to use Dial.
+	DialBridge func(ctx context.Context, network, address string) (net.Conn, error)
 	// Addresses lists those of this machine; nil if it has none for other machines.
 	Addresses func() ([]net.Addr, error)
 	// Secret stretches the cookie, which is slow on purpose.
@@ -69,6 +72,7 @@ func operatingSystem() *System {
 			return closerFunc(l.Release), nil
 		},
 		Listen: listen, AcceptDelay: acceptDelay * time.Second, ListenAdmin: listenUnix, Dial: dialer.DialContext, Addresses: net.InterfaceAddrs, Secret: peer.NewSecret,
+		DialBridge: (&net.Dialer{}).DialContext,
 		Tend: func(ctx context.Context, messages func() uint64) {
 			defer followHeap(collector)()
 			tendMemory(ctx, collector, messages)
@@ -96,12 +100,13 @@ type Parts struct {
 	Losses   *loss.Ledger
 	Bans     *cluster.Bans
 	Settings *config.Live
+	Bridges  func() *bridge.Set
 }
 
 // Parts returns them; they are there from New until Run returns.
 func (b *Broker) Parts() Parts {
 	return Parts{
 		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics,
-		Losses: b.losses, Bans: b.bans, Settings: b.live,
+		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet,
 	}
 }

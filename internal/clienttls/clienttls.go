@@ -25,6 +25,8 @@ type Options struct {
 	CertFile, KeyFile, KeyPassword string
 	// ServerName is the name in the server's certificate; empty for the host that is dialled.
 	ServerName string
+	// ALPN is the application protocol that the client asks for; empty for none.
+	ALPN string
 	// MinVersion and MaxVersion are those of package tls; 0 for its defaults.
 	MinVersion, MaxVersion uint16
 	// MaxIntermediates bounds the certificates between the server's and the authority's, if
@@ -40,6 +42,9 @@ func (o Options) Config() (*tls.Config, error) {
 	c := &tls.Config{
 		ServerName: o.ServerName, MinVersion: o.MinVersion, MaxVersion: o.MaxVersion,
 		InsecureSkipVerify: o.Insecure, //nolint:gosec // a setting of the operator
+	}
+	if o.ALPN != "" {
+		c.NextProtos = []string{o.ALPN}
 	}
 	var err error
 	if c.RootCAs, err = o.authorities(); err != nil {

@@ -2,6 +2,8 @@ package adapter
 
 import (
 	"errors"
+	"maps"
+	"slices"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -23,7 +25,14 @@ func (a Bridges) List() []*pb.Bridge {
 	for _, s := range a.Find().List() {
 		one := &pb.Bridge{
 			Name: s.Config.Name, Endpoint: s.Config.Address, State: string(s.State), Since: timestamppb.New(s.Since), Node: s.Node,
-			Error: s.Error, Waiting: uint64(s.Waiting), MaxWaiting: uint64(max(s.Config.MaxWaiting, 0)), Dropped: s.Dropped,
+			Error: s.Error, Waiting: uint64(s.Waiting), MaxWaiting: uint64(max(s.Config.MaxWaiting, 0)),
+		}
+		for _, reason := range slices.Sorted(maps.Keys(s.Lost)) {
+			one.Dropped += s.Lost[reason]
+			one.Losses = append(one.Losses, &pb.BridgeLoss{Reason: reason, Messages: s.Lost[reason]})
+		}
+		for _, m := range s.Missing {
+			one.MissingSubscriptions = append(one.MissingSubscriptions, &pb.BridgeSubscription{Filter: m.Filter, Error: m.Error})
 		}
 		if s.Error != "" {
 			one.ErrorTime = timestamppb.New(s.ErrorAt)

@@ -2,7 +2,10 @@
 package bridge
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,8 +41,9 @@ func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "Tell how they are",
-		Long: "State is connected, connecting, waiting (until the next attempt), standby (another member runs the bridge, see Node) or\n" +
-			"stopped. Buffer size counts the messages that wait for the remote broker; only the member that runs the bridge knows it.",
+		Long: "State is connected, stalled (connected, but one side accepts no messages), connecting, waiting (until the next attempt),\n" +
+			"standby (another member runs the bridge, see Node) or stopped. Buffer size counts the messages that wait for the remote\n" +
+			"broker; only the member that runs the bridge knows it. Each member counts the messages that it has dropped since its start.",
 		Example: "  mqadmin bridge show\n  mqadmin bridge show --all",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return show(cmd.Context(), f) },
@@ -54,17 +58,38 @@ func show(ctx context.Context, f *command.Factory) error {
 	if err != nil {
 		return err
 	}
-	t := f.Table("name", "endpoint", "state", "since", "node", "buffer size", "buffer max", "buffer dropped msgs", "last error", "error at")
+	t := f.Table("name", "endpoint", "state", "since", "node", "buffer size", "buffer max", "buffer dropped msgs", "last error", "error at",
+		"dropped by reason", "missing subscriptions")
 	for _, b := range resp.GetBridges() {
 		limit := any(b.GetMaxWaiting())
 		if b.GetMaxWaiting() == 0 {
 			limit = "unlimited"
 		}
-		if err := t.Row(b.GetName(), b.GetEndpoint(), b.GetState(), at(b.GetSince()), b.GetNode(), b.GetWaiting(), limit, b.GetDropped(), b.GetError(), at(b.GetErrorTime())); err != nil {
+		err := t.Row(b.GetName(), b.GetEndpoint(), b.GetState(), at(b.GetSince()), b.GetNode(), b.GetWaiting(), limit, b.GetDropped(),
+			b.GetError(), at(b.GetErrorTime()), formatLosses(b), formatMissing(b))
+		if err != nil {
 			return err
 		}
 	}
 	return t.Close()
+}
+
+// formatLosses returns a cell such as "expired=2, refused=1".
+func formatLosses(b *pb.Bridge) string {
+	var list []string
+	for _, l := range b.GetLosses() {
+		list = append(list, fmt.Sprintf("%s=%d", l.GetReason(), l.GetMessages()))
+	}
+	return strings.Join(list, ", ")
+}
+
+// formatMissing returns a cell with the unconfirmed subscriptions and their errors.
+func formatMissing(b *pb.Bridge) string {
+	var list []string
+	for _, s := range b.GetMissingSubscriptions() {
+		list = append(list, fmt.Sprintf("%s (%s)", s.GetFilter(), cmp.Or(s.GetError(), "pending")))
+	}
+	return strings.Join(list, ", ")
 }
 
 // at is a cell for a time that may be missing.

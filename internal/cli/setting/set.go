@@ -3,6 +3,7 @@ package setting
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -49,6 +50,9 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 	return cmd
 }
 
+// bridgeAddress matches the settings for which an empty value has a meaning: it removes the bridge.
+var bridgeAddress = regexp.MustCompile(`^vmq_bridge\.(tcp|ssl)\.[^.]+$`)
+
 // parse reads key=value words.
 func parse(words []string) ([]*pb.SettingChange, error) {
 	if len(words) == 0 {
@@ -63,7 +67,7 @@ func parse(words []string) ([]*pb.SettingChange, error) {
 			return nil, &kv.Error{Message: fmt.Sprintf("%q has no value", w), Hint: "write key=value; to see the value: mqadmin show " + w}
 		case key == "":
 			return nil, &kv.Error{Message: fmt.Sprintf("%q names no setting", w)}
-		case value == "":
+		case value == "" && !bridgeAddress.MatchString(key):
 			return nil, &kv.Error{Message: key + " has an empty value", Hint: "to go back to the file's value: mqadmin config reset key=" + key}
 		case seen[key]:
 			return nil, &kv.Error{Message: key + " is given twice"}

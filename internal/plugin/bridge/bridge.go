@@ -1,46 +1,51 @@
 // Package bridge joins this broker with another one. It forwards messages of some topics to the
 // remote broker, and receives those of other topics.
 //
-// A bridge is a client of both. At this broker it has a durable session with a queue like any
-// client's. So messages for the remote broker are on disk, are limited, and follow the bridge to
-// another node. The session also ensures that only one member of a cluster runs the bridge: the one
-// that the session is connected to.
+// A bridge has a durable session at each of the two brokers. So messages for the remote broker are on
+// disk, are limited, and follow the bridge to another node. The session also ensures that only one member
+// of a cluster runs the bridge: the one that the session is connected to.
 package bridge
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cadence"
-	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
 // Broker is this broker, as a bridge needs it.
 type Broker interface {
-	// Dial returns a connection of a client that may do everything.
-	Dial(c *Config) net.Conn
+	// DialLocal returns a connection to this broker that may do everything.
+	DialLocal(c *Config, o LocalOptions) net.Conn
+	// DialRemote opens a socket to the remote broker.
+	DialRemote(ctx context.Context, network, address string) (net.Conn, error)
 	// RunsElsewhere returns the name of the other node on which a session is connected, ""
 	// if there is none.
 	RunsElsewhere(id message.SessionID) string
 	// HasClient reports whether a client of that id is connected to this broker's cluster.
 	HasClient(clientID string) bool
-	// Subscriptions lists the filters of a session.
-	Subscriptions(id message.SessionID) []string
-	// Waiting returns the number of messages that wait for a session.
-	Waiting(id message.SessionID) int
 	// Cluster names this broker's cluster, for brokers of its kind at the other end.
 	Cluster() string
+	// Retained returns the retained messages that match a filter, including all that were published before the call.
+	Retained(ctx context.Context, mountpoint, filter string) []*message.Message
+
+	// Subscriptions returns those of a session.
+	Subscriptions(id message.SessionID) []message.Subscription
+	// Waiting returns the number of messages that wait for a session or are in flight.
+	Waiting(id message.SessionID) int
+	// IsIncomplete reports whether other nodes still have messages of a session.
+	IsIncomplete(id message.SessionID) bool
+	// Unreleased returns the packet identifiers of the QoS 2 messages that a session has published and not released.
+	Unreleased(id message.SessionID) ([]uint16, error)
+	// SetWindow changes the number of messages that a session has in flight, for its present connection.
+	SetWindow(id message.SessionID, n int)
 }
 
 // State is the state of a bridge.
@@ -50,6 +55,7 @@ type State string
 const (
 	Connecting State = "connecting"
 	Connected  State = "connected"
+	Stalled    State = "stalled" // connected, but one side accepts no messages
 	Waits      State = "waiting" // until the next attempt
 	Standby    State = "standby" // another node runs it
 	Stopped    State = "stopped" // by an operator
@@ -68,265 +74,194 @@ type Status struct {
 	ErrorAt time.Time
 	// Waiting messages are for the remote broker.
 	Waiting int
-	Dropped uint64
+	// Lost counts the messages that did not cross, by reason.
+	Lost map[string]uint64
+	// Missing are the subscriptions that the remote broker has not confirmed on the present connection.
+	Missing []MissingSubscription
 }
+
+// MissingSubscription is a filter at the remote broker, with the error of its last attempt if there was one.
+type MissingSubscription struct{ Filter, Error string }
 
 const (
 	// lookAgain is how often a node looks whether a bridge is free.
 	lookAgain = time.Second
-	// window bounds the unanswered messages of QoS 1 and 2 in each direction.
-	window = 1000
-	// longestWait is a multiple of Config.Retry.
-	longestWait = 20
 	// steady is how long a connection must last for the next wait to be short again.
 	steady = time.Minute
-	// firstWait is the first wait for this broker, which takes no clients before it knows its
-	// cluster. It grows up to Config.Retry.
-	firstWait = 20 * time.Millisecond
-	// subscribeID is the packet identifier of the bridge's own SUBSCRIBEs and UNSUBSCRIBEs.
-	subscribeID = 65535
+	// shortWait is the first wait for this broker, and the wait before a failed message is tried again.
+	shortWait = 20 * time.Millisecond
 )
-
-// SessionPrefix begins the client ids of bridges at this broker, and is their user name.
-const SessionPrefix = "$bridge/"
 
 // bridge is one that this node runs, or would.
 type bridge struct {
-	cfg     *Config
-	broker  Broker
-	log     *slog.Logger
-	losses  *loss.Ledger
-	count   counters
-	explain explainer
+	cfg    *Config
+	broker Broker
+	log    *slog.Logger
+	losses *Losses
+	count  counters
 	// subscribed is closed once messages that are published here reach the bridge's session.
 	subscribed chan struct{}
 
-	mu     sync.Mutex // guards the fields below
+	mu     sync.Mutex // guards status
 	status Status
 
-	// The fields below belong to run.
+	// The fields below belong to run, and to its relay.
 
-	plain bool // the remote broker refuses the level of bridges
-	anew  bool // the subscriptions here are new: retained messages have not been sent
-	asked bool // the remote broker has been sent the subscriptions
+	memory      *memory
+	lastLogged  string    // the last error of a connection in the log
+	explainedAt time.Time // when a dropped message was last logged
+	unexplained int       // dropped messages since then
+}
+
+// memory is what a bridge keeps from one connection to the next while it runs on this node. No message depends on it.
+type memory struct {
+	level      level          // that worked last
+	unanswered map[level]bool // levels whose last CONNECT got no answer
+
+	// isSessionLost: the remote broker has reported a new session. mayHaveLostData: that cannot be ruled out. Both stay set
+	// until a relay has acted on them.
+	isSessionLost, mayHaveLostData bool
+	// expectsLate: messages may come after newer ones have crossed, because another node still has some, or may have run
+	// the bridge while they waited here.
+	expectsLate bool
+	hasRelayed  bool
+
+	outBackoff, inBackoff backoff
+	subscriptions         []*subscription
+	retained              retainedState
+	echoes                *echoes // nil unless the remote broker sends messages back
+}
+
+func newMemory(c *Config) *memory {
+	return &memory{
+		level: c.levels()[0], unanswered: map[level]bool{}, subscriptions: newSubscriptions(c),
+		outBackoff: backoff{maxAttempts: c.MaxAttempts, interval: intervalOf(c.MaxRate)},
+	}
 }
 
 // session is that of the bridge at this broker.
-func (b *bridge) session() message.SessionID {
-	return message.SessionID{Mountpoint: b.cfg.Mountpoint, ClientID: SessionPrefix + b.cfg.Name}
-}
+func (b *bridge) session() message.SessionID { return b.cfg.Session() }
 
 // run keeps the bridge connected until ctx ends, on this node or another.
 func (b *bridge) run(ctx context.Context) {
 	if b.hasSubscriptions() { // of a former run, so that messages wait for the session
 		b.setSubscribed()
 	}
-	for wait := firstWait; ctx.Err() == nil; {
+	b.memory = newMemory(b.cfg)
+	for wait := shortWait; ctx.Err() == nil; {
 		if node := b.broker.RunsElsewhere(b.session()); node != "" {
 			b.enter(Standby, node)
 			b.setSubscribed()
+			b.memory = newMemory(b.cfg)
 			cadence.Pause(ctx, lookAgain+rand.N(lookAgain/4)) // of several nodes one is the first
 			continue
 		}
 		began := time.Now()
-		if err := b.own(ctx); err != nil && ctx.Err() == nil && b.broker.RunsElsewhere(b.session()) == "" {
+		if err := b.own(ctx); ctx.Err() == nil && b.broker.RunsElsewhere(b.session()) == "" {
 			if time.Since(began) > b.cfg.Retry {
-				wait = firstWait
+				wait = shortWait
 			}
-			b.failed(err)
-			cadence.Pause(ctx, wait)
-			wait = min(2*wait, max(b.cfg.Retry, firstWait))
-		}
-	}
-}
-
-// hasSubscriptions reports whether the session has those of the rules.
-func (b *bridge) hasSubscriptions() bool {
-	there := b.broker.Subscriptions(b.session())
-	return !slices.ContainsFunc(b.cfg.sent(), func(s message.Subscription) bool { return !slices.Contains(there, s.Filter) })
-}
-
-// setSubscribed closes subscribed. Only run calls it.
-func (b *bridge) setSubscribed() {
-	select {
-	case <-b.subscribed:
-	default:
-		close(b.subscribed)
-	}
-}
-
-// own runs the bridge on this node until something goes wrong here, as when another node takes
-// its session. Failures of the remote broker do not end it.
-func (b *bridge) own(ctx context.Context) error {
-	for wait := b.cfg.Retry; ; {
-		held, release, err := b.hold(ctx)
-		if err != nil {
-			return fmt.Errorf("this broker: %w", err)
-		}
-		b.enter(Connecting, "")
-		remote, err := b.dial(ctx)
-		for err != nil && held.Err() == nil {
-			b.failed(err)
+			b.reportFailure(err)
 			b.enter(Waits, "")
-			cadence.Pause(held, wait/2+rand.N(wait/2+1))
-			wait = min(2*wait, longestWait*b.cfg.Retry)
-			b.enter(Connecting, "")
-			remote, err = b.dial(held)
+			cadence.Pause(ctx, wait)
+			wait = min(2*wait, b.cfg.firstWait())
 		}
-		if err != nil {
-			release()
-			return errTaken
-		}
-		began := time.Now()
-		err = b.relay(ctx, remote)
-		release()
-		if ctx.Err() != nil || b.broker.RunsElsewhere(b.session()) != "" {
-			return errTaken
-		}
-		b.failed(err)
-		if time.Since(began) > steady {
-			wait = b.cfg.Retry
-		}
-		cadence.Pause(ctx, rand.N(wait/2+1))
 	}
 }
 
 var errTaken = errors.New("another connection has taken the bridge's session")
 
-// hold keeps the bridge's session on this node while there is no connection to the remote
-// broker. The context ends when the session is taken.
-func (b *bridge) hold(ctx context.Context) (held context.Context, release func(), err error) {
-	e, err := b.openLocal(1)
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := b.subscribeHere(e); err != nil {
-		e.close()
-		return nil, nil, err
-	}
-	b.setSubscribed()
-	held, cancel := context.WithCancel(ctx)
-	go func() { // ends with the connection
-		defer cancel()
-		for {
-			p, err := e.next()
-			if err != nil {
-				return
-			}
-			if p, ok := p.(*packet.Publish); ok && p.QoS == 0 { // all others are sent again
-				b.drop(p.Topic)
-			}
-		}
-	}()
-	return held, func() { cancel(); e.close() }, nil
-}
-
-// openLocal connects to this broker, which sends receive messages before it wants an answer.
-func (b *bridge) openLocal(receive uint16) (*end, error) {
-	return open(b.broker.Dial(b.cfg), &packet.Connect{
-		Version: packet.V5, ClientID: b.session().ClientID, SessionExpiry: neverExpires, HasSessionExpiry: true,
-		ReceiveMaximum: receive, RequestProblem: true, Username: SessionPrefix, HasUsername: true,
-	})
-}
-
-// subscribeHere makes the subscriptions of the session those of the rules.
-func (b *bridge) subscribeHere(e *end) error {
-	there := map[string]bool{}
-	for _, f := range b.broker.Subscriptions(b.session()) {
-		there[f] = true
-	}
-	b.anew = b.anew || !e.ack.SessionPresent
-	for _, s := range b.cfg.sent() {
-		b.anew = b.anew || !there[s.Filter]
-		delete(there, s.Filter)
-	}
-	if len(there) > 0 {
-		if err := e.settle(&packet.Unsubscribe{PacketID: subscribeID, Filters: slices.Collect(maps.Keys(there))}); err != nil {
+// own runs the bridge on this node until something goes wrong here, as when another node takes
+// its session. Failures of the remote broker do not end it.
+func (b *bridge) own(ctx context.Context) error {
+	var pause time.Duration
+	for wait := b.cfg.firstWait(); ; {
+		held, release, err := b.hold(ctx)
+		if err != nil {
 			return err
 		}
+		remote := b.connect(held, pause, &wait)
+		if remote == nil {
+			release()
+			return errTaken
+		}
+		began := time.Now()
+		end := b.relay(ctx, remote)
+		release()
+		if _, isLocal := errors.AsType[localError](end.err); isLocal || ctx.Err() != nil || b.broker.RunsElsewhere(b.session()) != "" {
+			return end.err
+		}
+		if end.hadUnanswered || time.Since(began) > steady { // failing messages have pauses of their own
+			wait = b.cfg.firstWait()
+		}
+		if end.isRetry { // the pause is spent connected, so that the other direction works meanwhile
+			pause = shortWait
+			continue
+		}
+		b.reportFailure(end.err)
+		pause, wait = shortWait+rand.N(wait/2+1), min(2*wait, b.cfg.longestWait())
 	}
-	subs := b.cfg.sent()
-	if len(subs) == 0 {
-		return nil
-	}
-	for i := range subs {
-		subs[i].RetainHandling = 2 // relay asks for retained messages: here they would be lost
-	}
-	return e.settle(&packet.Subscribe{PacketID: subscribeID, Subscriptions: subs})
 }
 
-// relay hands on between the two brokers until one of them ends that.
-func (b *bridge) relay(ctx context.Context, remote *end) error {
-	local, err := b.openLocal(window)
+// connect connects to the remote broker after a pause, and repeats that with growing waits. It returns nil when ctx
+// ends or another node runs the bridge.
+func (b *bridge) connect(ctx context.Context, pause time.Duration, wait *time.Duration) *end {
+	for {
+		if pause > shortWait {
+			b.enter(Waits, "")
+		}
+		if pause > 0 && !cadence.Pause(ctx, pause) {
+			return nil
+		}
+		if b.broker.RunsElsewhere(b.session()) != "" { // two nodes that held the session have joined
+			return nil
+		}
+		b.enter(Connecting, "")
+		remote, err := b.dial(ctx)
+		if err == nil || ctx.Err() != nil {
+			return remote
+		}
+		b.reportFailure(err)
+		b.memory.outBackoff.isProbeDue = false // the last failure was not that of a message
+		pause, *wait = shortWait+*wait/2+rand.N(*wait/2+1), min(2**wait, b.cfg.longestWait())
+	}
+}
+
+// relay forwards messages between the two brokers until one of the connections ends.
+func (b *bridge) relay(ctx context.Context, remote *end) ending {
+	defer remote.close()
+	m, id, window := b.memory, b.session(), b.cfg.chooseWindow(remote)
+	reset := m.isSessionLost && b.cfg.hasQoS2() // [MQTT-3.2.2-5]
+	local, err := b.openLocal(ctx, LocalOptions{ResetInFlight: reset}, window)
 	if err != nil {
-		remote.close()
-		return fmt.Errorf("this broker: %w", err)
+		return ending{err: err}
 	}
-	if subs := b.cfg.sent(); b.anew && len(subs) > 0 {
-		local.put(&packet.Subscribe{PacketID: subscribeID, Subscriptions: subs})
-		b.anew = false
+	defer local.close()
+	unreleased, err := b.broker.Unreleased(id)
+	if err != nil {
+		return ending{err: localError{err}}
 	}
-	if subs := b.cfg.received(); len(subs) > 0 && !(b.asked && remote.ack.SessionPresent) {
-		remote.put(&packet.Subscribe{PacketID: subscribeID, Subscriptions: subs})
-		b.asked = true
+	m.outBackoff.isRenumbered = m.outBackoff.isRenumbered || reset
+	m.expectsLate = m.expectsLate || b.broker.IsIncomplete(id) || !m.hasRelayed && b.broker.Waiting(id) > 0
+	m.hasRelayed = true
+	if m.level.isBridge() || remote.version == packet.V5 || !b.cfg.returns() {
+		m.echoes = nil
+	} else if m.echoes == nil {
+		m.echoes = newEchoes(b.cfg.takes)
 	}
-	b.enter(Connected, "")
-	b.log.Info("a bridge is connected", "remote", b.cfg.Address)
 	keepAlive := b.cfg.KeepAlive
 	if remote.ack.HasServerKeepAlive {
 		keepAlive = time.Duration(remote.ack.ServerKeepAlive) * time.Second
 	}
-	return newRelay(b, local, remote).run(ctx, keepAlive)
-}
+	remote.silence, remote.maxMessage = keepAlive+keepAlive/2, b.cfg.MaxMessageSize
 
-// dial connects to the remote broker.
-func (b *bridge) dial(ctx context.Context) (*end, error) {
-	private := b.cfg.Private && !b.plain
-	e, err := b.dialAs(ctx, private)
-	if refusal, ok := errors.AsType[*refusal](err); ok && private && b.cfg.Version != packet.V5 && refusal.reason == packet.UnsupportedProtocolVersion {
-		b.plain = true // for good: such brokers are many
-		return b.dialAs(ctx, false)
-	}
-	return e, err
-}
-
-func (b *bridge) dialAs(ctx context.Context, private bool) (*end, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	nc, err := b.dialSocket(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer context.AfterFunc(ctx, func() { nc.Close() })()
-	hello := b.cfg.connect(private, b.broker.Cluster())
-	e, err := open(nc, hello)
-	if err == nil && (clusterOf(e.ack) == b.broker.Cluster() || b.broker.HasClient(hello.ClientID)) {
-		e.close()
-		return nil, errSelf
-	}
-	return e, err
-}
-
-// errSelf: the messages of the bridge would return for ever.
-var errSelf = errors.New("the remote broker belongs to this cluster itself, or has a client with the bridge's id here: set another address or client_id")
-
-func (b *bridge) dialSocket(ctx context.Context) (net.Conn, error) {
-	if b.cfg.TLS == nil {
-		return (&net.Dialer{}).DialContext(ctx, b.cfg.Network, b.cfg.Address)
-	}
-	c, err := b.cfg.TLS.Config() // each time: the files may have been renewed
-	if err != nil {
-		return nil, err
-	}
-	return (&tls.Dialer{Config: c}).DialContext(ctx, b.cfg.Network, b.cfg.Address)
-}
-
-// echoes returns the filter for messages that return.
-func (b *bridge) echoes(remote *end) *echoes {
-	if remote.version == packet.V5 || b.cfg.Private && !b.plain || !b.cfg.returns() {
-		return nil
-	}
-	return newEchoes(b.cfg.takes)
+	r := newRelay(b, local, remote, window)
+	r.backlog = b.broker.Waiting(id)
+	r.loadRetained(ctx, m.mayHaveLostData)
+	r.unreleased = newUnreleased(local, unreleased, time.Now())
+	r.resetSubscriptions()
+	m.isSessionLost, m.mayHaveLostData = false, false
+	return r.conclude(r.run(ctx, keepAlive))
 }
 
 func (b *bridge) enter(s State, node string) {
@@ -337,16 +272,23 @@ func (b *bridge) enter(s State, node string) {
 	}
 }
 
-// failed notes why a connection could not be made, or has ended. It is logged when it changes.
-func (b *bridge) failed(err error) {
-	if err == nil {
-		return
-	}
+func (b *bridge) setError(text string) {
 	b.mu.Lock()
-	old := b.status.Error
-	b.status.Error, b.status.ErrorAt = err.Error(), time.Now()
-	b.mu.Unlock()
-	if old != err.Error() {
+	defer b.mu.Unlock()
+	b.status.Error, b.status.ErrorAt = text, time.Now()
+}
+
+func (b *bridge) setMissing(list []MissingSubscription) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.status.Missing = list
+}
+
+// reportFailure records why a connection could not be made, or has ended. It is logged when it changes.
+func (b *bridge) reportFailure(err error) {
+	b.setError(err.Error())
+	if b.lastLogged != err.Error() {
+		b.lastLogged = err.Error()
 		b.log.Warn("a bridge is not connected; it tries again", "remote", b.cfg.Address, "error", err)
 	}
 }
@@ -355,6 +297,6 @@ func (b *bridge) info() Status {
 	b.mu.Lock()
 	s := b.status
 	b.mu.Unlock()
-	s.Config, s.Waiting, s.Dropped = b.cfg, b.broker.Waiting(b.session()), b.count.dropped.Value()
+	s.Config, s.Waiting, s.Lost = b.cfg, b.broker.Waiting(b.session()), b.losses.read(b.session())
 	return s
 }

@@ -1,7 +1,9 @@
 package bridge
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/clienttls"
@@ -34,11 +36,74 @@ type Config struct {
 	Retry time.Duration
 	// MaxWaiting bounds the messages that wait for the remote broker; -1 for no bound.
 	MaxWaiting int
-	Rules      []Rule
+	// MaxInflight limits the unfinished messages of QoS 1 and 2 at the remote broker; 0 lets chooseWindow decide.
+	MaxInflight int
+	// MaxRate limits the messages per second to the remote broker; 0 for no limit.
+	MaxRate int
+	// AnswerTimeout is how long the remote broker may leave a packet unanswered.
+	AnswerTimeout time.Duration
+	// MaxAttempts is how often a message may fail while others cross, at least 3.
+	MaxAttempts int
+	// MaxMessageSize limits the remaining length of a PUBLISH from the remote broker, and MaxTopicLevels the
+	// levels of its topic here; 0 for no limit.
+	MaxMessageSize, MaxTopicLevels int
+	Rules                          []Rule
 }
 
-// neverExpires is a session expiry interval.
-const neverExpires = 0xFFFFFFFF
+const (
+	// assumedWindow is the window of a broker that cannot announce one. It is the default of mosquitto, which
+	// discards further messages of QoS 2 and acknowledges them nevertheless.
+	assumedWindow = 20
+	// largestWindow limits a window that the remote broker announces.
+	largestWindow = 1000
+	// maxIncoming is the window for messages from the remote broker. It is as large as possible, because that broker
+	// may drop what exceeds it. Memory is limited by maxHeld.
+	maxIncoming = 65535
+)
+
+// Session returns the session of the bridge at this broker.
+func (c *Config) Session() message.SessionID {
+	return message.SessionID{Mountpoint: c.Mountpoint, ClientID: message.BridgePrefix + c.Name}
+}
+
+// firstWait and longestWait are the bounds of the wait between attempts to connect or to subscribe.
+func (c *Config) firstWait() time.Duration   { return max(c.Retry, shortWait) }
+func (c *Config) longestWait() time.Duration { return 20 * c.firstWait() }
+
+// chooseWindow returns how many messages may be unfinished at the remote broker. With QoS 2 the bridge uses half of
+// that broker's window: if a node dies, its unfinished messages occupy the other half until it returns.
+func (c *Config) chooseWindow(remote *end) int {
+	announced := int(cmp.Or(remote.ack.ReceiveMaximum, 65535))
+	if c.MaxInflight > 0 {
+		return min(c.MaxInflight, announced)
+	}
+	if remote.version != packet.V5 {
+		announced = assumedWindow
+	}
+	if slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Out && r.QoS == 2 }) {
+		announced = max(announced/2, 1)
+	}
+	return min(announced, largestWindow)
+}
+
+func (c *Config) hasQoS2() bool {
+	return slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.QoS == 2 })
+}
+
+// qosOut returns the QoS with which the messages of a local topic are sent.
+func (c *Config) qosOut(name string) (qos byte) {
+	for i := range c.Rules {
+		if r := &c.Rules[i]; r.toRemote(name) != "" {
+			qos = max(qos, r.QoS)
+		}
+	}
+	return qos
+}
+
+// sendsRetainedTo reports whether retained messages from here may match a filter at the remote broker.
+func (c *Config) sendsRetainedTo(filter string) bool {
+	return slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Out && r.Retain && mayMeet(r.remoteFilter(), filter) })
+}
 
 // route is the result of the rules for a topic.
 type route struct {
@@ -90,9 +155,21 @@ func (c *Config) returns() bool {
 	return false
 }
 
-// mayMeet reports whether two filters may match the same topic; it errs on the side of yes.
+// mayMeet reports whether two filters may match the same topic.
 func mayMeet(a, b string) bool {
-	return topic.HasWildcard(a) && topic.HasWildcard(b) || topic.Match(a, b) || topic.Match(b, a)
+	_, a, _ = topic.SplitShare(a)
+	_, b, _ = topic.SplitShare(b)
+	x, y := strings.Split(a, "/"), strings.Split(b, "/")
+	for ; len(x) > 0 && len(y) > 0; x, y = x[1:], y[1:] {
+		if x[0] == "#" || y[0] == "#" {
+			return true
+		}
+		if x[0] != y[0] && x[0] != "+" && y[0] != "+" {
+			return false
+		}
+	}
+	rest := slices.Concat(x, y)
+	return len(rest) == 0 || rest[0] == "#"
 }
 
 // sent lists the subscriptions at this broker, received those at the remote one.
@@ -102,6 +179,11 @@ func (c *Config) sent() []message.Subscription {
 
 func (c *Config) received() []message.Subscription {
 	return c.subscriptions((*Rule).remoteFilter, func(r *Rule) bool { return r.In })
+}
+
+// retaining lists the subscriptions at this broker whose messages keep their retain flag.
+func (c *Config) retaining() []message.Subscription {
+	return c.subscriptions((*Rule).localFilter, func(r *Rule) bool { return r.Out && r.Retain })
 }
 
 // subscriptions asks for messages as they were published, none of the bridge's own, and retained
@@ -124,15 +206,15 @@ func (c *Config) subscriptions(filter func(*Rule) string, ok func(*Rule) bool) (
 }
 
 // connect is the CONNECT for the remote broker.
-func (c *Config) connect(private bool, cluster string) *packet.Connect {
+func (c *Config) connect(l level, cluster string) *packet.Connect {
 	p := &packet.Connect{
-		Version: c.Version, Bridge: private && c.Version != packet.V5, ClientID: c.ClientID, CleanStart: c.CleanStart,
+		Version: l.version(), Bridge: l.isBridge(), ClientID: c.ClientID, CleanStart: c.CleanStart,
 		KeepAlive: uint16(min(c.KeepAlive/time.Second, 65535)), Username: c.Username, HasUsername: c.Username != "",
 		Password: []byte(c.Password), HasPassword: c.Password != "",
 	}
-	if c.Version == packet.V5 {
-		p.ReceiveMaximum, p.RequestProblem = window, true
-		p.SessionExpiry, p.HasSessionExpiry = neverExpires, !c.CleanStart
+	if p.Version == packet.V5 {
+		p.ReceiveMaximum, p.RequestProblem = maxIncoming, true
+		p.SessionExpiry, p.HasSessionExpiry = message.NeverExpires, !c.CleanStart
 		p.User = []message.UserProperty{{Name: Marker, Value: cluster}}
 	}
 	if p.ClientID == "" {

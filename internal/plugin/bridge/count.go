@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"maps"
 	"strconv"
 	"sync"
 	"time"
@@ -8,10 +9,24 @@ import (
 	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/metrics"
-	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
-// counters are those of one bridge.
+// reason is why a message did not cross a bridge. The names are part of the admin API.
+type reason string
+
+// The reasons for which the bridge itself drops messages. Its queue has those of package loss.
+const (
+	reasonRefused       reason = "refused"       // with a reason code that is final
+	reasonUndeliverable reason = "undeliverable" // it failed again and again while others crossed
+	reasonTooLarge      reason = "too_large"
+	reasonInvalidTopic  reason = "invalid_topic"
+	reasonNoRule        reason = "no_rule"  // the rules have changed since it was queued
+	reasonTooSlow       reason = "too_slow" // QoS 0 beyond maxHeld
+	reasonOffline       reason = "offline"  // QoS 0 when the connection ended
+	reasonExpired       reason = "expired"
+)
+
+// counters are the metrics of one bridge.
 type counters struct {
 	sent, received [3]*metrics.Counter // by QoS
 	dropped        *metrics.Counter
@@ -24,59 +39,101 @@ func newCounters(m *metrics.Registry, name string) (c counters) {
 		c.sent[qos] = m.Counter("bridge_publish_sent", "Messages that bridges sent to the remote broker.", l, q)
 		c.received[qos] = m.Counter("bridge_publish_received", "Messages that bridges received from the remote broker.", l, q)
 	}
-	c.dropped = m.Counter("bridge_messages_dropped", "Messages that a bridge did not hand on: one side refused them, they were too large, or of QoS 0 and the other side was away or too slow.", l)
+	c.dropped = m.Counter("bridge_messages_dropped", "Messages that did not cross a bridge. `mqadmin bridge show` has the reasons.", l)
 	return c
 }
 
-// explainEvery bounds the lines about messages that were dropped.
+// Losses counts the messages that did not cross the bridges of this node, by session and reason. It exists for the
+// whole run of the broker, because a bridge's queue also drops messages while the bridge is not running.
+type Losses struct {
+	ledger *loss.Ledger
+
+	mu sync.Mutex // guards by; it is taken under the locks of queues
+	by map[message.SessionID]*tally
+}
+
+// tally has the losses of one bridge.
+type tally struct {
+	byReason map[string]uint64
+	metric   *metrics.Counter // nil until the bridge is configured
+	unshown  int              // losses before that
+}
+
+// NewLosses returns Losses that include what the queues of bridges report to ledger.
+func NewLosses(ledger *loss.Ledger) *Losses {
+	l := &Losses{ledger: ledger, by: map[message.SessionID]*tally{}}
+	ledger.Observe(func(x loss.Loss) {
+		switch x.Reason {
+		case loss.QueueFull, loss.Expired, loss.Offline, loss.SessionEnded, loss.Purged, loss.NotAuthorized:
+			if x.Client.IsBridge() {
+				l.count(x.Client, x.Reason.String(), max(x.Messages, 1))
+			}
+		default: // not of a queue
+		}
+	})
+	return l
+}
+
+// findTally returns the tally of a session. l.mu is held.
+func (l *Losses) findTally(id message.SessionID) *tally {
+	if l.by[id] == nil {
+		l.by[id] = &tally{byReason: map[string]uint64{}}
+	}
+	return l.by[id]
+}
+
+func (l *Losses) count(id message.SessionID, why string, n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t := l.findTally(id)
+	t.byReason[why] += uint64(n)
+	if t.metric == nil {
+		t.unshown += n
+		return
+	}
+	t.metric.Add(n)
+}
+
+// setMetric lets a counter show the losses of a session.
+func (l *Losses) setMetric(id message.SessionID, metric *metrics.Counter) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t := l.findTally(id)
+	metric.Add(t.unshown)
+	t.metric, t.unshown = metric, 0
+}
+
+// add counts a message that a bridge has dropped.
+func (l *Losses) add(id message.SessionID, why reason, topic string) {
+	x := loss.Loss{Reason: loss.Expired, Client: id, Topic: topic}
+	if why != reasonExpired { // which the observer counts
+		x.Reason = loss.BridgeDropped
+		l.count(id, string(why), 1)
+	}
+	l.ledger.Add(x)
+}
+
+// read returns the losses of a session by reason.
+func (l *Losses) read(id message.SessionID) map[string]uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return maps.Clone(l.findTally(id).byReason)
+}
+
+// explainEvery limits the log lines about dropped messages.
 const explainEvery = 10 * time.Second
 
-// explainer says in the log why messages are dropped, now and then.
-type explainer struct {
-	mu   sync.Mutex // guards the fields below
-	last time.Time
-	more int
-}
-
-// due reports whether to say it now, and how many were not mentioned.
-func (x *explainer) due() (more int, ok bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if time.Since(x.last) < explainEvery {
-		x.more++
-		return 0, false
+// countLoss counts a message that does not cross. With a cause it is also logged: always if the bridge has given it
+// up, and otherwise now and then. The caller holds relay.mu.
+func (b *bridge) countLoss(why reason, topic, cause string) {
+	b.losses.add(b.session(), why, topic)
+	if cause == "" {
+		return
 	}
-	more, x.last, x.more = x.more, time.Now(), 0
-	return more, true
-}
-
-// drop counts a message that is not handed on; its topic is empty if it is not known.
-func (b *bridge) drop(topic string) {
-	b.count.dropped.Inc()
-	b.losses.Add(loss.Loss{Reason: loss.BridgeDropped, Client: b.session(), Topic: topic})
-}
-
-// refused counts a message that one side refused for good.
-func (b *bridge) refused(p *packet.Ack) {
-	b.drop("")
-	if more, ok := b.explain.due(); ok {
-		b.log.Warn("a message that crossed a bridge was refused and is dropped", "reason", p.Reason.String(), "text", p.ReasonString, "dropped_before", more)
+	if why != reasonUndeliverable && time.Since(b.explainedAt) < explainEvery {
+		b.unexplained++
+		return
 	}
-}
-
-// tooLarge counts a message that one side does not take.
-func (b *bridge) tooLarge(p *packet.Publish) {
-	b.drop(p.Topic)
-	if more, ok := b.explain.due(); ok {
-		b.log.Warn("a message is larger than the broker on the other side of a bridge takes and is dropped", "topic", p.Topic, "bytes", len(p.Payload), "dropped_before", more)
-	}
-}
-
-// onSuback looks at the answer to the bridge's SUBSCRIBE.
-func (b *bridge) onSuback(subs []message.Subscription, reasons []packet.Reason) {
-	for i, r := range reasons {
-		if r.Failed() && i < len(subs) {
-			b.log.Warn("a subscription of a bridge was refused", "filter", subs[i].Filter, "reason", r.String())
-		}
-	}
+	b.log.Warn("a bridge has dropped a message", "topic", topic, "reason", string(why), "cause", cause, "dropped_before", b.unexplained)
+	b.explainedAt, b.unexplained = time.Now(), 0
 }

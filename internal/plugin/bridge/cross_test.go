@@ -21,8 +21,8 @@ type crossing struct {
 	complete chan struct{} // closed when this broker has all acknowledgements
 }
 
-// Dial implements Broker.
-func (c *crossing) Dial(*Config) net.Conn {
+// DialLocal implements Broker.
+func (c *crossing) DialLocal(*Config, LocalOptions) net.Conn {
 	near, far := Pipe()
 	go func() {
 		if err := c.publish(far); err != nil {

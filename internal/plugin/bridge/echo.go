@@ -2,7 +2,6 @@ package bridge
 
 import (
 	"hash/maphash"
-	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/packet"
@@ -16,15 +15,13 @@ const maxEchoes = 100_000
 
 // echoes recognises the bridge's own messages when they come back, from brokers that know no No
 // Local: each message that was sent under a topic that the bridge is subscribed to comes back once.
-// A nil echoes recognises nothing.
+// A nil echoes recognises nothing. It is guarded by relay.mu.
 type echoes struct {
 	subscribed func(name string) bool
 	seed       maphash.Seed
-
-	mu    sync.Mutex // guards the fields below
-	until map[uint64][]time.Time
-	count int
-	swept time.Time
+	until      map[uint64][]time.Time
+	count      int
+	swept      time.Time
 }
 
 func newEchoes(subscribed func(string) bool) *echoes {
@@ -46,8 +43,6 @@ func (e *echoes) note(p *packet.Publish) {
 		return
 	}
 	k, now := e.key(p), time.Now()
-	e.mu.Lock()
-	defer e.mu.Unlock()
 	if now.Sub(e.swept) > echoTime || e.count >= maxEchoes {
 		e.sweep(now)
 	}
@@ -76,8 +71,6 @@ func (e *echoes) take(p *packet.Publish) bool {
 		return false
 	}
 	k, now := e.key(p), time.Now()
-	e.mu.Lock()
-	defer e.mu.Unlock()
 	list := e.until[k]
 	if len(list) == 0 {
 		return false

@@ -1,27 +1,38 @@
 package bridge
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
 const (
-	// answerTimeout bounds the wait for CONNACK.
-	answerTimeout = 20 * time.Second
-	// maxUnsent limits the data that waits for a slow connection. Messages of QoS 1 and 2 are
-	// limited by the windows of both brokers; messages of QoS 0 beyond it are dropped.
-	maxUnsent = 8 << 20
-	// readSize is the size of a read.
-	readSize = 32 << 10
+	// connectTimeout limits the time until CONNACK.
+	connectTimeout = 20 * time.Second
+	// maxHeld limits the bytes that wait in one direction of a bridge. Beyond it the remote broker is not read, and
+	// messages of QoS 0 for it are dropped. Those of QoS 1 and 2 for it are limited by the session.
+	maxHeld = 8 << 20
 )
 
-var errSilent = errors.New("no sign of life within the keepalive time")
+var errNoConnack = errors.New("the connection was closed without an answer to CONNECT")
+
+// describe returns the text of a connection's error without its addresses, whose port differs each time.
+func describe(err error) string {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return op.Err.Error()
+	}
+	if errors.Is(err, io.EOF) {
+		return "the connection was closed"
+	}
+	return err.Error()
+}
 
 // refusal is a CONNACK that refuses.
 type refusal struct {
@@ -46,6 +57,10 @@ type end struct {
 	store   []byte // buf is a part of it
 	buf     []byte // data that was read and not decoded
 
+	silence    time.Duration // longest time without data; 0 for no limit
+	maxMessage int           // largest remaining length of a PUBLISH that is read; 0 for no limit
+	readAt     atomic.Int64  // when data last came, in Unix nanoseconds
+
 	try func(b []byte) int // writes as much to nc as possible without waiting; nil if it cannot
 
 	mu      sync.Mutex // guards the fields below
@@ -57,30 +72,34 @@ type end struct {
 	closed  bool
 }
 
-// open sends CONNECT over a new connection, which it closes if that is refused.
-func open(nc net.Conn, c *packet.Connect) (*end, error) {
+// open sends CONNECT over a new connection, which it closes if that fails.
+func open(ctx context.Context, nc net.Conn, c *packet.Connect) (*end, error) {
 	e := &end{nc: nc, version: c.Version, dec: packet.Decoder{Version: c.Version, Client: true, Reuse: true}, try: tryWrite(nc)}
 	e.more.L = &e.mu
-	_ = nc.SetDeadline(time.Now().Add(answerTimeout)) // fails only if it is closed
+	e.maxMessage = maxControl
+	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	p, err := e.ask(c)
-	if _, ok := errors.AsType[*packet.Error](err); ok {
-		err = fmt.Errorf("the answer to CONNECT is no MQTT; look whether the address is that of an MQTT listener: %w", err)
-	}
-	if err == nil {
-		ack, ok := p.(*packet.Connack)
-		switch {
-		case !ok:
-			err = fmt.Errorf("CONNECT was answered with %s", p.Type())
-		case ack.Reason.Failed():
-			err = &refusal{ack.Reason, ack.ReasonString}
-		}
-		e.ack = ack
+	e.maxMessage = 0
+	e.ack, _ = p.(*packet.Connack)
+	_, isUnreadable := errors.AsType[*packet.Error](err)
+	op, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case !stop():
+		err = fmt.Errorf("no answer to CONNECT: %w", ctx.Err())
+	case isUnreadable:
+		err = fmt.Errorf("the answer to CONNECT is not MQTT; check that the address is that of an MQTT listener: %w", err)
+	case op != nil && op.Op == "remote error": // TLS 1.3 refuses a certificate after the handshake
+	case err != nil:
+		err = errNoConnack
+	case e.ack == nil:
+		err = fmt.Errorf("CONNECT was answered with %s", p.Type())
+	case e.ack.Reason.Failed():
+		err = &refusal{e.ack.Reason, e.ack.ReasonString}
 	}
 	if err != nil {
 		nc.Close()
 		return nil, err
 	}
-	_ = nc.SetDeadline(time.Time{})
 	return e, nil
 }
 
@@ -92,8 +111,7 @@ func (e *end) ask(p packet.Packet) (packet.Packet, error) {
 	return e.next()
 }
 
-// settle sends SUBSCRIBE or UNSUBSCRIBE and returns once that is answered. Messages that come
-// meanwhile are not answered.
+// settle sends SUBSCRIBE or UNSUBSCRIBE and returns once that is answered.
 func (e *end) settle(p packet.Packet) error {
 	answer, err := e.ask(p)
 	for ; err == nil; answer, err = e.next() {
@@ -108,56 +126,18 @@ func (e *end) settle(p packet.Packet) error {
 		case *packet.Unsuback:
 			return nil
 		case *packet.Disconnect:
-			return fmt.Errorf("the connection was ended: %s %s", a.Reason, a.ReasonString)
+			return &disconnect{a.Reason, a.ReasonString}
 		}
 	}
 	return err
 }
 
-// receives is how many messages the other side takes without an answer.
-func (e *end) receives() uint16 { return cmp.Or(e.ack.ReceiveMaximum, 65535) }
-
-// next returns the next packet. Its content is valid until the next call.
-func (e *end) next() (packet.Packet, error) {
-	for {
-		p, n, err := e.dec.Decode(e.buf)
-		if err != nil {
-			return nil, err
-		}
-		if p != nil {
-			e.buf = e.buf[n:]
-			return p, nil
-		}
-		if err := e.fill(); err != nil {
-			return nil, err
-		}
+// maxQoS returns the highest QoS that the other side accepts.
+func (e *end) maxQoS() byte {
+	if e.ack.HasMaximumQoS {
+		return e.ack.MaximumQoS
 	}
-}
-
-// fill reads more data. Packets that were decoded before are not valid afterwards.
-func (e *end) fill() error {
-	size, err := e.dec.Size(e.buf)
-	if err != nil {
-		return err
-	}
-	if room := max(size-len(e.buf), readSize/2); cap(e.buf)-len(e.buf) < room {
-		if cap(e.store) < len(e.buf)+room || cap(e.store) > 2*(len(e.buf)+room)+readSize {
-			e.store = make([]byte, max(len(e.buf)+room, readSize))
-		}
-		e.buf = e.store[:copy(e.store[:cap(e.store)], e.buf)]
-	}
-	n, err := e.nc.Read(e.buf[len(e.buf):cap(e.buf)])
-	e.buf = e.buf[:len(e.buf)+n]
-	if n > 0 {
-		return nil
-	}
-	return err
-}
-
-// buffered reports whether the next packet may be there already.
-func (e *end) buffered() bool {
-	n, err := e.dec.Size(e.buf)
-	return err != nil || n > 0 && len(e.buf) >= n
+	return 2
 }
 
 // put adds a packet to the data that is written next. It returns false if the packet is too large
@@ -166,27 +146,15 @@ func (e *end) put(p packet.Packet) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	var fits bool
-	e.unsent, fits = e.encode(e.unsent, p)
+	e.unsent, fits = packet.AppendLimit(e.unsent, e.version, p, e.ack.MaximumPacketSize, true)
 	return fits
 }
 
-// encode appends a packet to b, unless it is larger than the other side takes.
-func (e *end) encode(b []byte, p packet.Packet) (_ []byte, fits bool) {
-	return packet.AppendLimit(b, e.version, p, e.ack.MaximumPacketSize, true)
-}
-
-// putEncoded is put for packets that are encoded.
-func (e *end) putEncoded(b []byte) {
+// acknowledge is put for an acknowledgement.
+func (e *end) acknowledge(kind packet.Type, pid uint16, r packet.Reason) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.unsent = append(e.unsent, b...)
-}
-
-// acknowledge is put for an acknowledgement of success.
-func (e *end) acknowledge(kind packet.Type, pid uint16) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.unsent = packet.AppendAck(e.unsent, e.version, kind, pid, packet.Success)
+	e.unsent = packet.AppendAck(e.unsent, e.version, kind, pid, r)
 }
 
 // flush writes the packets of put, as much as possible without waiting, so that a burst needs no
@@ -214,16 +182,11 @@ func (e *end) flush() {
 	}
 }
 
-func (e *end) send(p packet.Packet) {
-	e.put(p)
-	e.flush()
-}
-
-// isBehind reports whether so much waits to be written that QoS 0 is dropped.
-func (e *end) isBehind() bool {
+// countUnsent returns the number of bytes that wait to be written.
+func (e *end) countUnsent() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return len(e.rest)+len(e.unsent) > maxUnsent
+	return len(e.rest) + len(e.unsent)
 }
 
 // write writes the rest of flush, until close or an error.
@@ -263,7 +226,7 @@ func (e *end) take() []byte {
 
 // recycle keeps the memory of written data for the next. e.mu is held.
 func (e *end) recycle(b []byte) {
-	if cap(b) > cap(e.spare) && cap(b) <= maxUnsent/8 {
+	if cap(b) > cap(e.spare) && cap(b) <= maxHeld/8 {
 		e.spare = b
 	}
 }
@@ -271,7 +234,7 @@ func (e *end) recycle(b []byte) {
 // close ends the connection, with a DISCONNECT if the other side takes it at once.
 func (e *end) close() {
 	e.mu.Lock()
-	was, torn := e.closed, len(e.rest) > 0 // a packet of which only a part was written
+	was, torn := e.closed, len(e.rest) > 0 || e.writing // a packet may have been written in part
 	e.closed = true
 	e.mu.Unlock()
 	e.more.Signal()

@@ -10,6 +10,22 @@ import (
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
+// TestOversizedPublishIsNotBuffered: the packet behind it is read as usual.
+func TestOversizedPublishIsNotBuffered(t *testing.T) {
+	server, client := net.Pipe()
+	defer client.Close()
+	large := packet.Append(nil, packet.V311, &packet.Publish{Topic: "large", QoS: 1, PacketID: 7, Payload: make([]byte, 5<<20)})
+	go server.Write(packet.Append(large, packet.V311, &packet.Publish{Topic: "small"}))
+	e := &end{nc: client, dec: packet.Decoder{Version: packet.V311, Client: true}, maxMessage: 4096}
+	p, err := e.next()
+	if o, ok := p.(oversized); !ok || o.Topic != "large" || o.PacketID != 7 || cap(e.store) > 2*readSize {
+		t.Fatalf("%T, %v, with a buffer of %d bytes", p, err, cap(e.store))
+	}
+	if p, err = e.next(); err != nil || p.(*packet.Publish).Topic != "small" {
+		t.Errorf("%+v, %v", p, err)
+	}
+}
+
 // TestFlush: data that the other side does not accept at once is written in order behind it, also
 // if more data is added meanwhile.
 func TestFlush(t *testing.T) {

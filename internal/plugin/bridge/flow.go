@@ -1,240 +1,320 @@
 package bridge
 
 import (
-	"sync"
+	"slices"
+	"time"
 
-	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
-// flow has the messages that cross a bridge in one direction. An ordinary message of QoS 1 or 2
-// keeps its packet identifier, and its acknowledgements are forwarded. A message that the rules
-// send under several names, under none, or with another QoS is acknowledged by the flow when all
-// its copies are.
+// flow has the messages that cross a bridge in one direction, on one pair of connections. It
+// acknowledges each step of a message to the source only after the destination has acknowledged it.
+// All methods are called with relay.mu held.
 type flow struct {
+	r        *relay
 	from, to *end
+	*backoff // outlives the connections
 
-	// The fields below belong to the reader of from.
+	all  []*transfer // in the order of arrival; may have finished ones
+	next int         // no transfer before this index waits
+	// byID has the unfinished transfers of the source. own has the identifiers that the bridge has chosen;
+	// the value is nil for a SUBSCRIBE.
+	byID, own map[uint16]*transfer
 
-	sent   packet.Publish   // the message that is being sent
-	routes map[string]route // of topics that have crossed lately
-	// The messages come from the cluster source and go to target. mark identifies the source for
-	// brokers of this kind; nil for others.
-	source, target string
-	mark           *message.Properties
+	window     int // limits open
+	open       int // transfers whose identifier is in use at the destination
+	unanswered int // transfers in stagePublished
+	unfinished int
+	// heldBytes is the size of all messages in memory, unansweredBytes that of those in stagePublished.
+	heldBytes, unansweredBytes int
+	arrived, acknowledged      int // messages of the source with QoS 1 and 2
 
-	mu   sync.Mutex // guards the fields below
-	used identifiers
-	// copies are the messages that the flow answers, by the identifiers of their copies.
-	copies map[uint16]*split
-	// answered are the messages of QoS 2 whose PUBREL ends here, by the identifiers of their
-	// publisher.
-	answered map[uint16]bool
-	// room is the number of further messages of QoS 1 and 2 that the other side accepts before its
-	// next acknowledgement; limit is its receive maximum. Messages beyond room wait here, encoded,
-	// and not in the session, which would write their identifiers to disk.
-	room, limit int
-	waiting     []byte
-	lengths     []waitingPublish // of the packets in waiting
+	alone, probe *transfer // the only unanswered transfer, while it has to be; the same if it is a probe
+	probeUntil   time.Time
+	isWide       bool // the session sends more messages than the window, to find a probe
+
+	requests requests
+	routes   routeCache
 }
 
-// waitingPublish is a message that waits for room.
-type waitingPublish struct {
-	length int
-	counts bool // its QoS is 1 or 2
-}
-
-const (
-	// maxRoutes and maxRouted bound the topics that are remembered, and their length.
-	maxRoutes = 1000
-	maxRouted = 200
-)
-
-// split is a message that the flow answers itself.
-type split struct {
-	pid   uint16 // with which it came
-	qos   byte   // with which it came
-	waits int    // copies without an answer
-}
-
-func newFlow(from, to *end) *flow {
-	limit := int(to.receives())
-	return &flow{from: from, to: to, room: limit, limit: limit, copies: map[uint16]*split{}, answered: map[uint16]bool{}, routes: map[string]route{}}
-}
-
-// connects notes between which clusters the flow is. Only brokers of this kind have names.
-func (f *flow) connects(source, target string) {
-	if f.mark == nil || f.source != source {
-		f.mark = markOf(source)
-	}
-	f.source, f.target = source, target
-}
-
-// route returns the route of a topic, which find makes if it has not crossed lately.
-func (f *flow) route(name string, find func(name string) route) route {
-	to, ok := f.routes[name]
-	if ok {
-		return to
-	}
-	to = find(name)
-	if len(name) <= maxRouted {
-		if len(f.routes) >= maxRoutes {
-			clear(f.routes)
+func newFlow(r *relay, from, to *end, window int, b *backoff) *flow {
+	f := &flow{r: r, from: from, to: to, window: window, backoff: b, byID: map[uint16]*transfer{}, own: map[uint16]*transfer{}}
+	b.carried = slices.DeleteFunc(b.carried, func(t *transfer) bool {
+		if t.isOwn { // no source repeats it
+			t.stage, t.serial = stageWaiting, 0
+			f.add(t)
 		}
-		f.routes[name] = to
-	}
-	return to
+		return t.isOwn
+	})
+	return f
 }
 
-// put sends a message as soon as the other side takes it. It reports whether it takes one of that
-// size. f.mu is held.
-func (f *flow) put(p *packet.Publish) bool {
-	counts := p.QoS > 0
-	if len(f.lengths) == 0 && (!counts || f.room > 0) {
-		if !f.to.put(p) {
-			return false
-		}
-		if counts {
-			f.room--
-		}
-		return true
-	}
-	before := len(f.waiting)
-	waiting, fits := f.to.encode(f.waiting, p)
-	f.waiting = waiting
-	if fits {
-		f.lengths = append(f.lengths, waitingPublish{len(f.waiting) - before, counts})
-	}
-	return fits
-}
+func (f *flow) isOut() bool { return f.to == f.r.remote }
 
-// makeRoom records an acknowledgement of the other side, and sends waiting messages. f.mu is held.
-func (f *flow) makeRoom() {
-	f.room = min(f.room+1, f.limit) // a message of a former connection did not count
-	n, bytes := 0, 0
-	for n < len(f.lengths) && (!f.lengths[n].counts || f.room > 0) {
-		if f.lengths[n].counts {
-			f.room--
-		}
-		bytes += f.lengths[n].length
-		n++
-	}
-	if n == 0 {
-		return
-	}
-	f.to.putEncoded(f.waiting[:bytes])
-	f.waiting, f.lengths = f.waiting[bytes:], f.lengths[n:]
-	if len(f.lengths) == 0 {
-		f.waiting, f.lengths = nil, nil
+// add puts a transfer behind the others.
+func (f *flow) add(t *transfer) {
+	f.all = append(f.all, t)
+	f.unfinished++
+	f.heldBytes += t.size()
+	if t.sourceQoS > 0 {
+		f.byID[t.msg.PacketID] = t
+		f.arrived++
 	}
 }
 
-// isBehind reports whether so much waits for the other side that QoS 0 is dropped.
-func (f *flow) isBehind() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return len(f.waiting) > maxUnsent || f.to.isBehind()
-}
+// isBehind reports whether the flow has reached its limit in bytes.
+func (f *flow) isBehind() bool { return f.heldBytes+f.to.countUnsent() > maxHeld }
 
-// publish sends a message, which came as p and goes out as c, under each name. send reports
-// whether the other side takes it.
-func (f *flow) publish(p, c *packet.Publish, names []string, send func(*packet.Publish) bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(names) == 1 && c.QoS == p.QoS && f.copies[p.PacketID] == nil {
-		c.Topic = names[0]
-		if send(c) {
-			f.used.set(p.PacketID, p.QoS > 0)
+// send sends the waiting messages for which the destination has room.
+func (f *flow) send(now time.Time) {
+	for t := f.chooseNext(now); t != nil; t = f.chooseNext(now) {
+		switch {
+		case t.isGivenUp:
+			f.drop(t, reasonUndeliverable, t.cause)
+		case t.isExpired(now):
+			f.drop(t, reasonExpired, "")
+		case f.hasRoom(t, now):
+			f.publish(t, now)
+		default:
 			return
 		}
-		names = nil
-	}
-	s := &split{pid: p.PacketID, qos: p.QoS}
-	for _, name := range names {
-		c.Topic, c.Dup, c.PacketID = name, false, 0
-		if c.QoS > 0 {
-			c.PacketID = f.used.free()
-		}
-		if send(c) && c.QoS > 0 {
-			f.used.set(c.PacketID, true)
-			f.copies[c.PacketID] = s
-			s.waits++
-		}
-	}
-	if s.waits == 0 {
-		f.complete(s)
 	}
 }
 
-// complete acknowledges a message after the acknowledgements of all its copies. f.mu is held.
-func (f *flow) complete(s *split) {
-	switch s.qos {
-	case 1:
-		f.from.acknowledge(packet.TypePuback, s.pid)
-	case 2:
-		f.answered[s.pid] = true
-		f.from.acknowledge(packet.TypePubrec, s.pid)
+// hasRoom reports whether the window and the rate allow t to be sent now.
+func (f *flow) hasRoom(t *transfer, now time.Time) bool {
+	if f.alone != nil || f.r.isAhead(now, f.nextAt) {
+		return false
 	}
+	if t.msg.QoS == 0 {
+		return true
+	}
+	_, isTaken := f.own[t.msg.PacketID]
+	return f.open < f.window && f.unanswered < f.allowUnanswered(t) && (t.isOwn || !isTaken)
 }
 
-// release hands on PUBREL.
-func (f *flow) release(pid uint16) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.answered[pid] {
-		delete(f.answered, pid)
-		f.from.acknowledge(packet.TypePubcomp, pid)
+// publish sends the present copy of t.
+func (f *flow) publish(t *transfer, now time.Time) {
+	p := &t.msg
+	p.Topic, p.Retain = t.names[0], p.Retain && !t.isSuperseded
+	if !t.expires.IsZero() { // the remaining time [MQTT-3.3.2-6]
+		p.Expiry = uint32(max(t.expires.Sub(now)+time.Second-1, time.Second) / time.Second)
+	}
+	if t.isOwn && p.QoS > 0 {
+		p.PacketID = f.findFreeID()
+	}
+	if !f.to.put(p) {
+		f.drop(t, reasonTooLarge, "larger than the maximum packet size of the remote broker")
 		return
 	}
-	f.used.set(pid, true) // it may have come over a former connection
-	f.to.acknowledge(packet.TypePubrel, pid)
+	f.noteSent(t, now)
+	if !t.wasSent {
+		t.wasSent = true
+		f.r.onSent(f, p)
+	}
+	if p.QoS == 0 {
+		f.r.onCrossed(f, t)
+		f.endCopy(t)
+		return
+	}
+	if t.isOwn {
+		f.own[p.PacketID] = t
+	}
+	t.stage, p.Dup = stagePublished, true
+	f.open++
+	f.unanswered++
+	f.unansweredBytes += t.size()
+	f.requests.add(t, now, f.unansweredBytes)
 }
 
-// answer takes PUBACK, PUBREC or PUBCOMP for a message that the flow has sent.
-func (f *flow) answer(p *packet.Ack) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	over := p.Kind != packet.TypePubrec || p.Reason.Failed()
-	if over {
-		f.used.set(p.PacketID, false)
-		f.makeRoom()
+// findFreeID returns a packet identifier that is not in use. If the source uses it later, that message
+// waits until it is free again.
+func (f *flow) findFreeID() uint16 {
+	for id := uint16(65535); ; id-- {
+		if _, isTaken := f.own[id]; !isTaken && f.byID[id] == nil {
+			return id
+		}
 	}
-	s := f.copies[p.PacketID]
+}
+
+// onAnswer handles PUBACK, PUBREC and PUBCOMP of the destination. It ignores unexpected ones.
+func (f *flow) onAnswer(p *packet.Ack, now time.Time) {
+	t := f.byID[p.PacketID]
+	if own := f.own[p.PacketID]; own != nil && p.Kind == packet.TypePuback {
+		t = own
+	}
 	switch {
-	case s != nil && !over:
-		f.to.acknowledge(packet.TypePubrel, p.PacketID)
-	case s != nil:
-		delete(f.copies, p.PacketID)
-		if s.waits--; s.waits == 0 {
-			f.complete(s)
+	case t == nil:
+	case t.stage == stageReleased && p.Kind == packet.TypePubcomp:
+		f.requests.remove(t, now)
+		f.open--
+		if len(t.names) > 1 {
+			f.endCopy(t)
+			return
 		}
-	case over && p.Kind == packet.TypePubrec: // refused: no PUBREL goes there, but one may come from here
-		f.complete(&split{pid: p.PacketID, qos: 2})
+		f.from.acknowledge(packet.TypePubcomp, p.PacketID, packet.Success)
+		f.finish(t)
+	case t.stage == stagePublished && (t.msg.QoS == 1 && p.Kind == packet.TypePuback || t.msg.QoS == 2 && p.Kind == packet.TypePubrec):
+		f.requests.remove(t, now)
+		f.onPublishAnswered(t, p, now)
+	}
+}
+
+// onPublishAnswered handles the PUBACK or PUBREC for t.
+func (f *flow) onPublishAnswered(t *transfer, p *packet.Ack, now time.Time) {
+	f.unanswered--
+	f.unansweredBytes -= t.size()
+	if t.isOwn {
+		delete(f.own, p.PacketID)
+	}
+	// Some brokers answer the repetition of a message that they have with "identifier in use".
+	if p.Reason.Failed() && !(p.Kind == packet.TypePubrec && p.Reason == packet.PacketIdentifierInUse) {
+		f.open--
+		t.stage, t.msg.Dup, f.next = stageWaiting, false, 0
+		f.onRefused(t, p, now)
+		return
+	}
+	f.onAccepted(t, now)
+	f.supersedeOlder(t)
+	f.r.onCrossed(f, t)
+	switch {
+	case p.Kind == packet.TypePuback:
+		f.open--
+		f.endCopy(t)
+	case len(t.names) > 1:
+		f.release(t, now)
 	default:
-		f.from.acknowledge(p.Kind, p.PacketID)
+		f.heldBytes -= len(t.msg.Payload)
+		t.stage, t.msg.Payload = stageReceived, nil
+		f.from.acknowledge(packet.TypePubrec, p.PacketID, packet.Success)
 	}
 }
 
-// identifiers are the packet identifiers that are in use.
-type identifiers struct {
-	bits [1 << 16 / 64]uint64
-	last uint16
-}
-
-func (i *identifiers) set(pid uint16, used bool) {
-	if used {
-		i.bits[pid/64] |= 1 << (pid % 64)
-	} else {
-		i.bits[pid/64] &^= 1 << (pid % 64)
+// supersedeOlder keeps earlier messages that have to be sent again from replacing the retained value of t.
+func (f *flow) supersedeOlder(t *transfer) {
+	if !t.msg.Retain {
+		return
 	}
-}
-
-// free returns one that is not in use, and that the broker on the other side will not use
-// soon: brokers count up from the lowest.
-func (i *identifiers) free() uint16 {
-	for {
-		if i.last--; i.last != 0 && i.last != subscribeID && i.bits[i.last/64]&(1<<(i.last%64)) == 0 {
-			return i.last
+	for _, older := range f.all {
+		if older == t {
+			return
+		}
+		if older.stage <= stagePublished && older.names[0] == t.names[0] {
+			older.isSuperseded = true
 		}
 	}
+}
+
+// onRelease forwards a PUBREL of the source. Its PUBLISH may have crossed on a former connection.
+func (f *flow) onRelease(id uint16, now time.Time) {
+	t := f.byID[id]
+	switch {
+	case t == nil && f.to.maxQoS() < 2:
+		f.from.acknowledge(packet.TypePubcomp, id, packet.Success)
+	case t == nil:
+		t = &transfer{msg: packet.Publish{QoS: 2, PacketID: id}, sourceQoS: 2}
+		f.add(t)
+		f.open++
+		f.release(t, now)
+	case t.stage == stageReceived:
+		f.release(t, now)
+	}
+}
+
+func (f *flow) release(t *transfer, now time.Time) {
+	t.stage = stageReleased
+	f.to.acknowledge(packet.TypePubrel, t.msg.PacketID, packet.Success)
+	f.requests.add(t, now, f.unansweredBytes)
+}
+
+// drop counts the present copy of a waiting transfer as lost.
+func (f *flow) drop(t *transfer, why reason, cause string) {
+	f.r.onDropped(t, why, cause)
+	if t.mayBeHeld() && len(t.names) > 1 { // or the next copy would be taken for a repetition
+		f.open++
+		f.release(t, time.Now())
+		return
+	}
+	if len(t.names) > 1 {
+		f.endCopy(t)
+		return
+	}
+	f.skip(t)
+}
+
+// skip acknowledges a waiting transfer without sending it.
+func (f *flow) skip(t *transfer) {
+	t.names = nil
+	if t.mayBeHeld() { // the PUBREL of the source frees the identifier at the destination
+		f.from.acknowledge(packet.TypePubrec, t.msg.PacketID, packet.Success)
+		f.finish(t)
+		return
+	}
+	f.endCopy(t)
+}
+
+// endCopy continues with the next copy of t. After the last one it acknowledges the message to the source.
+func (f *flow) endCopy(t *transfer) {
+	if len(t.names) > 1 {
+		t.names, t.stage, t.msg.Dup, t.attempts, f.next = t.names[1:], stageWaiting, false, attempts{}, 0
+		return
+	}
+	switch {
+	case t.sourceQoS == 1:
+		f.from.acknowledge(packet.TypePuback, t.msg.PacketID, packet.Success)
+	case t.sourceQoS == 2 && f.isOut(): // a failing PUBREC ends the exchange, so no PUBREL goes to the remote broker
+		f.from.acknowledge(packet.TypePubrec, t.msg.PacketID, packet.UnspecifiedError)
+	case t.sourceQoS == 2:
+		f.from.acknowledge(packet.TypePubrec, t.msg.PacketID, packet.Success)
+	}
+	f.finish(t)
+}
+
+// finish removes t from the flow.
+func (f *flow) finish(t *transfer) {
+	f.heldBytes -= t.size()
+	f.unfinished--
+	t.stage, t.msg.Payload = stageFinished, nil
+	if t.sourceQoS > 0 {
+		delete(f.byID, t.msg.PacketID)
+		f.acknowledged++
+	}
+	for len(f.all) > 0 && f.all[0].stage == stageFinished {
+		f.all[0] = nil
+		f.all, f.next = f.all[1:], max(f.next-1, 0)
+	}
+	if len(f.all) > 2*f.unfinished+64 { // an old transfer keeps the finished ones behind it in the list
+		f.all, f.next = slices.DeleteFunc(f.all, func(t *transfer) bool { return t.stage == stageFinished }), 0
+	}
+}
+
+// close counts the messages of QoS 0 that were not sent, and keeps the history of the others for the
+// next connection.
+func (f *flow) close() {
+	if f.arrived > 0 {
+		f.carried, f.isRenumbered = nil, false
+	}
+	for _, t := range f.all {
+		switch {
+		case t.stage > stagePublished:
+		case t.hasHistory() && (t.isOwn || f.isOut() || t.isSuperseded):
+			f.carried = append(f.carried, t)
+		case t.sourceQoS == 0:
+			f.r.onDropped(t, reasonOffline, "")
+		}
+	}
+}
+
+// restoreHistory gives a message that the source repeats the history of its former connection.
+func (f *flow) restoreHistory(t *transfer) {
+	if f.arrived > 2*lookahead { // repetitions come first, so the rest will not come
+		f.carried = nil
+	}
+	i := slices.IndexFunc(f.carried, func(old *transfer) bool { return old.isRepeatedBy(t, f.isRenumbered) })
+	if i < 0 {
+		return
+	}
+	old := f.carried[i]
+	f.carried = slices.Delete(f.carried, i, i+1)
+	t.names, t.attempts, t.msg.Dup = old.names, old.attempts, t.msg.Dup && old.msg.Dup
 }

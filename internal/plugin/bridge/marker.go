@@ -27,9 +27,14 @@ func hasBeenIn(p *packet.Publish, cluster string) bool {
 	return p.Properties != nil && slices.Contains(p.Properties.User, message.UserProperty{Name: Marker, Value: cluster})
 }
 
-// markOf is the property that notes from which cluster a message comes.
-func markOf(cluster string) *message.Properties {
-	return &message.Properties{User: []message.UserProperty{{Name: Marker, Value: cluster}}}
+// marks has the properties that record from which cluster a message comes, by cluster.
+type marks map[string]*message.Properties
+
+func (m marks) find(cluster string) *message.Properties {
+	if m[cluster] == nil {
+		m[cluster] = &message.Properties{User: []message.UserProperty{{Name: Marker, Value: cluster}}}
+	}
+	return m[cluster]
 }
 
 // addMark adds a mark to the properties of a message. Those without any share the mark.

@@ -4,192 +4,283 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cadence"
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
-// relay forwards packets between the two ends of a bridge. Each step of a QoS flow is acknowledged
-// only after the other side has acknowledged it, with the same packet identifier. So the relay has
-// no message that could be lost: a message in flight is in the bridge's session at this broker or
-// at the remote one. If one end breaks, both are opened again, and both brokers repeat unfinished
-// messages.
+// relay forwards packets between the two connections of a bridge. A message in transit is always stored in the
+// bridge's session at this broker or at the remote one. If one connection breaks, both are opened again, and both
+// brokers repeat their unfinished messages.
 type relay struct {
 	b             *bridge
 	local, remote *end
-	out, in       *flow
-	echoes        *echoes
-	there         string // the cluster of the remote broker, "" if it is of another kind
+	remoteCluster string     // "" if the remote broker is of another kind
+	failed        chan error // has the first error
+	hasFailed     atomic.Bool
+
+	mu sync.Mutex // guards the fields below
+	*memory
+	out, in    *flow
+	unreleased unreleased
+	replay     replay
+	pings      pings
+	marks      marks
+
+	subscribing *subscription // awaits its SUBACK
+	missing     int           // number of subscriptions that are not confirmed
+	isStarted   bool          // the first subscriptions are answered, and messages may be sent
+
+	backlog        int // number of messages that waited at the beginning
+	isBacklogSent  bool
+	backlogCheckAt time.Time
+
+	state   State
+	timer   *time.Timer
+	timerAt time.Time // zero while the timer is stopped
 }
 
-func newRelay(b *bridge, local, remote *end) *relay {
-	return &relay{
-		b: b, local: local, remote: remote,
-		out: newFlow(local, remote), in: newFlow(remote, local),
-		echoes: b.echoes(remote), there: clusterOf(remote.ack),
+// localError is a failure of the connection to this broker.
+type localError struct{ error }
+
+func (e localError) Error() string { return "this broker: " + e.error.Error() }
+
+// disconnect is a DISCONNECT from a broker.
+type disconnect struct {
+	reason packet.Reason
+	text   string
+}
+
+func (d *disconnect) Error() string {
+	return strings.TrimSpace("the connection was ended: " + d.reason.String() + " " + d.text)
+}
+
+// errTwin is the error if a remote broker of MQTT 5 reports a takeover.
+var errTwin = errors.New("another client has connected there with the client id of the bridge: give one of them another client_id")
+
+func newRelay(b *bridge, local, remote *end, window int) *relay {
+	r := &relay{b: b, memory: b.memory, local: local, remote: remote, remoteCluster: clusterOf(remote.ack), failed: make(chan error, 1), marks: marks{}}
+	r.out, r.in = newFlow(r, local, remote, window, &r.outBackoff), newFlow(r, remote, local, maxIncoming, &r.inBackoff)
+	r.timer = time.NewTimer(0)
+	return r
+}
+
+// fail ends the relay. Only the first error counts.
+func (r *relay) fail(e *end, err error) {
+	if e == r.local {
+		err = localError{err}
+	}
+	if !r.hasFailed.Swap(true) {
+		r.failed <- err
 	}
 }
 
-// run relays until ctx ends or one of the ends breaks.
+// run relays until ctx ends or one of the connections breaks.
 func (r *relay) run(ctx context.Context, keepAlive time.Duration) error {
-	failed := make(chan error, 4)
+	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	start := func(where string, fn func() error) {
-		wg.Go(func() {
-			if err := fn(); err != nil {
-				failed <- fmt.Errorf("%s: %w", where, err)
-			}
-		})
+	for _, e := range []*end{r.local, r.remote} {
+		wg.Go(func() { r.fail(e, r.read(ctx, e)) })
+		wg.Go(func() { r.fail(e, e.write()) })
 	}
-	start("this broker", func() error { return r.read(r.local, 0) })
-	start("this broker", r.local.write)
-	start("remote broker", func() error { return r.read(r.remote, keepAlive) })
-	start("remote broker", r.remote.write)
+	defer func() {
+		cancel()
+		r.hasFailed.Store(true)
+		r.advance() // forwards the acknowledgements that came before the error
+		r.timer.Stop()
+		r.remote.close()
+		r.local.close()
+		wg.Wait()
+	}()
 	var ping <-chan time.Time
 	if keepAlive > 0 {
 		t := time.NewTicker(keepAlive)
 		defer t.Stop()
 		ping = t.C
 	}
-	var err error
-	for err == nil && ctx.Err() == nil {
+	for {
 		select {
 		case <-ctx.Done():
-		case err = <-failed:
+			return ctx.Err()
+		case err := <-r.failed:
+			return err
 		case <-ping:
-			r.remote.send(&packet.Pingreq{})
+			r.mu.Lock()
+			r.ping()
+		case <-r.timer.C:
+			r.mu.Lock()
+			r.timerAt = time.Time{}
 		}
+		r.mu.Unlock()
+		r.advance()
 	}
-	r.remote.close()
-	r.local.close()
-	wg.Wait()
-	return err
 }
 
-// read handles the packets from one end. keepAlive is the longest silence that is allowed; 0 for no
-// limit.
-func (r *relay) read(e *end, keepAlive time.Duration) error {
-	there, back := r.out, r.in // the messages that e sends, and those that it answers
-	if e == r.remote {
-		there, back = r.in, r.out
-	}
-	for waits := true; ; {
-		if waits {
-			r.identify(there)
-		}
-		if waits && keepAlive > 0 {
-			_ = e.nc.SetReadDeadline(time.Now().Add(keepAlive + keepAlive/2)) // fails only if it is closed
-		}
+// read handles the packets from one connection. Those of a burst are forwarded together.
+func (r *relay) read(ctx context.Context, e *end) error {
+	for {
 		p, err := e.next()
-		if t, ok := errors.AsType[net.Error](err); ok && t.Timeout() {
-			return errSilent
-		}
-		if err == nil {
-			err = r.handle(p, there, back)
-		}
 		if err != nil {
 			return err
 		}
-		if waits = !e.buffered(); waits { // packets of one burst are forwarded together
-			there.to.flush()
-			e.flush()
+		if p, ok := p.(*packet.Publish); ok && e == r.local && r.isOutdated(ctx, p) {
+			p.Retain = false
+		}
+		r.mu.Lock()
+		err = r.handle(e, p, time.Now())
+		r.mu.Unlock()
+		if err != nil {
+			return err
+		}
+		if e.buffered() {
+			continue
+		}
+		r.advance()
+		if e == r.remote && !cadence.Await(ctx, pollInterval/10, r.mayReadRemote) {
+			return ctx.Err()
 		}
 	}
 }
 
-// identify sets the clusters of a flow, as this node may have joined another one.
-func (r *relay) identify(f *flow) {
-	switch here := r.b.broker.Cluster(); {
-	case r.there == "":
-	case f == r.out:
-		f.connects(here, r.there)
-	default:
-		f.connects(r.there, here)
+// mayReadRemote reports whether there is room for more messages from the remote broker. The connection to this broker is
+// always read, or each side could wait for the other.
+func (r *relay) mayReadRemote() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.in.isBehind() {
+		r.remote.noteRead() // the remote broker is not silent
+		return false
 	}
+	return true
 }
 
-func (r *relay) handle(p packet.Packet, there, back *flow) error {
+// handle handles one packet from e.
+func (r *relay) handle(e *end, p packet.Packet, now time.Time) error {
+	sent, answered := r.out, r.in // the flow whose messages e sends, and the one that it answers
+	if e == r.remote {
+		sent, answered = r.in, r.out
+	}
 	switch p := p.(type) {
 	case *packet.Publish:
-		r.publish(p, there)
+		return r.onPublish(sent, p, false, now)
+	case oversized:
+		return r.onPublish(sent, p.Publish, true, now)
 	case *packet.Ack:
 		switch {
 		case p.Kind == packet.TypePubrel:
-			there.release(p.PacketID)
-		case !p.Reason.Failed() || p.Kind == packet.TypePubcomp:
-			back.answer(p)
-		case back == r.in && !isFinal(p.Reason): // the remote broker keeps the message, and sends it again
-			return fmt.Errorf("a message from the remote broker cannot be taken: %s %s", p.Reason, p.ReasonString)
-		default:
-			r.b.refused(p)
-			back.answer(p)
+			if e == r.remote {
+				r.unreleased.onUsed(p.PacketID, true, now)
+			}
+			sent.onRelease(p.PacketID, now)
+		case e == r.remote || !r.unreleased.takeAnswer(p):
+			answered.onAnswer(p, now)
 		}
 	case *packet.Suback:
-		subs := r.b.cfg.received()
-		if there == r.out {
-			subs = r.b.cfg.sent()
+		if e == r.remote {
+			r.onSuback(p, now)
 		}
-		r.b.onSuback(subs, p.Reasons)
+	case *packet.Pingresp:
+		r.pings.answered++
 	case *packet.Disconnect:
-		if p.Reason == packet.SessionTakenOver && there == r.in {
+		if p.Reason == packet.SessionTakenOver && e == r.remote {
 			return errTwin
 		}
-		return fmt.Errorf("the connection was ended: %s %s", p.Reason, p.ReasonString)
+		return &disconnect{p.Reason, p.ReasonString}
 	}
 	return nil
 }
 
-// errTwin is the error if a remote broker of MQTT 5 reports a takeover.
-var errTwin = errors.New("another client has connected there with the client id of the bridge: give one of them another client_id")
+// advance sends everything that may be sent now, and sets the timer for what has to wait.
+func (r *relay) advance() {
+	r.mu.Lock()
+	now := time.Now()
+	if len(r.unreleased.doubtful) > 0 && !r.isAhead(now, r.unreleased.until) {
+		r.unreleased.releaseAll(now)
+	}
+	r.checkBacklog(now)
+	if !r.hasFailed.Load() {
+		r.subscribeNext(now)
+		// No message is sent beside the first SUBSCRIBEs, so that a closed connection has one possible cause.
+		if r.isStarted = r.isStarted || r.subscribing == nil; r.isStarted {
+			r.out.send(now)
+			r.sendRetained(now)
+		}
+		if err := r.checkAnswers(now); err != nil {
+			r.fail(r.remote, err)
+		}
+		r.showState()
+	}
+	r.in.send(now)
+	r.mu.Unlock()
+	r.remote.flush()
+	r.local.flush()
+}
 
-// isFinal reports whether a refused message would be refused again.
-func isFinal(r packet.Reason) bool {
-	switch r {
-	case packet.TopicNameInvalid, packet.PacketTooLarge, packet.NotAuthorized, packet.PayloadFormatInvalid,
-		packet.RetainNotSupported, packet.QoSNotSupported:
-		return true
-	default:
+// showState reports the bridge as connected once messages can flow.
+func (r *relay) showState() {
+	state := Connected
+	switch {
+	case r.out.isStalled() || r.in.isStalled():
+		state = Stalled
+	case !r.isStarted, r.state == "" && (r.subscribing != nil || r.missing > 0 && !r.unreleased.isSettled()):
+		return
+	}
+	if state == r.state {
+		return
+	}
+	if r.state == "" && r.outBackoff.streak == 0 {
+		r.b.log.Info("a bridge is connected", "remote", r.b.cfg.Address)
+	}
+	r.state = state
+	r.b.enter(state, "")
+}
+
+// isAhead reports whether a time is still to come. If so, advance is called then.
+func (r *relay) isAhead(now, at time.Time) bool {
+	if !now.Before(at) {
 		return false
+	}
+	r.wakeAt(at)
+	return true
+}
+
+func (r *relay) wakeAt(at time.Time) {
+	if r.timerAt.IsZero() || at.Before(r.timerAt) {
+		r.timerAt = at
+		r.timer.Reset(time.Until(at))
 	}
 }
 
-// publish hands a message on under the names that the rules give it.
-func (r *relay) publish(p *packet.Publish, f *flow) {
-	out := f == r.out
-	c := &f.sent
-	*c = *p
-	c.TopicAlias, c.SubscriptionIDs, c.Retain = 0, nil, false
-	var to route
-	if !(f.mark != nil && hasBeenIn(p, f.target)) && (out || !r.echoes.take(p)) {
-		to = f.route(p.Topic, func(name string) route { return r.b.cfg.route(name, out) })
-		c.Retain = to.retain && p.Retain
+// ending describes how a relay has ended.
+type ending struct {
+	err error
+	// hadUnanswered: messages were on their way. isRetry: that was one message which had failed before, or a probe.
+	hadUnanswered, isRetry bool
+}
+
+// conclude records what the end of the relay says about the packets that were unanswered.
+func (r *relay) conclude(err error) ending {
+	defer r.in.close()
+	defer r.out.close()
+	defer r.b.setMissing(nil)
+	if _, isLocal := errors.AsType[localError](err); isLocal || errors.Is(err, context.Canceled) {
+		return ending{err: err}
 	}
-	if f.to.ack.NoRetain {
-		c.Retain = false
+	now, cause := time.Now(), describe(err)
+	isSuspicious := !errors.Is(err, errSilent) && !errors.Is(err, errTwin)
+	if d, ok := errors.AsType[*disconnect](err); ok {
+		isSuspicious = isFinal(d.reason) || d.reason >= packet.UnspecifiedError && d.reason <= packet.ImplementationSpecificError
 	}
-	if f.to.ack.HasMaximumQoS {
-		c.QoS = min(c.QoS, f.to.ack.MaximumQoS)
+	if s := r.subscribing; s != nil {
+		s.breaksConnection = true
+		r.onSubscribeFailed(s, cause, now)
+		isSuspicious = false
 	}
-	if f.mark != nil {
-		addMark(c, f.mark)
-	}
-	if p.QoS == 0 && f.isBehind() {
-		r.b.drop(p.Topic)
-		return
-	}
-	f.publish(p, c, to.names, func(c *packet.Publish) bool {
-		if !f.put(c) {
-			r.b.tooLarge(c)
-			return false
-		}
-		if out {
-			r.echoes.note(c)
-			r.b.count.sent[c.QoS].Inc()
-		} else {
-			r.b.count.received[c.QoS].Inc()
-		}
-		return true
-	})
+	e := ending{err: fmt.Errorf("remote broker: %s", cause), hadUnanswered: r.out.unanswered > 0}
+	e.isRetry = r.out.onBroken(cause, isSuspicious, now)
+	return e
 }

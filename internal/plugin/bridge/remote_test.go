@@ -3,15 +3,19 @@ package bridge
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/clienttls"
+	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/metrics"
 	"github.com/mqadmin/mqadmin/internal/packet"
@@ -20,16 +24,24 @@ import (
 // localBroker is a broker without other clients.
 type localBroker struct{}
 
-func (localBroker) Dial(*Config) net.Conn {
+func (localBroker) DialLocal(*Config, LocalOptions) net.Conn {
 	near, far := Pipe()
 	go serveClient(far, accept)
 	return near
 }
-func (localBroker) RunsElsewhere(message.SessionID) string   { return "" }
-func (localBroker) HasClient(string) bool                    { return false }
-func (localBroker) Subscriptions(message.SessionID) []string { return nil }
-func (localBroker) Waiting(message.SessionID) int            { return 0 }
-func (localBroker) Cluster() string                          { return "0123456789abcdef" }
+
+func (localBroker) DialRemote(ctx context.Context, network, address string) (net.Conn, error) {
+	return (&net.Dialer{}).DialContext(ctx, network, address)
+}
+func (localBroker) RunsElsewhere(message.SessionID) string                      { return "" }
+func (localBroker) HasClient(string) bool                                       { return false }
+func (localBroker) Cluster() string                                             { return "0123456789abcdef" }
+func (localBroker) Retained(context.Context, string, string) []*message.Message { return nil }
+func (localBroker) Subscriptions(message.SessionID) []message.Subscription      { return nil }
+func (localBroker) Waiting(message.SessionID) int                               { return 0 }
+func (localBroker) IsIncomplete(message.SessionID) bool                         { return false }
+func (localBroker) Unreleased(message.SessionID) ([]uint16, error)              { return nil, nil }
+func (localBroker) SetWindow(message.SessionID, int)                            {}
 
 func accept(*packet.Connect) packet.Reason { return packet.Success }
 
@@ -130,7 +142,7 @@ func (j *journal) lines(text string) (out []string) {
 // newSet returns a Set without bridges, and its log.
 func newSet(b Broker) (*Set, *journal) {
 	log := &journal{}
-	return NewSet(b, slog.New(slog.NewTextHandler(log, nil)), metrics.New(), nil), log
+	return NewSet(b, slog.New(slog.NewTextHandler(log, nil)), metrics.New(), NewLosses(loss.New(1))), log
 }
 
 // run runs bridges until stop.
@@ -147,6 +159,7 @@ func run(t *testing.T, list ...*Config) (s *Set, log *journal, stop func()) {
 func config(name, addr string) *Config {
 	return &Config{
 		Name: name, Network: "tcp4", Address: addr, Version: packet.V311, Retry: 10 * time.Millisecond, KeepAlive: time.Minute,
+		AnswerTimeout: time.Minute, MaxAttempts: 5,
 		Rules: []Rule{{Pattern: "#", Out: true, QoS: 1}},
 	}
 }
@@ -165,7 +178,7 @@ func TestWrongRemotes(t *testing.T) {
 			defer nc.Close()
 			_, _ = nc.Read(make([]byte, 1000)) // or closing would reset the connection
 			_, _ = nc.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n"))
-		}), "no MQTT"},
+		}), "not MQTT"},
 		"away": {closed, "refused"},
 	}
 	list := []*Config{config("good", listen(t, "127.0.0.1:0", func(nc net.Conn) { serveClient(nc, accept) }))}
@@ -223,7 +236,7 @@ func TestRemoteIsGoneForADay(t *testing.T) {
 		if lines := log.lines("not connected"); len(lines) != 1 {
 			t.Errorf("%d lines in the log, want 1:\n%s", len(lines), strings.Join(lines, ""))
 		}
-		if last := time.Since(s.List()[0].ErrorAt); last > longestWait*c.Retry+answerTimeout {
+		if last := time.Since(s.List()[0].ErrorAt); last > c.longestWait()+connectTimeout {
 			t.Errorf("the last attempt was %v ago", last)
 		}
 	})
@@ -239,5 +252,26 @@ func TestAwaitSubscribed(t *testing.T) {
 	defer cancel()
 	if s.AwaitSubscribed(ctx); ctx.Err() != nil {
 		t.Error("the bridges have not subscribed")
+	}
+}
+
+func TestTLSHelloHasProtocolAndName(t *testing.T) {
+	hellos := make(chan *tls.ClientHelloInfo, 1)
+	_, port, _ := net.SplitHostPort(listen(t, "127.0.0.1:0", func(nc net.Conn) {
+		defer nc.Close()
+		_ = tls.Server(nc, &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+			select {
+			case hellos <- h:
+			default:
+			}
+			return nil, net.ErrClosed
+		}}).Handshake()
+	}))
+	c := config("b", "localhost:"+port)
+	c.TLS = &clienttls.Options{ALPN: "x-amzn-mqtt-ca"}
+	_, _, stop := run(t, c)
+	defer stop()
+	if h := <-hellos; !slices.Equal(h.SupportedProtos, []string{"x-amzn-mqtt-ca"}) || h.ServerName != "localhost" {
+		t.Errorf("protocols %q, server name %q", h.SupportedProtos, h.ServerName)
 	}
 }

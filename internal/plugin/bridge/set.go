@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/metrics"
 )
 
@@ -23,7 +22,7 @@ type Set struct {
 	broker  Broker
 	log     *slog.Logger
 	metrics *metrics.Registry
-	losses  *loss.Ledger
+	losses  *Losses
 
 	mu     sync.Mutex // guards the fields below
 	ctx    context.Context
@@ -37,9 +36,9 @@ type running struct {
 	stop func() // ends it and waits
 }
 
-// NewSet returns a Set without bridges, which start with Run. losses counts messages that are not
-// forwarded; it may be nil.
-func NewSet(b Broker, log *slog.Logger, m *metrics.Registry, losses *loss.Ledger) *Set {
+// NewSet returns a Set without bridges, which start with Run. losses counts the messages that do
+// not cross.
+func NewSet(b Broker, log *slog.Logger, m *metrics.Registry, losses *Losses) *Set {
 	return &Set{broker: b, log: log, metrics: m, losses: losses, halted: map[string]bool{}}
 }
 
@@ -94,10 +93,12 @@ func (s *Set) Configure(list []*Config) {
 			s.all = slices.Delete(s.all, i, i+1)
 			continue
 		}
-		next = append(next, &running{bridge: &bridge{
+		b := &bridge{
 			cfg: c, broker: s.broker, log: s.log.With("bridge", c.Name), losses: s.losses, count: newCounters(s.metrics, c.Name),
 			subscribed: make(chan struct{}),
-		}})
+		}
+		s.losses.setMetric(c.Session(), b.count.dropped)
+		next = append(next, &running{bridge: b})
 	}
 	for _, r := range s.all { // the changed ones before they begin again
 		r.stop()

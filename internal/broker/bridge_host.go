@@ -1,0 +1,113 @@
+package broker
+
+import (
+	"context"
+	"net"
+
+	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
+	"github.com/mqadmin/mqadmin/internal/queue"
+	"github.com/mqadmin/mqadmin/internal/session"
+)
+
+// clusterName identifies the cluster of this node. Bridges ask for each message.
+func (b *Broker) clusterName() string {
+	return b.meta.Cluster().String()
+}
+
+// greetBridge returns the properties by which the bridge of another cluster recognizes this one.
+func (b *Broker) greetBridge(r *hook.Register) []message.UserProperty {
+	for _, u := range r.User {
+		if u.Name == bridge.Marker {
+			return []message.UserProperty{{Name: bridge.Marker, Value: b.clusterName()}}
+		}
+	}
+	return nil
+}
+
+// bridgeHost implements bridge.Broker.
+type bridgeHost struct{ b *Broker }
+
+// DialLocal implements bridge.Broker.
+func (h bridgeHost) DialLocal(c *bridge.Config, o bridge.LocalOptions) net.Conn {
+	hooks := hook.New(hook.Options{Logger: h.b.log.With("part", "hook")})
+	_ = hooks.Attach("bridge", hook.Permit{}) // it has hooks, and is the first
+	listener := &session.Listener{
+		Name: c.Name, Type: "bridge", Mountpoint: c.Mountpoint, AllowedVersions: []byte{packet.V5},
+		Internal: &session.Internal{Offline: o.Offline, ResetInFlight: o.ResetInFlight},
+	}
+	near, far := bridge.Pipe()
+	go h.b.sessions.Serve(far, &session.ListenerInfo{Listener: listener, Chain: hooks.Default()}, func() {}) // ends with the connection
+	return near
+}
+
+// DialRemote implements bridge.Broker.
+func (h bridgeHost) DialRemote(ctx context.Context, network, address string) (net.Conn, error) {
+	if dial := h.b.sys.DialBridge; dial != nil {
+		return dial(ctx, network, address)
+	}
+	return h.b.sys.Dial(ctx, network, address)
+}
+
+// RunsElsewhere implements bridge.Broker.
+func (h bridgeHost) RunsElsewhere(id message.SessionID) string {
+	s, ok := h.b.meta.Session(id)
+	if !ok || !s.IsConnected() || s.Owner == h.b.id.node {
+		return ""
+	}
+	if m, ok := h.b.meta.Member(s.Owner); ok {
+		return m.Name
+	}
+	return ""
+}
+
+// HasClient implements bridge.Broker.
+func (h bridgeHost) HasClient(clientID string) bool {
+	s, ok := h.b.meta.Session(message.SessionID{ClientID: clientID})
+	return ok && s.IsConnected()
+}
+
+// Cluster implements bridge.Broker.
+func (h bridgeHost) Cluster() string { return h.b.clusterName() }
+
+// Retained implements bridge.Broker.
+func (h bridgeHost) Retained(ctx context.Context, mountpoint, filter string) (list []*message.Message) {
+	h.b.router.AwaitRetained(ctx)
+	h.b.router.Retained(mountpoint, filter, func(m *message.Message) { list = append(list, m) })
+	return list
+}
+
+// Subscriptions implements bridge.Broker.
+func (h bridgeHost) Subscriptions(id message.SessionID) []message.Subscription {
+	return h.b.router.Subscriptions(id)
+}
+
+// Waiting implements bridge.Broker.
+func (h bridgeHost) Waiting(id message.SessionID) int {
+	i, _ := h.b.queues.Info(id)
+	return i.Pending + i.Inflight
+}
+
+// IsIncomplete implements bridge.Broker.
+func (h bridgeHost) IsIncomplete(id message.SessionID) bool {
+	s, ok := h.b.meta.Session(id)
+	return ok && len(s.Sources) > 0
+}
+
+// Unreleased implements bridge.Broker.
+func (h bridgeHost) Unreleased(id message.SessionID) ([]uint16, error) {
+	q := h.b.queues.Get(id)
+	if q == nil {
+		return nil, queue.ErrNoSession
+	}
+	return q.InboundIDs()
+}
+
+// SetWindow implements bridge.Broker.
+func (h bridgeHost) SetWindow(id message.SessionID, n int) {
+	if q := h.b.queues.Get(id); q != nil {
+		q.SetMaxInflight(n)
+	}
+}
