@@ -1,0 +1,125 @@
+package bridgesim
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/session"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+func TestLimitsForClientsDoNotApply(t *testing.T) {
+	lines := []string{".topic.1=t out 1", "max_online_messages=5", "max_offline_messages=5", "queue_type=lifo", "max_client_id_size=6", "allow_multiple_sessions=on"}
+	run(t, lines, func(s *site) {
+		s.publish("t", 1, false, numbers(50)...)
+		s.restart(s.node)
+		s.publish("t", 0, false, "upgraded")
+		s.remote.start()
+		s.expectCrossed(append(numbers(50), "upgraded")...)
+	})
+}
+
+func TestQueueLimitOfTheBridge(t *testing.T) {
+	run(t, []string{".topic.1=t out 1", ".topic.2=lossy out 0", ".max_outgoing_buffered_messages=30"}, func(s *site) {
+		s.publish("lossy", 0, false, "a")
+		s.publish("t", 1, false, numbers(50)...)
+		s.remote.start()
+		s.expectCrossed(numbers(30)...)
+		s.expectLost(map[string]uint64{"queue_full": 20, "offline": 1})
+	})
+}
+
+func TestPurgeDeletesAllThatWaits(t *testing.T) {
+	run(t, []string{".topic.1=t out 1"}, func(s *site) {
+		s.publish("t", 1, false, numbers(5)...)
+		if n, err := s.node.Parts().Sessions.Purge(s.T.Context(), bridgeSession); n != 5 || err != nil {
+			s.T.Errorf("%d purged: %v", n, err)
+		}
+		s.expectLost(map[string]uint64{"purged": 5})
+	})
+}
+
+func TestNobodyTakesTheSession(t *testing.T) {
+	run(t, []string{".topic.1=t out 1"}, func(s *site) {
+		s.publish("t", 1, false, numbers(5)...)
+		_, err := s.Client(bridgeSession.ClientID, packet.V5, false).Connect(s.node)
+		if refusal, ok := errors.AsType[*simulation.RefusedError](err); !ok || refusal.Reason != packet.ClientIdentifierNotValid {
+			s.T.Errorf("CONNECT with the id of the bridge: %v", err)
+		}
+		if _, err := s.node.Parts().Sessions.Import(s.T.Context(), bridgeSession, nil, false); !errors.Is(err, session.ErrReservedID) {
+			s.T.Errorf("import of the bridge's session: %v", err)
+		}
+		s.remote.start()
+		s.expectCrossed(numbers(5)...)
+	})
+}
+
+func (s *site) set(n *simulation.Node, key, value string) {
+	s.T.Helper()
+	if _, _, err := n.Parts().Settings.Set([]config.Override{{Key: key, Value: value}}, false); err != nil {
+		s.T.Fatal(err)
+	}
+}
+
+func (s *site) hasSession() bool {
+	_, ok := s.node.Parts().Meta.Session(bridgeSession)
+	return ok
+}
+
+func TestRemovedBridgeLosesItsSession(t *testing.T) {
+	for name, remove := range map[string]func(*site){
+		"at run time":      func(s *site) { s.set(s.node, bridgeKey, "") },
+		"other mountpoint": func(s *site) { s.set(s.node, bridgeKey+".mountpoint", "other") },
+		"from the file":    func(s *site) { delete(s.settings, bridgeKey); s.restart(s.node) },
+		"plugin off":       func(s *site) { s.settings["plugins.vmq_bridge"] = "off"; s.restart(s.node) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, []string{".topic.1=t out 1"}, func(s *site) {
+				s.publish("t", 1, false, numbers(5)...)
+				remove(s)
+				expect(s, "the session exists", false, s.hasSession)
+				expect(s, "lost messages", 5, func() int {
+					return s.Losses()[simulation.Lost{Client: bridgeSession.ClientID, Reason: "session_ended"}]
+				})
+			})
+		})
+	}
+}
+
+// TestSessionStaysWhileAMemberHasTheBridge: also while that member has stopped it.
+func TestSessionStaysWhileAMemberHasTheBridge(t *testing.T) {
+	runSite(t, simulation.Options{Nodes: 2}, []string{".topic.1=t out 1"}, func(s *site) {
+		s.remote.start()
+		runner := s.awaitRunner()
+		s.remote.stop()
+		time.Sleep(time.Second)
+		s.publish("t", 1, false, numbers(5)...)
+		s.set(runner, bridgeKey, "")
+		if s.node == runner {
+			s.node = s.Nodes[1]
+		}
+		time.Sleep(20 * time.Second)
+		if err := s.node.Parts().Bridges().Stop("b"); err != nil {
+			s.T.Fatal(err)
+		}
+		time.Sleep(20 * time.Second)
+		if err := s.node.Parts().Bridges().Start("b"); err != nil {
+			s.T.Fatal(err)
+		}
+		s.remote.start()
+		s.expectCrossed(numbers(5)...)
+	})
+}
+
+func TestMessagesOfARemovedRuleAreCounted(t *testing.T) {
+	run(t, []string{".topic.1=a out 2"}, func(s *site) {
+		s.publish("a", 2, false, "1", "2")
+		s.set(s.node, bridgeKey+".topic.1", "b out 2")
+		s.remote.start()
+		s.expectCrossed()
+		s.expectLost(map[string]uint64{"no_rule": 2})
+	})
+}
