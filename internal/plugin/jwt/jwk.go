@@ -2,15 +2,13 @@ package jwt
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/ed25519"
-	"crypto/elliptic"
-	"crypto/rsa"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/big"
 	"slices"
+
+	jose "github.com/go-jose/go-jose/v4"
 )
 
 // errNoKey is the error of a set without a usable key.
@@ -34,6 +32,7 @@ type jwk struct {
 }
 
 // octets are read in either alphabet of base64, with or without padding, as issuers write them.
+// They are written as RFC 7518 and go-jose require.
 type octets []byte
 
 // UnmarshalText implements encoding.TextUnmarshaler.
@@ -42,11 +41,14 @@ func (o *octets) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
+// MarshalText implements encoding.TextMarshaler.
+func (o octets) MarshalText() ([]byte, error) { return base64.RawURLEncoding.AppendEncode(nil, o), nil }
+
 // pad restores the leading zeros of a number of size bytes.
 func (o octets) pad(size int) octets { return append(make(octets, max(0, size-len(o))), o...) }
 
-// curves are those of ES256, ES384 and ES512.
-var curves = map[string]elliptic.Curve{"P-256": elliptic.P256(), "P-384": elliptic.P384(), "P-521": elliptic.P521()}
+// coordinateSizes are the lengths of x and y in bytes, by curve.
+var coordinateSizes = map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}
 
 // keySet is the result of parsing a set of keys.
 type keySet struct {
@@ -119,47 +121,23 @@ func splitJWKs(data []byte) ([]json.RawMessage, error) {
 	return []json.RawMessage{data}, nil
 }
 
-// toKey validates the key.
+// toKey has go-jose parse and validate the key.
 func (j *jwk) toKey(allowSecrets bool) (key, error) {
 	switch {
 	case len(j.Private) > 0:
 		return key{}, errPrivate
 	case j.Type == "oct" && !allowSecrets:
 		return key{}, errors.New("a secret must not be published")
+	case j.Type == "EC":
+		j.X, j.Y = j.X.pad(coordinateSizes[j.Curve]), j.Y.pad(coordinateSizes[j.Curve])
 	}
-	value, err := j.value()
+	data, err := json.Marshal(j)
 	if err != nil {
 		return key{}, err
 	}
-	return newKey(j.ID, value, j.Algorithm)
-}
-
-func (j *jwk) value() (any, error) {
-	switch j.Type {
-	case "RSA":
-		e := new(big.Int).SetBytes(j.E)
-		if len(j.N) == 0 || !e.IsInt64() || e.Int64() < 3 || e.Int64() > 1<<31-1 {
-			return nil, errors.New("want n and e of an RSA key")
-		}
-		return &rsa.PublicKey{N: new(big.Int).SetBytes(j.N), E: int(e.Int64())}, nil
-	case "EC":
-		curve, ok := curves[j.Curve]
-		if !ok {
-			return nil, fmt.Errorf("curve %.20q signs no tokens: want P-256, P-384 or P-521", j.Curve)
-		}
-		const uncompressed = 4
-		size := (curve.Params().BitSize + 7) / 8
-		return ecdsa.ParseUncompressedPublicKey(curve, slices.Concat(octets{uncompressed}, j.X.pad(size), j.Y.pad(size)))
-	case "OKP":
-		if j.Curve != "Ed25519" || len(j.X) != ed25519.PublicKeySize {
-			return nil, errors.New("want a key on the curve Ed25519")
-		}
-		return ed25519.PublicKey(j.X), nil
-	case "oct":
-		if len(j.Secret) == 0 {
-			return nil, errors.New("want the secret in k")
-		}
-		return []byte(j.Secret), nil
+	var parsed jose.JSONWebKey
+	if err := parsed.UnmarshalJSON(data); err != nil {
+		return key{}, err
 	}
-	return nil, fmt.Errorf("kty %.20q: want RSA, EC, OKP or oct", j.Type)
+	return newKey(j.ID, parsed.Key, j.Algorithm)
 }

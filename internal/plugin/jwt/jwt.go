@@ -3,7 +3,7 @@
 // that its issuer publishes (JWKS); its claims give the client a user name, a client id
 // and patterns of topics.
 //
-// github.com/golang-jwt/jwt/v5 checks signatures and times.
+// github.com/golang-jwt/jwt/v5 checks signatures and times, and github.com/go-jose/go-jose/v4 parses JSON Web Keys.
 package jwt
 
 import (
