@@ -128,7 +128,8 @@ func (l *lab) dropPackets(n *clustertest.Node, match string) (restore func()) {
 	l.t.Helper()
 	enter := l.hostOf(n).enter()
 	l.h.add("FAULT %s drops %s", n.Name, match)
-	shell(l.t, "%s nft 'add table inet fault; add chain inet fault in { type filter hook input priority 0; }; add rule inet fault in %s counter drop'", enter, match)
+	shell(l.t, "%s nft 'add table inet fault; add chain inet fault in { type filter hook input priority 0; }'", enter)
+	shell(l.t, "%s nft 'add rule inet fault in %s counter drop'", enter, match)
 	return func() {
 		shell(l.t, "%[1]s nft list table inet fault | grep -q 'counter packets [1-9]'; %[1]s nft delete table inet fault", enter)
 	}

@@ -56,6 +56,7 @@ func (c *Cluster) node(number int) *Node {
 
 // address is where clients connect, port where other nodes do.
 func (n *Node) address() string { return fmt.Sprintf("127.0.0.1:%d", 18830+n.number) }
+
 func (n *Node) port() string {
 	return fmt.Sprintf("127.0.0.1:%d", 44100+n.number+100*int(n.renumbered.Load()))
 }

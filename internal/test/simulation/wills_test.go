@@ -198,7 +198,8 @@ func (k *checker) isWillLate(d *device) bool {
 	}
 	death := spans[0]
 	deadline := death.from.Add(willDeadline + d.delay)
-	if !death.is(faultKill, faultPowerOff, actionRemoveDead, actionReplaceDead) || !death.affects(d.first) || death.from.Before(d.began) || len(relevant(deadline)) > 1 {
+	hasDied := death.is(faultKill, faultPowerOff, actionRemoveDead, actionReplaceDead) && death.affects(d.first)
+	if !hasDied || death.from.Before(d.began) || len(relevant(deadline)) > 1 {
 		return false
 	}
 	watchers := slices.DeleteFunc(k.watchers(), func(s *subscriber) bool { return s.node == d.first })
