@@ -196,8 +196,7 @@ func (s *subscriber) run() {
 	for !s.w.over() {
 		if s.sleeps {
 			s.Drop()
-			s.wait(between(s.rng, 3*time.Second, pick(s.rng, 8*time.Second, 40*time.Second)))
-			s.move()
+			s.sleep()
 		}
 		if s.ensureConnected() != nil {
 			pause(s.rng, s.w.pace(2*time.Second))
@@ -213,12 +212,25 @@ func (s *subscriber) run() {
 	}
 }
 
+// sleep waits offline for a time, and chooses the next node. If a node is cut off meanwhile, the client
+// tries that one at once: a refused attempt can move a session that then stays offline.
+func (s *subscriber) sleep() {
+	known := len(s.w.timeline.troubledNodes())
+	end := time.Now().Add(between(s.rng, 3*time.Second, pick(s.rng, 8*time.Second, 40*time.Second)))
+	for ; time.Now().Before(end) && !s.w.over(); time.Sleep(500 * time.Millisecond) {
+		troubled := s.w.timeline.troubledNodes()
+		if len(troubled) > known {
+			s.node = troubled[len(troubled)-1]
+			return
+		}
+		known = len(troubled)
+	}
+	s.move()
+}
+
 // wait sleeps for a time, or until the connection or the workload ends.
 func (s *subscriber) wait(d time.Duration) {
-	var gone <-chan struct{}
-	if s.Connected() != nil {
-		gone = s.Gone()
-	}
+	gone := s.Gone()
 	for end := time.Now().Add(d); time.Now().Before(end) && !s.w.over(); {
 		select {
 		case <-gone:

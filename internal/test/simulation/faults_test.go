@@ -74,7 +74,7 @@ func (w *workload) injectFault(s step, rng *rand.Rand) {
 		} else if n == w.c.Leader() {
 			one, rest = rest[:1], one
 		}
-		w.cutLinks(s, way, one, hostNames(rest[:1]))
+		w.cutLinks(s, pick(rng, way, inwards), one, hostNames(rest[:1]))
 	case faultSplit:
 		half := (len(rest) - 1) / 2
 		w.cutLinks(s, bothWays, append(one, rest[:half]...), hostNames(rest[half:]))
@@ -136,11 +136,11 @@ func (w *workload) restart(n *simulation.Node) {
 	})
 }
 
-// startOnce starts a broker. In a plan with bad disks some starts meet one, because a broker reads more
+// startOnce starts a broker. In some plans it may meet a bad disk, because a broker reads more
 // from its disk at its start than at any other time.
 func (w *workload) startOnce(n *simulation.Node) error {
 	rng := rand.New(rand.NewPCG(uint64(w.c.Number(1<<30)), 0))
-	if w.plan.count(faultBadDisk) > 0 && !w.ended.Load() && rng.IntN(2) == 0 {
+	if w.plan.badStarts && !w.ended.Load() && rng.IntN(2) == 0 {
 		repair := w.breakDisk(n, rng)
 		w.wg.Go(func() {
 			time.Sleep(2 * time.Second)

@@ -110,6 +110,8 @@ type plan struct {
 	settings        map[string]string
 	delay           time.Duration // the longest that a segment ordinarily takes
 	faults, actions []step
+	// badStarts: some starts of brokers meet a disk with I/O errors.
+	badStarts bool
 	// basic plans have no wills, and the publisher that changes nodes sends no QoS 2.
 	basic bool
 }
@@ -147,6 +149,7 @@ func newPlan(seed uint64) plan {
 	}
 	p.faults = drawSteps(rng, rng.IntN(7), p.nodes, kinds)
 	p.actions = drawSteps(rng, pick(rng, 0, 0, 0, 1, 1, 2), p.nodes, actionKinds)
+	p.badStarts = p.count(faultBadDisk) > 0 || len(p.actions) > 0 && rng.IntN(2) == 0
 	return p
 }
 
@@ -189,6 +192,7 @@ func drawSteps(rng *rand.Rand, count, nodes int, kinds []stepKind) []step {
 func (p *plan) drop(names []string) {
 	isNamed := func(s step) bool { return slices.Contains(names, string(s.kind)) }
 	p.faults, p.actions = slices.DeleteFunc(p.faults, isNamed), slices.DeleteFunc(p.actions, isNamed)
+	p.badStarts = p.badStarts && !slices.Contains(names, string(faultBadDisk))
 	maps.DeleteFunc(p.settings, func(key, _ string) bool { return slices.Contains(names, key) })
 }
 
