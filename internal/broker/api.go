@@ -68,8 +68,15 @@ func (b *Broker) readiness() adapter.Readiness {
 func (b *Broker) node() adapter.Node {
 	return adapter.Node{
 		Readiness: b.readiness(), Name: b.name, Started: b.started, Metrics: b.metrics, Queues: b.queues, Sessions: b.sessions,
+		AcceptsPublishes: b.acceptsPublishes, SpooledBytes: b.spool.Size,
 		End: func() { b.stop.Do(func() { close(b.stopped) }) },
 	}
+}
+
+// acceptsPublishes reports whether the listeners were opened, and the disk and the netsplit settings allow a
+// publish at the moment.
+func (b *Broker) acceptsPublishes() bool {
+	return b.isOpen.Load() && b.store.Err() == nil && (b.settings.load().AllowPublish || b.meta.Status().Quorum)
 }
 
 // configureListener checks a listener of an operator as one of the file.

@@ -51,6 +51,8 @@ type Options struct {
 	System *System
 	// Commands runs lines of vmq-admin for the HTTP API; nil leaves that module out.
 	Commands web.Commands
+	// Waiting is called with each thing that the start waits for; it may be nil.
+	Waiting func(text string)
 }
 
 // Broker is one running node.
@@ -59,6 +61,7 @@ type Broker struct {
 	live    *config.Live   // in force
 	log     *logging.Logger
 	reread  func() (*config.Config, error)
+	waiting func(text string) // Options.Waiting
 	sys     *System
 	limits  openFiles
 	metrics *metrics.Registry
@@ -106,6 +109,7 @@ type Broker struct {
 	gate          gate
 	shared        everywhere
 
+	isOpen       atomic.Bool // the MQTT listeners were started
 	clusterPorts []net.Listener
 	closers      []func()
 	left         chan struct{} // closed when the node has left its cluster
@@ -130,6 +134,9 @@ func New(o Options) (_ *Broker, err error) {
 	if b.sys == nil {
 		b.sys = operatingSystem()
 	}
+	if b.waiting = o.Waiting; b.waiting == nil {
+		b.waiting = func(string) {}
+	}
 	b.banned = newBanned(b)
 	b.bridgeSessions = newBridgeSessions(b)
 	defer func() {
@@ -144,7 +151,7 @@ func New(o Options) (_ *Broker, err error) {
 	registerRuntime(b.metrics, b.started)
 	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since the start because syslog did not take them in time.", b.log.SyslogDropped)
 	for _, step := range []func() error{
-		b.openData, b.openClusterPort, b.openStates, b.openAccess, b.openEngine, b.openPlugins,
+		b.openData, b.openClusterPort, b.openStates, b.checkNotCopy, b.openAccess, b.openEngine, b.openPlugins,
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -195,6 +202,7 @@ func (b *Broker) openData() (err error) {
 	if err != nil {
 		return err
 	}
+	b.waiting("opening the message store")
 	b.store, err = msgstore.Open(msgstore.Config{
 		Dir: b.cfg.String("message_store.directory"), FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode,
 		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.cfg.Bytes("message_store.max_pending_bytes")),
@@ -236,6 +244,7 @@ func (b *Broker) measureDisk() {
 // openStates reads the metadata and queues of the previous process, at the same time as they may be
 // large.
 func (b *Broker) openStates() error {
+	b.waiting("reading the metadata and the queues")
 	b.openHooks()
 	queues := make(chan error, 1)
 	go func() { queues <- b.openQueues() }()
@@ -302,8 +311,9 @@ func (b *Broker) openEngine() (err error) {
 		Spool: b.spool, Listeners: suspender{b.listeners},
 		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
-		Seeking: b.id.seeking, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
+		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
 		OnLeft:  func() { b.leave.Do(func() { close(b.left) }) },
+		Stop:    func() { b.stop.Do(func() { close(b.stopped) }) },
 		Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
 	})
 	b.port.SetReceiver(b.router)

@@ -98,6 +98,11 @@ func (id *identity) found() error {
 
 func (id *identity) setIncarnation(n uint32) error {
 	id.incarnation = n
+	return id.writeIncarnation(n)
+}
+
+// writeIncarnation makes the next start use an incarnation above n.
+func (id *identity) writeIncarnation(n uint32) error {
 	return id.write("incarnation", strconv.FormatUint(uint64(n), 10))
 }
 

@@ -80,7 +80,12 @@ func (b *Broker) openClusterPort() error {
 		OnLink: func(node message.NodeID, up bool) {
 			b.cluster.OnLink(node, up)
 		},
-		OnRefused:        func(node message.NodeID) { b.meta.OnMemberEnded(node) },
+		OnRefused: func(node message.NodeID) { b.meta.OnMemberEnded(node) },
+		MayLackMembers: func() bool {
+			st := b.meta.Status()
+			return !st.Quorum || st.Provisional
+		},
+		OnDuplicate:      b.fail,
 		HandshakeTimeout: b.cfg.Duration("outgoing_cluster_handshake_ack_timeout"),
 		Spool:            b.spool, AckTimeout: b.cfg.Duration("link_ack_timeout"),
 		MaxFrame: int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: int(b.cfg.Bytes("outgoing_clustering_buffer_size")),
@@ -120,12 +125,13 @@ func bindError(key, address string, err error) error {
 func (b *Broker) openMetadata() error {
 	layer := b.port.StreamLayer()
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: layer, MaxPool: 3, MaxRPCsInFlight: 1, Timeout: 10 * time.Second, Logger: logging.HCLog(b.log.With("part", "raft")),
+		Stream: layer, ServerAddressProvider: b.port,
+		MaxPool: 3, MaxRPCsInFlight: 1, Timeout: 10 * time.Second, Logger: logging.HCLog(b.log.With("part", "raft")),
 	})
 	b.onClose(func() { _ = transport.Close() })
 	store, err := meta.Open(meta.Config{
 		Dir: b.id.dir, Disk: b.sys.Disk, NodeID: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
-		Incarnation: b.id.incarnation,
+		Incarnation: b.id.incarnation, MaySwapAddresses: len(seeds(b.cfg)) > 0,
 		OnIncarnation: func(n uint32) {
 			if err := b.id.setIncarnation(n); err != nil {
 				b.fail(err)
@@ -149,7 +155,7 @@ func (b *Broker) openMetadata() error {
 			return who.Node, ok
 		},
 		OnRemoved: func() { b.leave.Do(func() { close(b.left) }) },
-		OnFatal:   b.fail,
+		OnFatal:   b.onMetadataFailed,
 	})
 	if err != nil {
 		return fmt.Errorf("opening the metadata in %s: %w", b.id.dir, err)
@@ -299,7 +305,7 @@ func giveTo(path, group string) error {
 		return fmt.Errorf("admin.socket.group: %w", err)
 	}
 	if err := os.Chown(path, -1, gid); err != nil {
-		return fmt.Errorf("giving %s to the group %s: %w", path, group, err)
+		return fmt.Errorf("admin.socket.group: giving %s to the group %s: %w; the broker has to be in that group (with systemd: SupplementaryGroups=)", path, group, err)
 	}
 	return nil
 }

@@ -41,19 +41,25 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	}
 	b.queues.Start()
 	b.exportMetrics(serve, group)
+	group.Go(func() error { b.recordRestore(serve); return nil })
+	b.waiting("waiting for a majority of the cluster")
 	b.awaitQuorum(ctx)
 	b.shared.take()
 	b.followExpiration() // not earlier: the cluster's value overrides that of the file
 	group.Go(func() error { b.shared.run(serve); return nil })
 	group.Go(func() error { b.bridgeSessions.run(serve); return nil }) // after the cluster's settings, which may have bridges
 	b.limits.warn(b.cfg, b.log)
-	if b.cluster.IsSeeking() {
+	switch {
+	case len(b.fatal) > 0: // it ends below, without having served a client
+	case b.cluster.IsSeeking():
 		if err := b.startListeners(false); err != nil {
 			return err
 		}
 		group.Go(func() error { return b.seek(serve, serving) })
-	} else if err := b.openToClients(ctx, serving); err != nil {
-		return err
+	default:
+		if err := b.openToClients(ctx, serving); err != nil {
+			return err
+		}
 	}
 	if b.sys.Watch {
 		b.watch(serve, group)
@@ -96,6 +102,7 @@ func (b *Broker) openToClients(ctx context.Context, serving func(string)) error 
 	if b.meta.IsGivenUp() {
 		b.listeners.SuspendAll()
 	}
+	b.isOpen.Store(true)
 	serving(b.servingText())
 	return nil
 }
@@ -117,6 +124,9 @@ func (b *Broker) awaitQuorum(ctx context.Context) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for ctx.Err() == nil {
+		if len(b.fatal) > 0 {
+			return
+		}
 		if st := b.meta.Status(); st.Quorum && !st.Provisional && b.router.IsReady() {
 			break
 		}

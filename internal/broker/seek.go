@@ -25,7 +25,8 @@ func seeds(cfg *config.Config) []string {
 func (b *Broker) seek(ctx context.Context, serving func(string)) error {
 	list := seeds(b.cfg)
 	found := make(chan error, 1)
-	go func() { found <- b.cluster.Seek(ctx, list, b.id.found) }()
+	waiting := func(reason string) { b.waiting("waiting for the nodes of cluster.seeds: " + reason) }
+	go func() { found <- b.cluster.Seek(ctx, b.id.found, waiting) }()
 	var err error
 	select {
 	case err = <-found:
@@ -46,6 +47,7 @@ func (b *Broker) seek(ctx context.Context, serving func(string)) error {
 	case err != nil:
 		return err
 	}
+	b.isOpen.Store(true)
 	serving(b.servingText())
 	return nil
 }

@@ -9,6 +9,7 @@
 //	                                        queues follow
 //	members      join.go, leave.go, seek.go
 //	             members.go                 links, and members that are down
+//	             locate.go                  members with new addresses
 //	             reassign.go, reroute.go    sessions and messages of a node that leaves
 //	recovery     recover.go, separated.go   a cluster without a majority, and the return of the lost nodes
 //	netsplits    lease.go                   PUBLISHes wait while this node may lack subscriptions
@@ -25,6 +26,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cadence"
 	"github.com/mqadmin/mqadmin/internal/event"
 	"github.com/mqadmin/mqadmin/internal/handover"
+	"github.com/mqadmin/mqadmin/internal/logging"
+	"github.com/mqadmin/mqadmin/internal/loss"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta"
 	"github.com/mqadmin/mqadmin/internal/metrics"
@@ -129,14 +132,20 @@ type Config struct {
 	QueueOptions func() queue.Options
 	// DownAfter is how long a link must be down before the leader declares the node down.
 	DownAfter time.Duration
+	// Seeds (cluster.seeds) are addresses of members, or of the nodes that are to form a cluster.
+	Seeds []string
 	// Seeking reports that the node has no cluster yet and searches for one with Seek.
 	Seeking bool
+	// Losses records the queues that are lost with a removed node; nil records none.
+	Losses *loss.Ledger
 	// Events receives those of members and leaders; nil keeps none.
 	Events *event.Log
 	// RemoveExpired deletes expired bans from the metadata. The leader calls it.
 	RemoveExpired func(ctx context.Context, now time.Time) error
 	// OnLeft is called after this node has left the cluster: its process has to end.
-	OnLeft  func()
+	OnLeft func()
+	// Stop ends the process of this node, which keeps its metadata.
+	Stop    func()
 	Metrics *metrics.Registry
 	Logger  *slog.Logger
 }
@@ -179,7 +188,7 @@ func New(cfg Config) *Cluster {
 	c := &Cluster{
 		cfg: cfg, log: cfg.Logger, started: time.Now(), reconciled: make(chan struct{}),
 		links:     links{states: map[message.NodeID]linkState{}},
-		separated: separatedState{nodes: map[message.NodeID]separatedNode{}, dueAt: map[message.NodeID]time.Time{}},
+		separated: separatedState{nodes: map[message.NodeID]separatedNode{}, dueAt: map[message.NodeID]time.Time{}, answeredAt: map[message.NodeID]time.Time{}},
 	}
 	c.seeking.Store(cfg.Seeking)
 	c.ctx, c.stop = context.WithCancel(context.Background())
@@ -192,8 +201,9 @@ func New(cfg Config) *Cluster {
 func (c *Cluster) initHandover() {
 	cfg := handover.Config{
 		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.clientOf, Streams: c.cfg.Router, Ending: &c.ending, NameOf: c.nameOf,
+		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },
 		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PartSize: queue.PartSize, Go: c.wg.Go, Schedule: c.addTask,
-		Metrics: c.cfg.Metrics, Logger: c.log,
+		Metrics: c.cfg.Metrics, Logger: slog.New(logging.LimitRepeated(c.log.Handler())), // a failed node concerns all its sessions
 	}
 	c.receiver, c.sender = handover.NewReceiver(c.ctx, cfg), handover.NewSender(cfg)
 }
@@ -212,6 +222,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	c.wg.Go(c.watchLease)
 	c.wg.Go(c.removeExpired)
 	c.wg.Go(c.watchSeparated)
+	c.wg.Go(c.locateMembers)
 	<-ctx.Done()
 	c.stop()
 	c.wg.Close()

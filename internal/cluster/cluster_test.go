@@ -434,18 +434,24 @@ func TestLeaveTakenBack(t *testing.T) {
 	leave(false, true, pb.LeaveOutcome_LEAVE_OUTCOME_RETURNED, 0, false)
 }
 
-func TestLeaveIsRefused(t *testing.T) {
+func TestLeaveOfUnknownNodeIsRefused(t *testing.T) {
 	a := start(t, "a@127.0.0.1", cookie)
-	for what, c := range map[string]struct {
-		r    *pb.LeaveClusterRequest
-		want pb.ErrorReason
-	}{
-		"unknown":  {&pb.LeaveClusterRequest{Node: "x@127.0.0.1"}, pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN},
-		"the last": {leaveRequest(a, true, time.Second), pb.ErrorReason_ERROR_REASON_LAST_NODE},
-	} {
-		if _, err := a.Leave(context.Background(), c.r, func(*pb.LeaveProgress) {}); apierror.ReasonOf(err) != c.want {
-			t.Errorf("%s: %v", what, err)
-		}
+	_, err := a.Leave(t.Context(), &pb.LeaveClusterRequest{Node: "x@127.0.0.1"}, func(*pb.LeaveProgress) {})
+	if apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN {
+		t.Error(err)
+	}
+}
+
+// The only member stops instead of leaving, because its metadata is the only copy of the retained messages.
+func TestLeaveOfOnlyMemberStopsIt(t *testing.T) {
+	a := start(t, "a@127.0.0.1", cookie)
+	if _, err := a.Leave(t.Context(), leaveRequest(a, true, time.Second), func(*pb.LeaveProgress) {}); err != nil || !a.isStopped.Load() {
+		t.Errorf("stopped: %v, error: %v", a.isStopped.Load(), err)
+	}
+	select {
+	case <-a.left:
+		t.Error("the metadata would be set aside")
+	default:
 	}
 }
 

@@ -38,15 +38,16 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // sessions, queues and routing are fakes.
 type node struct {
 	*Cluster
-	name     string
-	meta     *meta.Store
-	port     *peer.Port
-	sessions *fakeSessions
-	queues   *fakeQueues
-	spool    *memorySpool
-	left     chan struct{}
-	stop     func()
-	timeout  atomic.Int64 // remote_enqueue_timeout
+	name      string
+	meta      *meta.Store
+	port      *peer.Port
+	sessions  *fakeSessions
+	queues    *fakeQueues
+	spool     *memorySpool
+	left      chan struct{}
+	stop      func()
+	timeout   atomic.Int64 // remote_enqueue_timeout
+	isStopped atomic.Bool  // by Config.Stop
 }
 
 type fakeSessions struct {
@@ -510,7 +511,7 @@ func startAt(t *testing.T, name, cookie string, announced func(listens string) s
 		Self: id, Name: name, Address: address, Version: "test", Meta: n.meta, Port: n.port, Sessions: n.sessions,
 		Queues: n.queues, HandoverQueues: n.queues, Records: n.queues, Router: streams, Spool: n.spool, Listeners: fakeListeners{}, EnqueueTimeout: func() time.Duration { return time.Duration(n.timeout.Load()) }, JoinTimeout: 20 * time.Second,
 		QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
-		OnLeft: sync.OnceFunc(func() { close(n.left) }), Metrics: reg, Logger: log,
+		OnLeft: sync.OnceFunc(func() { close(n.left) }), Stop: func() { n.isStopped.Store(true) }, Metrics: reg, Logger: log,
 		RemoveExpired: func(context.Context, time.Time) error { return nil },
 	})
 	obs.mu.Lock()

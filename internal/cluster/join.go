@@ -51,6 +51,10 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 	}
 	defer conn.Close()
 	progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("reached %s of cluster %s", remote.Name, remote.Cluster))
+	if c.hasMoved(remote) { // the handshake has exchanged the new addresses
+		progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("%s is a member already; it was found at its new address %s", remote.Name, remote.Address))
+		return nil, nil
+	}
 	other, err := c.checkJoin(ctx, conn, remote)
 	if err != nil {
 		return nil, err
@@ -101,6 +105,8 @@ func (c *Cluster) discover(ctx context.Context, name, address string) (conn *grp
 		return conn, remote, nil
 	case errors.Is(err, peer.ErrSelf):
 		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, fmt.Sprintf("%s is this node itself (%s, cluster port %s); name another node, as in discovery-node=VerneMQ@192.168.100.124", name, c.cfg.Name, c.cfg.Address))
+	case errors.Is(err, peer.ErrDuplicate):
+		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, fmt.Sprintf("%s: %v", name, err))
 	case errors.Is(err, peer.ErrCookie), errors.Is(err, peer.ErrVersion), errors.Is(err, peer.ErrCertificate):
 		err = fmt.Errorf("%s: %w", name, err)
 	case isNetwork: // err has the address twice

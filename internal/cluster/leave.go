@@ -106,19 +106,71 @@ func relayProgress(node string, stream grpc.ServerStreamingClient[clusterpb.Leav
 	}
 }
 
-// removeUnreachable removes an unreachable member and moves its durable sessions to other members.
-// If its disk returns, the messages on it are fetched.
+// removeUnreachable moves the durable sessions of an unreachable member to other members, and then removes
+// it. In this order no publish is refused, because messages are spooled only for members. If the disk of the member
+// returns, the messages on it are fetched.
 func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r *pb.LeaveClusterRequest, progress func(*pb.LeaveProgress)) error {
-	waiting, stop := context.WithTimeout(ctx, r.GetTimeout().AsDuration())
+	if !c.membershipMu.TryLock() {
+		return c.changeRunningError()
+	}
+	defer c.membershipMu.Unlock()
+	interval, timeout := r.GetSummaryInterval().AsDuration(), r.GetTimeout().AsDuration()
+	waiting, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	if !c.awaitLeader(waiting) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s cannot be reached, and without it the cluster has no majority that could remove it: start it again or, if it is gone for good, go on without it: mqadmin cluster leave node=%s --accept-risk=quorum-loss", target.Name, target.Name))
 	}
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: target.Name + " cannot be reached; removing it"})
+	if err := c.changeMembers(waiting, func() error { return c.endConnectionsOf(ctx, target.ID) }); err != nil {
+		return err
+	}
+	if err := c.reassignSessions(ctx, c.unownedSessions(target.ID), emptyMoves, interval, progress); err != nil {
+		return err
+	}
+	waiting, stop = context.WithTimeout(ctx, timeout)
+	defer stop()
 	if err := c.changeMembers(waiting, func() error { return c.cfg.Meta.RemoveMember(ctx, target.ID) }); err != nil {
 		return err
 	}
-	return c.reassignSessions(ctx, c.unownedSessions(target.ID), r.GetSummaryInterval().AsDuration(), progress)
+	c.reportLostQueues(target, progress)
+	// A member that only this node cannot reach may have registered further sessions meanwhile.
+	if rest := c.unownedSessions(target.ID); len(rest) > 0 {
+		return c.reassignSessions(ctx, rest, emptyMoves, interval, progress)
+	}
+	return nil
+}
+
+// reportLostQueues is RecordLostQueues for a removal, whose operator gets a line, too.
+func (c *Cluster) reportLostQueues(m *state.Member, progress func(*pb.LeaveProgress)) {
+	if n := c.RecordLostQueues(m.ID, m.Name); n > 0 {
+		text := fmt.Sprintf("messages that were queued on %s are lost unless its disk comes back; sessions affected: %d", m.Name, n)
+		progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: text})
+	}
+}
+
+// RecordLostQueues records that the messages on the disk of a node are lost. It returns the number of durable
+// sessions that may have had some there.
+func (c *Cluster) RecordLostQueues(node message.NodeID, name string) int {
+	n := c.countDurableOn(node)
+	if n > 0 {
+		c.cfg.Losses.AddDisk(name, n)
+		c.log.Warn("an unknown number of queued messages was lost with the disk of a node", "node", name, "sessions", n)
+	}
+	return n
+}
+
+// endConnectionsOf declares a member down, unless the leader has done so, so that its sessions are offline before
+// they move.
+func (c *Cluster) endConnectionsOf(ctx context.Context, node message.NodeID) error {
+	m, ok := c.cfg.Meta.Member(node)
+	if !ok || !m.Up {
+		return nil
+	}
+	_, err := c.cfg.Meta.NodeDown(ctx, node, m.Incarnation)
+	if errors.Is(err, state.ErrFenced) || errors.Is(err, state.ErrNoMember) { // it has restarted, or was removed
+		return nil
+	}
+	return err
 }
 
 // changeMembers calls change, which needs a leader, and repeats it with the next leader if the current one
@@ -155,7 +207,10 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 	}
 	defer c.membershipMu.Unlock()
 	if r.GetKillSessions() && len(c.cfg.Meta.Members()) < 2 {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_LAST_NODE, c.cfg.Name+" is the only member; stop it with `broker stop` instead")
+		// Stop scripts of containers run this command and wait for the end of the process.
+		progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: c.cfg.Name + " is the only member; it stops and keeps its data"})
+		c.cfg.Stop()
+		return nil
 	}
 	if r.GetKillSessions() && !c.cfg.Meta.Status().Quorum {
 		return errNoLeader
@@ -183,7 +238,7 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 	c.receiver.SetLeaving(true)
 	defer c.receiver.SetLeaving(false)
 	own := findSessions(c.cfg.Meta.View(), func(s *state.Session) bool { return s.Owner == c.cfg.Self && s.Durable })
-	if err := c.reassignSessions(ctx, own, interval, progress); err != nil {
+	if err := c.reassignSessions(ctx, own, queueMoves, interval, progress); err != nil {
 		return err
 	}
 	if err := c.awaitEmpty(ctx, timeout); err != nil {

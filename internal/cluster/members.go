@@ -6,10 +6,13 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/mqadmin/mqadmin/internal/cadence"
 	"github.com/mqadmin/mqadmin/internal/event"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta/state"
+	"github.com/mqadmin/mqadmin/internal/packet"
 	"github.com/mqadmin/mqadmin/internal/peer"
 	"github.com/mqadmin/mqadmin/internal/queue"
 	"github.com/mqadmin/mqadmin/internal/session"
@@ -96,6 +99,8 @@ func (c *Cluster) onMemberChanged(e state.MemberChanged) {
 	case e.Old != nil && e.New.ID == c.cfg.Self && e.New.Up && e.Old.Incarnation != e.New.Incarnation:
 		c.cfg.Router.AnnounceAgain()
 		c.syncConnections()
+	case e.Old != nil && !e.Old.Up && e.New.Up:
+		c.receiver.Retry() // it may have been cut off from the leader only, with the link to this node up
 	}
 }
 
@@ -107,15 +112,31 @@ func (c *Cluster) syncConnections() {
 	if c.cfg.Sessions.Connections() == 0 || c.cfg.Meta.Status().Merging { // mergeFormerState registers the sessions
 		return
 	}
+	var closing errgroup.Group
+	closing.SetLimit(maxClosing)
+	defer closing.Wait() //nolint:errcheck // no function of the group fails
 	for _, i := range c.onlineSessions() {
 		s, ok := c.cfg.Meta.Session(i.ID)
 		switch {
-		case !ok, s.Owner != c.cfg.Self, !s.HasEpoch(i.Epoch), !s.IsConnected():
+		case ok && (s.Owner != c.cfg.Self || !s.HasEpoch(i.Epoch)):
 			c.cfg.Sessions.Disconnect(i.ID, session.DisconnectOptions{Reason: takenOver})
+		case !ok, !s.IsConnected():
+			closing.Go(func() error {
+				c.cfg.Sessions.Disconnect(i.ID, unregisteredOptions(func(e message.Epoch) bool { return e == i.Epoch }))
+				return nil
+			})
 		case s.Epoch != i.Epoch:
 			c.cfg.Sessions.SetEpoch(i.ID, s.Epoch)
 		}
 	}
+}
+
+// maxClosing is the number of connections whose end syncConnections awaits at the same time.
+const maxClosing = 256
+
+// unregisteredOptions closes connections whose registration the cluster has ended because it could not reach this node.
+func unregisteredOptions(only func(message.Epoch) bool) session.DisconnectOptions {
+	return session.DisconnectOptions{Reason: packet.ImplementationSpecificError, Text: "this node was cut off from its cluster; connect again", Only: only}
 }
 
 // onlineSessions returns the sessions with a connection to this node.

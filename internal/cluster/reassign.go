@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/apierror"
@@ -18,32 +21,59 @@ import (
 
 // This file moves the sessions of a leaving or removed node to other members.
 
-// reassignSessions distributes sessions to the other reachable members in turn. It skips a session
-// whose client has connected to another node meanwhile.
-func (c *Cluster) reassignSessions(ctx context.Context, sessions []*state.Session, interval time.Duration, progress func(*pb.LeaveProgress)) error {
-	p := &pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_MIGRATE, QueuesTotal: int64(len(sessions))}
+// The numbers of sessions that move at the same time. Concurrent moves share entries of the metadata log
+// and writes to the disk.
+const (
+	// queueMoves is for the sessions of a running node. Each move holds a part of a queue in memory, up to 2 MiB.
+	queueMoves = 32
+	// emptyMoves is for the sessions of an unreachable node, which move without their messages.
+	emptyMoves = 512
+)
+
+// reassignSessions distributes sessions to the other reachable members in turn, up to limit at the same time.
+// It skips a session whose client has connected to another node meanwhile.
+func (c *Cluster) reassignSessions(ctx context.Context, sessions []*state.Session, limit int, interval time.Duration, progress func(*pb.LeaveProgress)) error {
+	var total int64
 	for _, s := range sessions {
-		p.MessagesTotal += int64(c.countMessages(s.ID))
+		total += int64(c.countMessages(s.ID))
 	}
-	progress(p)
+	var queues, messages atomic.Int64
+	report := func() {
+		progress(&pb.LeaveProgress{
+			Phase: pb.LeavePhase_LEAVE_PHASE_MIGRATE, QueuesTotal: int64(len(sessions)), MessagesTotal: total,
+			QueuesDone: queues.Load(), MessagesDone: messages.Load(),
+		})
+	}
+	if report(); len(sessions) == 0 {
+		return nil
+	}
 	targets := c.findNewOwners()
-	last := time.Now()
-	for i, s := range sessions {
-		n, err := c.moveToAny(ctx, targets, i, s.ID)
-		if err != nil {
-			return fmt.Errorf("moving the queue of %s: %w", s.ID, err)
-		}
-		p.QueuesDone++
-		p.MessagesDone += n
-		if time.Since(last) >= interval {
-			progress(p)
-			last = time.Now()
+	g, moving := errgroup.WithContext(ctx)
+	var next atomic.Int64
+	for range min(limit, len(sessions)) {
+		g.Go(func() error {
+			for i := int(next.Add(1)) - 1; i < len(sessions); i = int(next.Add(1)) - 1 {
+				n, err := c.moveToAny(moving, targets, i, sessions[i])
+				if err != nil {
+					return fmt.Errorf("moving the queue of %s: %w", sessions[i].ID, err)
+				}
+				queues.Add(1)
+				messages.Add(n)
+			}
+			return nil
+		})
+	}
+	done := make(chan error, 1)
+	go func() { done <- g.Wait() }()
+	for {
+		select {
+		case err := <-done:
+			report()
+			return err
+		case <-time.After(interval):
+			report()
 		}
 	}
-	if len(sessions) > 0 {
-		progress(p)
-	}
-	return nil
 }
 
 // unownedSessions returns the durable sessions whose owner is no longer a member or is one of
@@ -61,6 +91,11 @@ func movedSessions(v *state.View, node message.NodeID) []*state.Session {
 	return findSessions(v, func(s *state.Session) bool { return s.Owner == node || s.HasSource(node) })
 }
 
+// countDurableOn returns the number of durable sessions that may have messages on a node.
+func (c *Cluster) countDurableOn(node message.NodeID) int {
+	return len(findSessions(c.cfg.Meta.View(), func(s *state.Session) bool { return s.Durable && (s.Owner == node || s.HasSource(node)) }))
+}
+
 // findSessions returns the sessions for which is returns true.
 func findSessions(v *state.View, is func(*state.Session) bool) (found []*state.Session) {
 	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
@@ -72,7 +107,7 @@ func findSessions(v *state.View, is func(*state.Session) bool) (found []*state.S
 	return found
 }
 
-// takeOverUnowned takes over, on the leader, the sessions of removed members. They remain when the
+// takeOverUnowned reassigns, on the leader, the sessions of removed members. They remain when the
 // node that removed a member fails before it has reassigned the sessions.
 func (c *Cluster) takeOverUnowned() {
 	// Without such sessions the lock stays free, or a join at this moment would be refused.
@@ -80,10 +115,8 @@ func (c *Cluster) takeOverUnowned() {
 		return
 	}
 	defer c.membershipMu.Unlock()
-	for _, s := range c.unownedSessions() {
-		if _, err := c.takeOver(c.ctx, s.ID); err != nil && c.ctx.Err() == nil {
-			c.log.Warn("a session of a node that was removed could not be taken over; trying again", "client", s.ID.String(), "error", err)
-		}
+	if err := c.reassignSessions(c.ctx, c.unownedSessions(), emptyMoves, time.Minute, func(*pb.LeaveProgress) {}); err != nil && c.ctx.Err() == nil {
+		c.log.Warn("some sessions of a removed node have no new owner yet; trying again in a minute", "error", err)
 	}
 }
 
@@ -99,10 +132,13 @@ func (c *Cluster) findNewOwners() []message.NodeID {
 }
 
 // moveToAny asks the targets, beginning with the i-th, until one takes over the session.
-func (c *Cluster) moveToAny(ctx context.Context, targets []message.NodeID, i int, id message.SessionID) (messages int64, err error) {
+func (c *Cluster) moveToAny(ctx context.Context, targets []message.NodeID, i int, s *state.Session) (messages int64, err error) {
+	if now, ok := c.cfg.Meta.Session(s.ID); !ok || now.Owner != s.Owner {
+		return 0, ctx.Err() // it has ended or moved meanwhile
+	}
 	err = errors.New("no other member can be reached")
 	for n := range targets {
-		if messages, err = c.moveTo(ctx, targets[(i+n)%len(targets)], id); err == nil || ctx.Err() != nil {
+		if messages, err = c.moveTo(ctx, targets[(i+n)%len(targets)], s.ID); err == nil || ctx.Err() != nil {
 			break
 		}
 	}

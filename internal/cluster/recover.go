@@ -42,14 +42,9 @@ func (c *Cluster) PlanRecovery(ctx context.Context, name string) (*pb.PlanRecove
 		p.Members = append(p.Members, m.Name)
 	}
 	for _, m := range gone {
-		l := &pb.LostMember{Node: m.Name}
+		l := &pb.LostMember{Node: m.Name, Sessions: int64(c.countDurableOn(m.ID))}
 		if link := c.linkTo(m.ID); !link.up {
 			l.LastContact = timestamp(link.since)
-		}
-		for _, s := range movedSessions(c.cfg.Meta.View(), m.ID) {
-			if s.Durable {
-				l.Sessions++
-			}
 		}
 		p.Lost = append(p.Lost, l)
 		if slices.Contains(voters, m.ID) {
@@ -221,10 +216,11 @@ func (c *Cluster) recoverHere(ctx context.Context, name string, interval time.Du
 	}
 	c.log.Warn("the cluster was recovered without a majority of its members", "generation", g.Number, "members", memberNames(c.cfg.Meta.Members(), 0))
 	c.refreshMembers()
-	for _, id := range ids {
-		c.wg.Go(func() { c.rerouteSpool(id) })
+	for _, m := range gone {
+		c.RecordLostQueues(m.ID, m.Name)
+		c.wg.Go(func() { c.rerouteSpool(m.ID) })
 	}
-	return c.reassignSessions(ctx, c.unownedSessions(ids...), interval, progress)
+	return c.reassignSessions(ctx, c.unownedSessions(ids...), emptyMoves, interval, progress)
 }
 
 // recoverTimeout limits the start of a new generation, which takes as long as loading the metadata

@@ -42,16 +42,17 @@ type seedAnswer struct {
 // seed with the lowest name begins it, once all seeds have answered. So nodes that start together
 // cannot begin two clusters, nor can a node that has lost its disk while the other seeds are
 // unreachable. found makes the end of the search durable; it is called before other nodes may join
-// this one.
-func (c *Cluster) Seek(ctx context.Context, seeds []string, found func() error) error {
+// this one. waiting is called with each new reason for which the search continues.
+func (c *Cluster) Seek(ctx context.Context, found func() error, waiting func(reason string)) error {
 	lastReason := ""
 	for {
-		err := c.seekOnce(ctx, seeds, found)
+		err := c.seekOnce(ctx, found)
 		if !c.seeking.Load() || ctx.Err() != nil {
 			return err
 		}
 		if text := err.Error(); text != lastReason {
-			c.log.Warn("this node waits for its cluster and takes no clients yet", "seeds", strings.Join(seeds, ", "), "reason", text)
+			c.log.Warn("this node waits for its cluster and takes no clients yet", "seeds", strings.Join(c.cfg.Seeds, ", "), "reason", text)
+			waiting(text)
 			lastReason = text
 		}
 		if !cadence.Sleep(ctx, seekPause) {
@@ -64,11 +65,11 @@ func (c *Cluster) Seek(ctx context.Context, seeds []string, found func() error) 
 func (c *Cluster) IsSeeking() bool { return c.seeking.Load() }
 
 // seekOnce asks all seeds once. Its error is the reason for another round.
-func (c *Cluster) seekOnce(ctx context.Context, seeds []string, found func() error) error {
+func (c *Cluster) seekOnce(ctx context.Context, found func() error) error {
 	if len(c.cfg.Meta.Members()) > 1 { // joined by an operator, or before the process ended
 		return c.endSearch(found)
 	}
-	answers := c.askSeeds(ctx, seeds)
+	answers := c.askSeeds(ctx, c.cfg.Seeds)
 	for _, s := range answers {
 		if s.err == nil && !s.seeking {
 			name, _, _ := strings.Cut(s.name, "@")

@@ -48,6 +48,8 @@ type separatedState struct {
 	mu    sync.Mutex // guards what follows
 	nodes map[message.NodeID]separatedNode
 	dueAt map[message.NodeID]time.Time // when a node is to be asked next
+	// answeredAt is when a node last answered such a question.
+	answeredAt map[message.NodeID]time.Time
 	// successors are the members of the cluster that was recovered without this node, while it is given up.
 	successors []peer.Member
 }
@@ -64,6 +66,20 @@ func (p *separatedState) planQuery(id message.NodeID, at time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dueAt[id] = at
+}
+
+// recordAnswer records that a node has just answered.
+func (p *separatedState) recordAnswer(id message.NodeID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.answeredAt[id] = time.Now()
+}
+
+// isAnswering reports whether a node has answered the last question. There is no link to it that could show that it runs.
+func (p *separatedState) isAnswering(id message.NodeID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(p.answeredAt[id]) < separatedAgain+separatedTimeout
 }
 
 // add stores a node and reports whether it is new, has restarted or is of another kind.
@@ -172,6 +188,7 @@ func (c *Cluster) queryStanding(m peer.Member) {
 		c.separated.planQuery(m.ID, time.Now().Add(separatedRetry))
 		return
 	}
+	c.separated.recordAnswer(m.ID)
 	c.applyStanding(remote, resp)
 }
 
@@ -204,7 +221,9 @@ func (c *Cluster) applyStanding(remote peer.Identity, r *clusterpb.RecognizeResp
 // without it.
 func (c *Cluster) endService(by peer.Identity, r *clusterpb.RecognizeResponse) {
 	c.separated.mu.Lock()
-	c.separated.successors = peerMembers(r.GetMembers())
+	// The member that has answered comes first, because cluster show recommends a join to the first one.
+	others := slices.DeleteFunc(peerMembers(r.GetMembers()), func(m peer.Member) bool { return m.ID == by.Node })
+	c.separated.successors = append([]peer.Member{{ID: by.Node, Name: by.Name, Address: by.Address}}, others...)
 	c.separated.mu.Unlock()
 	if c.cfg.Meta.IsGivenUp() {
 		return

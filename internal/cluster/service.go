@@ -108,6 +108,10 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 	if level := c.cfg.Meta.View().Level(); m.GetLevel() < level {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("%s runs version %s, which does not know everything that this cluster's metadata may hold; upgrade it first", m.GetName(), m.GetVersion()))
 	}
+	if old, ok := c.cfg.Meta.Member(message.NodeID(m.GetId())); ok && old.Name != m.GetName() && !old.Joining {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf(
+			"%s has the id of the member %s, so its data directory is a copy; delete the content of its data_dir and start it again", m.GetName(), old.Name))
+	}
 	if old := c.findSameName(m.GetName(), message.NodeID(m.GetId())); old != nil {
 		if old.Up && (old.ID == c.cfg.Self || c.cfg.Port.IsUp(old.ID)) {
 			return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running; set another nodename and restart", old.Name))
@@ -161,7 +165,24 @@ func (s *service) Pull(ctx context.Context, req *clusterpb.PullRequest) (*cluste
 	if err != nil {
 		return nil, err
 	}
+	if !s.c.canApply(ctx, req.GetEpoch()) {
+		return nil, status.Errorf(codes.Unavailable, "%s has no contact with the leader, and does not know that the session has moved", s.c.cfg.Name)
+	}
 	return s.c.sender.HandOver(ctx, remote.Node, req)
+}
+
+// canApply waits until this node has applied the registration with an epoch's index. It returns false as soon as this
+// node detects a netsplit instead, so that the client of the caller does not wait in vain.
+func (c *Cluster) canApply(ctx context.Context, index uint64) bool {
+	for index < state.OverlayIndex(0) && c.cfg.Meta.Applied() < index {
+		if ctx.Err() != nil || c.ctx.Err() != nil || !c.cfg.Meta.Status().NetsplitSince.IsZero() {
+			return false
+		}
+		step, cancel := context.WithTimeout(ctx, electionPoll)
+		_ = c.cfg.Meta.WaitApplied(step, index) // the conditions of the loop cover its errors
+		cancel()
+	}
+	return true
 }
 
 // Mark sends a mark to the calling node.

@@ -23,18 +23,23 @@ func (c *Cluster) Show() *pb.ShowClusterResponse {
 	}
 	for _, m := range sortMembers(c.cfg.Meta.Members()) {
 		link, role := c.linkTo(m.ID), pb.MemberRole_MEMBER_ROLE_NON_VOTER
-		if m.ID == c.cfg.Self {
-			link = linkState{up: true, since: c.started}
+		name, address := m.Name, m.Address
+		if m.ID == c.cfg.Self { // without a quorum the metadata may have a former name and address
+			link, name, address = linkState{up: true, since: c.started}, c.cfg.Name, c.cfg.Address
+		} else if known, ok := c.cfg.Port.Address(m.ID); ok {
+			address = known
 		}
 		switch {
 		case m.ID == st.Leader:
-			out.Leader, role = m.Name, pb.MemberRole_MEMBER_ROLE_LEADER
+			out.Leader, role = name, pb.MemberRole_MEMBER_ROLE_LEADER
 		case slices.Contains(st.Voters, m.ID):
 			role = pb.MemberRole_MEMBER_ROLE_VOTER
 		}
+		isDiverged := slices.Contains(diverged, m.ID)
 		out.Members = append(out.Members, &pb.Member{
-			Node: m.Name, Running: link.up, Role: role, Version: m.Version, Address: m.Address, NodeId: m.ID.String(),
-			Since: timestamp(link.since), Diverged: slices.Contains(diverged, m.ID),
+			Node: name, Running: link.up || isDiverged && c.separated.isAnswering(m.ID),
+			Role: role, Version: m.Version, Address: address, NodeId: m.ID.String(),
+			Since: timestamp(link.since), Diverged: isDiverged,
 		})
 	}
 	return out

@@ -37,6 +37,15 @@ func (n *Notifier) Ready(message string) error {
 	return err
 }
 
+// startStepTimeout is the time that systemd is asked to grant for each step of a start.
+const startStepTimeout = 10 * time.Minute
+
+// Waiting shows in `systemctl status` what the start waits for, and gives the start time for that step. systemd
+// ignores the time once the process is ready.
+func (n *Notifier) Waiting(text string) {
+	n.systemd(fmt.Sprintf("STATUS=%s\nEXTEND_TIMEOUT_USEC=%d", oneLine(text), startStepTimeout.Microseconds()))
+}
+
 // Failed reports why the process does not start.
 func (n *Notifier) Failed(reason error) {
 	n.once.Do(func() { _ = n.handshake.send(outcome{Message: reason.Error()}) })

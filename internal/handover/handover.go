@@ -92,6 +92,8 @@ type Config struct {
 	// IsUp reports whether calls to a member can succeed, which Client makes.
 	IsUp   func(message.NodeID) bool
 	Client func(message.NodeID) clusterpb.ClusterServiceClient
+	// HasAddress reports whether a node can be called at all. A removed node cannot until it returns.
+	HasAddress func(message.NodeID) bool
 	// NameOf returns the name of a member, for operators.
 	NameOf func(message.NodeID) string
 	Ending *EndingSessions

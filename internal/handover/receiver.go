@@ -70,23 +70,24 @@ func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error
 // StartOrRetry is Start for a session without a running transfer. A running one asks its missing
 // sources at once.
 func (r *Receiver) StartOrRetry(s *state.Session) {
-	switch {
-	case len(s.Sources) == 0:
-	case r.hasTransfer(s.ID):
-		r.Retry()
-	default:
+	r.mu.Lock()
+	t := r.transfers[s.ID]
+	r.mu.Unlock()
+	if t != nil {
+		latch.Signal(t.retry)
+	} else if len(s.Sources) > 0 {
 		r.Start(s.ID, s.Epoch)
 	}
 }
 
 // FetchFrom starts the transfers of all sessions of this node that have the given node as a source.
 func (r *Receiver) FetchFrom(node message.NodeID) {
+	r.Retry() // first, so that no running transfer ends without asking the node
 	for s := range r.cfg.Metadata.Sessions {
 		if r.ctx.Err() == nil && s.Owner == r.cfg.Self && s.HasSource(node) && !r.hasTransfer(s.ID) {
 			r.Start(s.ID, s.Epoch)
 		}
 	}
-	r.Retry()
 }
 
 // Retry has all incomplete transfers ask their missing sources again, because a node is reachable again.

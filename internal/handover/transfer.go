@@ -2,6 +2,7 @@ package handover
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -30,6 +31,7 @@ type transfer struct {
 	epoch message.Epoch
 	stop  context.CancelFunc
 	asked chan firstAnswers // receives one value, once every source was asked
+	retry chan struct{}     // capacity 1: ends the pause of this transfer only
 
 	// The fields below are guarded by Receiver.mu.
 
@@ -44,6 +46,8 @@ type transfer struct {
 type firstAnswers struct {
 	missing []message.NodeID // sources whose pull has failed, there or here, so they may still have messages
 	ended   bool             // the client had ended the session on its former node
+	// onlyRemoved: all sources that are left were removed from the cluster.
+	onlyRemoved bool
 }
 
 // The pause before failed sources are asked again. It doubles each time, and ends early when a node
@@ -76,7 +80,7 @@ func (r *Receiver) hasTransfer(id message.SessionID) bool {
 // transfer ends at once.
 func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 	ctx, cancel := context.WithCancel(r.ctx)
-	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), state: fetching}
+	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), retry: make(chan struct{}, 1), state: fetching}
 	r.mu.Lock()
 	if old := r.transfers[id]; old != nil {
 		old.stop()
@@ -119,7 +123,7 @@ func (t *transfer) run(ctx context.Context) {
 		if !isConnecting {
 			t.r.cfg.Queues.EndImport(t.id)
 		}
-		if complete {
+		if complete || answers.onlyRemoved && t.endUnlessWoken(nodeBack) {
 			return
 		}
 		t.becomeIncomplete()
@@ -127,10 +131,27 @@ func (t *transfer) run(ctx context.Context) {
 		case <-time.After(pause):
 		case <-nodeBack: // the node may not be the missing source
 			pause = firstPause / 2
+		case <-t.retry:
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// endUnlessWoken ends a transfer that could only wait for removed nodes, which may never return. FetchFrom
+// starts a new one if they do. It returns false if FetchFrom may have counted on this transfer.
+func (t *transfer) endUnlessWoken(nodeBack <-chan struct{}) bool {
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	select {
+	case <-nodeBack:
+		return false
+	default:
+	}
+	if t.r.transfers[t.id] == t {
+		delete(t.r.transfers, t.id)
+	}
+	return true
 }
 
 // nextRetry returns the channel that the next Retry closes.
@@ -159,30 +180,44 @@ func (t *transfer) reportAsked(a firstAnswers) {
 // askSources asks each source once, and delivers the messages that no other node can deliver. complete
 // reports that each source has deleted its queue, so that nothing is left to fetch.
 func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool) (a firstAnswers, complete bool) {
-	complete = true
+	complete, a.onlyRemoved = true, true
 	for i, src := range s.Sources {
 		t.beginRequest(src.Node)
 		last, err := t.askSource(ctx, s, src, first && i < len(s.Sources)-1)
-		complete = complete && err == nil && last == deleted
+		isDone := err == nil && last == deleted
+		complete, a.onlyRemoved = complete && isDone, a.onlyRemoved && (isDone || errors.Is(err, errSourceRemoved))
 		a.ended = a.ended || last == ended
 		if err != nil && src.Node != t.r.cfg.Self {
 			a.missing = append(a.missing, src.Node)
 			t.r.failures.Inc()
-			if first && ctx.Err() == nil {
+			if first && ctx.Err() == nil && !errors.Is(err, errSourceRemoved) {
 				t.r.cfg.Logger.Warn("a part of a session's queue cannot be fetched now; the attempt is repeated", "client", t.id.String(), "node", t.r.cfg.NameOf(src.Node), "error", err)
 			}
 		}
 	}
 	if err := t.r.deliverWithheld(t.id, a.missing); err != nil {
 		t.r.cfg.Logger.Error("messages that another node has handed over wait until they can be stored", "client", t.id.String(), "error", err)
-		complete = false
+		complete, a.onlyRemoved = false, false
 	}
 	return a, complete
 }
 
+// Reasons for which a source is not asked.
+var (
+	errSourceDown    = errors.New("the node is down")
+	errSourceRemoved = errors.New("the node was removed from the cluster")
+)
+
 // askSource fetches the messages of one source. With hasFurther, a source that does not answer only gets a
 // third of Config.Timeout, because the client waits and further sources have to be asked.
 func (t *transfer) askSource(ctx context.Context, s *state.Session, src state.Source, hasFurther bool) (sourceState, error) {
+	switch m, isMember := t.r.cfg.Metadata.Member(src.Node); {
+	case t.r.cfg.isReachable(src.Node):
+	case !isMember && !t.r.cfg.HasAddress(src.Node):
+		return sending, errSourceRemoved
+	case isMember && !m.Up:
+		return sending, errSourceDown
+	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	answered := func() bool { return true }

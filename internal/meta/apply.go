@@ -126,6 +126,7 @@ func (s *Store) onSnapshotRestored(n *node, st *state.State) {
 // leader, at once if awaited, and to local waiters if the committed state is read. The caller holds
 // applyMu.
 func (s *Store) publishIndex(n *node, awaited bool) {
+	s.verifyIncarnation()
 	s.readCommittedIfCurrent()
 	s.mu.RLock()
 	index, current := n.state.Index(), s.localState == nil
@@ -146,9 +147,9 @@ func (s *Store) publishIndex(n *node, awaited bool) {
 // those that the leader had committed at the first contact, and all commands of the journal. The
 // caller holds applyMu.
 func (s *Store) readCommittedIfCurrent() {
-	journalled := s.proposer.status().journalled
+	queue := s.proposer.status()
 	s.mu.Lock()
-	if s.localState == nil || s.mode != following || journalled > 0 || s.node == nil ||
+	if s.localState == nil || s.mode != following || queue.journalled > 0 || !queue.verified || s.node == nil ||
 		s.node.state.Index() < s.currentFrom || s.node.state.ClusterID() == 0 {
 		s.mu.Unlock()
 		return

@@ -25,6 +25,8 @@ var (
 	ErrQuorum = errors.New("the cluster has a quorum")
 	// ErrTooLarge: the command is larger than the limit of the metadata log.
 	ErrTooLarge = errors.New("too large for the metadata of the cluster")
+	// ErrOtherHistory: this node and the leader disagree on committed entries.
+	ErrOtherHistory = errors.New("the metadata of this node contradicts that of the cluster")
 	// ErrHungDisk: a write of the log took more than five seconds.
 	ErrHungDisk = errors.New("metadata log: a write has hung")
 )

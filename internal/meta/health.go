@@ -50,6 +50,13 @@ func (s *Store) StallError() error {
 	return nil
 }
 
+// slowAfter is how long the oldest command may wait before IsSlow reports it. It is above the time of an election.
+const slowAfter = 5 * time.Second
+
+// IsSlow reports whether this node has made no progress with its commands for several seconds although the
+// cluster has a leader. Clients cannot connect meanwhile.
+func (s *Store) IsSlow() bool { return s.monotonic()-s.stall.healthyAt.Load() > int64(slowAfter) }
+
 // LogError returns why the metadata log cannot be written at the moment, or nil.
 func (s *Store) LogError() error { return s.runningNode().logError() }
 

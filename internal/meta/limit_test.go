@@ -145,6 +145,7 @@ func TestCommandTooLarge(t *testing.T) {
 // later ones follow without a gap.
 func TestHopelessCommands(t *testing.T) {
 	p := newProposer(&Config{NodeID: 1, Incarnation: 1, MaxOverlay: 10, Logger: slog.New(slog.DiscardHandler)}, new(clock))
+	p.setVerified()
 	retain := func(b []byte) *metapb.Command {
 		return &metapb.Command{Op: &metapb.Command_SetRetained{SetRetained: &metapb.SetRetained{Message: b}}}
 	}

@@ -53,6 +53,9 @@ type Config struct {
 	// Name is the configured name of the node, Address the address of its cluster port, Version the
 	// version of the program.
 	Name, Address, Version string
+	// MaySwapAddresses allows Address to be the one that another member had, because members can find each
+	// other at new addresses.
+	MaySwapAddresses bool
 	// Incarnation counts the starts of the node; it is larger than at any earlier start.
 	Incarnation uint32
 	// OnIncarnation is called when the store replaces its incarnation, because the cluster has
@@ -102,8 +105,8 @@ type Config struct {
 	// OnRemoved is called once when the leader reports that this node is no longer a member. The
 	// node must stop serving clients.
 	OnRemoved func()
-	// OnFatal is called when the process must end: the log has a command of a newer version, or the
-	// disk hangs.
+	// OnFatal is called when the process must end: the log has a command of a newer version, the
+	// disk hangs, or the data directory is an old copy (OldCopyError, ErrOtherHistory).
 	OnFatal func(error)
 	// level is the highest level of commands that this version applies; trailingLogs is the number
 	// of entries that stay in the log behind a snapshot. Only tests change them.

@@ -98,7 +98,7 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 	if n.raft, err = raft.NewRaft(conf, n, cache, n.log, n.snaps, n.trans); err != nil {
 		return nil, fmt.Errorf("starting raft: %w", err)
 	}
-	n.trans.node.Store(n)
+	n.trans.attach(n)
 	n.log.SetMembers(len(n.servers()))
 	if n.isSoleVoter() {
 		n.trans.elect(n.id)

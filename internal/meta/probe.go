@@ -43,7 +43,9 @@ func (s *Store) probeMember(id message.NodeID, hello *metapb.Hello) {
 	if err != nil || r.GetCluster() != hello.GetCluster() || theirs != own {
 		return
 	}
-	s.stall.otherLeaderAt.Store(s.monotonic())
+	if message.NodeID(r.GetLeader()) == id { // a restart would not help if only the way to the leader is cut
+		s.stall.otherLeaderAt.Store(s.monotonic())
+	}
 	if !r.GetMember() {
 		s.reportRemoved()
 	}

@@ -52,6 +52,7 @@ type proposer struct {
 	cutOff          bool // there is no quorum: only overlay ops are accepted
 	paused          bool // no batch is sent
 	fenced          bool // the state machine refused the incarnation
+	verified        bool // no earlier process has used the incarnation; see verifyIncarnation
 
 	batchReady chan struct{} // capacity 1: takeBatch may have commands
 	wakeLoop   chan struct{} // capacity 1: the run loop should make a step
@@ -153,7 +154,7 @@ func (p *proposer) takeBatch(limit int) commandBatch {
 	for len(p.batchEnds) > 0 && p.batchEnds[0] < p.base {
 		p.batchEnds = p.batchEnds[1:]
 	}
-	if p.paused || p.fenced || len(p.batchEnds) >= limit {
+	if p.paused || p.fenced || !p.verified || len(p.batchEnds) >= limit {
 		return commandBatch{}
 	}
 	out := commandBatch{volatile: true}
@@ -224,7 +225,7 @@ func (p *proposer) resend() {
 func (p *proposer) onApplied(c *metapb.Command, r state.Result) *op {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.GetIncarnation() != p.incarnation || c.GetSequence() < p.base {
+	if !p.verified || c.GetIncarnation() != p.incarnation || c.GetSequence() < p.base {
 		return nil
 	}
 	switch {
@@ -261,7 +262,7 @@ func (p *proposer) removeApplied(o state.Origin) []*op {
 	p.noteFence(o)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if o.Incarnation != p.incarnation {
+	if !p.verified || o.Incarnation != p.incarnation {
 		return nil
 	}
 	var out []*op
@@ -275,7 +276,7 @@ func (p *proposer) removeApplied(o state.Origin) []*op {
 func (p *proposer) noteFence(o state.Origin) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if o.Fenced >= p.incarnation || o.Incarnation > p.incarnation {
+	if p.verified && (o.Fenced >= p.incarnation || o.Incarnation > p.incarnation) {
 		p.fenced = true
 		latch.Signal(p.wakeLoop)
 	}
@@ -285,6 +286,7 @@ func (p *proposer) noteFence(o state.Origin) {
 type proposerStatus struct {
 	incarnation uint32 // of the queued commands
 	fenced      bool   // see proposer
+	verified    bool   // see proposer
 	isIdle      bool   // each command that was sent to a leader has an outcome
 	oldest      *op    // nil if the queue is empty
 	journalled  int
@@ -295,7 +297,7 @@ func (p *proposer) status() proposerStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out := proposerStatus{
-		incarnation: p.incarnation, fenced: p.fenced, isIdle: p.everSent == 0, journalled: p.journalledCount,
+		incarnation: p.incarnation, fenced: p.fenced, verified: p.verified, isIdle: p.everSent == 0, journalled: p.journalledCount,
 		late: uint64(p.journalledCount),
 	}
 	if len(p.ops) > 0 {
@@ -312,6 +314,7 @@ func (p *proposer) reincarnate(incarnation, level uint32, onlyJournalled bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.incarnation, p.base, p.sent, p.everSent, p.batchEnds, p.fenced = incarnation, 1, 0, 0, nil, false
+	p.verified = true
 	p.ops = slices.DeleteFunc(p.ops, func(o *op) bool {
 		var err error
 		switch {

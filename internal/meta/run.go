@@ -231,6 +231,7 @@ func (s *Store) confirmLeader(ctx context.Context, index uint64) error {
 			s.setMode(following)
 			s.cfg.Observer.Quorum(true)
 		}
+		s.verifyIncarnation()
 		s.readCommittedIfCurrent()
 		s.proposer.rewind()
 		return nil

@@ -110,13 +110,13 @@ func (l *leadership) serveMember(stream metapb.Meta_ForwardServer, id message.No
 }
 
 // Control implements metapb.MetaServer. Only members may change the membership; any node may ask
-// about, or remove, itself.
+// about, or remove, itself. Members forward such requests to the leader.
 func (g *service) Control(ctx context.Context, r *metapb.ControlRequest) (*metapb.ControlResponse, error) {
 	subject := message.NodeID(r.GetRemove())
 	if r.GetProbe() != nil {
 		subject = message.NodeID(r.GetProbe().GetNode())
 	}
-	if err := g.store.checkCaller(ctx, subject, r.GetProbe() == nil); err != nil {
+	if err := g.store.checkCaller(ctx, subject, true); err != nil {
 		return nil, err
 	}
 	resp, err := g.store.sendControl(ctx, r)

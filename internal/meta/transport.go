@@ -64,8 +64,13 @@ func newTransport(t raft.Transport) (*transport, error) {
 		return nil, errors.New("raft transport does not support pre-vote")
 	}
 	l := &transport{preVoter: p, rpcs: make(chan raft.RPC), stopping: make(chan struct{}), followers: map[raft.ServerID]*follower{}}
-	l.wg.Go(l.forwardRPCs)
 	return l, nil
+}
+
+// attach passes requests to a running Raft instance from now on.
+func (t *transport) attach(n *node) {
+	t.node.Store(n)
+	t.wg.Go(t.forwardRPCs)
 }
 
 // forwardRPCs passes requests of other members to Raft.
@@ -73,6 +78,10 @@ func (t *transport) forwardRPCs() {
 	for {
 		select {
 		case rpc := <-t.preVoter.Consumer():
+			if err := t.checkRequest(rpc); err != nil {
+				rpc.Respond(nil, err)
+				continue
+			}
 			rpc = t.wrapSnapshot(rpc)
 			select {
 			case t.rpcs <- rpc:
@@ -84,6 +93,20 @@ func (t *transport) forwardRPCs() {
 			return
 		}
 	}
+}
+
+// checkRequest ends the process if a leader contradicts the log of this node.
+func (t *transport) checkRequest(rpc raft.RPC) error {
+	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok {
+		return nil
+	}
+	n := t.node.Load()
+	err := n.checkHistory(req)
+	if err != nil {
+		n.store.fatal(err)
+	}
+	return err
 }
 
 // Consumer implements raft.Transport.

@@ -93,18 +93,28 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 		return p.refuseConn(raw, refusalReason(err, false), err, Identity{})
 	}
 	own, l := p.Identity(), p.link(h.id.Node)
-	st := checkDialer(own, p.versions, h, l != nil)
+	mayBeNewLeader := l == nil && Kind(h.kind) == KindRaft && p.cfg.MayLackMembers != nil && p.cfg.MayLackMembers()
+	st := checkDialer(own, p.versions, h, l != nil || mayBeNewLeader)
+	var cause error
+	if st == statusOK {
+		if address, found := p.findOriginal(h); found {
+			st, cause = statusDuplicate, fmt.Errorf("it has the id of the member that runs at %s; its data directory is a copy", address)
+		}
+	}
 	p.noteGeneration(h.id.Node, Kind(h.kind), st)
-	if _, err = s.writeHello(t, labelAcceptor, proof, hello{kind: byte(st), versions: p.versions, target: h.id.Node, id: own}); err != nil {
+	if _, err = s.writeHello(t, labelAcceptor, proof, hello{kind: byte(st), versions: p.versions, target: h.id.Node, id: own, process: p.start}); err != nil {
 		return p.refuseConn(raw, refusalReason(err, false), err, h.id)
 	}
 	if st != statusOK {
-		return p.refuseConn(raw, refusalLabels[st], nil, h.id)
+		return p.refuseConn(raw, refusalLabels[st], cause, h.id)
 	}
 	raw.SetDeadline(time.Time{})
-	c := p.newConn(t, below, Kind(h.kind), own, h.id)
+	c := p.newConn(t, below, Kind(h.kind), own, h, false)
 	if c != nil && l != nil && h.id.Cluster == own.Cluster {
 		l.updateAddress(h.id.Address)
+	}
+	if mayBeNewLeader { // this node has to call the leader before it reads the new members
+		p.AllowCalls(Member{ID: h.id.Node, Address: h.id.Address})
 	}
 	return c
 }

@@ -17,12 +17,18 @@ type conn struct {
 	kind     Kind
 	own      Identity // of this node, as sent in the handshake
 	peer     Identity
+	// peerProcess is hello.process of the other node.
+	peerProcess uint64
+	isDialled   bool // by this node
 }
+
+func (c *conn) peerHello() hello     { return hello{id: c.peer, process: c.peerProcess} }
+func (c *conn) isOutgoingLink() bool { return c.isDialled && c.kind == KindLink }
 
 // newConn registers an authenticated connection. It closes the connection and returns nil if the
 // port was closed, or its identity or members changed, during the handshake.
-func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, kind Kind, own, peer Identity) *conn {
-	c := &conn{Conn: tls, below: below, port: p, kind: kind, own: own, peer: peer}
+func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, kind Kind, own Identity, peer hello, isDialled bool) *conn {
+	c := &conn{Conn: tls, below: below, port: p, kind: kind, own: own, peer: peer.id, peerProcess: peer.process, isDialled: isDialled}
 	c.ctx, c.cancel = context.WithCancel(p.ctx)
 	p.mu.Lock()
 	isValid := p.ctx.Err() == nil && !p.isStale(c)
@@ -33,6 +39,9 @@ func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, kind Kind, own, peer
 	if !isValid {
 		c.abort()
 		return nil
+	}
+	if c.isOutgoingLink() {
+		p.closeOtherProcesses(c)
 	}
 	return c
 }

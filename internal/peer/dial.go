@@ -15,12 +15,25 @@ import (
 // dialNode connects to a node and runs the handshake. expect is the id that the node must have, 0
 // for any.
 func (p *Port) dialNode(ctx context.Context, kind Kind, address string, expect message.NodeID, anyCluster bool) (*conn, error) {
-	own := hello{kind: byte(kind), anyCluster: anyCluster, versions: p.versions, target: expect, id: p.Identity()}
+	own := hello{kind: byte(kind), anyCluster: anyCluster, versions: p.versions, target: expect, id: p.Identity(), process: p.start}
 	c, err := p.dialAs(ctx, own, address)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to %s: %w", address, err)
 	}
+	if l := p.link(c.peer.Node); anyCluster && l != nil && c.peer.Cluster == own.id.Cluster && !l.isUp() {
+		l.updateAddress(c.peer.Address)
+	}
 	return c, nil
+}
+
+// Greet makes a handshake with the node at an address. If it is a member, each side learns the address of the
+// other one.
+func (p *Port) Greet(ctx context.Context, address string) error {
+	c, err := p.dialNode(ctx, KindGRPC, address, 0, true)
+	if err == nil {
+		c.abort()
+	}
+	return err
 }
 
 // dialAs is dialNode with the record of this node, and errors without the address.
@@ -43,7 +56,7 @@ func (p *Port) dialAs(ctx context.Context, own hello, address string) (*conn, er
 		}
 		return nil, err
 	}
-	if c := p.newConn(t, below, Kind(own.kind), own.id, peer); c != nil {
+	if c := p.newConn(t, below, Kind(own.kind), own.id, peer, true); c != nil {
 		return c, nil
 	}
 	if p.ctx.Err() != nil {
@@ -60,32 +73,36 @@ func isRefused(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, wsaRefused)
 }
 
-// dialHandshake is the dialer's side of the handshake. It returns the identity of the acceptor.
-func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, own hello) (Identity, error) {
+// dialHandshake is the dialer's side of the handshake. It returns the record of the acceptor.
+func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, own hello) (hello, error) {
 	if err := t.HandshakeContext(ctx); err != nil {
-		return Identity{}, explainTLSError(err)
+		return hello{}, explainTLSError(err)
 	}
 	s, err := newHandshake(p.cfg.Secret, t)
 	if err != nil {
-		return Identity{}, err
+		return hello{}, err
 	}
 	proof, err := s.writeHello(t, labelDialer, nil, own)
 	if err != nil {
-		return Identity{}, explainAnswerError(err)
+		return hello{}, explainAnswerError(err)
 	}
 	h, _, err := s.readHello(t, labelAcceptor, proof)
 	if err != nil {
-		return Identity{}, explainAnswerError(err)
+		return hello{}, explainAnswerError(err)
 	}
 	st := status(h.kind)
 	if st == statusOK {
 		st = checkAcceptor(own, h)
 	}
 	p.noteGeneration(h.id.Node, Kind(own.kind), st)
-	if st != statusOK {
-		return Identity{}, describeRefusal(st, own, h)
+	if st == statusOK {
+		return h, nil
 	}
-	return h.id, nil
+	err = describeRefusal(st, own, h)
+	if st == statusDuplicate && !own.anyCluster && p.cfg.OnDuplicate != nil {
+		p.cfg.OnDuplicate(err)
+	}
+	return hello{}, err
 }
 
 // checkAcceptor repeats, on the dialer, the checks of node, cluster and version after the acceptor

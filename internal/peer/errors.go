@@ -25,8 +25,10 @@ var (
 	// ErrWrongNode: the node at the address is not the expected one, for example because its data
 	// directory was wiped.
 	ErrWrongNode = errors.New("another node answers at the address")
-	// ErrSelf: the address is that of this node, or of a copy of its data directory.
+	// ErrSelf: the address is that of this node.
 	ErrSelf = errors.New("address is this node's own")
+	// ErrDuplicate: another running process has the id of this node, because a data directory was copied.
+	ErrDuplicate = errors.New("another running node has the id of this node")
 	// ErrNotPeer: the service at the address is not a cluster port.
 	ErrNotPeer = errors.New("not a cluster port")
 	// ErrProtocol: the other node violated the protocol.

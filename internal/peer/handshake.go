@@ -74,6 +74,7 @@ type hello struct {
 	versions   versionRange
 	target     message.NodeID // expected at the other end, 0 when unknown
 	id         Identity
+	process    uint64 // Port.start of the sender, 0 from versions that do not send it
 }
 
 // handshake holds the secrets that prove one TLS session.
@@ -111,6 +112,9 @@ func (s handshake) writeHello(w io.Writer, label string, former []byte, h hello)
 	for _, f := range []string{h.id.Name, h.id.Version, h.id.Address} {
 		f = f[:min(len(f), 255)]
 		body = append(append(body, byte(len(f))), f...)
+	}
+	if h.process != 0 {
+		body = binary.BigEndian.AppendUint64(body, h.process)
 	}
 	pre := preamble{
 		Magic: [len(magic)]byte([]byte(magic)), Kind: h.kind, Versions: h.versions, BodySize: uint16(len(body)),
@@ -175,6 +179,9 @@ func decodeHello(p, body []byte) (hello, error) {
 		}
 		end := 1 + int(body[0])
 		*f, body = string(body[1:end]), body[end:]
+	}
+	if len(body) >= 8 {
+		h.process = binary.BigEndian.Uint64(body)
 	}
 	return h, nil
 }

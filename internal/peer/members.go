@@ -107,8 +107,8 @@ func (p *Port) noteGeneration(node message.NodeID, kind Kind, answer status) {
 	}
 }
 
-// AllowCalls lets Conn reach a node that is no longer a member, because its cluster was recovered
-// without it, and that still has messages.
+// AllowCalls lets Conn reach a node that is not among the members: one that was given up in a recovery and
+// still has messages, or a leader that has joined while this node was down.
 func (p *Port) AllowCalls(m Member) { p.formerMembers.Store(m.ID, m.Address) }
 
 // Address returns the address at which a member, or a node of AllowCalls, is dialled.

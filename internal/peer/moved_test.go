@@ -3,6 +3,10 @@ package peer
 import (
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/mqadmin/mqadmin/internal/message"
 )
 
 // A member that restarts at another address is dialled there as soon as it has connected. A leader
@@ -25,6 +29,12 @@ func TestMovedMemberIsDialledWhereItIs(t *testing.T) {
 		}
 		if a, id := one.resolveTarget(nodeAddr(2)); a != moved || id != 2 {
 			t.Errorf("the former address leads to %s, node %v", a, id)
+		}
+		for n, want := range map[message.NodeID]string{1: nodeAddr(1), 2: moved} { // Raft logs a warning for each error
+			target, err := one.ServerAddr(raft.ServerID(n.String()))
+			if a, _ := one.resolveTarget(string(target)); a != want || err != nil {
+				t.Errorf("Raft reaches node %v at %s: %v", n, a, err)
+			}
 		}
 		now := member(2)
 		now.Address = moved

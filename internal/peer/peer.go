@@ -53,6 +53,11 @@ type Config struct {
 	// OnRefused is called from the same goroutine when the host of a node refuses the reconnect
 	// after a lost link: the process of that node has ended. It may be nil.
 	OnRefused func(node message.NodeID)
+	// MayLackMembers reports whether nodes may have joined that this one does not know. Raft connections of such
+	// nodes are accepted then, because one of them may be the leader. Nil stands for false.
+	MayLackMembers func() bool
+	// OnDuplicate is called when a member refuses this node with ErrDuplicate. The process has to end. It may be nil.
+	OnDuplicate func(error)
 	// Spool may be nil: frames for an unreachable node then stay in memory and are answered when
 	// that node has received them.
 	Spool   Spool

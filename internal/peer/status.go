@@ -19,12 +19,13 @@ const (
 	statusNode       status = 5
 	statusSelf       status = 6
 	statusKind       status = 7
+	statusDuplicate  status = 8
 )
 
 // refusalLabels are the labels of the refusals in metrics.
 var refusalLabels = map[status]string{
 	statusVersion: "version", statusCluster: "cluster", statusGeneration: "generation", statusMember: "member",
-	statusNode: "node", statusSelf: "self", statusKind: "kind",
+	statusNode: "node", statusSelf: "self", statusKind: "kind", statusDuplicate: "duplicate",
 }
 
 // checkDialer decides on a dialer that has proven the cookie. Raft and links require membership,
@@ -74,7 +75,12 @@ func describeRefusal(s status, own, peer hello) error {
 		return newRefusal(ErrWrongNode, "%s (id %s) answers there, but id %s was expected: its data directory is another one, see `cluster show`",
 			name, peer.id.Node, own.target)
 	case statusSelf:
-		return newRefusal(ErrSelf, "that is this node itself, or a node with a copy of its data directory: name another node")
+		if isOtherProcess(own, peer) {
+			return newRefusal(ErrDuplicate, "%s runs there with the id of this node (%s): %s", name, own.id.Node, duplicateAdvice)
+		}
+		return newRefusal(ErrSelf, "that is this node itself: name another node")
+	case statusDuplicate:
+		return newRefusal(ErrDuplicate, "%s is connected to another running node with the id of this node (%s): %s", name, own.id.Node, duplicateAdvice)
 	case statusOK: // is no refusal
 	case statusKind:
 		return newRefusal(ErrProtocol, "%s does not know streams of kind %d: upgrade it first", name, own.kind)

@@ -79,6 +79,18 @@ func (l *streamListener) Close() error {
 // Addr returns the advertised address, host name included.
 func (l *streamListener) Addr() net.Addr { return l.addr }
 
+// ServerAddr implements raft.ServerAddressProvider: it makes Raft dial members by their ids. Raft's own addresses are
+// outdated while members move, and may even be those of other members. Raft uses them after an error.
+func (p *Port) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	if own := p.Identity(); string(id) == own.Node.String() { // Raft asks for the sender of each request
+		return raft.ServerAddress(own.Address), nil
+	}
+	if _, node := p.resolveTarget(string(id)); node == 0 {
+		return "", ErrUnknownNode
+	}
+	return raft.ServerAddress(id), nil
+}
+
 // Dial connects to another node's Raft.
 func (l *streamListener) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx := l.p.ctx

@@ -194,6 +194,7 @@ type Listener struct {
 // DisconnectOptions select the connections to end, and the reason for their clients.
 type DisconnectOptions struct {
 	Reason          packet.Reason
+	Text            string                   // explains the reason to operators and MQTT 5 clients; may be empty
 	ServerReference string                   // another server for MQTT 5 clients (0x9C, 0x9D)
 	Only            func(message.Epoch) bool // selects connections by epoch; nil selects all
 }

@@ -234,7 +234,7 @@ func (m *Manager) Disconnect(id message.SessionID, o DisconnectOptions) bool {
 		list = slices.DeleteFunc(list, func(c *conn) bool { return !o.Only(*c.epoch.Load()) })
 	}
 	for _, c := range list {
-		c.terminate(closeReason{code: o.Reason, notify: true, serverReference: o.ServerReference})
+		c.terminate(closeReason{code: o.Reason, text: o.Text, notify: true, serverReference: o.ServerReference})
 	}
 	for _, c := range list {
 		if o.Reason != packet.SessionTakenOver {

@@ -92,6 +92,13 @@ func (s *Spool) size() (sum int64) {
 	return sum
 }
 
+// Size returns the bytes of the frames that wait for a node.
+func (s *Spool) Size(node message.NodeID) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.of(node).bytes
+}
+
 // of returns the backlog of a node, including that of a former process. s.mu is held.
 func (s *Spool) of(node message.NodeID) *backlog {
 	b := s.by[node]

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/metrics"
 	"github.com/mqadmin/mqadmin/internal/queue"
 	"github.com/mqadmin/mqadmin/internal/session"
@@ -23,6 +24,11 @@ type Node struct {
 	Metrics  *metrics.Registry
 	Queues   *queue.Manager
 	Sessions *session.Manager
+	// AcceptsPublishes is the further condition of being ready. It is not part of Readiness.Node, because
+	// subscribers have to reach a node with a full disk to empty its queues.
+	AcceptsPublishes func() bool
+	// SpooledBytes returns how much waits on this node's disk for another one.
+	SpooledBytes func(message.NodeID) int64
 	// End ends the process.
 	End func()
 }
@@ -32,14 +38,19 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 	v := sum(n.Metrics.Samples())
 	online := int64(n.Sessions.Connections())
 	st := &pb.GetNodeStatusResponse{
-		Node: n.Name, Version: version.String(), Ready: len(n.Node()) == 0, StartedAt: timestamppb.New(n.Started),
+		Node: n.Name, Version: version.String(), Ready: len(n.Node()) == 0 && n.AcceptsPublishes(), StartedAt: timestamppb.New(n.Started),
 		NumOnline: online, NumOffline: max(v["queue_processes"]-online, 0), NumQueued: n.Queues.Waiting(),
 		MsgIn: v["mqtt_publish_received"], MsgOut: v["mqtt_publish_sent"],
 		QueueIn: v["queue_message_in"], QueueOut: v["queue_message_out"],
 		QueueDrop: v["queue_message_drop"], QueueUnhandled: v["queue_message_unhandled"],
 		NumSubscriptions: v["router_subscriptions"], NumRetained: v["retain_messages"],
 		MatchesLocal: v["router_matches_local"], MatchesRemote: v["router_matches_remote"],
-		Applied: n.Meta.Applied(), Cordoned: n.Cluster.IsCordoned(), Members: map[string]bool{},
+		Applied: n.Meta.Applied(), Cordoned: n.Cluster.IsCordoned(), Members: map[string]bool{}, SpooledBytes: map[string]int64{},
+	}
+	for _, m := range n.Meta.Members() {
+		if bytes := n.SpooledBytes(m.ID); bytes > 0 {
+			st.SpooledBytes[m.Name] = bytes
+		}
 	}
 	for _, m := range n.Cluster.Show().GetMembers() {
 		st.Members[m.GetNode()] = m.GetRunning()

@@ -34,8 +34,11 @@ func (r Readiness) Node() []string {
 	if !r.Router.IsReady() {
 		why = append(why, "Routing tables are not loaded")
 	}
-	if !r.Meta.Status().Quorum && !r.MayRegister() {
+	switch st := r.Meta.Status(); {
+	case !st.Quorum && !r.MayRegister():
 		why = append(why, "No quorum")
+	case st.Quorum && st.Provisional, r.Meta.IsSlow():
+		why = append(why, "Metadata is not up to date")
 	}
 	if r.Meta.LogError() != nil {
 		why = append(why, "Metadata log cannot be written")

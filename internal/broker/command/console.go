@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -61,11 +62,16 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 	if err := addDockerUsers(cfg, c.stdio.Environ); err != nil {
 		log.Error("the users of DOCKER_VERNEMQ_USER_ variables are not in the password file", "error", err)
 	}
-	b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.load, Commands: c.stdio.Commands})
-	if err != nil {
-		return err
+	for {
+		b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.load, Commands: c.stdio.Commands, Waiting: notify.Waiting})
+		if err != nil {
+			return err
+		}
+		if err := run(cmd, cfg, log, b, notify); !errors.Is(err, broker.ErrReopen) {
+			return err
+		}
+		log.Warn("the broker starts again")
 	}
-	return run(cmd, cfg, log, b, notify)
 }
 
 // onTerminal adds standard output to where the console log goes.
@@ -96,8 +102,10 @@ func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.
 		os.Exit(exitFailed)
 	})
 	go notify.Watchdog(ctx, b.StallError)
-	go endAfterFailure(ctx, cfg, log, b)
-	return b.Run(ctx, func(text string) {
+	ended := make(chan struct{})
+	defer close(ended)
+	go endAfterFailure(ended, cfg, log, b)
+	err := b.Run(ctx, func(text string) {
 		fmt.Fprintln(cmd.OutOrStdout(), text)
 		log.Info(text, "version", version.String())
 		daemon.ReportReady(ctx)
@@ -105,6 +113,10 @@ func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.
 			log.Warn("whoever started this process could not be told that it serves", "error", err)
 		}
 	})
+	if ctx.Err() != nil && errors.Is(err, broker.ErrReopen) {
+		return nil // it was asked to stop
+	}
+	return err
 }
 
 // closeTimeout is how long a broker that cannot go on may take to close its files.
@@ -112,13 +124,17 @@ const closeTimeout = 10 * time.Second
 
 // endAfterFailure ends the process of a broker that cannot go on, should that not come to
 // its end by itself: closing files waits for a disk that hangs.
-func endAfterFailure(ctx context.Context, cfg *config.Config, log *logging.Logger, b *broker.Broker) {
+func endAfterFailure(ended <-chan struct{}, cfg *config.Config, log *logging.Logger, b *broker.Broker) {
 	select {
-	case <-ctx.Done():
+	case <-ended:
 		return
 	case <-b.Failed():
 	}
-	time.Sleep(cfg.Duration("shutdown_timeout") + closeTimeout)
+	select {
+	case <-ended:
+		return
+	case <-time.After(cfg.Duration("shutdown_timeout") + closeTimeout):
+	}
 	log.Error("the broker does not come to its end, so the process ends at once")
 	os.Exit(exitFailed)
 }

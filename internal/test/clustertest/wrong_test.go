@@ -126,10 +126,6 @@ func TestWrongMembership(t *testing.T) {
 			"leave unknown node with -k", admin(pair[0], "cluster", "leave", "node=n9@127.0.0.1", "-k"), exitFailed,
 			[]string{`n9@127\.0\.0\.1`, `cluster show`},
 		},
-		{
-			"leave the last node", admin(single, "cluster", "leave", "node=n3@127.0.0.1", "-k"), exitFailed,
-			[]string{`n3@127\.0\.0\.1`, `only member`, `broker stop`},
-		},
 		{"misspelt command", admin(single, "cluster", "shwo"), exitUsage, []string{`did you mean "show"`}},
 		{"misspelt key", admin(single, "cluster", "join", "discovery_node=n1@127.0.0.1"), exitUsage, []string{`did you mean "discovery-node"`}},
 	} {

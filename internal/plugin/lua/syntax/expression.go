@@ -80,7 +80,6 @@ func (p *parser) binary(op token, a, b ast.Expr) ast.Expr {
 		if isPlainLiteral(a) || isPlainLiteral(b) {
 			return at(op.line, &ast.RelationalOpExpr{Operator: string(op.kind), Lhs: a, Rhs: b})
 		}
-	default:
 	}
 	return p.call(op.line, string(op.kind), single(a), b)
 }
