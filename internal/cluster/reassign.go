@@ -217,14 +217,28 @@ func (c *Cluster) takeOver(ctx context.Context, id message.SessionID) (int64, er
 		return 0, nil
 	}
 	defer c.receiver.BeginRegistration(id)()
-	rec := &message.SessionRecord{ID: id, Expiry: old.Expiry, OfflineSince: old.OfflineSince}
-	if _, err := c.registerOffline(ctx, rec, meta.Options{}); err != nil && !isSessionGone(err) {
+	if err := c.adoptRegistration(ctx, old); err != nil && !isSessionGone(err) {
 		return 0, err
 	}
 	if err := c.receiver.FetchOffline(ctx, id); err != nil {
 		return 0, err
 	}
 	return int64(c.countMessages(id)), nil
+}
+
+// adoptRegistration makes this node the owner of an offline session, unless its client connects first. Without that
+// condition the client would lose its connection to a takeover that never happened.
+func (c *Cluster) adoptRegistration(ctx context.Context, old *state.Session) error {
+	reg, err := c.cfg.Meta.Register(ctx, meta.RegisterRequest{ID: old.ID, Durable: true, Expiry: old.Expiry, IfEpoch: old.Epoch}, meta.Options{})
+	if err != nil {
+		return err
+	}
+	at := time.Now()
+	if !old.IsConnected() {
+		at = time.UnixMilli(old.OfflineSince)
+	}
+	_, err = c.cfg.Meta.EndRegistration(ctx, meta.EndRegistrationRequest{ID: old.ID, Epoch: reg.Epoch, Durable: true, Expiry: old.Expiry, At: at})
+	return err
 }
 
 // countMessages returns the number of messages of a session on this node.

@@ -205,7 +205,7 @@ func (s *Store) answerOp(o *op, r state.Result) {
 // journalPending handles the queued commands that are allowed without a quorum: it writes them to
 // the journal, applies them to localState and answers them. It belongs to the run loop.
 func (s *Store) journalPending() {
-	ops := s.proposer.unjournalledOps()
+	ops := s.proposer.unjournalledOps(s.Applied())
 	if len(ops) == 0 || time.Now().Before(s.loop.journalRetryAt) {
 		return
 	}

@@ -35,7 +35,8 @@ func (p *proposer) setCutOff(off bool) {
 }
 
 // unjournalledOps returns the ops that have to go to the journal, with the incarnation of their commands set.
-func (p *proposer) unjournalledOps() []*op {
+// seen is the last index that this node has of the committed state.
+func (p *proposer) unjournalledOps(seen uint64) []*op {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.cutOff {
@@ -50,6 +51,9 @@ func (p *proposer) unjournalledOps() []*op {
 		if o.overlay {
 			o.cmd.Overlay = true
 			p.setIncarnation(o.cmd)
+			if r := o.cmd.GetRegister(); r != nil {
+				r.SeenIndex = seen
+			}
 			out = append(out, o)
 		}
 	}

@@ -111,7 +111,9 @@ func (s *Store) runStep(now time.Time) {
 	if s.loop.session == nil && leader != 0 && now.After(s.loop.sessionRetryAt) {
 		s.startLeaderSession(leader)
 	}
-	if s.proposer.status().fenced {
+	// During a netsplit the announcement of a new incarnation would be applied to localState, where it would end the
+	// connections that the journal is about to register again.
+	if s.proposer.status().fenced && s.mode != isolated {
 		s.replaceFenced()
 	}
 	s.noteHealth()

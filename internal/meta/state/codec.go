@@ -147,6 +147,7 @@ func SessionToPB(s *Session) *metapb.Session {
 		OfflineSince: s.OfflineSince, UpperHalf: s.UpperHalf, Stamp: s.Stamp.Time, StampNode: uint64(s.Stamp.Node),
 		Wiped: s.CleanStartStamp, OverlayIndex: s.OverlayIndex, Present: s.Present, Previous: uint64(s.Previous), Since: s.Since,
 		Forgotten: s.Forgotten, Absence: s.Absence, User: UserToPB(s.User), Narrowed: s.SubscriptionsRemoved,
+		WithoutQuorum: s.WithoutQuorum,
 	}
 	for _, src := range s.Sources {
 		p.Sources = append(p.Sources, SourceToPB(src))
@@ -162,7 +163,7 @@ func sessionFromPB(p *metapb.Session) *Session {
 		UpperHalf: p.GetUpperHalf(), Stamp: Stamp{Time: p.GetStamp(), Node: message.NodeID(p.GetStampNode())},
 		CleanStartStamp: p.GetWiped(), OverlayIndex: p.GetOverlayIndex(), Present: p.GetPresent(), Previous: message.NodeID(p.GetPrevious()),
 		Since: p.GetSince(), Forgotten: p.GetForgotten(), Absence: p.GetAbsence(),
-		User: userFromPB(p.GetUser()), SubscriptionsRemoved: p.GetNarrowed(),
+		User: userFromPB(p.GetUser()), SubscriptionsRemoved: p.GetNarrowed(), WithoutQuorum: p.GetWithoutQuorum(),
 	}
 	for _, src := range p.GetSources() {
 		s.Sources = append(s.Sources, sourceFromPB(src))

@@ -12,11 +12,14 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
 	old, _ := s.sessions.Get(id.Key())
 	stamp := stampOf(c)
+	if e := r.GetIfEpoch(); e != nil && s.level >= LevelWills && (old == nil || !old.HasEpoch(epochFromPB(e))) {
+		return Result{Err: ErrSuperseded}
+	}
 	if s.isOverlayMerge(c) {
 		switch {
 		case old != nil && old.Stamp == stamp:
 			return s.registrationResult(old, old.IsConnected())
-		case old != nil && old.Stamp.After(stamp):
+		case old != nil && (old.Stamp.After(stamp) || s.isConnectedToMajority(old, c)):
 			s.addLosingSource(c, r, old)
 			return Result{Err: ErrSuperseded}
 		case old == nil && s.isDeletedAfter(tombSession, id.Key(), stamp):
@@ -28,7 +31,7 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	n := &Session{
 		ID: id, Owner: stamp.Node, Incarnation: c.GetIncarnation(), Epoch: s.newEpoch(c), Durable: r.GetDurable(),
 		Expiry: r.GetExpiry(), ConnectedAt: c.GetWall(), Stamp: stamp, OverlayIndex: OverlayIndex(c.GetStamp()),
-		Since: s.ownerSince(c),
+		Since: s.ownerSince(c), WithoutQuorum: s.level >= LevelWills && c.GetOverlay(),
 	}
 	if t, ok := s.tombstones.Get(tombSession + id.Key()); ok {
 		n.CleanStartStamp = t.stamp.Time
@@ -59,6 +62,15 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	s.leaveGroups(id)
 	s.putSession(old, n)
 	return s.registrationResult(s.shrinkIfSmall(n), connected)
+}
+
+// isConnectedToMajority reports whether a session has a connection that a majority has registered during the
+// netsplit in which c was answered. That connection stays, whichever came later. One from before the netsplit
+// does not, because its client has moved to the origin of c.
+func (s *State) isConnectedToMajority(cur *Session, c *metapb.Command) bool {
+	seen := c.GetRegister().GetSeenIndex()
+	return s.level >= LevelWills && seen != 0 && cur.Epoch.Index > seen && !cur.WithoutQuorum && cur.IsConnected() &&
+		cur.Owner != message.NodeID(c.GetOrigin())
 }
 
 // putSession adds a registration, or replaces old by it.
@@ -219,6 +231,7 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 	if s.level < levelUser { // some member would not store these fields
 		in.User, in.SubscriptionsRemoved = nil, false
 	}
+	in.WithoutQuorum = false // the import is a registration with a quorum
 	cur, _ := s.sessions.Get(in.ID.Key())
 	if cur != nil && cur.Stamp == in.Stamp && cur.Owner == message.NodeID(c.GetOrigin()) {
 		return s.registrationResult(cur, cur.IsConnected()) // imported before

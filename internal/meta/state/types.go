@@ -109,6 +109,8 @@ type Session struct {
 	// Large: the session has so many subscriptions that its routes do not name its node; they would
 	// take too long to change with each move. Members may disagree on this.
 	Large bool
+	// WithoutQuorum: the last registration was answered during a netsplit. It is false below LevelWills.
+	WithoutQuorum bool
 
 	// Stamp is that of the last registration. CleanStartStamp is the time of the last clean start,
 	// which removed all subscriptions with an earlier stamp.

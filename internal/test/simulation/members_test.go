@@ -181,3 +181,26 @@ func TestMemberFollowsLeaderThatJoinedMeanwhile(t *testing.T) {
 		connect(c, "client", 5, true, absent)
 	})
 }
+
+// Of two connections with one client id, the one that the majority has accepted during the netsplit stays, even if it
+// is the earlier one. A connection from before the netsplit gives way to the client's new one.
+func TestConnectionThatStaysAfterNetsplit(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 60, Nodes: 3, Settings: netsplit}, func(c *simulation.Cluster) {
+		majority, alone := c.Nodes[0], c.Nodes[2]
+		before := connect(c, "moved", 5, true, majority)
+		time.Sleep(time.Second)
+		c.Split([]*simulation.Node{alone}, c.Nodes[:2])
+		time.Sleep(10 * time.Second)
+		earlier := connect(c, "twin", 5, true, majority)
+		time.Sleep(time.Second)
+		later := connect(c, "twin", 5, true, alone)
+		moved := connect(c, "moved", 5, true, alone)
+		c.Heal()
+		time.Sleep(10 * time.Second)
+		for cl, stays := range map[*simulation.Client]bool{earlier: true, later: false, before: false, moved: true} {
+			if (cl.Connected() != nil) != stays {
+				c.T.Errorf("%s: connected: %v, want %v\n%s", cl.ID, !stays, stays, c.History.About(20, cl.ID))
+			}
+		}
+	})
+}
