@@ -13,26 +13,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
-// runUntilEnd starts a node, and returns the error with which it ends within a minute, or nil.
+// runUntilEnd starts a node, and returns the error with which it ends within 20 s, or nil.
 func runUntilEnd(n *simulation.Node) error {
 	if err := n.Start(); err != nil {
 		return err
 	}
-	time.Sleep(time.Minute)
+	time.Sleep(20 * time.Second)
 	_, err := n.Ended()
 	return err
-}
-
-// startRestored starts a node as the program does: again if it turns out to be an old copy.
-func startRestored(c *simulation.Cluster, n *simulation.Node) {
-	c.T.Helper()
-	err := runUntilEnd(n)
-	if errors.Is(err, broker.ErrReopen) {
-		err = n.Start()
-	}
-	if err != nil {
-		c.T.Fatalf("starting %s: %v\n%s", n.Name, err, c.History.About(100))
-	}
 }
 
 // backUp copies the disk of a node while it is stopped, as the manual says.
@@ -94,7 +82,9 @@ func TestOldCopyOfOneNodeRecovers(t *testing.T) {
 		if err := restored.Start(); !errors.Is(err, broker.ErrReopen) {
 			c.T.Fatalf("the first start ended with %v", err)
 		}
-		startRestored(c, restored)
+		if err := runUntilEnd(restored); err != nil {
+			c.T.Fatalf("the second start ended with %v", err)
+		}
 		publish(c, connect(c, "after", 5, false, restored), "t", "after", 2, false)
 		expect(c, sub, "before", "after")
 		if disks := restored.Parts().Losses.Disks(loss.MaxSince); len(disks) != 1 || disks[0].Sessions != 1 {
@@ -104,7 +94,7 @@ func TestOldCopyOfOneNodeRecovers(t *testing.T) {
 }
 
 // All nodes are restored from copies of different ages. If the newest copy starts first, all serve. If the two older
-// ones elect a leader without it, it must not join them with a different state.
+// ones elect a leader without it, no two running nodes may have different states.
 func TestAllNodesAreRestored(t *testing.T) {
 	for _, order := range [][]int{{2, 1, 0}, {0, 1, 2}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
@@ -120,11 +110,14 @@ func TestAllNodesAreRestored(t *testing.T) {
 					n.Stop()
 					n.Restore(backups[i])
 				}
-				for _, i := range order {
-					if err := runUntilEnd(c.Nodes[i]); err != nil && !errors.Is(err, broker.ErrReopen) && (order[0] == 2 || !errors.Is(err, meta.ErrOtherHistory)) {
-						c.T.Fatalf("%s ended with %v", c.Nodes[i].Name, err)
-					} else if errors.Is(err, broker.ErrReopen) {
-						startRestored(c, c.Nodes[i])
+				for range 3 { // a service manager starts a node again that has ended
+					for _, i := range order {
+						if n := c.Nodes[i]; !n.Running() {
+							err := runUntilEnd(n)
+							if err != nil && !errors.Is(err, broker.ErrReopen) && (order[0] == 2 || !errors.Is(err, meta.ErrOtherHistory)) {
+								c.T.Fatalf("%s ended with %v", n.Name, err)
+							}
+						}
 					}
 				}
 				c.AwaitSettled()
