@@ -86,11 +86,6 @@ func (c *Cluster) unownedSessions(gone ...message.NodeID) []*state.Session {
 	})
 }
 
-// movedSessions returns the sessions that a node owns or owned.
-func movedSessions(v *state.View, node message.NodeID) []*state.Session {
-	return findSessions(v, func(s *state.Session) bool { return s.Owner == node || s.HasSource(node) })
-}
-
 // countDurableOn returns the number of durable sessions that may have messages on a node.
 func (c *Cluster) countDurableOn(node message.NodeID) int {
 	return len(findSessions(c.cfg.Meta.View(), func(s *state.Session) bool { return s.Durable && (s.Owner == node || s.HasSource(node)) }))
