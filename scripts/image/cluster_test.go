@@ -45,7 +45,7 @@ type member struct {
 func TestClusterOfContainers(t *testing.T) {
 	image := install(t)
 	for i := range *starts {
-		for name, test := range map[string]func(*network){"seeds": testSeeds, "compose": testCompose, "helm": testHelm} {
+		for name, test := range map[string]func(*network){"seeds": testSeeds, "compose": testCompose, "names": testNames, "helm": testHelm} {
 			t.Run(name+strconv.Itoa(i), func(t *testing.T) { test(newNetwork(t, image)) })
 		}
 	}
@@ -78,6 +78,29 @@ func testCompose(n *network) {
 	n.checkService(members)
 }
 
+// After a restart of the host, containers may have each other's addresses. With their DNS names as node
+// names they are still one cluster.
+func testNames(n *network) {
+	names := []string{"VerneMQ@vmq0", "VerneMQ@vmq1", "VerneMQ@vmq2"}
+	volumes := []string{n.t.TempDir(), n.t.TempDir(), n.t.TempDir()}
+	for shift := range 2 {
+		var table strings.Builder
+		for i := range names {
+			fmt.Fprintf(&table, "%s vmq%d\n", address((i+shift)%len(names)), i)
+		}
+		members := make([]*member, len(names))
+		for i := range members {
+			env := []string{n.writeHosts(table.String()), "DOCKER_VERNEMQ_NODENAME=vmq" + strconv.Itoa(i), "DOCKER_VERNEMQ_DISCOVERY_NODE=vmq0"}
+			members[i] = n.create((i+shift)%len(names), volumes[i], append(env, vernemqVariables...))
+			members[i].start()
+		}
+		n.awaitCluster(members, names)
+		for _, m := range members {
+			m.stop()
+		}
+	}
+}
+
 // The pods of VerneMQ's Helm chart differ only in their names. Its volumes are empty after a restart
 // by default, so the first pod must return to the cluster of the others.
 func testHelm(n *network) {
@@ -108,10 +131,8 @@ func testHelm(n *network) {
 		n.t.Errorf("the data is not in the chart's volume: %v", err)
 	}
 
-	if err := errors.Join(first.Process.Signal(syscall.SIGTERM), first.Wait()); err != nil {
-		n.t.Fatalf("%v\n%s", err, first.printed.text())
-	}
-	members[0] = n.create(0, variables(0))
+	first.stop()
+	members[0] = n.create(0, n.t.TempDir(), variables(0))
 	members[0].start()
 	n.awaitCluster(members, names)
 	members[0].expectRetained()
@@ -161,9 +182,9 @@ func (n *network) writeHosts(table string) string {
 	return "HOSTS=" + path
 }
 
-// create attaches a container with empty volumes to the network. Its broker waits for start.
-func (n *network) create(i int, env []string) *member {
-	m := &member{net: n, address: address(i), volumes: filepath.Join(n.t.TempDir(), "volumes")}
+// create attaches a container with the address number i to the network. Its broker waits for start.
+func (n *network) create(i int, volumes string, env []string) *member {
+	m := &member{net: n, address: address(i), volumes: volumes}
 	m.Cmd = n.image.command(n.ctx, m.volumes, append([]string{"ADDRESS=" + m.address}, env...)...)
 	m.Stdout, m.Stderr = &m.printed, &m.printed
 	m.input = must(m.StdinPipe())
@@ -185,7 +206,7 @@ func (n *network) create(i int, env []string) *member {
 func (n *network) startCluster(variables func(i int) []string, names ...string) []*member {
 	members := make([]*member, len(names))
 	for i := range members {
-		members[i] = n.create(i, variables(i))
+		members[i] = n.create(i, n.t.TempDir(), variables(i))
 	}
 	for _, m := range members {
 		m.start()
@@ -221,6 +242,12 @@ func (n *network) checkService(members []*member) {
 func (m *member) start() {
 	if err := m.input.Close(); err != nil {
 		m.net.t.Fatal(err)
+	}
+}
+
+func (m *member) stop() {
+	if err := errors.Join(m.Process.Signal(syscall.SIGTERM), m.Wait()); err != nil {
+		m.net.t.Fatalf("%v\n%s", err, m.printed.text())
 	}
 }
 
