@@ -279,7 +279,7 @@ func (b *Broker) openQueues() (err error) {
 		BridgeOptions:   b.bridgeSessions.adjustOptions,
 		OnStored:        b.news.OfflineMessage,
 		OnlineOnlyTopic: b.onlineOnly.match,
-		PublishWill:     func(id message.SessionID, w queue.Will, done func(error)) { b.sessions.PublishWill(id, w, done) },
+		PublishWill:     func(id message.SessionID, w queue.Will, done func(error)) { b.cluster.PublishWill(id, w, done) },
 	})
 	return err
 }
@@ -300,7 +300,8 @@ func (b *Broker) openEngine() (err error) {
 	b.sessions = session.New(session.Config{
 		Settings: b.settings.load, Queues: b.queues, Router: b.router, Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
 		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, News: b.news, Chain: b.chain, ConnackProperties: b.greetBridge,
-		Banned: b.banned.reason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
+		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.WithdrawWill(id, w) },
+		Banned:       b.banned.reason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 	})
 	b.bans = &cluster.Bans{Meta: b.meta, Events: b.events, Max: func() int { return b.live.Config().Int("max_bans") }}
 	b.tracer = trace.New(b.sessions)
@@ -312,9 +313,10 @@ func (b *Broker) openEngine() (err error) {
 		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
-		OnLeft:  func() { b.leave.Do(func() { close(b.left) }) },
-		Stop:    func() { b.stop.Do(func() { close(b.stopped) }) },
-		Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
+		PublishWill: b.sessions.PublishWill,
+		OnLeft:      func() { b.leave.Do(func() { close(b.left) }) },
+		Stop:        func() { b.stop.Do(func() { close(b.stopped) }) },
+		Metrics:     b.metrics, Logger: b.log.With("part", "cluster"),
 	})
 	b.port.SetReceiver(b.router)
 	b.followSettings()

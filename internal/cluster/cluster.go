@@ -7,6 +7,7 @@
 //	sessions     register.go, expire.go     a client connects, disconnects, or stays away
 //	             observer.go                the metadata has changed, or this node has started: connections and
 //	                                        queues follow
+//	             wills.go                   which node publishes a will
 //	members      join.go, leave.go, seek.go
 //	             members.go                 links, and members that are down
 //	             locate.go                  members with new addresses
@@ -142,6 +143,8 @@ type Config struct {
 	Events *event.Log
 	// RemoveExpired deletes expired bans from the metadata. The leader calls it.
 	RemoveExpired func(ctx context.Context, now time.Time) error
+	// PublishWill routes a will; see session.Manager.PublishWill.
+	PublishWill func(id message.SessionID, w queue.Will, done func(error))
 	// OnLeft is called after this node has left the cluster: its process has to end.
 	OnLeft func()
 	// Stop ends the process of this node, which keeps its metadata.
@@ -168,6 +171,7 @@ type Cluster struct {
 	staleSpools    sync.Map      // nodes whose spool here may hold messages for durable sessions that have ended
 	rerouting      sync.Map      // nodes for which rerouteSpool runs
 	reconcileMu    sync.Mutex    // held by reconcile
+	takeovers      sync.Map      // tokens of wills, to whether their sessions were resumed; see onWillTakenOver
 	willReconcile  atomic.Bool   // see reconcileLater
 	reconciled     chan struct{} // closed once this start is announced and reconcile has run
 
@@ -221,6 +225,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	c.wg.Go(c.watchMembers)
 	c.wg.Go(c.watchLease)
 	c.wg.Go(c.removeExpired)
+	c.wg.Go(c.publishOrphans)
 	c.wg.Go(c.watchSeparated)
 	c.wg.Go(c.locateMembers)
 	<-ctx.Done()

@@ -22,6 +22,8 @@ func (c *Cluster) Apply(_ uint64, events []state.Event) {
 		switch e := e.(type) {
 		case state.SessionChanged:
 			c.onSessionChanged(e)
+		case state.WillTakenOver:
+			c.onWillTakenOver(e)
 		case state.MemberChanged:
 			c.addTask(func() { c.onMemberChanged(e) })
 		case state.ViewConfirmed:

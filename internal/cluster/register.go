@@ -37,7 +37,8 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		user = message.ImportUser()
 	}
 	reg, err := c.cfg.Meta.Register(ctx, meta.RegisterRequest{
-		ID: r.ID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry, EpochOnDisk: r.Will, User: user,
+		ID: r.ID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry, EpochOnDisk: r.Will != nil, User: user,
+		Will: c.replicateWill(r.Will),
 	}, meta.Options{WithoutQuorum: r.AllowNetsplit})
 	if err != nil {
 		return session.Registration{}, sessionError(err)
@@ -60,6 +61,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		if reg.Present && !r.CleanStart {
 			end.Expiry = r.Expiry
 		}
+		c.WithdrawWill(r.ID, r.Will)
 		c.OnConnectionEnded(ctx, end)
 		return session.Registration{}, sessionError(err)
 	}

@@ -196,6 +196,9 @@ func (s *Store) answerOp(o *op, r state.Result) {
 	if awaited || o.journalled || reg == nil || r.Err != nil {
 		return
 	}
+	if w := reg.GetWill(); w != nil && s.KeepsWills() { // a client without CONNACK has no will
+		s.enqueue(&metapb.DropWill{Mountpoint: reg.GetMountpoint(), Client: reg.GetClient(), Token: w.GetToken()}, Options{WithoutQuorum: true})
+	}
 	s.enqueue(&metapb.Release{
 		Mountpoint: reg.GetMountpoint(), Client: reg.GetClient(), Epoch: state.EpochToPB(r.Registration.Epoch),
 		Durable: reg.GetDurable(), Expiry: reg.GetExpiry(), At: time.Now().UnixMilli(),

@@ -162,6 +162,9 @@ func (j *journal) close() error {
 func reviveJournal(commands []*metapb.Command, wall int64) []*op {
 	var out []*op
 	for _, c := range commands {
+		if w := c.GetRegister().GetWill(); w != nil {
+			w.Orphaned = true
+		}
 		out = append(out, &op{cmd: c, overlay: true, journalled: true})
 	}
 	ended := map[message.SessionID]bool{}

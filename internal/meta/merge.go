@@ -58,7 +58,8 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 	v.Sessions(message.SessionID{}, func(e *state.Session) bool {
 		if now.IsImportNeeded(v, e, s.self()) {
 			g.Go(func() error {
-				epoch, err := s.importSession(gctx, e, v.Subscriptions(e.ID))
+				will, _ := v.Will(e.ID)
+				epoch, err := s.importSession(gctx, e, v.Subscriptions(e.ID), will)
 				mu.Lock()
 				defer mu.Unlock()
 				switch {
@@ -102,8 +103,8 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 
 // importSession imports one session into the cluster, with as many subscriptions as one command can
 // have, and then subscribes to the missing rest. It returns the epoch in the cluster.
-func (s *Store) importSession(ctx context.Context, e *state.Session, subs []message.Subscription) (message.Epoch, error) {
-	imp := &metapb.ImportSession{Session: state.SessionToPB(e)}
+func (s *Store) importSession(ctx context.Context, e *state.Session, subs []message.Subscription, will *state.Will) (message.Epoch, error) {
+	imp := &metapb.ImportSession{Session: state.SessionToPB(e), Will: will}
 	n := countPart(subs, filterOf)
 	for _, sub := range subs[:n] {
 		imp.Subscriptions = append(imp.Subscriptions, state.SubToPB(sub))

@@ -100,6 +100,8 @@ type RegisterRequest struct {
 	// User is the user of the client, which a durable session keeps. Nil stands for an unknown
 	// user.
 	User *message.User
+	// Will has token and data of the will of the connection; nil for none. See KeepsWills.
+	Will *state.Will
 	// IfEpoch, unless zero, makes the registration fail with ErrSuperseded if the session has another epoch. It has no
 	// effect below state.LevelWills.
 	IfEpoch message.Epoch
@@ -114,7 +116,7 @@ func (s *Store) Register(ctx context.Context, r RegisterRequest, o Options) (sta
 	for {
 		res, err := s.proposeForSession(ctx, r.ID, r.Durable || r.EpochOnDisk, &metapb.Register{
 			Mountpoint: r.ID.Mountpoint, Client: r.ID.ClientID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry,
-			User: state.UserToPB(r.User), IfEpoch: state.EpochToPB(r.IfEpoch),
+			User: state.UserToPB(r.User), Will: r.Will, IfEpoch: state.EpochToPB(r.IfEpoch),
 		}, o)
 		if !errors.Is(err, state.ErrSameEntry) { // the next entry gives another epoch
 			return res.Registration, err

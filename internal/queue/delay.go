@@ -33,16 +33,17 @@ func (m *Manager) publishLateWill(q *Queue, w *Will, ended bool) {
 	}
 }
 
-// publishWill publishes w and then deletes it from the disk.
+// publishWill publishes w, and deletes it from the disk only if that has succeeded.
 func (m *Manager) publishWill(id message.SessionID, w *Will) {
 	m.dueWills.Add(1)
 	done := func(err error) {
-		if err != nil {
-			m.log.Warn("will was not published", "client", id.String(), "topic", w.Message.Topic, "error", err)
-		}
 		m.spawn(func() { // the callback may come from the store
+			defer m.dueWills.Add(-1)
+			if err != nil {
+				m.log.Info("a will was not published and is kept", "client", id.String(), "topic", w.Message.Topic, "reason", err)
+				return
+			}
 			m.deleteWill(id, w)
-			m.dueWills.Add(-1)
 		})
 	}
 	if m.cfg.PublishWill == nil {
@@ -67,7 +68,10 @@ func (m *Manager) awaitWills() {
 // storeWill stores w as the will of the session. If former is not nil, it does so only while
 // former is the stored one.
 func (m *Manager) storeWill(id message.SessionID, former, w *Will, done func(error)) {
-	if m.cfg.Store == nil {
+	if w.Token != 0 && former == nil {
+		m.deleteWill(id, nil) // of a former connection
+	}
+	if m.cfg.Store == nil || w.Token != 0 {
 		done(nil)
 		return
 	}

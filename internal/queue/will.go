@@ -10,7 +10,7 @@ import (
 )
 
 // Will is the message that the broker publishes if a client's connection ends without
-// DISCONNECT. It is on disk from CONNECT on, for clean sessions too.
+// DISCONNECT. From CONNECT on it is in the metadata or on this node's disk, for clean sessions too.
 type Will struct {
 	// Message gets its ID and Expires when it is published.
 	Message *message.Message
@@ -25,6 +25,13 @@ type Will struct {
 	SharePolicy   string
 	// Due is the time of publication in Unix milliseconds; 0 while the client is connected.
 	Due int64
+
+	// The fields below are not encoded.
+
+	// Epoch is the registration of the connection; zero for a will from the disk.
+	Epoch message.Epoch
+	// Token identifies the copy of the will in the metadata. Only a will without one is stored on this node's disk.
+	Token uint64
 }
 
 const formatWill = 1

@@ -128,8 +128,8 @@ type RegisterRequest struct {
 	CleanStart    bool
 	Expiry        uint32 // session expiry interval in seconds; Durable is Expiry > 0
 	Durable       bool
-	Will          bool // the client has a will, which this node stores with the epoch
-	AllowNetsplit bool // accepts the client without quorum
+	Will          *queue.Will // nil for none. Register sets its Token if the metadata keeps a copy
+	AllowNetsplit bool        // accepts the client without quorum
 	User          message.User
 	Options       queue.Options // those of the session's queue
 	// OnOwned, if not nil, is called when this node owns the session, before the queue is opened. It

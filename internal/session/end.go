@@ -80,12 +80,11 @@ func (c *conn) detachSession(e *closeReason) {
 	if c.expiry == 0 && c.listener.Chain.Has(hook.PointOnTopicUnsubscribed) {
 		filters = hook.Filters(c.m.cfg.Router.Subscriptions(c.client.ID))
 	}
+	// Without CONNACK the client has no will (MQTT 5.0 §3.1.2.5).
+	if c.will != nil && (isRefused || e.isNormal() || e.isTakeover() && c.settings.SuppressWillOnTakeover) {
+		c.withdrawWill()
+	}
 	if c.attachment != nil {
-		// Without CONNACK the client has no will (MQTT 5.0 §3.1.2.5).
-		if c.will != nil && (isRefused || e.isNormal() || e.isTakeover() && c.settings.SuppressWillOnTakeover) {
-			c.attachment.ClearWill(c.will)
-			c.will = nil
-		}
 		c.attachment.Detach(queue.DetachOptions{
 			Expiry: c.expiry, HasDefaultExpiry: c.version != packet.V5 && c.expiry == c.settings.PersistentExpiry,
 			Will: c.will, Reason: shorten(e.describe(c.keepAlive)),
@@ -108,6 +107,17 @@ func (c *conn) detachSession(e *closeReason) {
 	default:
 		c.listener.Chain.OnClientGone(c.client.ID)
 	}
+}
+
+// withdrawWill deletes the will of the connection wherever it is stored.
+func (c *conn) withdrawWill() {
+	if c.attachment != nil {
+		c.attachment.ClearWill(c.will)
+	}
+	if c.will.Token != 0 {
+		c.m.cfg.WithdrawWill(c.client.ID, c.will)
+	}
+	c.will = nil
 }
 
 // timerKind is the index of a timer in conn.timers.

@@ -93,6 +93,8 @@ type Config struct {
 	Chain *hook.Chain
 	// ConnackProperties returns user properties for CONNACK, if CONNECT had any; may be nil.
 	ConnackProperties func(*hook.Register) []message.UserProperty
+	// WithdrawWill deletes the copy of a will to which the Registrar has given a token.
+	WithdrawWill func(id message.SessionID, w *queue.Will)
 	// News notifies plugins of published wills; may be nil.
 	News *hook.News
 	// OnPanic receives a panic of a connection. That connection is closed.
@@ -272,14 +274,22 @@ func (m *Manager) Publish(msg *message.Message, always bool, done func(error)) {
 	m.publishFor(message.SessionID{Mountpoint: msg.Mountpoint, ClientID: msg.Publisher}, &own, o, done)
 }
 
-// PublishWill publishes a will. It implements queue.Config.PublishWill.
+// PublishWill routes a will. After an error the caller may call it again: the message keeps its id, so that no
+// session gets it twice at QoS 2.
 func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(error)) {
+	isRepeated := !w.Message.ID.IsZero()
+	if !isRepeated {
+		w.Message.ID = m.nextID()
+	}
 	msg := *w.Message
 	if w.HasExpiry {
 		msg.Expires = expiryTime(w.Expiry)
 	}
-	m.cfg.News.WillPublished(id, &msg)
-	m.publishFor(id, &msg, PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy}, done)
+	if !isRepeated {
+		m.cfg.News.WillPublished(id, &msg)
+	}
+	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Resumed: isRepeated}
+	m.cfg.Router.Publish(&msg, o, func(r PublishResult) { done(r.Err) })
 }
 
 // publishFor gives a message an id and routes it. No client repeats the message, so the loss is

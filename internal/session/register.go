@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/packet"
 )
 
@@ -90,7 +91,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 		return c.shareSession(other, o)
 	}
 	registration, err := c.m.cfg.Registrar.Register(c.ctx, RegisterRequest{
-		ID: c.client.ID, CleanStart: r.CleanStart, Expiry: c.expiry, Durable: c.durable, Will: c.will != nil, AllowNetsplit: c.settings.AllowRegister,
+		ID: c.client.ID, CleanStart: r.CleanStart, Expiry: c.expiry, Durable: c.durable, Will: c.will, AllowNetsplit: c.settings.AllowRegister,
 		User: c.user(), Options: o, OnOwned: onOwned,
 	})
 	if err == nil {
@@ -114,7 +115,7 @@ func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool
 	att, err := c.listener.Internal.attach(c, registration.Queue)
 	if err == nil {
 		c.attachment, c.queue = att, registration.Queue
-		err = c.storeWill()
+		err = c.storeWill(registration.Epoch)
 	}
 	if err != nil {
 		if !c.closed.Load() {
@@ -127,11 +128,12 @@ func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool
 
 // storeWill returns when the will is on disk. Without a will it only requests the deletion of a
 // former one.
-func (c *conn) storeWill() error {
+func (c *conn) storeWill(epoch message.Epoch) error {
 	if c.will == nil {
 		c.attachment.ClearWill(nil)
 		return nil
 	}
+	c.will.Epoch = epoch
 	stored := make(chan error, 1)
 	c.attachment.SetWill(c.will, func(err error) { stored <- err })
 	return <-stored

@@ -168,6 +168,7 @@ type Command struct {
 	//	*Command_BeginGeneration
 	//	*Command_PutBan
 	//	*Command_DropBan
+	//	*Command_DropWill
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -513,6 +514,15 @@ func (x *Command) GetDropBan() *DropBan {
 	return nil
 }
 
+func (x *Command) GetDropWill() *DropWill {
+	if x != nil {
+		if x, ok := x.Op.(*Command_DropWill); ok {
+			return x.DropWill
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -637,6 +647,10 @@ type Command_DropBan struct {
 	DropBan *DropBan `protobuf:"bytes,44,opt,name=drop_ban,json=dropBan,proto3,oneof"`
 }
 
+type Command_DropWill struct {
+	DropWill *DropWill `protobuf:"bytes,45,opt,name=drop_will,json=dropWill,proto3,oneof"`
+}
+
 func (*Command_Bootstrap) isCommand_Op() {}
 
 func (*Command_PutMember) isCommand_Op() {}
@@ -694,6 +708,8 @@ func (*Command_BeginGeneration) isCommand_Op() {}
 func (*Command_PutBan) isCommand_Op() {}
 
 func (*Command_DropBan) isCommand_Op() {}
+
+func (*Command_DropWill) isCommand_Op() {}
 
 // User is the name that a client gave, or that it gave none.
 type User struct {
@@ -1344,6 +1360,8 @@ type Register struct {
 	Expiry     uint32                 `protobuf:"varint,5,opt,name=expiry,proto3" json:"expiry,omitempty"`
 	// Since level 8 it is kept with durable sessions.
 	User *User `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	// Since level 11: token and data of the will of the connection.
+	Will *Will `protobuf:"bytes,7,opt,name=will,proto3" json:"will,omitempty"`
 	// Since level 11: the command has no effect unless the session has this epoch.
 	// Absent: it has no condition.
 	IfEpoch *Epoch `protobuf:"bytes,14,opt,name=if_epoch,json=ifEpoch,proto3" json:"if_epoch,omitempty"`
@@ -1422,6 +1440,13 @@ func (x *Register) GetExpiry() uint32 {
 func (x *Register) GetUser() *User {
 	if x != nil {
 		return x.User
+	}
+	return nil
+}
+
+func (x *Register) GetWill() *Will {
+	if x != nil {
+		return x.Will
 	}
 	return nil
 }
@@ -2299,6 +2324,8 @@ type ImportSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       *Session               `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	Subscriptions []*Subscription        `protobuf:"bytes,2,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	// Since level 11.
+	Will          *Will `protobuf:"bytes,3,opt,name=will,proto3" json:"will,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2347,6 +2374,171 @@ func (x *ImportSession) GetSubscriptions() []*Subscription {
 	return nil
 }
 
+func (x *ImportSession) GetWill() *Will {
+	if x != nil {
+		return x.Will
+	}
+	return nil
+}
+
+// Will is the copy of the will of a connection.
+type Will struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Mountpoint string                 `protobuf:"bytes,1,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	Client     string                 `protobuf:"bytes,2,opt,name=client,proto3" json:"client,omitempty"`
+	// The node of the connection.
+	Node        uint64 `protobuf:"fixed64,3,opt,name=node,proto3" json:"node,omitempty"`
+	Incarnation uint32 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// A random number that identifies the will.
+	Token uint64 `protobuf:"fixed64,5,opt,name=token,proto3" json:"token,omitempty"`
+	// The will, in the encoding of package queue.
+	Data []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
+	// The node cannot publish the will, so the leader does.
+	Orphaned      bool `protobuf:"varint,7,opt,name=orphaned,proto3" json:"orphaned,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Will) Reset() {
+	*x = Will{}
+	mi := &file_command_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Will) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Will) ProtoMessage() {}
+
+func (x *Will) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Will.ProtoReflect.Descriptor instead.
+func (*Will) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *Will) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *Will) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *Will) GetNode() uint64 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *Will) GetIncarnation() uint32 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *Will) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Will) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *Will) GetOrphaned() bool {
+	if x != nil {
+		return x.Orphaned
+	}
+	return false
+}
+
+// DropWill deletes a will that was published or withdrawn. Since level 11.
+type DropWill struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mountpoint    string                 `protobuf:"bytes,1,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	Client        string                 `protobuf:"bytes,2,opt,name=client,proto3" json:"client,omitempty"`
+	Token         uint64                 `protobuf:"fixed64,3,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DropWill) Reset() {
+	*x = DropWill{}
+	mi := &file_command_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DropWill) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DropWill) ProtoMessage() {}
+
+func (x *DropWill) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DropWill.ProtoReflect.Descriptor instead.
+func (*DropWill) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *DropWill) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *DropWill) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *DropWill) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
 type ImportRetained struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Message       []byte                 `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
@@ -2356,7 +2548,7 @@ type ImportRetained struct {
 
 func (x *ImportRetained) Reset() {
 	*x = ImportRetained{}
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2560,7 @@ func (x *ImportRetained) String() string {
 func (*ImportRetained) ProtoMessage() {}
 
 func (x *ImportRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2573,7 @@ func (x *ImportRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportRetained.ProtoReflect.Descriptor instead.
 func (*ImportRetained) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{27}
+	return file_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ImportRetained) GetMessage() []byte {
@@ -2401,7 +2593,7 @@ type TrimTombstones struct {
 
 func (x *TrimTombstones) Reset() {
 	*x = TrimTombstones{}
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2605,7 @@ func (x *TrimTombstones) String() string {
 func (*TrimTombstones) ProtoMessage() {}
 
 func (x *TrimTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2618,7 @@ func (x *TrimTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimTombstones.ProtoReflect.Descriptor instead.
 func (*TrimTombstones) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{28}
+	return file_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TrimTombstones) GetIndex() uint64 {
@@ -2446,7 +2638,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2458,7 +2650,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2471,7 +2663,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{29}
+	return file_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PutKey) GetKey() *Key {
@@ -2491,7 +2683,7 @@ type DropKey struct {
 
 func (x *DropKey) Reset() {
 	*x = DropKey{}
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2503,7 +2695,7 @@ func (x *DropKey) String() string {
 func (*DropKey) ProtoMessage() {}
 
 func (x *DropKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2516,7 +2708,7 @@ func (x *DropKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropKey.ProtoReflect.Descriptor instead.
 func (*DropKey) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{30}
+	return file_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DropKey) GetHash() []byte {
@@ -2543,7 +2735,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2555,7 +2747,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2568,7 +2760,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{31}
+	return file_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -2589,7 +2781,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2601,7 +2793,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2614,7 +2806,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32}
+	return file_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ChangeSettings) GetSet() []*Setting {
@@ -2645,7 +2837,7 @@ type BeginGeneration struct {
 
 func (x *BeginGeneration) Reset() {
 	*x = BeginGeneration{}
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2849,7 @@ func (x *BeginGeneration) String() string {
 func (*BeginGeneration) ProtoMessage() {}
 
 func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2862,7 @@ func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginGeneration.ProtoReflect.Descriptor instead.
 func (*BeginGeneration) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33}
+	return file_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *BeginGeneration) GetNumber() uint32 {
@@ -2710,7 +2902,7 @@ type Parting struct {
 
 func (x *Parting) Reset() {
 	*x = Parting{}
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2914,7 @@ func (x *Parting) String() string {
 func (*Parting) ProtoMessage() {}
 
 func (x *Parting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2927,7 @@ func (x *Parting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parting.ProtoReflect.Descriptor instead.
 func (*Parting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Parting) GetNumber() uint32 {
@@ -2783,7 +2975,7 @@ type PutBan struct {
 
 func (x *PutBan) Reset() {
 	*x = PutBan{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +2987,7 @@ func (x *PutBan) String() string {
 func (*PutBan) ProtoMessage() {}
 
 func (x *PutBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +3000,7 @@ func (x *PutBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBan.ProtoReflect.Descriptor instead.
 func (*PutBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PutBan) GetBan() *Ban {
@@ -2829,7 +3021,7 @@ type DropBan struct {
 
 func (x *DropBan) Reset() {
 	*x = DropBan{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2841,7 +3033,7 @@ func (x *DropBan) String() string {
 func (*DropBan) ProtoMessage() {}
 
 func (x *DropBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2854,7 +3046,7 @@ func (x *DropBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBan.ProtoReflect.Descriptor instead.
 func (*DropBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DropBan) GetTarget() *BanTarget {
@@ -2884,7 +3076,7 @@ type BanTarget struct {
 
 func (x *BanTarget) Reset() {
 	*x = BanTarget{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2896,7 +3088,7 @@ func (x *BanTarget) String() string {
 func (*BanTarget) ProtoMessage() {}
 
 func (x *BanTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2909,7 +3101,7 @@ func (x *BanTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BanTarget.ProtoReflect.Descriptor instead.
 func (*BanTarget) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *BanTarget) GetKind() uint32 {
@@ -2947,7 +3139,7 @@ type Ban struct {
 
 func (x *Ban) Reset() {
 	*x = Ban{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2959,7 +3151,7 @@ func (x *Ban) String() string {
 func (*Ban) ProtoMessage() {}
 
 func (x *Ban) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2972,7 +3164,7 @@ func (x *Ban) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ban.ProtoReflect.Descriptor instead.
 func (*Ban) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Ban) GetTarget() *BanTarget {
@@ -3020,7 +3212,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3032,7 +3224,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +3237,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Setting) GetKey() string {
@@ -3079,7 +3271,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +3283,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +3296,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Key) GetHash() []byte {
@@ -3190,7 +3382,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3202,7 +3394,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3215,7 +3407,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Session) GetMountpoint() string {
@@ -3385,7 +3577,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fmqadmin.meta\"#\n" +
 	"\x05Batch\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"\x84\x0f\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xbb\x0f\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
@@ -3426,7 +3618,8 @@ const file_command_proto_rawDesc = "" +
 	"\tnote_user\x18) \x01(\v2\x16.mqadmin.meta.NoteUserH\x00R\bnoteUser\x12J\n" +
 	"\x10begin_generation\x18* \x01(\v2\x1d.mqadmin.meta.BeginGenerationH\x00R\x0fbeginGeneration\x12/\n" +
 	"\aput_ban\x18+ \x01(\v2\x14.mqadmin.meta.PutBanH\x00R\x06putBan\x122\n" +
-	"\bdrop_ban\x18, \x01(\v2\x15.mqadmin.meta.DropBanH\x00R\adropBanB\x04\n" +
+	"\bdrop_ban\x18, \x01(\v2\x15.mqadmin.meta.DropBanH\x00R\adropBan\x125\n" +
+	"\tdrop_will\x18- \x01(\v2\x16.mqadmin.meta.DropWillH\x00R\bdropWillB\x04\n" +
 	"\x02op\"0\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -3477,7 +3670,7 @@ const file_command_proto_rawDesc = "" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"@\n" +
 	"\bNodeDown\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"\x8c\x02\n" +
+	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"\xb4\x02\n" +
 	"\bRegister\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -3487,7 +3680,8 @@ const file_command_proto_rawDesc = "" +
 	"cleanStart\x12\x18\n" +
 	"\adurable\x18\x04 \x01(\bR\adurable\x12\x16\n" +
 	"\x06expiry\x18\x05 \x01(\rR\x06expiry\x12&\n" +
-	"\x04user\x18\x06 \x01(\v2\x12.mqadmin.meta.UserR\x04user\x12.\n" +
+	"\x04user\x18\x06 \x01(\v2\x12.mqadmin.meta.UserR\x04user\x12&\n" +
+	"\x04will\x18\a \x01(\v2\x12.mqadmin.meta.WillR\x04will\x12.\n" +
 	"\bif_epoch\x18\x0e \x01(\v2\x13.mqadmin.meta.EpochR\aifEpoch\x12\x1d\n" +
 	"\n" +
 	"seen_index\x18\x0f \x01(\x04R\tseenIndex\"\xae\x01\n" +
@@ -3577,10 +3771,27 @@ const file_command_proto_rawDesc = "" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12)\n" +
 	"\x05epoch\x18\x03 \x01(\v2\x13.mqadmin.meta.EpochR\x05epoch\x12&\n" +
 	"\x04user\x18\x04 \x01(\v2\x12.mqadmin.meta.UserR\x04user\x12\x1a\n" +
-	"\bnarrowed\x18\x05 \x01(\bR\bnarrowed\"\x82\x01\n" +
+	"\bnarrowed\x18\x05 \x01(\bR\bnarrowed\"\xaa\x01\n" +
 	"\rImportSession\x12/\n" +
 	"\asession\x18\x01 \x01(\v2\x15.mqadmin.meta.SessionR\asession\x12@\n" +
-	"\rsubscriptions\x18\x02 \x03(\v2\x1a.mqadmin.meta.SubscriptionR\rsubscriptions\"*\n" +
+	"\rsubscriptions\x18\x02 \x03(\v2\x1a.mqadmin.meta.SubscriptionR\rsubscriptions\x12&\n" +
+	"\x04will\x18\x03 \x01(\v2\x12.mqadmin.meta.WillR\x04will\"\xba\x01\n" +
+	"\x04Will\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x01 \x01(\tR\n" +
+	"mountpoint\x12\x16\n" +
+	"\x06client\x18\x02 \x01(\tR\x06client\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\x06R\x04node\x12 \n" +
+	"\vincarnation\x18\x04 \x01(\rR\vincarnation\x12\x14\n" +
+	"\x05token\x18\x05 \x01(\x06R\x05token\x12\x12\n" +
+	"\x04data\x18\x06 \x01(\fR\x04data\x12\x1a\n" +
+	"\borphaned\x18\a \x01(\bR\borphaned\"X\n" +
+	"\bDropWill\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x01 \x01(\tR\n" +
+	"mountpoint\x12\x16\n" +
+	"\x06client\x18\x02 \x01(\tR\x06client\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x06R\x05token\"*\n" +
 	"\x0eImportRetained\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\fR\amessage\"&\n" +
 	"\x0eTrimTombstones\x12\x14\n" +
@@ -3683,7 +3894,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_command_proto_goTypes = []any{
 	(Absence)(0),            // 0: mqadmin.meta.Absence
 	(*Batch)(nil),           // 1: mqadmin.meta.Batch
@@ -3713,21 +3924,23 @@ var file_command_proto_goTypes = []any{
 	(*SetHalf)(nil),         // 25: mqadmin.meta.SetHalf
 	(*NoteUser)(nil),        // 26: mqadmin.meta.NoteUser
 	(*ImportSession)(nil),   // 27: mqadmin.meta.ImportSession
-	(*ImportRetained)(nil),  // 28: mqadmin.meta.ImportRetained
-	(*TrimTombstones)(nil),  // 29: mqadmin.meta.TrimTombstones
-	(*PutKey)(nil),          // 30: mqadmin.meta.PutKey
-	(*DropKey)(nil),         // 31: mqadmin.meta.DropKey
-	(*RaiseLevel)(nil),      // 32: mqadmin.meta.RaiseLevel
-	(*ChangeSettings)(nil),  // 33: mqadmin.meta.ChangeSettings
-	(*BeginGeneration)(nil), // 34: mqadmin.meta.BeginGeneration
-	(*Parting)(nil),         // 35: mqadmin.meta.Parting
-	(*PutBan)(nil),          // 36: mqadmin.meta.PutBan
-	(*DropBan)(nil),         // 37: mqadmin.meta.DropBan
-	(*BanTarget)(nil),       // 38: mqadmin.meta.BanTarget
-	(*Ban)(nil),             // 39: mqadmin.meta.Ban
-	(*Setting)(nil),         // 40: mqadmin.meta.Setting
-	(*Key)(nil),             // 41: mqadmin.meta.Key
-	(*Session)(nil),         // 42: mqadmin.meta.Session
+	(*Will)(nil),            // 28: mqadmin.meta.Will
+	(*DropWill)(nil),        // 29: mqadmin.meta.DropWill
+	(*ImportRetained)(nil),  // 30: mqadmin.meta.ImportRetained
+	(*TrimTombstones)(nil),  // 31: mqadmin.meta.TrimTombstones
+	(*PutKey)(nil),          // 32: mqadmin.meta.PutKey
+	(*DropKey)(nil),         // 33: mqadmin.meta.DropKey
+	(*RaiseLevel)(nil),      // 34: mqadmin.meta.RaiseLevel
+	(*ChangeSettings)(nil),  // 35: mqadmin.meta.ChangeSettings
+	(*BeginGeneration)(nil), // 36: mqadmin.meta.BeginGeneration
+	(*Parting)(nil),         // 37: mqadmin.meta.Parting
+	(*PutBan)(nil),          // 38: mqadmin.meta.PutBan
+	(*DropBan)(nil),         // 39: mqadmin.meta.DropBan
+	(*BanTarget)(nil),       // 40: mqadmin.meta.BanTarget
+	(*Ban)(nil),             // 41: mqadmin.meta.Ban
+	(*Setting)(nil),         // 42: mqadmin.meta.Setting
+	(*Key)(nil),             // 43: mqadmin.meta.Key
+	(*Session)(nil),         // 44: mqadmin.meta.Session
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
@@ -3749,49 +3962,52 @@ var file_command_proto_depIdxs = []int32{
 	24, // 16: mqadmin.meta.Command.strike_source:type_name -> mqadmin.meta.StrikeSource
 	25, // 17: mqadmin.meta.Command.set_half:type_name -> mqadmin.meta.SetHalf
 	27, // 18: mqadmin.meta.Command.import_session:type_name -> mqadmin.meta.ImportSession
-	28, // 19: mqadmin.meta.Command.import_retained:type_name -> mqadmin.meta.ImportRetained
-	29, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
-	30, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
-	31, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
-	32, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
-	33, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
+	30, // 19: mqadmin.meta.Command.import_retained:type_name -> mqadmin.meta.ImportRetained
+	31, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
+	32, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
+	33, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
+	34, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
+	35, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
 	26, // 25: mqadmin.meta.Command.note_user:type_name -> mqadmin.meta.NoteUser
-	34, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
-	36, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
-	37, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
-	4,  // 29: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
-	7,  // 30: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
-	7,  // 31: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
-	3,  // 32: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	4,  // 33: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 34: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 35: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 36: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 37: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
-	4,  // 38: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 39: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 40: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	5,  // 41: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 42: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 43: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 44: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	42, // 45: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 46: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	41, // 47: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	40, // 48: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 49: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	39, // 50: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	38, // 51: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	38, // 52: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 53: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 54: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 55: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 56: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	36, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
+	38, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
+	39, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
+	29, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
+	4,  // 30: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
+	7,  // 31: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
+	7,  // 32: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
+	3,  // 33: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
+	28, // 34: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
+	4,  // 35: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 36: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 37: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 38: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 39: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
+	4,  // 40: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 41: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 42: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
+	5,  // 43: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 44: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 45: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 46: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	44, // 47: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 48: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	28, // 49: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	43, // 50: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	42, // 51: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 52: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	41, // 53: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	40, // 54: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	40, // 55: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 56: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 57: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 58: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 59: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	60, // [60:60] is the sub-list for method output_type
+	60, // [60:60] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -3829,6 +4045,7 @@ func file_command_proto_init() {
 		(*Command_BeginGeneration)(nil),
 		(*Command_PutBan)(nil),
 		(*Command_DropBan)(nil),
+		(*Command_DropWill)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3836,7 +4053,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   42,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

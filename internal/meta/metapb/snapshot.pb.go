@@ -237,6 +237,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_PackedRoutes
 	//	*SnapshotRecord_PackedSubscriptions
 	//	*SnapshotRecord_Ban
+	//	*SnapshotRecord_Will
 	Value         isSnapshotRecord_Value `protobuf_oneof:"value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -396,6 +397,15 @@ func (x *SnapshotRecord) GetBan() *Ban {
 	return nil
 }
 
+func (x *SnapshotRecord) GetWill() *Will {
+	if x != nil {
+		if x, ok := x.Value.(*SnapshotRecord_Will); ok {
+			return x.Will
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Value interface {
 	isSnapshotRecord_Value()
 }
@@ -452,6 +462,10 @@ type SnapshotRecord_Ban struct {
 	Ban *Ban `protobuf:"bytes,13,opt,name=ban,proto3,oneof"`
 }
 
+type SnapshotRecord_Will struct {
+	Will *Will `protobuf:"bytes,14,opt,name=will,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Member) isSnapshotRecord_Value() {}
 
 func (*SnapshotRecord_Session) isSnapshotRecord_Value() {}
@@ -477,6 +491,8 @@ func (*SnapshotRecord_PackedRoutes) isSnapshotRecord_Value() {}
 func (*SnapshotRecord_PackedSubscriptions) isSnapshotRecord_Value() {}
 
 func (*SnapshotRecord_Ban) isSnapshotRecord_Value() {}
+
+func (*SnapshotRecord_Will) isSnapshotRecord_Value() {}
 
 // PackedRoutes are routes in the order of their keys, so many that a message for
 // each would be most of the work. They are numbered from 0 through all records.
@@ -1060,7 +1076,7 @@ const file_snapshot_proto_rawDesc = "" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x14\n" +
 	"\x05ended\x18\x11 \x01(\bR\x05ended\x121\n" +
 	"\bpartings\x18\x12 \x03(\v2\x15.mqadmin.meta.PartingR\bpartings\x12\x12\n" +
-	"\x04bans\x18\x13 \x01(\x04R\x04bans\"\xee\x05\n" +
+	"\x04bans\x18\x13 \x01(\x04R\x04bans\"\x98\x06\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x06member\x18\x01 \x01(\v2\x14.mqadmin.meta.MemberH\x00R\x06member\x121\n" +
 	"\asession\x18\x02 \x01(\v2\x15.mqadmin.meta.SessionH\x00R\asession\x12F\n" +
@@ -1075,7 +1091,8 @@ const file_snapshot_proto_rawDesc = "" +
 	" \x01(\v2\x15.mqadmin.meta.SettingH\x00R\asetting\x12A\n" +
 	"\rpacked_routes\x18\v \x01(\v2\x1a.mqadmin.meta.PackedRoutesH\x00R\fpackedRoutes\x12V\n" +
 	"\x14packed_subscriptions\x18\f \x01(\v2!.mqadmin.meta.PackedSubscriptionsH\x00R\x13packedSubscriptions\x12%\n" +
-	"\x03ban\x18\r \x01(\v2\x11.mqadmin.meta.BanH\x00R\x03banB\a\n" +
+	"\x03ban\x18\r \x01(\v2\x11.mqadmin.meta.BanH\x00R\x03ban\x12(\n" +
+	"\x04will\x18\x0e \x01(\v2\x12.mqadmin.meta.WillH\x00R\x04willB\a\n" +
 	"\x05value\"Y\n" +
 	"\fPackedRoutes\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x12\x14\n" +
@@ -1159,7 +1176,8 @@ var file_snapshot_proto_goTypes = []any{
 	(*Key)(nil),                 // 13: mqadmin.meta.Key
 	(*Setting)(nil),             // 14: mqadmin.meta.Setting
 	(*Ban)(nil),                 // 15: mqadmin.meta.Ban
-	(*Subscription)(nil),        // 16: mqadmin.meta.Subscription
+	(*Will)(nil),                // 16: mqadmin.meta.Will
+	(*Subscription)(nil),        // 17: mqadmin.meta.Subscription
 }
 var file_snapshot_proto_depIdxs = []int32{
 	10, // 0: mqadmin.meta.SnapshotHeader.partings:type_name -> mqadmin.meta.Parting
@@ -1176,13 +1194,14 @@ var file_snapshot_proto_depIdxs = []int32{
 	2,  // 11: mqadmin.meta.SnapshotRecord.packed_routes:type_name -> mqadmin.meta.PackedRoutes
 	3,  // 12: mqadmin.meta.SnapshotRecord.packed_subscriptions:type_name -> mqadmin.meta.PackedSubscriptions
 	15, // 13: mqadmin.meta.SnapshotRecord.ban:type_name -> mqadmin.meta.Ban
-	16, // 14: mqadmin.meta.SubscriptionRecord.subscription:type_name -> mqadmin.meta.Subscription
-	16, // 15: mqadmin.meta.SharedRecord.subscription:type_name -> mqadmin.meta.Subscription
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	16, // 14: mqadmin.meta.SnapshotRecord.will:type_name -> mqadmin.meta.Will
+	17, // 15: mqadmin.meta.SubscriptionRecord.subscription:type_name -> mqadmin.meta.Subscription
+	17, // 16: mqadmin.meta.SharedRecord.subscription:type_name -> mqadmin.meta.Subscription
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_snapshot_proto_init() }
@@ -1205,6 +1224,7 @@ func file_snapshot_proto_init() {
 		(*SnapshotRecord_PackedRoutes)(nil),
 		(*SnapshotRecord_PackedSubscriptions)(nil),
 		(*SnapshotRecord_Ban)(nil),
+		(*SnapshotRecord_Will)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -34,6 +34,8 @@ func LevelOf(c *metapb.Command) uint32 {
 		return LevelGenerations
 	case *metapb.Command_PutBan, *metapb.Command_DropBan:
 		return levelBans
+	case *metapb.Command_DropWill:
+		return LevelWills
 	case *metapb.Command_NoteUser:
 		return levelUser
 	}

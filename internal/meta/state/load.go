@@ -69,6 +69,8 @@ func (l *loader) loadRecord(rec *metapb.SnapshotRecord) error {
 		l.keys.Set(keyOf(v.Key.GetHash(), v.Key.GetScope()), v.Key)
 	case *metapb.SnapshotRecord_Setting:
 		l.settings.Set(v.Setting.GetKey(), v.Setting.GetValue())
+	case *metapb.SnapshotRecord_Will:
+		l.setWill(v.Will)
 	case *metapb.SnapshotRecord_Ban:
 		b := banFromPB(v.Ban)
 		l.bans.Set(b.Key(), b)

@@ -120,6 +120,7 @@ func (s *State) endIncarnations(node message.NodeID, inc uint32, wall int64, inc
 	if inclusive {
 		absence = AbsenceOwnerDown
 	}
+	s.orphanWills(node, inc, inclusive)
 	for _, e := range s.sessions.Copy().Scan { // a copy, because the loop changes the sessions
 		switch {
 		case e.Owner != node || e.Incarnation > inc || e.Incarnation == inc && !inclusive:

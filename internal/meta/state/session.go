@@ -60,6 +60,7 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 		n.User = s.firstUser(r)
 	}
 	s.leaveGroups(id)
+	s.replaceWill(c, r, n) // first, as observers close the former connection when the session changes
 	s.putSession(old, n)
 	return s.registrationResult(s.shrinkIfSmall(n), connected)
 }
@@ -252,6 +253,9 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 		if src := (Source{Node: message.NodeID(c.GetOrigin()), Epoch: in.Epoch}); cur.Owner != src.Node && !slices.Contains(cur.Sources, src) {
 			n.Sources = append([]Source{src}, cur.Sources...)
 		}
+	}
+	if cur == nil {
+		s.addWill(n, r.GetWill())
 	}
 	s.putSession(cur, n)
 	n = s.enlargeIfNeeded(n, len(r.GetSubscriptions()))

@@ -128,6 +128,11 @@ func (v *View) writeRecords(w *recordWriter) {
 	v.settings.Scan(func(k, v string) bool {
 		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Setting{Setting: &metapb.Setting{Key: k, Value: v}}})
 	})
+	putWill := func(_ string, will *Will) bool {
+		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Will{Will: will}})
+	}
+	v.wills.Scan(putWill)
+	v.orphanedWills.Scan(putWill)
 	v.bans.Scan(func(_ string, b *ban.Ban) bool {
 		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Ban{Ban: BanToPB(b)}})
 	})

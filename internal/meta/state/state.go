@@ -62,6 +62,7 @@ func (s *State) Copy() *State {
 	c.routes, c.memberships, c.retained = *s.routes.Copy(), *s.memberships.Copy(), *s.retained.Copy()
 	c.tombstones, c.origins, c.keys = *s.tombstones.Copy(), *s.origins.Copy(), *s.keys.Copy()
 	c.settings, c.bans, c.events = *s.settings.Copy(), *s.bans.Copy(), nil
+	c.wills, c.orphanedWills = *s.wills.Copy(), *s.orphanedWills.Copy()
 	return &c
 }
 
@@ -191,6 +192,9 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return Result{}, nil
 	case *metapb.Command_ChangeSettings:
 		s.changeSettings(op.ChangeSettings)
+		return Result{}, nil
+	case *metapb.Command_DropWill:
+		s.dropWill(op.DropWill)
 		return Result{}, nil
 	case *metapb.Command_PutBan:
 		return s.putBan(op.PutBan.GetBan()), nil

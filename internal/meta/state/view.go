@@ -34,7 +34,9 @@ type View struct {
 	origins     btree.Map[message.NodeID, Origin]
 	keys        btree.Map[string, *Key] // hash, scope
 	settings    btree.Map[string, string]
-	bans        btree.Map[string, *ban.Ban] // Target.Key
+	// wills are those that their nodes publish, orphanedWills those that the leader does, by SessionID.Key.
+	wills, orphanedWills btree.Map[string, *Will]
+	bans                 btree.Map[string, *ban.Ban] // Target.Key
 }
 
 // Index returns the last index that the view contains.

@@ -177,7 +177,7 @@ func (s *stack) openEngine() {
 		HasOnlineMember: func(id message.SessionID, group, filter string) bool {
 			return s.router.HasOnlineMember(id, group, filter)
 		},
-		PublishWill: func(id message.SessionID, w queue.Will, done func(error)) { s.sessions.PublishWill(id, w, done) },
+		PublishWill: func(id message.SessionID, w queue.Will, done func(error)) { s.cluster.PublishWill(id, w, done) },
 	})
 	s.must(err)
 	s.router = router.New(router.Config{
@@ -187,7 +187,8 @@ func (s *stack) openEngine() {
 	var seq atomic.Uint64
 	incarnation := s.starts
 	s.sessions = session.New(session.Config{
-		Settings: func() *session.Settings { return &s.settings }, Queues: s.queues, Router: s.router, Registrar: registrar{s},
+		WithdrawWill: func(id message.SessionID, w *queue.Will) { s.cluster.WithdrawWill(id, w) },
+		Settings:     func() *session.Settings { return &s.settings }, Queues: s.queues, Router: s.router, Registrar: registrar{s},
 		NextIDs: func(n int) message.ID {
 			return message.ID{Origin: self, Incarnation: incarnation, Sequence: seq.Add(uint64(n)) - uint64(n) + 1}
 		},
@@ -196,7 +197,7 @@ func (s *stack) openEngine() {
 	})
 	s.cluster = cluster.New(cluster.Config{
 		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues, HandoverQueues: s.queues,
-		Records: s.store, Router: s.router, Spool: noSpool{}, Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
+		PublishWill: s.sessions.PublishWill, Records: s.store, Router: s.router, Spool: noSpool{}, Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
 		JoinTimeout: time.Second, QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
 		OnLeft: func() {}, Metrics: s.registry, Logger: log,
 	})

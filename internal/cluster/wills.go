@@ -1,0 +1,271 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mqadmin/mqadmin/internal/cadence"
+	"github.com/mqadmin/mqadmin/internal/loss"
+	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/meta"
+	"github.com/mqadmin/mqadmin/internal/meta/state"
+	"github.com/mqadmin/mqadmin/internal/peer"
+	"github.com/mqadmin/mqadmin/internal/queue"
+)
+
+// This file decides which node publishes a will, and whether it is still wanted. DESIGN.md has the rules.
+
+const (
+	// willPause is the time between two looks at a will that cannot be published yet, and at the orphaned wills.
+	willPause = 250 * time.Millisecond
+	// maxWillPause bounds the pause after a failed publication, which doubles each time.
+	maxWillPause = time.Minute
+	// takeoverMemory is how long this node remembers a takeover for the connection that it is closing.
+	takeoverMemory = time.Minute
+	// maxOrphansAtOnce is the number of orphaned wills that the leader publishes at the same time.
+	maxOrphansAtOnce = 256
+)
+
+// willVerdict is the next step for a will that is due on this node.
+type willVerdict byte
+
+const (
+	publishNow willVerdict = iota
+	// publishLater: this node cannot know yet whether the leader publishes the will, or whether the client is back.
+	publishLater
+	// publishNever: the leader publishes the will, or the client is back.
+	publishNever
+)
+
+// replicateWill returns the copy of a will for a registration, and gives w its token. It returns nil if w is nil or
+// has to stay on this node's disk.
+func (c *Cluster) replicateWill(w *queue.Will) *state.Will {
+	if w == nil || w.Message.Size() > meta.MaxRetainedSize/2 || !c.cfg.Meta.KeepsWills() {
+		return nil
+	}
+	if w.Token == 0 {
+		w.Token = rand.Uint64() | 1
+	}
+	return &state.Will{Token: w.Token, Data: w.AppendBinary(nil)}
+}
+
+// findCopy returns the copy of w in the metadata, or nil.
+func (c *Cluster) findCopy(id message.SessionID, w *queue.Will) *state.Will {
+	if stored, ok := c.cfg.Meta.Will(id); ok && w.Token != 0 && stored.GetToken() == w.Token {
+		return stored
+	}
+	return nil
+}
+
+// WithdrawWill deletes the copy of a will that must not be published, or has been. It does not block.
+func (c *Cluster) WithdrawWill(id message.SessionID, w *queue.Will) {
+	if w == nil || c.findCopy(id, w) == nil {
+		return
+	}
+	token := w.Token
+	c.unrecordedEnds.Add(1)
+	c.wg.Go(func() {
+		defer c.unrecordedEnds.Add(-1)
+		for {
+			err := c.cfg.Meta.DropWill(c.ctx, id, token)
+			if err == nil || errors.Is(err, state.ErrOldMember) || !cadence.Pause(c.ctx, time.Second) {
+				return
+			}
+		}
+	})
+}
+
+// onWillTakenOver notes an ordinary takeover of a connection of this node, which publishes the will. If this node
+// learns of it late, the client may have published on its new connection already, and the will is dropped.
+func (c *Cluster) onWillTakenOver(e state.WillTakenOver) {
+	if message.NodeID(e.Will.GetNode()) != c.cfg.Self || !c.cfg.Meta.HasLease() {
+		return
+	}
+	token := e.Will.GetToken()
+	c.takeovers.Store(token, e.IsResumed)
+	time.AfterFunc(takeoverMemory, func() { c.takeovers.Delete(token) })
+}
+
+// isSpokenFor reports whether another node may have published the will of a registration, because a majority may have
+// declared this node down.
+func (c *Cluster) isSpokenFor(registration message.Epoch) bool {
+	st := c.cfg.Meta.Status()
+	switch {
+	case st.NetsplitSince.IsZero():
+		return len(c.cfg.Meta.Members()) > 1 && (st.Provisional || !c.cfg.Meta.HasLease())
+	case registration.Index >= state.OverlayIndex(0): // only this side knows the registration
+		return false
+	}
+	others := slices.DeleteFunc(slices.Clone(st.Voters), func(id message.NodeID) bool { return id == c.cfg.Self })
+	return len(others) > len(st.Voters)/2
+}
+
+// judgeWill returns the next step for a will that is due. isLate: it has waited.
+func (c *Cluster) judgeWill(id message.SessionID, w *queue.Will, isLate bool) willVerdict {
+	if w.Token == 0 || !c.cfg.Meta.KeepsWills() {
+		return c.judgeLocalWill(id, w, isLate)
+	}
+	stored := c.findCopy(id, w)
+	if noted, ok := c.takeovers.Load(w.Token); ok && stored == nil {
+		if isResumed, _ := noted.(bool); isLate || w.Delay > 0 && isResumed || c.isCutOffFromMajority(w) { // [MQTT-3.1.3-9]
+			return publishNever
+		}
+		return publishNow
+	}
+	switch {
+	case c.cfg.Meta.Status().Merging:
+		return publishLater
+	case stored == nil || stored.GetOrphaned():
+		return publishNever
+	case c.isSpokenFor(w.Epoch):
+		return publishLater
+	}
+	return publishNow
+}
+
+// isCutOffFromMajority reports whether this node is in a netsplit whose other side may have published w.
+func (c *Cluster) isCutOffFromMajority(w *queue.Will) bool {
+	return !c.cfg.Meta.Status().NetsplitSince.IsZero() && c.isSpokenFor(w.Epoch)
+}
+
+// judgeLocalWill is judgeWill for a will that only this node has.
+func (c *Cluster) judgeLocalWill(id message.SessionID, w *queue.Will, isLate bool) willVerdict {
+	isRestored := w.Epoch.IsZero() // its connection ended with the previous process
+	if isRestored && !c.knowsAllRegistrations() {
+		return publishLater
+	}
+	s, ok := c.cfg.Meta.Session(id)
+	isBack := ok && (s.Owner != c.cfg.Self || s.IsConnected() && !s.HasEpoch(w.Epoch) && s.Incarnation == c.cfg.Meta.Incarnation())
+	if isBack && (isLate || isRestored || w.Delay > 0 && s.Present) {
+		return publishNever
+	}
+	return publishNow
+}
+
+// PublishWill publishes a will of this node that is due, unless the leader does or the client is back. It waits for
+// a quorum, and repeats a publication that fails. done gets an error only if this node stops before. It implements
+// queue.Config.PublishWill.
+func (c *Cluster) PublishWill(id message.SessionID, w queue.Will, done func(error)) {
+	c.tryWill(id, &w, 0, done)
+}
+
+// tryWill makes one attempt. waited is the pause before it, 0 for the first.
+func (c *Cluster) tryWill(id message.SessionID, w *queue.Will, waited time.Duration, done func(error)) {
+	retry := func(pause time.Duration) {
+		stop := context.AfterFunc(c.ctx, func() { done(c.ctx.Err()) })
+		time.AfterFunc(pause, func() {
+			if stop() {
+				c.tryWill(id, w, pause, done)
+			}
+		})
+	}
+	verdict := c.judgeWill(id, w, waited > 0)
+	switch {
+	case verdict == publishNever:
+		done(nil)
+		return
+	case verdict == publishLater, !w.AllowNetsplit && c.quorumSince.Load() == 0:
+		retry(willPause)
+		return
+	}
+	c.unrecordedEnds.Add(1) // a stop waits until the copy is dropped, or the leader would publish it again
+	c.cfg.PublishWill(id, *w, func(err error) {
+		defer c.unrecordedEnds.Add(-1)
+		if !c.isWillFinished(id, w, err) {
+			retry(min(max(2*waited, time.Second), maxWillPause))
+			return
+		}
+		c.WithdrawWill(id, w)
+		done(nil)
+	})
+}
+
+// isWillFinished reports whether a publication that ended with err needs no further attempt.
+func (c *Cluster) isWillFinished(id message.SessionID, w *queue.Will, err error) bool {
+	switch {
+	case err == nil:
+		return true
+	case errors.Is(err, peer.ErrTooLarge):
+		c.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: id, Topic: w.Message.Topic})
+		c.log.Error("a will is too large for the links between nodes; raise incoming_clustering_buffer_size", "client", id.String(), "topic", w.Message.Topic)
+		return true
+	}
+	if c.ctx.Err() == nil {
+		c.log.Warn("publishing a will failed; trying again", "client", id.String(), "topic", w.Message.Topic, "error", err)
+	}
+	return false
+}
+
+// orphan is an orphaned will that the leader has decoded.
+type orphan struct {
+	will    queue.Will
+	retryAt time.Time // after a failed publication
+}
+
+// publishOrphans publishes the wills of failed nodes while this node is the leader.
+func (c *Cluster) publishOrphans() {
+	var known map[uint64]*orphan // by token
+	for cadence.Sleep(c.ctx, willPause) {
+		copies := c.cfg.Meta.OrphanedWills()
+		if len(copies) == 0 || !c.cfg.Meta.Status().Leads || !c.knowsAllRegistrations() {
+			known = nil
+			continue
+		}
+		var g errgroup.Group
+		g.SetLimit(maxOrphansAtOnce)
+		next := make(map[uint64]*orphan, len(copies))
+		for _, stored := range copies {
+			id, o := message.SessionID{Mountpoint: stored.GetMountpoint(), ClientID: stored.GetClient()}, known[stored.GetToken()]
+			if o == nil {
+				w, err := queue.DecodeWill(stored.GetData())
+				if err != nil {
+					c.log.Error("a will cannot be read and is lost", "client", id.String(), "error", err)
+					c.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: id})
+					c.WithdrawWill(id, &queue.Will{Token: stored.GetToken()})
+					continue
+				}
+				w.Token = stored.GetToken()
+				o = &orphan{will: w}
+			}
+			if next[stored.GetToken()] = o; c.isDue(id, o) {
+				g.Go(func() error { c.publishOrphan(id, o); return nil })
+			}
+		}
+		_, known = g.Wait(), next
+	}
+}
+
+// isDue reports whether the delay of an orphaned will has passed, or its session has ended.
+func (c *Cluster) isDue(id message.SessionID, o *orphan) bool {
+	now := time.Now()
+	s, ok := c.cfg.Meta.Session(id)
+	if !ok || o.will.Delay <= 0 {
+		return now.After(o.retryAt)
+	}
+	delay := min(o.will.Delay, time.Duration(s.Expiry)*time.Second)
+	return now.After(o.retryAt) && !s.IsConnected() && now.Sub(time.UnixMilli(s.OfflineSince)) >= delay
+}
+
+// orphanRetry is the pause after the publication of an orphaned will has failed.
+const orphanRetry = 5 * time.Second
+
+// publishOrphan publishes an orphaned will and then deletes it, unless its client has connected meanwhile.
+func (c *Cluster) publishOrphan(id message.SessionID, o *orphan) {
+	if c.findCopy(id, &o.will) == nil || !c.cfg.Meta.Status().Leads {
+		return
+	}
+	published := make(chan error, 1)
+	c.cfg.PublishWill(id, o.will, func(err error) { published <- err })
+	select {
+	case err := <-published:
+		if !c.isWillFinished(id, &o.will, err) || c.cfg.Meta.DropWill(c.ctx, id, o.will.Token) != nil {
+			o.retryAt = time.Now().Add(orphanRetry)
+		}
+	case <-c.ctx.Done():
+	}
+}
