@@ -57,6 +57,11 @@ func (q *Queue) deleteSession(reason packet.Reason, cause int) {
 	}
 	q.backlog.memory.Clear()
 	q.mu.Unlock()
+	if cause == endMoved { // the client may repeat these messages on its new node, after their destination lists are deleted here
+		for _, in := range unreleased {
+			q.m.rememberDelivered(in.ID)
+		}
+	}
 	if q.stored { // before a new session with this id can write
 		q.deleteRecord(unreleased, redispatchID)
 	}
