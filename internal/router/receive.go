@@ -57,7 +57,7 @@ func (r *Router) receivePublish(ctx context.Context, from string, f *peer.Publis
 	if key.purpose == forRecipients {
 		hits, missing = selectRecipients(s.hits, f.Recipients)
 	}
-	if len(missing) > 0 && index < f.Applied { // this node may lack the session, or its subscription
+	if len(missing) > 0 && index < f.Applied && f.Message.QoS > 0 { // this node may lack the session, or its subscription
 		if !r.awaitMetadata(ctx, f.Applied, f.Round) {
 			return
 		}
