@@ -35,6 +35,8 @@ func (s willScene) expectWills(d time.Duration, want int) {
 	}
 }
 
+// The node loses its power instead of being killed. A killed process of the simulation sees its connections end, and may
+// spool their wills before its disk is copied.
 func TestWillIsPublishedOnce(t *testing.T) {
 	three, two := simulation.Options{Nodes: 3}, simulation.Options{Nodes: 2, Settings: allowAllInNetsplit()}
 	for _, tc := range []struct {
@@ -44,7 +46,7 @@ func TestWillIsPublishedOnce(t *testing.T) {
 		run   func(willScene)
 	}{
 		{"its node dies", three, 0, func(s willScene) {
-			s.node.Kill()
+			s.node.PowerOff()
 			s.expectWills(15*time.Second, 1)
 			mustStart(s.Cluster, s.node)
 			s.expectWills(time.Minute, 1)
@@ -55,7 +57,7 @@ func TestWillIsPublishedOnce(t *testing.T) {
 			s.expectWills(16*time.Second, 1)
 		}},
 		{"its node restarts at once", three, 0, func(s willScene) {
-			s.node.Kill()
+			s.node.PowerOff()
 			mustStart(s.Cluster, s.node)
 			s.expectWills(time.Minute, 1)
 		}},
@@ -72,13 +74,13 @@ func TestWillIsPublishedOnce(t *testing.T) {
 			s.expectWills(time.Minute, 1)
 		}},
 		{"one of two dies and returns", two, 0, func(s willScene) {
-			s.node.Kill()
+			s.node.PowerOff()
 			s.expectWills(20*time.Second, 0)
 			mustStart(s.Cluster, s.node)
 			s.expectWills(time.Minute, 1)
 		}},
 		{"the client is back before one of two returns", two, 0, func(s willScene) {
-			s.node.Kill()
+			s.node.PowerOff()
 			time.Sleep(5 * time.Second)
 			mustResume(s.Cluster, s.device, s.Nodes[0])
 			mustStart(s.Cluster, s.node)
@@ -105,7 +107,7 @@ func TestWillIsPublishedOnce(t *testing.T) {
 		{"DISCONNECT before its node dies", three, 0, func(s willScene) {
 			s.device.Disconnect()
 			time.Sleep(time.Second)
-			s.node.Kill()
+			s.node.PowerOff()
 			s.expectWills(time.Minute, 0)
 		}},
 	} {
