@@ -574,6 +574,30 @@ func TestReconcile(t *testing.T) {
 	}
 }
 
+// A session whose record cannot be read keeps its queue, and is registered again when the store has recovered.
+func TestReconcileAfterReadError(t *testing.T) {
+	a := start(t, "a@127.0.0.1", cookie)
+	own, _ := a.meta.View().Cluster()
+	id := message.SessionID{ClientID: "wiped"}
+	setStore := func(err error) {
+		a.queues.mu.Lock()
+		defer a.queues.mu.Unlock()
+		a.queues.records[id], a.queues.readError = &message.SessionRecord{ID: id, Epoch: message.Epoch{Cluster: own + 1, Index: 7}, Expiry: 600}, err
+	}
+	setStore(errors.New("the store is being reopened"))
+	a.queues.add(id, 2)
+	if a.reconcile(); a.queues.len(id) != 2 {
+		t.Fatal("a read error deleted the queue")
+	}
+	setStore(nil)
+	await(t, "the session is registered again", func() error {
+		if _, ok := a.meta.Session(id); !ok {
+			return errors.New("it is not")
+		}
+		return nil
+	})
+}
+
 // A start may call reconcile several times at once: after the announcement and for each replaced
 // view.
 func TestReconcileBesideItself(t *testing.T) {

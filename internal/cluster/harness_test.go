@@ -92,6 +92,7 @@ func (f *fakeSessions) Connections() int                                      { 
 
 // fakeQueues keeps queues in memory and hands them over by HandOverPart and Import.
 type fakeQueues struct {
+	readError  error          // of Session
 	opened     *queue.Manager // the queues that Open returns, which stay empty
 	mu         sync.Mutex
 	entries    map[message.SessionID][]queue.Stored
@@ -178,7 +179,7 @@ func (f *fakeQueues) Each(fn func(queue.Info) bool) {
 func (f *fakeQueues) Session(id message.SessionID) (*message.SessionRecord, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.records[id], nil
+	return f.records[id], f.readError
 }
 
 func (f *fakeQueues) HandOverPart(_ context.Context, id message.SessionID, from uint64, limit int, theirs func() bool) (queue.Part, error) {

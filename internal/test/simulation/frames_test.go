@@ -171,3 +171,28 @@ func TestReturningNodeKeepsTheQueueOfAResumedSession(t *testing.T) {
 		expect(c, sub, sent...)
 	})
 }
+
+// Messages that are spooled for a node arrive although every node gets another id.
+func TestWipeKeepsSpooledMessages(t *testing.T) {
+	bubble(t, simulation.Options{Nodes: 2, Settings: allowAllInNetsplit()}, func(c *simulation.Cluster) {
+		first, second := c.Nodes[0], c.Nodes[1]
+		here, there := leaveSession(c, "here", first), leaveSession(c, "there", second)
+		second.Stop()
+		sent := publishSeries(c, first, 10, time.Second)
+		first.Stop()
+		for _, n := range c.Nodes {
+			if err := n.WipeMetadata(); err != nil {
+				c.T.Fatal(err)
+			}
+			mustStart(c, n)
+		}
+		time.Sleep(time.Minute)
+		if err := second.Join(first); err != nil {
+			c.T.Fatal(err)
+		}
+		for _, cl := range []*simulation.Client{here, there} {
+			mustResume(c, cl, second)
+			expectOnly(c, cl, sent...)
+		}
+	})
+}
