@@ -58,6 +58,7 @@ func samples() map[string]*metapb.Command {
 		"put-ban": {Op: &metapb.Command_PutBan{PutBan: &metapb.PutBan{Ban: &metapb.Ban{
 			Target: &metapb.BanTarget{Kind: 1, Mountpoint: "m", Name: "c"}, Reason: "r", Expires: 1, Created: 2, CreatedBy: "b",
 		}}}},
+		"drop-will":        {Op: &metapb.Command_DropWill{DropWill: &metapb.DropWill{Mountpoint: "m", Client: "c", Token: 7}}},
 		"drop-ban":         {Op: &metapb.Command_DropBan{DropBan: &metapb.DropBan{Target: &metapb.BanTarget{Kind: 3, Name: "192.0.2.0/24"}, ExpiredAt: 1}}},
 		"begin-generation": {Op: &metapb.Command_BeginGeneration{BeginGeneration: &metapb.BeginGeneration{Number: 1, Random: 2, Gone: []uint64{3}}}},
 	}
