@@ -42,7 +42,7 @@ func (r *Keyring) LogOut(ctx context.Context, l Login) error {
 			break // the login has ended, and the next logout deletes the rest
 		}
 	}
-	return nil
+	return nil //nolint:nilerr // the logout itself has succeeded
 }
 
 // IsLoggedOut reports whether a login was ended. If its key has maxLogouts records, older ones may have

@@ -83,10 +83,17 @@ func TestCommandsOverHTTP(t *testing.T) {
 	where, other := "?address=127.0.0.1&port="+port, "?key="+strings.Repeat("k", 32)
 	enter(t, b, "pump", packet.Connect{CleanStart: true})
 	for _, line := range [][2]string{
-		{"listener/start" + where, ""}, {"listener/stop" + where, ""}, {"listener/restart" + where, ""}, {"listener/delete" + where, ""},
-		{"api-key/add" + other, ""}, {"api-key/add" + other, ""}, {"api-key/delete" + other, ""},
-		{"config/reset?key=max_inflight_messages", ""}, {"config/show?app=vmq_server&--key=max_inflight_messages", "max_inflight_messages"},
-		{"ban/add?address=192.0.2.7", ""}, {"ban/delete?address=192.0.2.7", ""},
+		{"listener/start" + where, ""},
+		{"listener/stop" + where, ""},
+		{"listener/restart" + where, ""},
+		{"listener/delete" + where, ""},
+		{"api-key/add" + other, ""},
+		{"api-key/add" + other, ""},
+		{"api-key/delete" + other, ""},
+		{"config/reset?key=max_inflight_messages", ""},
+		{"config/show?app=vmq_server&--key=max_inflight_messages", "max_inflight_messages"},
+		{"ban/add?address=192.0.2.7", ""},
+		{"ban/delete?address=192.0.2.7", ""},
 		{"session/show?--client_id=pump&--is_online=&--node", `"is_online":true`},
 		{"session/show?--client_id=&--peer_host=", `{"client_id":"pump","peer_host":"127.0.0.1"}`},
 		{"session/show?--client_id&--mountpoint==", `"pump"`},

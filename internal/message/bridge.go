@@ -7,4 +7,4 @@ import "strings"
 const BridgePrefix = "$bridge/"
 
 // IsBridge reports whether the session belongs to a bridge of this cluster.
-func (id SessionID) IsBridge() bool { return strings.HasPrefix(id.ClientID, BridgePrefix) }
+func (s SessionID) IsBridge() bool { return strings.HasPrefix(s.ClientID, BridgePrefix) }

@@ -77,7 +77,7 @@ type User struct {
 // (MQTT 5.0 §3.1.2.11.2).
 const NeverExpires = 0xFFFFFFFF
 
-// MaxOwnExpiry, 136 years, is stored for a client that asks for NeverExpires. So a stored
+// MaxOwnExpiry is 136 years. It is stored for a client that asks for NeverExpires. So a stored
 // NeverExpires marks a session to which a later persistent_client_expiration applies.
 const MaxOwnExpiry = NeverExpires - 1
 

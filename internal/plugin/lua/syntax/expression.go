@@ -71,7 +71,7 @@ func (p *parser) unary() ast.Expr {
 }
 
 func (p *parser) binary(op token, a, b ast.Expr) ast.Expr {
-	switch op.kind {
+	switch op.kind { //nolint:exhaustive // only operators are passed
 	case "and", "or":
 		return at(op.line, &ast.LogicalOpExpr{Operator: string(op.kind), Lhs: a, Rhs: b})
 	case "..":

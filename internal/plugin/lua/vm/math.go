@@ -14,7 +14,7 @@ func (s *State) openMath() {
 		"random": s.randomNumber, "randomseed": s.randomSeed,
 		"floor": roundWith(math.Floor), "ceil": roundWith(math.Ceil), "abs": absolute, "fmod": remainder, "modf": splitFraction,
 		"log": logarithm, "atan": arcTangent, "atan2": arcTangent, "frexp": splitExponent, "tointeger": toInteger, "type": numberType,
-		"max":   selectWith(func(L *lua.LState, best, v lua.LValue) bool { return isLess(L, best, v) }),
+		"max":   selectWith(isLess),
 		"min":   selectWith(func(L *lua.LState, best, v lua.LValue) bool { return isLess(L, v, best) }),
 		"pow":   func(L *lua.LState) int { return pushFloat(L, math.Pow(checkFloat(L, 1), checkFloat(L, 2))) },
 		"ldexp": func(L *lua.LState) int { return pushFloat(L, math.Ldexp(checkFloat(L, 1), value.CheckInt(L, 2))) },
