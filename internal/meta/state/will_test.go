@@ -27,7 +27,7 @@ func TestWillsOfANodeThatIsDown(t *testing.T) {
 	apply(m.from(1, withWill("alive", 1)))
 	apply(m.from(2, withWill("lost", 2)))
 	apply(m.from(2, withWill("back", 3)))
-	down, _ := s.Member(2)
+	down, _ := s.Origin(2)
 	apply(m.from(1, NewCommand(&metapb.NodeDown{Node: 2, Incarnation: down.Incarnation})))
 	apply(m.from(1, registerCmd("back", true, false)))
 	apply(m.from(1, NewCommand(&metapb.DropWill{Client: "alive", Token: 9}))) // of an earlier connection
