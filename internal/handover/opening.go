@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cadence"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/meta/state"
 	"github.com/mqadmin/mqadmin/internal/queue"
@@ -152,6 +153,9 @@ func (r *Receiver) ExpectAll(v *state.View) {
 	})
 }
 
+// reopenPause is the pause after the queue of an expected session could not be opened.
+const reopenPause = 2 * time.Second
+
 // openExpected opens the queue of an expected session of this node, unless a running registration
 // will do so.
 func (r *Receiver) openExpected(id message.SessionID) {
@@ -169,7 +173,12 @@ func (r *Receiver) openExpected(id message.SessionID) {
 		return
 	}
 	if err := r.openOffline(s); err != nil {
-		r.cfg.Logger.Error("the queue of a session that has moved here could not be opened", "client", id.String(), "error", err)
+		r.cfg.Logger.Error("the queue of a session that has moved here could not be opened; trying again", "client", id.String(), "error", err)
+		r.cfg.Go(func() { // messages wait for the queue, and their frames are not answered
+			if cadence.Pause(r.ctx, reopenPause) {
+				r.cfg.Schedule(func() { r.openExpected(id) })
+			}
+		})
 		return
 	}
 	r.Start(id, s.Epoch)

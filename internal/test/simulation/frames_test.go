@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -194,5 +195,25 @@ func TestWipeKeepsSpooledMessages(t *testing.T) {
 			mustResume(c, cl, second)
 			expectOnly(c, cl, sent...)
 		}
+	})
+}
+
+// A session moves to a node that cannot store its queue. Messages wait until the store works again.
+func TestQueueIsOpenedWhenTheStoreRecovers(t *testing.T) {
+	bubble(t, simulation.Options{Nodes: 3}, func(c *simulation.Cluster) {
+		broken := c.Nodes[2]
+		sub := leaveSession(c, "sub", c.Nodes[1])
+		broken.FailStore(0, 100)
+		if _, err := sub.Connect(broken); err == nil {
+			c.T.Fatal("a node that cannot store the session accepted its client")
+		}
+		sent := publishSeries(c, c.Nodes[0], 3, time.Second)
+		broken.FailStore(0, 0)
+		c.Await("the queue is open and has the messages", func() error {
+			if info, _ := broken.Parts().Queues.Info(message.SessionID{ClientID: sub.ID}); info.Pending != len(sent) {
+				return fmt.Errorf("%d of %d", info.Pending, len(sent))
+			}
+			return nil
+		})
 	})
 }
