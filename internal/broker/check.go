@@ -20,8 +20,20 @@ func (e configError) Unwrap() []error { return []error{e.error, config.ErrConfig
 
 // CheckConfig refuses every configuration with which New or Run would fail for any user, whatever
 // else runs on the machine; CheckMachine has the rest. It opens no socket and writes nothing.
-func CheckConfig(cfg *config.Config) error {
-	errs := []error{checkClusterPorts(cfg), syslogDial(cfg, &logging.Syslog{}), checkPluginSettings(cfg), checkPaths(cfg)}
+func CheckConfig(cfg *config.Config) error { return checkSettings(cfg, checkPaths(cfg)) }
+
+// CheckStart is CheckConfig for a start. An unusable path is an ordinary failure there, not a fault of the
+// configuration: the file system may change, so a service manager should try again.
+func CheckStart(cfg *config.Config) error {
+	if err := checkSettings(cfg, nil); err != nil {
+		return err
+	}
+	return checkPaths(cfg)
+}
+
+// checkSettings returns the faults of the settings, together with pathErr.
+func checkSettings(cfg *config.Config, pathErr error) error {
+	errs := []error{checkClusterPorts(cfg), syslogDial(cfg, &logging.Syslog{}), checkPluginSettings(cfg), pathErr}
 	if set := cfg.String("cluster.announced_address"); set != "" {
 		errs = append(errs, checkAnnounced(set))
 	}

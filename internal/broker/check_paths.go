@@ -48,6 +48,14 @@ func listOutputs(cfg *config.Config) []output {
 	return out
 }
 
+// flagHint names the flag that sets the output, if there is one.
+func (o output) flagHint() string {
+	if o.key == "data_dir" {
+		return " there or with --data-dir"
+	}
+	return ""
+}
+
 // findExisting returns the path of the output or, if that does not exist yet, of its nearest parent that does.
 func (o output) findExisting() (path string, isDir bool) {
 	for path = o.path; ; path = filepath.Dir(path) {
@@ -75,7 +83,7 @@ func checkPaths(cfg *config.Config) error {
 		path, isDir := o.findExisting()
 		switch wantsDir := o.isDir || path != o.path; {
 		case wantsDir && !isDir:
-			errs = append(errs, fmt.Errorf("%s = %s cannot be used: %s is not a directory", o.key, cfg.String(o.key), path))
+			errs = append(errs, fmt.Errorf("%s = %s cannot be used: %s is not a directory; name another path%s", o.key, cfg.String(o.key), path, o.flagHint()))
 		case !wantsDir && isDir:
 			errs = append(errs, fmt.Errorf("%s = %s cannot be used: it is a directory; name a file", o.key, path))
 		}

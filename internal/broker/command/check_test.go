@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -54,7 +55,11 @@ func TestChkconfigRefusesWhatTheStartRefuses(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // should it serve
 			code := Main(ctx, []string{"broker", command, "--config", file, "--data-dir", data, "--run-dir", data, "--log-dir", data}, Stdio{Out: &out, Err: &errs})
 			cancel()
-			if code != exitConfig || out.Len() > 0 {
+			wantCode := exitConfig
+			if isPath := slices.Contains([]string{"is too long", "admin.socket.group", "is not a directory", "is a directory"}, want); isPath && command == "console" {
+				wantCode = 1 // the released exit code, after which a service manager tries again
+			}
+			if code != wantCode || out.Len() > 0 {
 				t.Errorf("%s: %s: exit code %d, %s", text, command, code, out.String())
 			}
 			said[command] = errs.String()

@@ -28,7 +28,7 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := broker.CheckConfig(cfg); err != nil {
+	if err := broker.CheckStart(cfg); err != nil {
 		return err
 	}
 	options, err := broker.LogOptions(cfg)
