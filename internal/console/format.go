@@ -147,7 +147,7 @@ func moment(t time.Time) string {
 func name(s string) string { return escapeHidden(audit.Shorten(s, shownName), "") }
 
 // shownName is how many bytes of a name a page shows. Names may have 64 KiB, and a page has hundreds.
-const shownName = 512
+const shownName = 1024
 
 // layoutControls are the control characters that a payload may have as text.
 const layoutControls = "\n\r\t"

@@ -157,19 +157,19 @@ func (s *Console) setCookie(w http.ResponseWriter, r *http.Request, value string
 	})
 }
 
-// logout ends the login, also for copies of its cookie. If that fails the cookie stays, so that the user
-// can try again.
+// logout ends the login, also for copies of its cookie. The browser loses its cookie even if the cluster cannot record
+// that, as the user may be leaving a shared computer.
 func (s *Console) logout(r *request) error {
+	s.setCookie(r.w, r.Request, "", -1)
 	if login, ok := s.loginOf(r.Request); ok {
 		ctx, cancel := context.WithTimeout(r.Context(), memberTimeout)
 		defer cancel()
 		if err := s.Keys.LogOut(ctx, login); err != nil {
-			s.fail(r, http.StatusServiceUnavailable, "You are still logged in, because the cluster could not record the logout: "+err.Error()+
-				". Try again, or delete this site's cookies in your browser.")
+			s.writeLogin(r.w, r.Request, http.StatusServiceUnavailable, loginPage{Path, "This browser is logged out, but the cluster could not record the logout: " +
+				err.Error() + ". A copy of the cookie stays valid until it expires or its key is deleted.", ""})
 			return nil //nolint:nilerr // the page shows it
 		}
 	}
-	s.setCookie(r.w, r.Request, "", -1)
 	http.Redirect(r.w, r.Request, Path+"login", http.StatusSeeOther)
 	return nil
 }
