@@ -233,6 +233,9 @@ func (c *Conn) Write(b []byte) (int, error) {
 		return 0, os.ErrDeadlineExceeded
 	default:
 	}
+	if c.out.from.dead.Load() { // the process must not acknowledge anything that the copy of its disk lacks
+		return len(b), nil
+	}
 	n, torn, err := c.out.write(b, c.closed, &c.wd)
 	switch {
 	case torn:

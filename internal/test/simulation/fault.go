@@ -24,7 +24,9 @@ func (n *Node) crash(how string, power bool) {
 		return
 	}
 	n.c.History.Add(n.Name, "%s", how)
-	n.c.Net.kill(n.host, power)
+	// Nothing leaves the process from here on. Its connections end only after the disk is copied, or it could store its
+	// reaction to that, such as the wills of its clients.
+	n.host.dead.Store(true)
 	n.c.rngMu.Lock()
 	rng := rand.New(rand.NewPCG(n.c.rng.Uint64(), 0))
 	n.c.rngMu.Unlock()
@@ -33,6 +35,7 @@ func (n *Node) crash(how string, power bool) {
 	} else {
 		n.disk = n.disk.AfterKill(rng)
 	}
+	n.c.Net.kill(n.host, power)
 	n.retire(p)
 	p.stop()
 }

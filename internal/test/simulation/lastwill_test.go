@@ -35,8 +35,6 @@ func (s willScene) expectWills(d time.Duration, want int) {
 	}
 }
 
-// The node loses its power instead of being killed. A killed process of the simulation sees its connections end, and may
-// spool their wills before its disk is copied.
 func TestWillIsPublishedOnce(t *testing.T) {
 	three, two := simulation.Options{Nodes: 3}, simulation.Options{Nodes: 2, Settings: allowAllInNetsplit()}
 	for _, tc := range []struct {
@@ -57,7 +55,7 @@ func TestWillIsPublishedOnce(t *testing.T) {
 			s.expectWills(16*time.Second, 1)
 		}},
 		{"its node restarts at once", three, 0, func(s willScene) {
-			s.node.PowerOff()
+			s.node.Kill()
 			mustStart(s.Cluster, s.node)
 			s.expectWills(time.Minute, 1)
 		}},
