@@ -68,7 +68,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	return session.Registration{
 		Present: reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, PreviousIncomplete: opened.PreviousIncomplete, ReportAsNew: opened.ReportAsNew,
 		OtherUser: reg.Present && reg.User == nil, SubscriptionsRemoved: reg.SubscriptionsRemoved,
-		HandoverWait: opened.Wait,
+		HandoverWait: (*session.HandoverWait)(opened.Wait),
 	}, nil
 }
 

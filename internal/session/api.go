@@ -21,7 +21,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/handover"
 	"github.com/mqadmin/mqadmin/internal/hook"
 	"github.com/mqadmin/mqadmin/internal/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
@@ -216,5 +215,8 @@ type Connection struct {
 	HandoverWait *HandoverWait // see Registration
 }
 
-// HandoverWait is the time for which a client that connected has waited for messages on other nodes.
-type HandoverWait = handover.Wait
+// HandoverWait is how long a connecting client waited for other nodes to hand its session over.
+type HandoverWait struct {
+	Duration time.Duration
+	Node     string // name of the node that took longest
+}
