@@ -42,7 +42,7 @@ linters:
             - {pkg: github.com/stretchr/testify, desc: use go-cmp}
             - {pkg: math/rand$, desc: use math/rand/v2}
         state-machine: # the same commands must have the same effect on every member
-          files: ['**/internal/meta/state/*.go', '!$test']
+          files: ['**/internal/cluster/meta/state/*.go', '!$test']
           deny:
             - {pkg: time$, desc: the state machine has no clock; times are in the commands}
             - {pkg: math/rand, desc: the state machine is deterministic}
@@ -53,7 +53,7 @@ linters:
             - {pkg: os$, desc: the state machine reads no file or environment}
             - {pkg: log/slog, desc: the state machine returns errors}
             - {pkg: github.com/hashicorp/raft, desc: package meta replicates the state machine}
-            - {pkg: github.com/mqadmin/mqadmin/internal/meta$, desc: package meta replicates the state machine}
+            - {pkg: github.com/mqadmin/mqadmin/internal/cluster/meta$, desc: package meta replicates the state machine}
     errcheck:
       exclude-functions:
         - (io.Closer).Close

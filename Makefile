@@ -3,7 +3,7 @@ SHELL   := /bin/bash
 GO      ?= go
 PREFIX  ?= /usr/local
 VERSION ?= $(shell scripts/version.sh)
-LDFLAGS := -s -w -X github.com/mqadmin/mqadmin/internal/version.Version=$(VERSION) -X github.com/mqadmin/mqadmin/cmd/mqadmin/early.Version=$(VERSION)
+LDFLAGS := -s -w -X github.com/mqadmin/mqadmin/internal/base/version.Version=$(VERSION) -X github.com/mqadmin/mqadmin/cmd/mqadmin/early.Version=$(VERSION)
 BUILD   := CGO_ENABLED=0 $(GO) build -trimpath -tags grpcnotrace -ldflags '$(LDFLAGS)'
 LINT    := $(GO) tool -modfile=scripts/tools/lint.mod golangci-lint
 
@@ -26,7 +26,7 @@ demo: build ## Start a three-node cluster, prove that nothing is lost, leave it 
 test: ## Run every test, on the code that is shipped: without C
 	CGO_ENABLED=0 $(GO) test ./...
 
-race: ## Run every test under the race detector; RACE=./internal/queue/... for some
+race: ## Run every test under the race detector; RACE=./internal/engine/queue/... for some
 	$(GO) test -race -tags pebblegozstd -vet=off $(or $(RACE),./...)
 
 lint: ## Check style and likely bugs, those of go vet included
@@ -39,7 +39,7 @@ proto: ## Generate Go code, docs/api.md and the OpenAPI document from the .proto
 	scripts/proto.sh
 
 generated: proto ## Fail when committed generated code is not current
-	@git diff --exit-code -- api docs/api.md internal/rest/openapi.json internal/meta/metapb internal/cluster/clusterpb || { echo 'generated code is stale: commit what "make proto" wrote' >&2; exit 1; }
+	@git diff --exit-code -- api docs/api.md internal/admin/rest/openapi.json internal/cluster/meta/metapb internal/cluster/clusterpb || { echo 'generated code is stale: commit what "make proto" wrote' >&2; exit 1; }
 
 released: ## Make the API of now the one that later ones are compared with (for a release)
 	$(GO) tool -modfile=scripts/tools/buf.mod buf build proto --exclude-source-info -o proto/released.binpb
@@ -87,13 +87,13 @@ microbench: ## Run the benchmarks of every package
 chaos: ## Kill the broker 50 times (KILLS), a cluster's nodes 20 times for each fault (RUNS), cut links and upgrade a cluster in network namespaces 3 times (LAB_RUNS), cut the disk 3000 times (SEEDS); write docs/reliability.md
 	$(GO) test -count=1 -v -timeout 90m ./internal/test/chaos -kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),10000) \
 		-lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -write $(VERSION)
-	$(GO) test -count=1 -timeout 30m -run Crash ./internal/session -seeds $(or $(SEEDS),3000)
-	$(GO) test -count=1 -timeout 30m -run Crash ./internal/msgstore -seeds $(or $(SEEDS),3000)
+	$(GO) test -count=1 -timeout 30m -run Crash ./internal/engine/session -seeds $(or $(SEEDS),3000)
+	$(GO) test -count=1 -timeout 30m -run Crash ./internal/storage/msgstore -seeds $(or $(SEEDS),3000)
 
 soak: ## Long queues at full length: a million messages (MESSAGES) offline, and in one burst; attacks on a broker process; the Raft log torn at every page and on full disks; 5,000 clusters (SEEDS) under faults; the largest packets of the protocol; 20,000 messages each way over a bridge whose ends are killed; the packages installed and removed; three containers started at once 50 times
-	$(GO) test -count=1 -v -timeout 60m -run 'Long|Burst' ./internal/queue -messages $(or $(MESSAGES),1000000)
+	$(GO) test -count=1 -v -timeout 60m -run 'Long|Burst' ./internal/engine/queue -messages $(or $(MESSAGES),1000000)
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/hostile -soak
-	$(GO) test -count=1 -timeout 30m ./internal/raftlog -torn-every 1 -rapid.checks 2000
+	$(GO) test -count=1 -timeout 30m ./internal/storage/raftlog -torn-every 1 -rapid.checks 2000
 	$(GO) test -count=1 -v -timeout 180m -run 'RandomWorkload|Linearizable' ./internal/test/simulation -seeds $(or $(SEEDS),5000) -linear-seeds $(or $(SEEDS),1000)
 	$(GO) test -count=1 -v -timeout 60m -run LargestPackets ./internal/test/clustertest -largest 268435455
 	$(GO) test -count=1 -v -timeout 60m -run 'TestBridge$$' ./internal/test/clustertest -bridged 20000

@@ -6,9 +6,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 buf=(go tool "-modfile=$PWD/scripts/tools/buf.mod" buf)
 "${buf[@]}" generate proto --template proto/buf.gen.yaml
-for dir in internal/meta/metapb internal/cluster/clusterpb; do
+for dir in internal/cluster/meta/metapb internal/cluster/clusterpb; do
 	(cd "$dir" && "${buf[@]}" generate)
 done
 "${buf[@]}" lint proto
 "${buf[@]}" breaking proto --against proto/released.binpb
-"${buf[@]}" build proto -o - | go run ./scripts/apidoc -openapi internal/rest/openapi.json >docs/api.md
+"${buf[@]}" build proto -o - | go run ./scripts/apidoc -openapi internal/admin/rest/openapi.json >docs/api.md

@@ -5,11 +5,11 @@ import (
 	"context"
 	"os"
 
-	"github.com/mqadmin/mqadmin/internal/broker/command"
+	"github.com/mqadmin/mqadmin/internal/broker/brokercmd"
 	"github.com/mqadmin/mqadmin/internal/cli"
 )
 
 func main() {
-	stdio := command.Stdio{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Environ: os.Environ(), Commands: cli.Answer}
-	os.Exit(command.Main(context.Background(), os.Args, stdio))
+	stdio := brokercmd.Stdio{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Environ: os.Environ(), Commands: cli.Answer}
+	os.Exit(brokercmd.Main(context.Background(), os.Args, stdio))
 }

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/apikey"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
 
 type keyService struct {

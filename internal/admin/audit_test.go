@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/audit"
+	"github.com/mqadmin/mqadmin/internal/admin/audit"
 )
 
 // TestSecretSettingsAreNotWrittenDown: nor values of settings that do not exist,

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
 // class is a group of callers that share their limits: those with one role, or those on the unix socket.

@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/apierror"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/queue"
-	"github.com/mqadmin/mqadmin/internal/search"
-	"github.com/mqadmin/mqadmin/internal/session"
+	"github.com/mqadmin/mqadmin/internal/admin/search"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 const (

@@ -9,13 +9,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/apierror"
-	"github.com/mqadmin/mqadmin/internal/apikey"
-	"github.com/mqadmin/mqadmin/internal/meta"
-	"github.com/mqadmin/mqadmin/internal/peer"
-	"github.com/mqadmin/mqadmin/internal/queue"
-	"github.com/mqadmin/mqadmin/internal/session"
-	"github.com/mqadmin/mqadmin/internal/trace"
+	"github.com/mqadmin/mqadmin/internal/admin/trace"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 )
 
 // reasons gives errors of packages that know no reasons theirs. The first that matches holds.

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/peer"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/apierror"
-	"github.com/mqadmin/mqadmin/internal/apikey"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
 
 // Identity identifies a caller.

@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // limited is a listener with at most so many connections; further ones wait in

@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 func TestEveryFieldOfAQueuedMessageCanBeFilled(t *testing.T) {

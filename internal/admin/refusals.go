@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/mqadmin/mqadmin/internal/audit"
+	"github.com/mqadmin/mqadmin/internal/admin/audit"
 )
 
 // Limits of the audit log's entries for refused callers in a minute. These callers need no key. As

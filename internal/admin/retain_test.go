@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/search"
+	"github.com/mqadmin/mqadmin/internal/admin/search"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 func TestEveryFieldOfARetainedMessageCanBeFilled(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/search"
+	"github.com/mqadmin/mqadmin/internal/admin/search"
 )
 
 // Routes are those of the cluster; *search.Finder finds them.

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // Config has the settings and collaborators of a Server.

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/trace"
+	"github.com/mqadmin/mqadmin/internal/admin/trace"
 )
 
 // traceRetry is how often members are looked for that do not trace yet.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/trace"
+	"github.com/mqadmin/mqadmin/internal/admin/trace"
 )
 
 // fakeTraces is a member where the client has so many connections.

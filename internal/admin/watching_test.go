@@ -13,10 +13,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/ban"
-	"github.com/mqadmin/mqadmin/internal/event"
-	"github.com/mqadmin/mqadmin/internal/loss"
-	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/cluster/ban"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/event"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
 func lossOf(client string, r loss.Reason, n int) loss.Loss {

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
-	"github.com/mqadmin/mqadmin/internal/apikey"
-	"github.com/mqadmin/mqadmin/internal/audit"
-	"github.com/mqadmin/mqadmin/internal/meta/state"
+	"github.com/mqadmin/mqadmin/internal/admin/audit"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
 // openAccess opens the API keys and the audit log.

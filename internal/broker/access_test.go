@@ -20,8 +20,8 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
-	"github.com/mqadmin/mqadmin/internal/apikey"
-	"github.com/mqadmin/mqadmin/internal/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 

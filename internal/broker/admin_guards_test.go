@@ -24,10 +24,10 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
-	"github.com/mqadmin/mqadmin/internal/apikey"
-	"github.com/mqadmin/mqadmin/internal/audit"
-	"github.com/mqadmin/mqadmin/internal/logging"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/admin/audit"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 

@@ -6,13 +6,13 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
-	"github.com/mqadmin/mqadmin/internal/listener"
-	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
-	"github.com/mqadmin/mqadmin/internal/search"
 )
 
 const adminRole = pb.Role_ROLE_ADMIN

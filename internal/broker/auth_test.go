@@ -12,8 +12,8 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/xdg-go/scram"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
 // scramAnswer answers the broker's challenges for paho.
@@ -21,7 +21,7 @@ type scramAnswer struct{ talk *scram.ClientConversation }
 
 func (s scramAnswer) Authenticate(a *paho.Auth) *paho.Auth {
 	data, _ := s.talk.Step(string(a.Properties.AuthData))
-	return &paho.Auth{ReasonCode: 0x18, Properties: &paho.AuthProperties{AuthMethod: auth.SCRAMMethod, AuthData: []byte(data)}}
+	return &paho.Auth{ReasonCode: 0x18, Properties: &paho.AuthProperties{AuthMethod: authfile.SCRAMMethod, AuthData: []byte(data)}}
 }
 
 func (scramAnswer) Authenticated() {}
@@ -30,8 +30,8 @@ func (scramAnswer) Authenticated() {}
 // clients that request it get response_information.
 func TestAuthenticationMethods(t *testing.T) {
 	users := filepath.Join(t.TempDir(), "users")
-	file := auth.NewPasswordFile(users)
-	if err := file.Set("alice", []byte("sesame"), auth.HashOptions{SCRAM: true, Iterations: 4096}); err != nil {
+	file := authfile.NewPasswordFile(users)
+	if err := file.Set("alice", []byte("sesame"), authfile.HashOptions{SCRAM: true, Iterations: 4096}); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(users, file.Bytes(), 0o600); err != nil {
@@ -82,7 +82,7 @@ func TestAuthenticationMethods(t *testing.T) {
 			ack, err := cl.Connect(t.Context(), &paho.Connect{
 				ClientID: "c", CleanStart: true, KeepAlive: 60,
 				Properties: &paho.ConnectProperties{
-					AuthMethod: auth.SCRAMMethod, AuthData: []byte(first), RequestProblemInfo: true, RequestResponseInfo: true,
+					AuthMethod: authfile.SCRAMMethod, AuthData: []byte(first), RequestProblemInfo: true, RequestResponseInfo: true,
 				},
 			})
 			if ack == nil || ack.ReasonCode != c.want || ack.Properties.ResponseInfo != c.information {

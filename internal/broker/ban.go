@@ -4,10 +4,10 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/mqadmin/mqadmin/internal/ban"
-	"github.com/mqadmin/mqadmin/internal/latch"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/meta/state"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/ban"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // banned has the bans of the cluster for the sessions. It follows them as a meta.Observer.

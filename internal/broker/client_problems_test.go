@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
-	"github.com/mqadmin/mqadmin/internal/logging"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
 // TestLinesOfAClientThatCannotConnect lets one client fail in the usual ways. One search
@@ -20,8 +20,8 @@ func TestLinesOfAClientThatCannotConnect(t *testing.T) {
 	const id, page = "thermo-17", "../../docs/client-problems.md"
 	dir := t.TempDir()
 	console := filepath.Join(dir, "console.log")
-	users := auth.NewPasswordFile(filepath.Join(dir, "users"))
-	if err := users.Set("ann", []byte("secret"), auth.HashOptions{}); err != nil {
+	users := authfile.NewPasswordFile(filepath.Join(dir, "users"))
+	if err := users.Set("ann", []byte("secret"), authfile.HashOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	writeFile(t, filepath.Join(dir, "users"), string(users.Bytes()))

@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
-	"github.com/mqadmin/mqadmin/internal/apikey"
-	"github.com/mqadmin/mqadmin/internal/audit"
-	"github.com/mqadmin/mqadmin/internal/listener"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/admin/audit"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // browse returns a page of the console, behind its redirects.

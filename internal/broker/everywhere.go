@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 
-	"github.com/mqadmin/mqadmin/internal/latch"
-	"github.com/mqadmin/mqadmin/internal/meta/state"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
 // everywhere brings this member the settings that were set on every member

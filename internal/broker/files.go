@@ -4,7 +4,7 @@ import (
 	"log/slog"
 
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // openFiles is how the files that the process may have open are shared out, so

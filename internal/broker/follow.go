@@ -4,10 +4,10 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
+	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/router"
-	"github.com/mqadmin/mqadmin/internal/textfile"
-	"github.com/mqadmin/mqadmin/internal/topic"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // followSettings passes changed settings to the running parts of the broker. Parts that read b.live

@@ -11,12 +11,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
-	"github.com/mqadmin/mqadmin/internal/apikey"
+	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/console"
-	"github.com/mqadmin/mqadmin/internal/listener"
-	"github.com/mqadmin/mqadmin/internal/web"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
 // pages returns the handler for an http or https listener.

@@ -15,12 +15,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mqadmin/mqadmin/internal/apikey"
-	"github.com/mqadmin/mqadmin/internal/audit"
-	"github.com/mqadmin/mqadmin/internal/auth"
-	"github.com/mqadmin/mqadmin/internal/listener"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/admin/audit"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
 // allModules are settings of a listener that serves everything.
@@ -185,9 +185,9 @@ func TestAPIsWantKeysOffLoopback(t *testing.T) {
 // TestPublishOverHTTP publishes in all three forms, and sends invalid requests.
 func TestPublishOverHTTP(t *testing.T) {
 	dir := t.TempDir()
-	users := auth.NewPasswordFile(filepath.Join(dir, "passwd"))
+	users := authfile.NewPasswordFile(filepath.Join(dir, "passwd"))
 	for name, password := range map[string]string{"u": "p", "fixed": "secret"} {
-		if err := users.Set(name, []byte(password), auth.HashOptions{}); err != nil {
+		if err := users.Set(name, []byte(password), authfile.HashOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}

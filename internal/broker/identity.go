@@ -13,9 +13,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/mqadmin/mqadmin/internal/file"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
 // metaDir is the subdirectory with the node id and the Raft state, so that they can only be deleted
@@ -39,10 +39,10 @@ const seekingFile = "seeking"
 // new node with seeds has no cluster yet.
 func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 	id := &identity{fs: disk, dir: filepath.Join(data, metaDir)}
-	if err := file.MkdirAll(disk, id.dir, 0o750); err != nil {
+	if err := atomicfile.MkdirAll(disk, id.dir, 0o750); err != nil {
 		return nil, fmt.Errorf("making the metadata directory: %w", err)
 	}
-	text, err := file.Read(disk, filepath.Join(id.dir, "node.id"))
+	text, err := atomicfile.Read(disk, filepath.Join(id.dir, "node.id"))
 	if err == nil && !meta.HasState(disk, id.dir) {
 		err = fs.ErrNotExist
 	}
@@ -74,7 +74,7 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 		}
 	}
 	last := 0
-	if text, err := file.Read(disk, filepath.Join(id.dir, "incarnation")); err == nil {
+	if text, err := atomicfile.Read(disk, filepath.Join(id.dir, "incarnation")); err == nil {
 		if last, err = strconv.Atoi(strings.TrimSpace(string(text))); err != nil {
 			return nil, fmt.Errorf("%s: want a number: %w", filepath.Join(id.dir, "incarnation"), err)
 		}
@@ -88,7 +88,7 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 func (id *identity) found() error {
 	err := id.fs.Remove(filepath.Join(id.dir, seekingFile))
 	if err == nil {
-		err = file.SyncDir(id.fs, id.dir)
+		err = atomicfile.SyncDir(id.fs, id.dir)
 	}
 	if err != nil {
 		return fmt.Errorf("noting that the cluster is found: %w", err)
@@ -109,7 +109,7 @@ func (id *identity) writeIncarnation(n uint32) error {
 // write replaces a file of the metadata directory so that a crash leaves the
 // old or the new content.
 func (id *identity) write(name, text string) error {
-	if err := file.Replace(id.fs, filepath.Join(id.dir, name), []byte(text+"\n")); err != nil {
+	if err := atomicfile.Replace(id.fs, filepath.Join(id.dir, name), []byte(text+"\n")); err != nil {
 		return fmt.Errorf("writing %s: %w", name, err)
 	}
 	return nil

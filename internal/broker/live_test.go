@@ -17,11 +17,11 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
-	"github.com/mqadmin/mqadmin/internal/apierror"
-	"github.com/mqadmin/mqadmin/internal/auth"
-	"github.com/mqadmin/mqadmin/internal/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )
@@ -45,7 +45,7 @@ func exported[S any](value, field string, settings func(*Broker) S) probe {
 }
 
 // checkLimits reads the bounds of password checks.
-func checkLimits(b *Broker) any { return hooksOf[*auth.Passwd](b).Limits() }
+func checkLimits(b *Broker) any { return hooksOf[*authfile.Passwd](b).Limits() }
 
 func webhookSettings(b *Broker) webhooks.Config { return hooksOf[*webhooks.Plugin](b).Config() }
 
@@ -170,12 +170,12 @@ func probes(dir string) map[string]probe {
 		"cluster_spool_full":                  {"drop", func(b *Broker) any { return b.spool.Drops() }},
 		"remote_enqueue_timeout":              {"7s", func(b *Broker) any { return b.enqueueTimeout() }},
 		"cluster_ready_rpc_timeout":           {"1s", func(b *Broker) any { return b.adminConfig(nil).PeerTimeout() }},
-		"vmq_passwd.password_file":            {filepath.Join(dir, "other"), func(b *Broker) any { return hooksOf[*auth.Passwd](b).File() }},
-		"vmq_acl.acl_file":                    {filepath.Join(dir, "other"), func(b *Broker) any { return hooksOf[*auth.ACL](b).File() }},
-		"vmq_passwd.password_reload_interval": {"77s", func(b *Broker) any { return hooksOf[*auth.Passwd](b).Interval() }},
+		"vmq_passwd.password_file":            {filepath.Join(dir, "other"), func(b *Broker) any { return hooksOf[*authfile.Passwd](b).File() }},
+		"vmq_acl.acl_file":                    {filepath.Join(dir, "other"), func(b *Broker) any { return hooksOf[*authfile.ACL](b).File() }},
+		"vmq_passwd.password_reload_interval": {"77s", func(b *Broker) any { return hooksOf[*authfile.Passwd](b).Interval() }},
 		"vmq_passwd.max_checks_per_address":   {"7", checkLimits},
 		"vmq_passwd.max_checks_per_user":      {"7", checkLimits},
-		"vmq_acl.acl_reload_interval":         {"77s", func(b *Broker) any { return hooksOf[*auth.ACL](b).Interval() }},
+		"vmq_acl.acl_reload_interval":         {"77s", func(b *Broker) any { return hooksOf[*authfile.ACL](b).Interval() }},
 		"log.syslog.level": {"error", func(b *Broker) any {
 			for _, h := range b.log.Handlers() {
 				if h.Name == "syslog" {

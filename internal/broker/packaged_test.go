@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/logging"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // Files in the styles of VerneMQ's packages, container images and charts start the broker

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
 )

@@ -6,9 +6,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
 // fileAuth is a plugin of package auth: it decides by one file.
@@ -58,11 +58,11 @@ func (p *filePlugin) Configure(before, after *config.Config) {
 }
 
 // fileKind describes a plugin that decides by the file that the setting file names.
-func fileKind(name, file, interval string, hooks any, open func(auth.FileOptions) fileAuth, limit func(fileAuth, *config.Config)) pluginKind {
+func fileKind(name, file, interval string, hooks any, open func(authfile.FileOptions) fileAuth, limit func(fileAuth, *config.Config)) pluginKind {
 	return pluginKind{
 		name: name, hooks: hooks,
 		open: func(b *Broker, c *config.Config) (plugin, error) {
-			p := &filePlugin{file: file, interval: interval, limit: limit, fileAuth: open(auth.FileOptions{
+			p := &filePlugin{file: file, interval: interval, limit: limit, fileAuth: open(authfile.FileOptions{
 				Path: c.String(file), ReadFile: os.ReadFile, Interval: c.Duration(interval),
 				Logger: b.log.With("part", "auth"), Metrics: b.metrics,
 			})}
@@ -73,7 +73,7 @@ func fileKind(name, file, interval string, hooks any, open func(auth.FileOptions
 		},
 		check: func(c *config.Config) error {
 			path := c.String(file)
-			if err := open(auth.FileOptions{Path: path, ReadFile: os.ReadFile, Metrics: metrics.New()}).Check(path); err != nil {
+			if err := open(authfile.FileOptions{Path: path, ReadFile: os.ReadFile, Metrics: metrics.New()}).Check(path); err != nil {
 				return fmt.Errorf("%s: file cannot be used: it grants nothing: %w", file, err)
 			}
 			return nil
@@ -82,16 +82,16 @@ func fileKind(name, file, interval string, hooks any, open func(auth.FileOptions
 }
 
 func passwdKind() pluginKind {
-	return fileKind(auth.PasswdName, "vmq_passwd.password_file", "vmq_passwd.password_reload_interval", (*auth.Passwd)(nil),
-		func(o auth.FileOptions) fileAuth { return auth.NewPasswd(o) }, limitChecks)
+	return fileKind(authfile.PasswdName, "vmq_passwd.password_file", "vmq_passwd.password_reload_interval", (*authfile.Passwd)(nil),
+		func(o authfile.FileOptions) fileAuth { return authfile.NewPasswd(o) }, limitChecks)
 }
 
 func aclKind() pluginKind {
-	return fileKind(auth.ACLName, "vmq_acl.acl_file", "vmq_acl.acl_reload_interval", (*auth.ACL)(nil),
-		func(o auth.FileOptions) fileAuth { return auth.NewACL(o) }, nil)
+	return fileKind(authfile.ACLName, "vmq_acl.acl_file", "vmq_acl.acl_reload_interval", (*authfile.ACL)(nil),
+		func(o authfile.FileOptions) fileAuth { return authfile.NewACL(o) }, nil)
 }
 
 // limitChecks bounds the password checks that may be under way.
 func limitChecks(p fileAuth, c *config.Config) {
-	p.(*auth.Passwd).Limit(auth.Limits{PerAddress: c.Int("vmq_passwd.max_checks_per_address"), PerUser: c.Int("vmq_passwd.max_checks_per_user")})
+	p.(*authfile.Passwd).Limit(authfile.Limits{PerAddress: c.Int("vmq_passwd.max_checks_per_address"), PerUser: c.Int("vmq_passwd.max_checks_per_user")})
 }

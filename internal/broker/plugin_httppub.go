@@ -7,14 +7,14 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/listener"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/session"
-	"github.com/mqadmin/mqadmin/internal/topic"
-	"github.com/mqadmin/mqadmin/internal/web"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 const httpPubName = "vmq_http_pub"

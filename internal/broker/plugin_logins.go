@@ -11,10 +11,10 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
-	"github.com/mqadmin/mqadmin/internal/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
 	"github.com/mqadmin/mqadmin/internal/plugin/rights"
 )
@@ -106,7 +106,7 @@ func loginSettings(c *config.Config) (logins.Settings, error) {
 	s := logins.Settings{
 		MaxAge: c.Duration("vmq_diversity.max_rights_age"), MaxACL: int(c.Bytes("vmq_diversity.max_acl_size")),
 		// Not for each user: all devices may have one, each with a password of its own.
-		Limits: auth.Limits{PerAddress: c.Int("vmq_passwd.max_checks_per_address")},
+		Limits: authfile.Limits{PerAddress: c.Int("vmq_passwd.max_checks_per_address")},
 	}
 	if s.MaxAge == config.Never {
 		s.MaxAge = 0
@@ -129,21 +129,21 @@ func loginSettings(c *config.Config) (logins.Settings, error) {
 }
 
 // databaseSettings reads vmq_diversity.KIND.*.
-func databaseSettings(c *config.Config, kind string) (database.Settings, error) {
+func databaseSettings(c *config.Config, kind string) (dbpool.Settings, error) {
 	if kind == "memcached" { // only scripts use it
-		return database.Settings{
+		return dbpool.Settings{
 			Host: c.String("vmq_diversity.memcache.host"), Port: c.Int("vmq_diversity.memcache.port"), Timeout: c.Duration("vmq_diversity.database_timeout"),
 		}, nil
 	}
 	prefix := "vmq_diversity." + kind + "."
-	s := database.Settings{
+	s := dbpool.Settings{
 		Host: c.String(prefix + "host"), Port: c.Int(prefix + "port"), Password: c.String(prefix + "password"),
 		PoolSize: c.Int(prefix + "pool_size"), Timeout: c.Duration("vmq_diversity.database_timeout"), Database: c.String(prefix + "database"),
 	}
 	switch kind {
 	case "mongodb":
 		s.User = c.String(prefix + "login")
-		s.Mongo = database.MongoSettings{
+		s.Mongo = dbpool.MongoSettings{
 			SRV: c.String(prefix + "srv"), AuthSource: c.String(prefix + "auth_source"),
 			ReadPreference: c.String(prefix + "read_preference"), Unsafe: c.String(prefix+"w_mode") == "unsafe",
 			PlainSRV: c.IsSet(prefix+"ssl") && !c.Flag(prefix+"ssl"), // a default must not turn encryption off

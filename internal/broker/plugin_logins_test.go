@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/logging"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
@@ -75,7 +75,7 @@ func loginProbes(dir string) map[string]probe {
 // are refused with the reason in the log, and come in again when it is back.
 func TestLoginsThroughARestart(t *testing.T) {
 	server := databasetest.Postgres(t)
-	db, err := database.OpenPostgres(server.Settings)
+	db, err := dbpool.OpenPostgres(server.Settings)
 	if err != nil {
 		t.Fatal(err)
 	}

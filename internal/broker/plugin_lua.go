@@ -11,13 +11,13 @@ import (
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua"
 	"github.com/mqadmin/mqadmin/internal/plugin/luadb"
-	"github.com/mqadmin/mqadmin/internal/queue"
 )
 
 // scriptPlugin is vmq_diversity: Lua scripts, and behind them the logins.
@@ -59,7 +59,7 @@ func scriptsKind() pluginKind {
 func scriptDatabases(b *Broker) *luadb.Databases {
 	return luadb.New(luadb.Options{
 		Logger:   b.log.With("part", "plugin"),
-		Settings: func(kind string) (database.Settings, error) { return databaseSettings(b.live.Config(), kind) },
+		Settings: func(kind string) (dbpool.Settings, error) { return databaseSettings(b.live.Config(), kind) },
 		TLS: func(kind string) clienttls.Options {
 			if kind == "mysql" || kind == "redis" || kind == "memcached" { // they have no settings for TLS
 				return clienttls.Options{SystemCAs: true}

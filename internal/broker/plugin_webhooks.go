@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )

@@ -20,15 +20,15 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/base/version"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/spool"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/listener"
-	"github.com/mqadmin/mqadmin/internal/logging"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/meta"
-	"github.com/mqadmin/mqadmin/internal/peer"
-	"github.com/mqadmin/mqadmin/internal/session"
-	"github.com/mqadmin/mqadmin/internal/spool"
-	"github.com/mqadmin/mqadmin/internal/version"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // openClusterPort binds the cluster port and makes the peer side of it. Off

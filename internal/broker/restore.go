@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/file"
-	"github.com/mqadmin/mqadmin/internal/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
 // This file handles data directories that were copied: onto a second machine, or back from a backup.
@@ -48,7 +48,7 @@ func (b *Broker) onMetadataFailed(err error) {
 // recordRestore records that the messages are lost which were queued on this node after its data was copied.
 func (b *Broker) recordRestore(ctx context.Context) {
 	path := filepath.Join(b.id.dir, restoredFile)
-	if !file.Exists(b.id.fs, path) {
+	if !atomicfile.Exists(b.id.fs, path) {
 		return
 	}
 	select {

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/watch"
+	"github.com/mqadmin/mqadmin/internal/base/watch"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // shutdownReason is the reason code for MQTT 5 clients that are disconnected at a stop.

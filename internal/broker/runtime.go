@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // wordSize is the size of a word in Erlang's metrics.

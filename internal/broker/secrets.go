@@ -7,10 +7,10 @@ import (
 	"os"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/listener"
-	"github.com/mqadmin/mqadmin/internal/metrics"
-	"github.com/mqadmin/mqadmin/internal/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // otherSecrets are the certificates that belong to no listener for clients:

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/listener"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
 // seekPatience is the time that a start waits silently for the node to find its cluster. It is

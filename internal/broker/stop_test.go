@@ -11,9 +11,9 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cli"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/logging"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // testBroker makes a broker in dir that listens on free ports of loopback, with

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/windows/svc/eventlog"
 
-	"github.com/mqadmin/mqadmin/internal/daemon"
+	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 )
 
 // dialLocalSyslog writes to the event log, the equivalent of syslog on Windows.

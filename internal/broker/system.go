@@ -7,17 +7,17 @@ import (
 	"net"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/daemon"
-	"github.com/mqadmin/mqadmin/internal/loss"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/meta"
-	"github.com/mqadmin/mqadmin/internal/metrics"
-	"github.com/mqadmin/mqadmin/internal/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
-	"github.com/mqadmin/mqadmin/internal/queue"
-	"github.com/mqadmin/mqadmin/internal/session"
 )
 
 // System is the environment of a Broker: disk, sockets, and resources of the whole process. Tests

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/trace"
+	"github.com/mqadmin/mqadmin/internal/admin/trace"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // tracing collects the lines of a trace.

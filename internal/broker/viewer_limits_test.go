@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/apikey"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // allocatedBy returns how many megabytes the process allocates while a request is answered, and the

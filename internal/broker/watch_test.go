@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
 // Files of a running broker take effect when they are written. An invalid one leaves the last valid
@@ -46,7 +46,7 @@ func TestFilesAreReadWhenTheyChange(t *testing.T) {
 	writeFile(t, acl, "topic a\ntopic b\n")
 	await(t, "the new ACL", func() bool { return !c.publish("b").Failed() })
 	writeFile(t, acl, "topic a\nno such line\n")
-	await(t, "the gauge of the ACL", func() bool { return failed(auth.ACLName) })
+	await(t, "the gauge of the ACL", func() bool { return failed(authfile.ACLName) })
 	if r := c.publish("b"); r.Failed() {
 		t.Errorf("a broken ACL is in force: %s", r)
 	}
@@ -54,7 +54,7 @@ func TestFilesAreReadWhenTheyChange(t *testing.T) {
 		t.Errorf("which line is broken: %v", err)
 	}
 	writeFile(t, acl, "topic b\n")
-	await(t, "the good ACL", func() bool { return !failed(auth.ACLName) })
+	await(t, "the good ACL", func() bool { return !failed(authfile.ACLName) })
 	if r := c.publish("a"); r != packet.NotAuthorized {
 		t.Errorf("an ACL that is gone is in force: %s", r)
 	}
@@ -65,7 +65,7 @@ func TestFilesAreReadWhenTheyChange(t *testing.T) {
 		t.Errorf("the old password: %s", r)
 	}
 	writeFile(t, passwd, "alice:not a hash\n")
-	await(t, "the gauge of the passwords", func() bool { return failed(auth.PasswdName) })
+	await(t, "the gauge of the passwords", func() bool { return failed(authfile.PasswdName) })
 	if r := dialClient(t, "tcp", tcp).connect(5, "d", "alice", "second"); r.Failed() {
 		t.Errorf("a broken password file is in force: %s", r)
 	}

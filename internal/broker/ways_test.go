@@ -17,11 +17,11 @@ import (
 	"github.com/coder/websocket"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
-	"github.com/mqadmin/mqadmin/internal/listener"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/session"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
 // serveBroker runs a broker until the end of the test.
@@ -213,8 +213,8 @@ func await(t *testing.T, what string, ok func() bool) {
 func passwordFile(t *testing.T, user, password string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "vmq.passwd")
-	file := auth.NewPasswordFile(path)
-	if err := file.Set(user, []byte(password), auth.HashOptions{}); err != nil {
+	file := authfile.NewPasswordFile(path)
+	if err := file.Set(user, []byte(password), authfile.HashOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	writeFile(t, path, string(file.Bytes()))

@@ -5,31 +5,31 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mqadmin/mqadmin/internal/cli/apikey"
-	"github.com/mqadmin/mqadmin/internal/cli/audit"
-	"github.com/mqadmin/mqadmin/internal/cli/ban"
-	"github.com/mqadmin/mqadmin/internal/cli/bridge"
-	"github.com/mqadmin/mqadmin/internal/cli/cluster"
+	"github.com/mqadmin/mqadmin/internal/cli/apikeycmd"
+	"github.com/mqadmin/mqadmin/internal/cli/auditcmd"
+	"github.com/mqadmin/mqadmin/internal/cli/bancmd"
+	"github.com/mqadmin/mqadmin/internal/cli/bridgecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/clustercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
-	"github.com/mqadmin/mqadmin/internal/cli/events"
-	"github.com/mqadmin/mqadmin/internal/cli/legacy"
-	"github.com/mqadmin/mqadmin/internal/cli/listener"
-	"github.com/mqadmin/mqadmin/internal/cli/log"
-	"github.com/mqadmin/mqadmin/internal/cli/losses"
-	"github.com/mqadmin/mqadmin/internal/cli/metrics"
-	"github.com/mqadmin/mqadmin/internal/cli/migrate"
-	"github.com/mqadmin/mqadmin/internal/cli/node"
-	"github.com/mqadmin/mqadmin/internal/cli/plugin"
-	"github.com/mqadmin/mqadmin/internal/cli/profile"
-	"github.com/mqadmin/mqadmin/internal/cli/queue"
-	"github.com/mqadmin/mqadmin/internal/cli/retain"
-	"github.com/mqadmin/mqadmin/internal/cli/script"
-	"github.com/mqadmin/mqadmin/internal/cli/session"
-	"github.com/mqadmin/mqadmin/internal/cli/setting"
-	"github.com/mqadmin/mqadmin/internal/cli/tls"
-	"github.com/mqadmin/mqadmin/internal/cli/top"
-	"github.com/mqadmin/mqadmin/internal/cli/trace"
-	"github.com/mqadmin/mqadmin/internal/cli/webhooks"
+	"github.com/mqadmin/mqadmin/internal/cli/eventscmd"
+	"github.com/mqadmin/mqadmin/internal/cli/legacycmd"
+	"github.com/mqadmin/mqadmin/internal/cli/listenercmd"
+	"github.com/mqadmin/mqadmin/internal/cli/logcmd"
+	"github.com/mqadmin/mqadmin/internal/cli/lossescmd"
+	"github.com/mqadmin/mqadmin/internal/cli/metricscmd"
+	"github.com/mqadmin/mqadmin/internal/cli/migratecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/nodecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/plugincmd"
+	"github.com/mqadmin/mqadmin/internal/cli/profilecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/queuecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/retaincmd"
+	"github.com/mqadmin/mqadmin/internal/cli/scriptcmd"
+	"github.com/mqadmin/mqadmin/internal/cli/sessioncmd"
+	"github.com/mqadmin/mqadmin/internal/cli/settingcmd"
+	"github.com/mqadmin/mqadmin/internal/cli/tlscmd"
+	"github.com/mqadmin/mqadmin/internal/cli/topcmd"
+	"github.com/mqadmin/mqadmin/internal/cli/tracecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/webhookscmd"
 )
 
 // branch is a part of the command tree: commands at its top, with their names.
@@ -44,14 +44,14 @@ func branches(f *command.Factory) []branch {
 		return branch{[]string{name}, func() []*cobra.Command { return []*cobra.Command{commandOf(f)} }}
 	}
 	return []branch{
-		one("cluster", cluster.New), one("session", session.New), one("queue", queue.New), one("retain", retain.New), one("node", node.New), one("metrics", metrics.New),
-		one("api-key", apikey.New), one("audit", audit.New), one("context", profile.New), one("version", newVersion),
+		one("cluster", clustercmd.New), one("session", sessioncmd.New), one("queue", queuecmd.New), one("retain", retaincmd.New), one("node", nodecmd.New), one("metrics", metricscmd.New),
+		one("api-key", apikeycmd.New), one("audit", auditcmd.New), one("context", profilecmd.New), one("version", newVersion),
 		one("exit-codes", newExitCodes), one("environment", newEnvironment),
-		one("listener", listener.New), one("log", log.New), one("migrate", migrate.New), one("plugin", plugin.New), one("webhooks", webhooks.New),
-		one("script", script.New), one("bridge", bridge.New), one("tls", tls.New), one("trace", trace.New),
-		one("losses", losses.New), one("events", events.New), one("ban", ban.New), one("top", top.New),
-		{[]string{"set", "show", "describe", "config"}, func() []*cobra.Command { return setting.New(f) }},
-		{[]string{"clients", "sessions", "subscriptions", "routes", "topics", "status"}, func() []*cobra.Command { return legacy.New(f) }},
+		one("listener", listenercmd.New), one("log", logcmd.New), one("migrate", migratecmd.New), one("plugin", plugincmd.New), one("webhooks", webhookscmd.New),
+		one("script", scriptcmd.New), one("bridge", bridgecmd.New), one("tls", tlscmd.New), one("trace", tracecmd.New),
+		one("losses", lossescmd.New), one("events", eventscmd.New), one("ban", bancmd.New), one("top", topcmd.New),
+		{[]string{"set", "show", "describe", "config"}, func() []*cobra.Command { return settingcmd.New(f) }},
+		{[]string{"clients", "sessions", "subscriptions", "routes", "topics", "status"}, func() []*cobra.Command { return legacycmd.New(f) }},
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/clitest"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
-	"github.com/mqadmin/mqadmin/internal/cli/migrate/vernemqtest"
+	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
 )
 
 // walk calls fn for every command of ours.

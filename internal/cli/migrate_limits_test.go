@@ -12,8 +12,8 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
-	"github.com/mqadmin/mqadmin/internal/cli/migrate/vernemqtest"
-	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // TestMigrationWithinLimits: migrate copies everything in spite of VerneMQ's limits, or says what is missing.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cli/clitest"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
-	"github.com/mqadmin/mqadmin/internal/cli/migrate/vernemqtest"
-	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // migrated is a row of the summary of migrate.

@@ -26,10 +26,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	realbroker "github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
-	"github.com/mqadmin/mqadmin/internal/cli/migrate/vernemqtest"
+	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/logging"
-	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 

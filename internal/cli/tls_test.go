@@ -9,7 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
-	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 func TestRemoteBrokerNeedsMutualTLS(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cadence"
-	"github.com/mqadmin/mqadmin/internal/meta/state"
-	"github.com/mqadmin/mqadmin/internal/peer"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
 
 // A member with a new address connects to the others, which learn the address from its handshake. If all members

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
 // A member counts as unlinked since its link went down or, without an earlier link, since it was

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cadence"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/peer"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // This file empties the spools for nodes that are not members: nodes that were removed, and nodes that got another id

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
 
 // TestStandingIsAskedAgainAfterARecovery: a member that is recovering the cluster cannot answer yet.

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/textfile"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 
-	"github.com/mqadmin/mqadmin/internal/redact"
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
 // Warning is about a setting that was given but does nothing (yet), or that

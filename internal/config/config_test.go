@@ -11,7 +11,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/mqadmin/mqadmin/internal/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // update makes the tests write golden files and docs/configuration.md.

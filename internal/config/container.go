@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/textfile"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/mqadmin/mqadmin/internal/redact"
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
 // redacted stands for a secret that has a value.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/redact"
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
 // exposed warns about each file with a secret or a private key that every user of

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/mqadmin/mqadmin/internal/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // Logging returns the log.* settings in the shape that logging.New takes.

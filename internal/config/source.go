@@ -10,7 +10,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/textfile"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 // Limits of the files. A configuration is written by hand.

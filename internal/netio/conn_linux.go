@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/mqadmin/mqadmin/internal/monotonic"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 )
 
 // Conn is a TCP connection that is added to Go's poller when a goroutine has to wait in Read or Write. Most MQTT

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/monotonic"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 )
 
 // Handler is the logic above a connection, which gets what arrives. One goroutine at a time calls its

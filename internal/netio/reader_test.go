@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/monotonic"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 )
 
 func TestLivelyConnections(t *testing.T) {

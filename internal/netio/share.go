@@ -3,7 +3,7 @@ package netio
 import (
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/monotonic"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 )
 
 // A goroutine that always finds more work yields after shareTime, as others may have to wait for

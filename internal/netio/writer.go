@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/mqadmin/mqadmin/internal/latch"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 )
 
 // Source is the logic above a connection, which has the data to write. One goroutine at a time calls

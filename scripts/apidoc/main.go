@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/rest"
+	"github.com/mqadmin/mqadmin/internal/admin/rest"
 )
 
 const intro = `# The admin API
@@ -27,7 +27,7 @@ Generated from the comments in ` + "`proto/`" + ` by ` + "`make proto`" + `; do 
 | where | who |
 |---|---|
 | ` + "`admin.socket`" + `, a unix socket | root, the broker's user and ` + "`admin.socket.group`" + `, by the kernel's word: admins |
-| HTTP listeners with the module ` + "`rest_api`" + ` | an API key of the scope mgmt; methods and paths stand beside the calls, [the OpenAPI document](../internal/rest/openapi.json) has all of them, also as ` + "`/api/v3/openapi.json`" + ` |
+| HTTP listeners with the module ` + "`rest_api`" + ` | an API key of the scope mgmt; methods and paths stand beside the calls, [the OpenAPI document](../internal/admin/rest/openapi.json) has all of them, also as ` + "`/api/v3/openapi.json`" + ` |
 | ` + "`admin.listener`" + `, TLS 1.3 | a client certificate signed by ` + "`admin.cafile`" + ` whose organizational unit is a role, or an API key of the scope mgmt in the metadata ` + "`authorization: Bearer KEY`" + ` |
 
 Every call needs a role, and each role includes those before it: viewer, operator, admin. The metadata ` + "`mqadmin-node: NAME`" + ` lets

@@ -10,13 +10,13 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/mqadmin/mqadmin/internal/rest"
+	"github.com/mqadmin/mqadmin/internal/admin/rest"
 )
 
 // object is one of JSON; its members are written in the order of their names.
 type object map[string]any
 
-// openAPI describes the REST API (internal/rest) for generators of clients.
+// openAPI describes the REST API (internal/admin/rest) for generators of clients.
 type openAPI struct {
 	paths, schemas object
 	// requests are messages that callers send, so that none of their fields is required.

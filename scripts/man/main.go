@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
-	"github.com/mqadmin/mqadmin/internal/broker/command"
+	"github.com/mqadmin/mqadmin/internal/base/version"
+	"github.com/mqadmin/mqadmin/internal/broker/brokercmd"
 	"github.com/mqadmin/mqadmin/internal/cli"
-	"github.com/mqadmin/mqadmin/internal/version"
 )
 
 func main() {
@@ -40,7 +40,7 @@ func run(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	for title, tree := range map[string]*cobra.Command{"MQADMIN": cli.Tree(), "BROKER": command.Tree()} {
+	for title, tree := range map[string]*cobra.Command{"MQADMIN": cli.Tree(), "BROKER": brokercmd.Tree()} {
 		err := doc.GenManTree(tree, &doc.GenManHeader{
 			Title: title, Section: "1", Source: "mqadmin " + version.String(), Manual: "mqadmin manual",
 		}, dir)
@@ -58,7 +58,7 @@ func complete(dir string) error {
 			return cli.Run(context.Background(), args, cli.System{Out: out, Err: os.Stderr, Getenv: func(string) string { return "" }})
 		},
 		"broker": func(args []string, out *bytes.Buffer) int {
-			return command.Main(context.Background(), args, command.Stdio{Out: out, Err: os.Stderr})
+			return brokercmd.Main(context.Background(), args, brokercmd.Stdio{Out: out, Err: os.Stderr})
 		},
 	}
 	for shell, name := range map[string]string{"bash": "%s", "zsh": "_%s", "fish": "%s.fish"} {

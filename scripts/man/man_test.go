@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mqadmin/mqadmin/internal/broker/command"
+	"github.com/mqadmin/mqadmin/internal/broker/brokercmd"
 	"github.com/mqadmin/mqadmin/internal/cli"
 )
 
@@ -31,7 +31,7 @@ func TestEveryCommandHasAPage(t *testing.T) {
 		}
 	}
 	walk(cli.Tree())
-	walk(command.Tree())
+	walk(brokercmd.Tree())
 }
 
 func TestCompletionsHaveTheNamesThatShellsLookFor(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/listener"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
 // Authority signs certificates for a test.

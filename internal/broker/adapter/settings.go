@@ -9,10 +9,10 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
-	"github.com/mqadmin/mqadmin/internal/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/meta"
-	"github.com/mqadmin/mqadmin/internal/meta/state"
 )
 
 // Settings implements admin.Settings.

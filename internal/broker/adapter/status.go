@@ -7,11 +7,11 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/cluster"
-	"github.com/mqadmin/mqadmin/internal/listener"
-	"github.com/mqadmin/mqadmin/internal/meta"
-	"github.com/mqadmin/mqadmin/internal/router"
-	"github.com/mqadmin/mqadmin/internal/web"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/router"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
 // Readiness says whether a load balancer should send clients here. It implements web.Readiness.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/mqadmin/mqadmin/internal/textfile"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 // Environment variables that stand for flags, and the one for an API key, which

@@ -1659,13 +1659,13 @@ func (*MarkResponse) Descriptor() ([]byte, []int) {
 type Entry struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Record of internal/message.
+	// Record of internal/mqtt/message.
 	Message         []byte   `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	Qos             uint32   `protobuf:"varint,3,opt,name=qos,proto3" json:"qos,omitempty"`
 	Retain          bool     `protobuf:"varint,4,opt,name=retain,proto3" json:"retain,omitempty"`
 	SubscriptionIds []uint32 `protobuf:"varint,5,rep,packed,name=subscription_ids,json=subscriptionIds,proto3" json:"subscription_ids,omitempty"`
 	PacketId        uint32   `protobuf:"varint,6,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
-	// State of internal/msgstore.
+	// State of internal/storage/msgstore.
 	State uint32 `protobuf:"varint,7,opt,name=state,proto3" json:"state,omitempty"`
 	// The shared subscription that chose the session; empty otherwise.
 	Group  string `protobuf:"bytes,8,opt,name=group,proto3" json:"group,omitempty"`

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // This file decides what a flow does after a failure. A broker that refuses one message looks the

@@ -15,9 +15,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cadence"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // Broker is this broker, as a bridge needs it.

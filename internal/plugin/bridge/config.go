@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/clienttls"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/topic"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // Config is one bridge.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // crossing are the messages of a test. The broker of the bridge publishes them, the remote one

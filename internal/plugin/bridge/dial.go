@@ -8,7 +8,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // level is a protocol level of CONNECT: a version, perhaps with bridgeBit.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // TestOversizedPublishIsNotBuffered: the packet behind it is read as usual.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // flow has the messages that cross a bridge in one direction, on one pair of connections. It

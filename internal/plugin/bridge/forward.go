@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/topic"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // This file applies the rules to a message, and accounts for what becomes of it.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // localRequestID is the packet identifier of SUBSCRIBE and UNSUBSCRIBE at this broker.

@@ -3,8 +3,8 @@ package bridge
 import (
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // Marker is the name of a user property with which brokers of this kind name their clusters to

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 const (

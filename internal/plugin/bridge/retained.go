@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // This file keeps the retained messages of both brokers in step. Each connection has three steps: the backlog

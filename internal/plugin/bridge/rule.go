@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/topic"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // Rule says which topics cross a bridge, and under which names.

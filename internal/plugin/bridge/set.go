@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // ErrUnknown says that there is no bridge of that name.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // subscription is a subscription at the remote broker. It is made again on every connection, because Session

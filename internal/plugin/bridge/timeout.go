@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // slowestLink is the speed, in bytes per second, at which large messages must still cross without a timeout.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // stage is the progress of a transfer at its destination.

@@ -3,7 +3,7 @@ package bridge
 import (
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // repeatTime is how long a remote broker has to repeat its next unfinished packet after CONNACK.

@@ -5,8 +5,8 @@ package hookid
 import (
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // ID is one of the hooks.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/topic"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // claim finds a claim by its name, or else by a path: realm_access.roles.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
 )
 
 // Only a signed token is accepted as a password, and no password makes the broker panic.

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/textfile"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 // key is one with which signatures are checked.

@@ -13,10 +13,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/clienttls"
-	"github.com/mqadmin/mqadmin/internal/latch"
-	"github.com/mqadmin/mqadmin/internal/metrics"
-	"github.com/mqadmin/mqadmin/internal/textfile"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // maxPublished is the largest set of published keys that is read, in bytes.

@@ -14,7 +14,7 @@ import (
 
 	jwtlib "github.com/golang-jwt/jwt/v5"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
 )
 
 // withMembers returns a JWK with further members, which are given as JSON.

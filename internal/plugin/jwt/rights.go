@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/plugin/rights"
 )
 

@@ -7,15 +7,15 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 )
 
 // documents is the collection vmq_acl_auth of MongoDB.
-type documents struct{ db *database.Mongo }
+type documents struct{ db *dbpool.Mongo }
 
 func openDocuments(d Database) (*documents, error) {
-	db, err := database.OpenMongo(d.Settings)
+	db, err := dbpool.OpenMongo(d.Settings)
 	return &documents{db}, err
 }
 
@@ -48,10 +48,10 @@ func toJSON(v any) string {
 }
 
 // keys are those of Redis: ["mountpoint","client","user"].
-type keys struct{ db *database.Redis }
+type keys struct{ db *dbpool.Redis }
 
 func openKeys(d Database) (*keys, error) {
-	db, err := database.OpenRedis(d.Settings)
+	db, err := dbpool.OpenRedis(d.Settings)
 	return &keys{db}, err
 }
 

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
@@ -14,7 +14,7 @@ import (
 func TestRedis(t *testing.T) {
 	s := databasetest.Redis(t).Settings
 	s.Database = "1"
-	db, err := database.OpenRedis(s)
+	db, err := dbpool.OpenRedis(s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestRedis(t *testing.T) {
 func TestMongo(t *testing.T) {
 	s := databasetest.Mongo(t).Settings
 	s.Database = "logins"
-	db, err := database.OpenMongo(s)
+	db, err := dbpool.OpenMongo(s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,18 +98,18 @@ func ownDecides(t *testing.T, l *logins.Logins) {
 }
 
 // put creates the user meter with the hash and the right to publish to "a".
-func put(t *testing.T, kind string, s database.Settings, hash string) {
+func put(t *testing.T, kind string, s dbpool.Settings, hash string) {
 	t.Helper()
 	var err error
 	if kind == "redis" {
-		db, e := database.OpenRedis(s)
+		db, e := dbpool.OpenRedis(s)
 		if e != nil {
 			t.Fatal(e)
 		}
 		defer db.Close()
 		_, err = db.Do(t.Context(), "SET", `["","*","meter"]`, `{"passhash":"`+hash+`","publish_acl":[{"pattern":"a"}]}`)
 	} else {
-		db, e := database.OpenMongo(s)
+		db, e := dbpool.OpenMongo(s)
 		if e != nil {
 			t.Fatal(e)
 		}

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
 // The methods that need time: password_hash_method crypt and bcrypt.
@@ -80,10 +80,10 @@ const maxRemembered = 50_000
 // recently used ones are removed.
 type remembered struct {
 	mu       sync.Mutex // guards the fields below
-	new, old map[string]*auth.Right
+	new, old map[string]*authfile.Right
 }
 
-func (m *remembered) of(hash string) *auth.Right {
+func (m *remembered) of(hash string) *authfile.Right {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r := m.new[hash]; r != nil {
@@ -91,10 +91,10 @@ func (m *remembered) of(hash string) *auth.Right {
 	}
 	r := m.old[hash]
 	if r == nil {
-		r = &auth.Right{}
+		r = &authfile.Right{}
 	}
 	if m.new == nil || len(m.new) >= maxRemembered {
-		m.new, m.old = map[string]*auth.Right{}, m.new
+		m.new, m.old = map[string]*authfile.Right{}, m.new
 	}
 	m.new[hash] = r
 	return r

@@ -14,10 +14,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/metrics"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/plugin/rights"
 )
 
@@ -39,7 +39,7 @@ type Settings struct {
 	// MaxACL is the largest ACL that is read, in bytes; 0 for no limit.
 	MaxACL int
 	// Limits of the password checks that are under way.
-	Limits auth.Limits
+	Limits authfile.Limits
 }
 
 // Logins is the plugin. Its methods are hooks.
@@ -47,7 +47,7 @@ type Logins struct {
 	log     *slog.Logger
 	rights  *rights.Cache
 	acls    *acls
-	checks  *auth.Checks // of hashes that are made here
+	checks  *authfile.Checks // of hashes that are made here
 	right   *remembered
 	state   atomic.Pointer[state]
 	metrics *metrics.Registry
@@ -68,7 +68,7 @@ func New(o Options, s Settings) (*Logins, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	l := &Logins{
-		log: o.Logger, rights: o.Rights, acls: newACLs(), checks: auth.NewChecks(0, o.Metrics), right: &remembered{}, metrics: o.Metrics,
+		log: o.Logger, rights: o.Rights, acls: newACLs(), checks: authfile.NewChecks(0, o.Metrics), right: &remembered{}, metrics: o.Metrics,
 		refused: o.Metrics.Counter("auth_password_refused", "CONNECTs and AUTHs refused for a wrong password or an unknown user."),
 		failed:  o.Metrics.Counter("auth_database_errors", "CONNECTs refused because a database with users did not answer, or not as it should."),
 	}
@@ -182,9 +182,9 @@ func (l *Logins) login(ctx context.Context, s *state, r *hook.Register) (_ hook.
 			found, err = l.match(ctx, src, r, rows)
 		}
 		switch {
-		case errors.Is(err, auth.ErrBusy):
+		case errors.Is(err, authfile.ErrBusy):
 			return hook.Deny(packet.ServerBusy, "").Because("too many passwords of its address or user are being checked"), nil
-		case ctx.Err() != nil || errors.Is(err, auth.ErrGone):
+		case ctx.Err() != nil || errors.Is(err, authfile.ErrGone):
 			return hook.Deny(0, "").Because("the client has gone before its password was checked"), nil //nolint:nilerr // that is the error
 		case err != nil:
 			return hook.Result{}, src.explain(err)

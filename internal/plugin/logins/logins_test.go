@@ -9,11 +9,11 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/metrics"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
 	"github.com/mqadmin/mqadmin/internal/plugin/rights"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
@@ -81,13 +81,13 @@ func may(t testing.TB, l *logins.Logins, r *hook.Register, topic string) bool {
 }
 
 // sqlServer makes a table and returns how to reach it.
-func sqlServer(t testing.TB, kind string, statements ...string) database.Settings {
+func sqlServer(t testing.TB, kind string, statements ...string) dbpool.Settings {
 	t.Helper()
-	open := database.OpenPostgres
-	var s database.Settings
+	open := dbpool.OpenPostgres
+	var s dbpool.Settings
 	name := "t_" + strings.ToLower(strings.NewReplacer("/", "_", "#", "_").Replace(t.Name()))
 	if kind == "mysql" || kind == "mysql2" {
-		s, open = databasetest.MariaDB(t).Settings, database.OpenMySQL
+		s, open = databasetest.MariaDB(t).Settings, dbpool.OpenMySQL
 	} else {
 		s = databasetest.Postgres(t).Settings
 	}

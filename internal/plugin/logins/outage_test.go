@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 )
 
 // Name is that of the plugin in plugins.<name> and auth_plugins.
@@ -48,14 +48,14 @@ func (p *problemLog) onChange(err error) {
 		p.log.Info("database answers again: clients can log in")
 		return
 	}
-	if e, ok := errors.AsType[*database.Error](err); ok {
+	if e, ok := errors.AsType[*dbpool.Error](err); ok {
 		p.log.Error("database "+e.Kind.String()+": new clients are refused, those that are connected stay", "error", e.Err, "remedy", p.remedy(e))
 	}
 }
 
 // write logs errors of single queries.
-func (p *problemLog) write(e *database.Error) {
-	if e.Kind > database.NoDatabase && p.claimLogLine(e.Kind.String()) { // onChange has logged all others
+func (p *problemLog) write(e *dbpool.Error) {
+	if e.Kind > dbpool.NoDatabase && p.claimLogLine(e.Kind.String()) { // onChange has logged all others
 		p.log.Error("database "+e.Kind.String()+": clients are refused", "error", e.Err, "remedy", p.remedy(e))
 	}
 }
@@ -72,28 +72,28 @@ func (p *problemLog) warn(what string, c *hook.Client, remedy string, err error)
 	p.log.Warn(what, args...)
 }
 
-func (p *problemLog) remedy(e *database.Error) string {
+func (p *problemLog) remedy(e *dbpool.Error) string {
 	prefix := "vmq_diversity." + p.kind
 	switch e.Kind {
-	case database.Away:
+	case dbpool.Away:
 		return fmt.Sprintf("check that the server runs, and %[1]s.host and %[1]s.port", prefix)
-	case database.Handshake:
+	case dbpool.Handshake:
 		return fmt.Sprintf("check the certificate of the server, and %[1]s.ssl, %[1]s.cafile and %[1]s.certfile", prefix)
-	case database.ConnectionLimit:
+	case dbpool.ConnectionLimit:
 		return "raise the connection limit of the server or of its user, or close other connections"
-	case database.Credentials:
+	case dbpool.Credentials:
 		user := map[string]string{"mongodb": "login"}[p.kind]
 		if user == "" {
 			user = "user"
 		}
 		return fmt.Sprintf("check %[1]s.%[2]s and %[1]s.password", prefix, user)
-	case database.NoDatabase:
+	case dbpool.NoDatabase:
 		return fmt.Sprintf("check %s.database", prefix)
-	case database.Missing:
+	case dbpool.Missing:
 		return "create the table vmq_auth_acl as docs/access.md has it, and for the hash method crypt the extension pgcrypto"
-	case database.Forbidden:
+	case dbpool.Forbidden:
 		return "let the user read the table vmq_auth_acl, the collection vmq_acl_auth or the keys"
-	case database.Slow:
+	case dbpool.Slow:
 		return "look at the load of the server, or raise vmq_diversity.database_timeout"
 	default: // the error says it
 	}

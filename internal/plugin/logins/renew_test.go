@@ -5,16 +5,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
 )
 
 // TestRenewGrantsNoOtherRow: reading rights again never gives those of a row whose password the client has not sent.
 func TestRenewGrantsNoOtherRow(t *testing.T) {
 	s := sqlServer(t, "postgres", postgresTable)
-	db, err := database.OpenPostgres(s)
+	db, err := dbpool.OpenPostgres(s)
 	if err != nil {
 		t.Fatal(err)
 	}

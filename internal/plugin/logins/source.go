@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/rights"
 )
 
@@ -20,7 +20,7 @@ import (
 type Database struct {
 	// Kind is its name in vmq_diversity.auth_KIND.enabled.
 	Kind string
-	database.Settings
+	dbpool.Settings
 	// Method is how passwords are stored: the value of password_hash_method.
 	Method string
 	// Certificates changes with the certificates in the TLS configuration, which cannot be
@@ -71,15 +71,15 @@ type source struct {
 	Database
 	finder
 	log    *problemLog
-	checks *auth.Checks // of hashes that the database makes
+	checks *authfile.Checks // of hashes that the database makes
 	seen   atomic.Pointer[string]
-	decoy  auth.Right
+	decoy  authfile.Right
 }
 
 // open returns the source without waiting for the server.
 func (l *Logins) open(d Database) (*source, error) {
 	s := &source{Database: d, log: newProblemLog(l.log, d)}
-	s.checks = auth.NewChecks(d.hashesAtOnce(runtime.GOMAXPROCS(0)), l.metrics)
+	s.checks = authfile.NewChecks(d.hashesAtOnce(runtime.GOMAXPROCS(0)), l.metrics)
 	d.OnChange = s.log.onChange
 	var err error
 	switch d.Kind {
@@ -96,7 +96,7 @@ func (l *Logins) open(d Database) (*source, error) {
 }
 
 // hashOf returns where the slow hashes of passwords wait for their turn.
-func (s *source) hashOf(l *Logins) *auth.Checks {
+func (s *source) hashOf(l *Logins) *authfile.Checks {
 	if s.Method == methodCrypt {
 		return s.checks
 	}
@@ -113,7 +113,7 @@ func (s *source) verify(ctx context.Context, hash string, password []byte) (bool
 
 // explain logs a problem and returns it in words for the operator.
 func (s *source) explain(err error) error {
-	e, ok := errors.AsType[*database.Error](err)
+	e, ok := errors.AsType[*dbpool.Error](err)
 	if !ok {
 		return fmt.Errorf("%s at %s: %w", s.Kind, s.Address(), err)
 	}

@@ -3,7 +3,7 @@ package logins
 import (
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 )
 
 func TestHashesAtOnce(t *testing.T) {
@@ -18,7 +18,7 @@ func TestHashesAtOnce(t *testing.T) {
 		{"localhost", 50, 16, 8},
 		{"localhost", 5, 1, 1},
 	} {
-		d := Database{Settings: database.Settings{Host: x.host, PoolSize: x.pool}}
+		d := Database{Settings: dbpool.Settings{Host: x.host, PoolSize: x.pool}}
 		if got := d.hashesAtOnce(x.cores); got != x.want {
 			t.Errorf("%+v: %d", x, got)
 		}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 )
 
 // anyClient is the client id of rows that are for all clients of a user.
@@ -14,22 +14,22 @@ const anyClient = "*"
 
 // table is vmq_auth_acl of PostgreSQL, CockroachDB, MySQL or MariaDB.
 type table struct {
-	db    *database.SQL
-	query *database.Statement
+	db    *dbpool.SQL
+	query *dbpool.Statement
 	// limitLast: the parameters for the longest ACL follow the others.
 	limitLast bool
 }
 
 func openTable(d Database) (*table, error) {
 	if d.Kind == "mysql" || d.Kind == "mysql2" {
-		db, err := database.OpenMySQL(d.Settings)
+		db, err := dbpool.OpenMySQL(d.Settings)
 		if err != nil {
 			return nil, err
 		}
 		return &table{db: db, query: db.Statement("SELECT client_id, password, LEFT(publish_acl, ?), LEFT(subscribe_acl, ?) FROM vmq_auth_acl" +
 			" WHERE mountpoint = ? AND username = ? AND client_id IN (?, '*')")}, nil
 	}
-	db, err := database.OpenPostgres(d.Settings)
+	db, err := dbpool.OpenPostgres(d.Settings)
 	if err != nil {
 		return nil, err
 	}

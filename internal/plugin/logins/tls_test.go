@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/clienttls"
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
@@ -20,17 +20,17 @@ func TestWrongDatabases(t *testing.T) {
 	for _, x := range []struct {
 		name, kind string
 		statements []string
-		change     func(*database.Settings)
+		change     func(*dbpool.Settings)
 		want       string
 	}{
 		{"no table", "postgres", nil, nil, "create the table vmq_auth_acl"},
 		{"no table", "mysql2", nil, nil, "create the table vmq_auth_acl"},
 		{"no extension", "crypt", []string{postgresTable, insert}, nil, "pgcrypto"},
-		{"password", "mysql2", []string{mysqlTable, "CREATE USER IF NOT EXISTS broker IDENTIFIED BY 'secret'"}, func(s *database.Settings) {
+		{"password", "mysql2", []string{mysqlTable, "CREATE USER IF NOT EXISTS broker IDENTIFIED BY 'secret'"}, func(s *dbpool.Settings) {
 			s.User, s.Password = "broker", "wrong-one"
 		}, "check vmq_diversity.mysql2.user and vmq_diversity.mysql2.password"},
-		{"no database", "postgres", nil, func(s *database.Settings) { s.Database = "none" }, "check vmq_diversity.postgres.database"},
-		{"not allowed", "postgres", []string{postgresTable, "DROP ROLE IF EXISTS nobody", "CREATE ROLE nobody LOGIN"}, func(s *database.Settings) { s.User = "nobody" }, "let the user read"},
+		{"no database", "postgres", nil, func(s *dbpool.Settings) { s.Database = "none" }, "check vmq_diversity.postgres.database"},
+		{"not allowed", "postgres", []string{postgresTable, "DROP ROLE IF EXISTS nobody", "CREATE ROLE nobody LOGIN"}, func(s *dbpool.Settings) { s.User = "nobody" }, "let the user read"},
 	} {
 		t.Run(x.kind+"/"+x.name, func(t *testing.T) {
 			kind, method := x.kind, "bcrypt"
@@ -102,7 +102,7 @@ func TestWrongRows(t *testing.T) {
 func TestChangedRows(t *testing.T) {
 	s := sqlServer(t, "postgres", postgresTable,
 		"INSERT INTO vmq_auth_acl VALUES ('', '*', 'meter', '"+hashed(t, "pw")+"', '[{\"pattern\":\"old\"}]', NULL)")
-	db, err := database.OpenPostgres(s)
+	db, err := dbpool.OpenPostgres(s)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,8 +6,8 @@ import (
 
 	gopher "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 	"github.com/mqadmin/mqadmin/internal/plugin/modifier"
 )

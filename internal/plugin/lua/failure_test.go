@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // decisions returns the reason code of a CONNECT, and whether a PUBLISH and a SUBSCRIBE are allowed.

@@ -14,9 +14,9 @@ import (
 	gopher "github.com/yuin/gopher-lua"
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 )
 

@@ -3,7 +3,7 @@ package lua
 import (
 	gopher "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 

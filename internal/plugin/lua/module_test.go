@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/luadb"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
@@ -129,7 +129,7 @@ func TestPostgresCommons(t *testing.T) {
 	settings := databasetest.Postgres(t).Settings
 	for _, method := range []string{"crypt", "bcrypt"} {
 		databases := luadb.New(luadb.Options{
-			Settings:   func(string) (database.Settings, error) { return settings, nil },
+			Settings:   func(string) (dbpool.Settings, error) { return settings, nil },
 			HashMethod: func(string) string { return method },
 		})
 		t.Cleanup(databases.Close)

@@ -16,13 +16,13 @@ import (
 
 	gopher "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/syntax"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
-	"github.com/mqadmin/mqadmin/internal/textfile"
 )
 
 // script is one file with its states.

@@ -16,8 +16,8 @@ import (
 
 	gopher "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // scriptTests has one test for each script of testdata/scripts.

@@ -10,13 +10,13 @@ import (
 	"github.com/bradfitz/gomemcache/memcache"
 	lua "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 func (d *Databases) redis() map[string]lua.LGFunction {
 	return map[string]lua.LGFunction{
-		"ensure_pool": d.ensure("redis", func(s database.Settings) (closer, error) { return database.OpenRedis(s) }),
+		"ensure_pool": d.ensure("redis", func(s dbpool.Settings) (closer, error) { return dbpool.OpenRedis(s) }),
 		// cmd splits its first text at blanks, and no further one.
 		"cmd": func(l *lua.LState) int {
 			words := strings.Split(value.CheckString(l, 2), " ") // an empty value stays an argument
@@ -26,7 +26,7 @@ func (d *Databases) redis() map[string]lua.LGFunction {
 			for i := 3; i <= l.GetTop(); i++ {
 				words = append(words, value.CheckString(l, i))
 			}
-			reply, err := pool[*database.Redis](d, l, "redis").Do(contextOf(l), words[0], words[1:]...)
+			reply, err := pool[*dbpool.Redis](d, l, "redis").Do(contextOf(l), words[0], words[1:]...)
 			if err != nil {
 				d.o.Logger.Debug("a command of a script failed", "plugin", "vmq_diversity", "database", "redis", "error", err)
 				l.Push(lua.LFalse)
@@ -73,14 +73,14 @@ func (d *Databases) memcached() map[string]lua.LGFunction {
 	run := func(call func(c *memcache.Client, l *lua.LState) (lua.LValue, error)) lua.LGFunction {
 		return func(l *lua.LState) int {
 			answer := lua.LValue(lua.LFalse)
-			err := pool[*database.Memcached](d, l, kind).Do(contextOf(l), func(c *memcache.Client) error {
+			err := pool[*dbpool.Memcached](d, l, kind).Do(contextOf(l), func(c *memcache.Client) error {
 				v, err := call(c, l)
 				if err == nil {
 					answer = v
 				}
 				return err
 			})
-			if e, ok := errors.AsType[*database.Error](err); ok {
+			if e, ok := errors.AsType[*dbpool.Error](err); ok {
 				d.o.Logger.Debug("a command of a script failed", "plugin", "vmq_diversity", "database", kind, "error", e)
 			}
 			l.Push(answer)
@@ -94,9 +94,9 @@ func (d *Databases) memcached() map[string]lua.LGFunction {
 		})
 	}
 	return map[string]lua.LGFunction{
-		"ensure_pool": d.ensure(kind, func(s database.Settings) (closer, error) {
+		"ensure_pool": d.ensure(kind, func(s dbpool.Settings) (closer, error) {
 			d.o.Logger.Info("scripts store plain keys and values in memcached, so they do not find what VerneMQ has stored there", "plugin", "vmq_diversity")
-			return database.OpenMemcached(s), nil
+			return dbpool.OpenMemcached(s), nil
 		}),
 		"get": run(func(c *memcache.Client, l *lua.LState) (lua.LValue, error) {
 			item, err := c.Get(memcachedKey(l))

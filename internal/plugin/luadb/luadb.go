@@ -12,8 +12,8 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/clienttls"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 )
 
 // Options are the settings and collaborators of the modules.
@@ -21,7 +21,7 @@ type Options struct {
 	Logger *slog.Logger
 	// Settings returns how a kind of database is reached, for the keys that ensure_pool is not
 	// given.
-	Settings func(kind string) (database.Settings, error)
+	Settings func(kind string) (dbpool.Settings, error)
 	// TLS returns the settings for TLS, whether they are in use or not. ensure_pool can turn TLS on and replace them.
 	TLS func(kind string) clienttls.Options
 	// HashMethod returns the setting password_hash_method.
@@ -60,8 +60,8 @@ func (d *Databases) Close() {
 func (d *Databases) Modules() map[string]lua.LGFunction {
 	out := map[string]lua.LGFunction{}
 	for name, functions := range map[string]map[string]lua.LGFunction{
-		"postgres": d.sql("postgres", database.OpenPostgres), "cockroachdb": d.sql("cockroachdb", database.OpenPostgres),
-		"mysql": d.sql("mysql", database.OpenMySQL), "mysql2": d.sql("mysql2", database.OpenMySQL),
+		"postgres": d.sql("postgres", dbpool.OpenPostgres), "cockroachdb": d.sql("cockroachdb", dbpool.OpenPostgres),
+		"mysql": d.sql("mysql", dbpool.OpenMySQL), "mysql2": d.sql("mysql2", dbpool.OpenMySQL),
 		"mongodb": d.mongodb(), "redis": d.redis(), "memcached": d.memcached(),
 	} {
 		out[name] = func(l *lua.LState) int {
@@ -74,7 +74,7 @@ func (d *Databases) Modules() map[string]lua.LGFunction {
 
 // ensure is ensure_pool{…}: it opens the pool if there is none of that name. Whether the
 // server is there shows at the first call.
-func (d *Databases) ensure(kind string, open func(database.Settings) (closer, error)) lua.LGFunction {
+func (d *Databases) ensure(kind string, open func(dbpool.Settings) (closer, error)) lua.LGFunction {
 	return func(l *lua.LState) int {
 		t := l.OptTable(1, l.NewTable())
 		name := poolName(kind, t.RawGetString("pool_id"))

@@ -8,8 +8,8 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/clienttls"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
 	"github.com/mqadmin/mqadmin/internal/plugin/luadb"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
@@ -111,7 +111,7 @@ func TestModules(t *testing.T) {
 			_, ca := server.Secure()
 			d := luadb.New(luadb.Options{
 				Logger:     slog.New(slog.NewTextHandler(t.Output(), nil)),
-				Settings:   func(string) (database.Settings, error) { return s, nil },
+				Settings:   func(string) (dbpool.Settings, error) { return s, nil },
 				TLS:        func(string) clienttls.Options { return clienttls.Options{} },
 				HashMethod: func(kind string) string { return map[string]string{"postgres": "crypt", "mysql2": "sha256"}[kind] },
 			})

@@ -6,7 +6,7 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
@@ -29,9 +29,9 @@ func (c *cursor) take(n int) []map[string]any {
 
 func (d *Databases) mongodb() map[string]lua.LGFunction {
 	return map[string]lua.LGFunction{
-		"ensure_pool": d.ensure(mongodb, func(s database.Settings) (closer, error) {
+		"ensure_pool": d.ensure(mongodb, func(s dbpool.Settings) (closer, error) {
 			s.Database = cmp.Or(s.Database, "admin") // the default of VerneMQ's driver
-			return database.OpenMongo(s)
+			return dbpool.OpenMongo(s)
 		}),
 		"insert": func(l *lua.LState) int {
 			given, isList := document(l, 3).([]any)
@@ -45,7 +45,7 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 					l.ArgError(3, "want a document, or a list of documents")
 				}
 			}
-			ids, err := pool[*database.Mongo](d, l, mongodb).Insert(contextOf(l), value.CheckString(l, 2), documents...)
+			ids, err := pool[*dbpool.Mongo](d, l, mongodb).Insert(contextOf(l), value.CheckString(l, 2), documents...)
 			if err != nil {
 				fail(l, mongodb, err)
 			}
@@ -62,10 +62,10 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 			return 1
 		},
 		"update": func(l *lua.LState) int {
-			return done(l, pool[*database.Mongo](d, l, mongodb).Update(contextOf(l), value.CheckString(l, 2), object(l, 3), object(l, 4)))
+			return done(l, pool[*dbpool.Mongo](d, l, mongodb).Update(contextOf(l), value.CheckString(l, 2), object(l, 3), object(l, 4)))
 		},
 		"delete": func(l *lua.LState) int {
-			return done(l, pool[*database.Mongo](d, l, mongodb).Delete(contextOf(l), value.CheckString(l, 2), object(l, 3)))
+			return done(l, pool[*dbpool.Mongo](d, l, mongodb).Delete(contextOf(l), value.CheckString(l, 2), object(l, 3)))
 		},
 		"find_one": func(l *lua.LState) int {
 			docs := d.find(l, 1)
@@ -158,7 +158,7 @@ func (d *Databases) find(l *lua.LState, limit int) []map[string]any {
 	if n > maxFound {
 		l.ArgError(4, fmt.Sprintf("skip exceeds the limit of %d", maxFound))
 	}
-	docs, err := pool[*database.Mongo](d, l, mongodb).Find(contextOf(l), value.CheckString(l, 2), object(l, 3), projector, skip+limit)
+	docs, err := pool[*dbpool.Mongo](d, l, mongodb).Find(contextOf(l), value.CheckString(l, 2), object(l, 3), projector, skip+limit)
 	if err != nil {
 		fail(l, mongodb, err)
 	}

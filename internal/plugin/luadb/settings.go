@@ -9,7 +9,7 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
@@ -54,7 +54,7 @@ func (o *poolOptions) readChoice(key string, choice lua.LValue, to *bool) {
 }
 
 // settings returns those of the configuration, with the keys of the table in their place.
-func (d *Databases) settings(kind string, t *lua.LTable) (database.Settings, error) {
+func (d *Databases) settings(kind string, t *lua.LTable) (dbpool.Settings, error) {
 	s, err := d.o.Settings(kind)
 	o := &poolOptions{table: t, errs: []error{err}}
 	o.readText("host", &s.Host)

@@ -7,19 +7,19 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
 // sql has the functions of the modules for tables.
-func (d *Databases) sql(kind string, open func(database.Settings) (*database.SQL, error)) map[string]lua.LGFunction {
+func (d *Databases) sql(kind string, open func(dbpool.Settings) (*dbpool.SQL, error)) map[string]lua.LGFunction {
 	isMySQL := kind == "mysql" || kind == "mysql2"
 	missing := null
 	if kind == "mysql" {
 		missing = undefined
 	}
 	return map[string]lua.LGFunction{
-		"ensure_pool": d.ensure(kind, func(s database.Settings) (closer, error) { return open(s) }),
+		"ensure_pool": d.ensure(kind, func(s dbpool.Settings) (closer, error) { return open(s) }),
 		"hash_method": func(l *lua.LState) int {
 			method := d.o.HashMethod(kind)
 			if sql, ok := map[string]string{"password": "PASSWORD(?)", "md5": "MD5(?)", "sha1": "SHA1(?)", "sha256": "SHA2(?, 256)"}[method]; ok && isMySQL {
@@ -29,12 +29,12 @@ func (d *Databases) sql(kind string, open func(database.Settings) (*database.SQL
 			return 1
 		},
 		"execute": func(l *lua.LState) int {
-			db := pool[*database.SQL](d, l, kind)
+			db := pool[*dbpool.SQL](d, l, kind)
 			args := statementArguments(l, isMySQL)
 			r, err := db.Execute(contextOf(l), value.CheckString(l, 2), args...)
-			switch e, ok := errors.AsType[*database.Error](err); {
+			switch e, ok := errors.AsType[*dbpool.Error](err); {
 			case err == nil:
-			case ok && e.Kind >= database.Missing: // the statement is wrong
+			case ok && e.Kind >= dbpool.Missing: // the statement is wrong
 				d.o.Logger.Warn("a statement of a script failed", "plugin", "vmq_diversity", "database", kind, "error", err)
 				l.Push(lua.LFalse)
 				return 1
@@ -54,7 +54,7 @@ func (d *Databases) sql(kind string, open func(database.Settings) (*database.SQL
 	}
 }
 
-func rowsToLua(l *lua.LState, r *database.Result, missing lua.LString) *lua.LTable {
+func rowsToLua(l *lua.LState, r *dbpool.Result, missing lua.LString) *lua.LTable {
 	rows := l.CreateTable(len(r.Rows), 0)
 	for _, values := range r.Rows {
 		row := l.CreateTable(0, len(values))

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // fields are the keys of a table that becomes an M.

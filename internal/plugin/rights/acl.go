@@ -6,11 +6,11 @@ import (
 	"math"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/plugin/modifier"
-	"github.com/mqadmin/mqadmin/internal/topic"
 )
 
 // ACL has the topics that a client may publish and subscribe to. It never changes and has no name

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/plugin/modifier"
 )
 

@@ -3,7 +3,7 @@ package webhooks
 import (
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/fifo"
+	"github.com/mqadmin/mqadmin/internal/base/fifo"
 )
 
 // notice is one notification for one endpoint.

@@ -12,7 +12,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/clienttls"
 )
 
 // Config are the settings of the plugin, named there as here.

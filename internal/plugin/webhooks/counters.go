@@ -3,7 +3,7 @@ package webhooks
 import (
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 )
 

@@ -1,7 +1,7 @@
 package webhooks
 
 import (
-	"github.com/mqadmin/mqadmin/internal/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cadence"
-	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // numLanes is how many notifications are sent to one URL at the same time.

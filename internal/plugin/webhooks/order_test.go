@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // arrivals records the hooks whose notifications an endpoint has handled, by client id.

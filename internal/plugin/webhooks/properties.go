@@ -1,9 +1,9 @@
 package webhooks
 
 import (
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // properties are those of MQTT 5 packets with VerneMQ's names. Missing ones are left out. Binary

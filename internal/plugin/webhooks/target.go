@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
-	"github.com/mqadmin/mqadmin/internal/serial"
 )
 
 // target is one URL, which may be registered for several hooks. Its circuit is open after

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // BridgeRow compares a message that crosses a bridge with one for a subscriber of this broker: the

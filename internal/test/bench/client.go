@@ -7,8 +7,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // connection is a client after CONNACK. Its CPU is not the broker's, but both share the machine, so

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
-	"github.com/mqadmin/mqadmin/internal/topic"
 )
 
 // GrowthName selects Growth among the scenarios.

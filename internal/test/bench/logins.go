@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
@@ -160,8 +160,8 @@ func measureLogins(ctx context.Context, plain, m loginMeter, rounds int, span ti
 // parallelUsers log in before anything is measured.
 const parallelUsers = 5
 
-func fillUsers(ctx context.Context, s database.Settings) error {
-	db, err := database.OpenPostgres(s)
+func fillUsers(ctx context.Context, s dbpool.Settings) error {
+	db, err := dbpool.OpenPostgres(s)
 	if err != nil {
 		return err
 	}

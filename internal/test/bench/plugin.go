@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // PluginName selects Plugins among the scenarios.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // TestWillAfterKill: CONNACK means that the will is on disk. It is published

@@ -6,10 +6,10 @@ import (
 
 	"github.com/xdg-go/scram"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
-	"github.com/mqadmin/mqadmin/internal/hook"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/session"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
 // authRows are AUTH (§3.15) and enhanced authentication (§4.12).
@@ -228,9 +228,9 @@ func (e *env) talk(user, pass string) (*client, *scram.ClientConversation, []byt
 		e.Fatal(err)
 	}
 	c := newClient(e, e.dialTo(theBroker(e).guarded), e.v, e.patience())
-	c.connect(e.id("c"), by(auth.SCRAMMethod, first))
+	c.connect(e.id("c"), by(authfile.SCRAMMethod, first))
 	a := want[*packet.Auth](c)
-	if a.Method != auth.SCRAMMethod || a.Reason != packet.ContinueAuthentication {
+	if a.Method != authfile.SCRAMMethod || a.Reason != packet.ContinueAuthentication {
 		e.Fatalf("got %s", describe(a))
 	}
 	second, err := conv.Step(string(a.Data))
@@ -242,9 +242,9 @@ func (e *env) talk(user, pass string) (*client, *scram.ClientConversation, []byt
 
 func scramAuthenticates(e *env) {
 	c, conv, last := e.talk(scramName, password)
-	c.auth(packet.ContinueAuthentication, auth.SCRAMMethod, string(last))
+	c.auth(packet.ContinueAuthentication, authfile.SCRAMMethod, string(last))
 	k := c.accepted().connack
-	if _, err := conv.Step(string(k.AuthData)); err != nil || !conv.Valid() || k.AuthMethod != auth.SCRAMMethod {
+	if _, err := conv.Step(string(k.AuthData)); err != nil || !conv.Valid() || k.AuthMethod != authfile.SCRAMMethod {
 		e.Errorf("the broker did not prove itself: %v, %s", err, describe(k))
 	}
 	c.silent()
@@ -253,10 +253,10 @@ func scramAuthenticates(e *env) {
 func scramRefuses(e *env) {
 	for user, pass := range map[string]string{scramName: "wrong", "nobody": password} {
 		c, _, last := e.talk(user, pass)
-		c.auth(packet.ContinueAuthentication, auth.SCRAMMethod, string(last))
+		c.auth(packet.ContinueAuthentication, authfile.SCRAMMethod, string(last))
 		c.turnedAway(packet.NotAuthorized, packet.BadUserNameOrPassword)
 	}
 	c, _, last := e.talk(scramName, password)
-	c.auth(packet.ContinueAuthentication, auth.SCRAMMethod, string(bytes.ToUpper(last)))
+	c.auth(packet.ContinueAuthentication, authfile.SCRAMMethod, string(bytes.ToUpper(last)))
 	c.turnedAway(packet.NotAuthorized, packet.BadUserNameOrPassword)
 }

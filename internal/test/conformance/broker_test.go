@@ -10,10 +10,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/auth"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
 // outside is the whole broker, with its listeners on loopback, shared by the
@@ -108,11 +108,11 @@ func startBroker() (_ *outside, err error) {
 }
 
 func brokerConfig(dir string, ports []string) (*config.Config, error) {
-	f := auth.NewPasswordFile("passwd")
-	if err := f.Set(userName, []byte(password), auth.HashOptions{Iterations: 1000}); err != nil {
+	f := authfile.NewPasswordFile("passwd")
+	if err := f.Set(userName, []byte(password), authfile.HashOptions{Iterations: 1000}); err != nil {
 		return nil, err
 	}
-	if err := f.Set(scramName, []byte(password), auth.HashOptions{Iterations: 4096, SCRAM: true}); err != nil {
+	if err := f.Set(scramName, []byte(password), authfile.HashOptions{Iterations: 4096, SCRAM: true}); err != nil {
 		return nil, err
 	}
 	files := map[string][]byte{"passwd": f.Bytes(), "acl": []byte("topic " + allowedTopics + "\nuser " + userName + "\ntopic " + allowedTopics + "\n")}

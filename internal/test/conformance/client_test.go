@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // client is the other end of a connection. It checks strictly: a packet that violates the

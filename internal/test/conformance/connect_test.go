@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // connectRows are §3.1 apart from the will, and §3.2.

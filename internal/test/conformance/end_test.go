@@ -3,8 +3,8 @@ package conformance
 import (
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/session"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // endRows are DISCONNECT (§3.14) and the handling of errors (§4.13).

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/session"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // flowRows are the limits that the two sides exchange: sizes, quotas, aliases, keep alive, problem

@@ -3,8 +3,8 @@ package conformance
 import (
 	"bytes"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // formatRows are chapters 1 and 2: data representation and control packets.

@@ -3,8 +3,8 @@ package conformance
 import (
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/packet"
-	"github.com/mqadmin/mqadmin/internal/session"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // qosRows are the acknowledgements of §3.4 to §3.7, the flows of §4.3, sending

@@ -3,8 +3,8 @@ package conformance
 import (
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/message"
-	"github.com/mqadmin/mqadmin/internal/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // topicRows are §4.7, topic names and filters, and §4.1, how long a session

@@ -22,7 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 )
 
 // Required is the environment variable that turns skipped tests into failed ones: where all
@@ -35,7 +35,7 @@ const startTimeout = 2 * time.Minute
 // Server is one that has been started.
 type Server struct {
 	// Settings are for its client.
-	Settings database.Settings
+	Settings dbpool.Settings
 
 	authority  string // that has signed its certificate
 	securePort int    // for TLS, if another than that of Settings

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 )
 
 const host = "127.0.0.1"
@@ -54,7 +54,7 @@ func openPostgres(dir string, port int) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		Settings:  database.Settings{Host: host, Port: port, User: "postgres", Password: "any", Database: "postgres", Timeout: callTimeout},
+		Settings:  dbpool.Settings{Host: host, Port: port, User: "postgres", Password: "any", Database: "postgres", Timeout: callTimeout},
 		authority: tls.authority,
 	}
 	s.command = func() *exec.Cmd {
@@ -63,7 +63,7 @@ func openPostgres(dir string, port int) (*Server, error) {
 			"-c", "ssl=on", "-c", "ssl_cert_file="+tls.cert, "-c", "ssl_key_file="+tls.key), "postgres") // as initdb
 		return c
 	}
-	s.ready = func(ctx context.Context) error { return execute(ctx, database.OpenPostgres, s.Settings, "SELECT 1") }
+	s.ready = func(ctx context.Context) error { return execute(ctx, dbpool.OpenPostgres, s.Settings, "SELECT 1") }
 	return s, nil
 }
 
@@ -94,21 +94,21 @@ func MariaDB(t testing.TB) *Server {
 		if err != nil {
 			return nil, err
 		}
-		s := &Server{Settings: database.Settings{Host: host, Port: port, User: "root", Timeout: callTimeout}, authority: tls.authority}
+		s := &Server{Settings: dbpool.Settings{Host: host, Port: port, User: "root", Timeout: callTimeout}, authority: tls.authority}
 		s.command = func() *exec.Cmd {
 			return exec.Command(mariadbd, append(as[:len(as):len(as)], "--bind-address="+host, fmt.Sprintf("--port=%d", port), "--socket="+data+"/s.sock",
 				"--pid-file="+data+"/pid", "--innodb-buffer-pool-size=16M", "--innodb-log-file-size=4M", "--innodb-flush-log-at-trx-commit=2",
 				"--skip-log-bin", "--skip-name-resolve", "--ssl-ca="+tls.authority, "--ssl-cert="+tls.cert, "--ssl-key="+tls.key)...)
 		}
 		s.ready = func(ctx context.Context) error {
-			return execute(ctx, database.OpenMySQL, s.Settings, "CREATE DATABASE IF NOT EXISTS test")
+			return execute(ctx, dbpool.OpenMySQL, s.Settings, "CREATE DATABASE IF NOT EXISTS test")
 		}
 		return s, nil
 	})
 }
 
 // execute runs one statement with a pool of its own.
-func execute(ctx context.Context, open func(database.Settings) (*database.SQL, error), s database.Settings, query string) error {
+func execute(ctx context.Context, open func(dbpool.Settings) (*dbpool.SQL, error), s dbpool.Settings, query string) error {
 	db, err := open(s)
 	if err != nil {
 		return err
@@ -134,13 +134,13 @@ func Redis(t testing.TB) *Server {
 		if err != nil {
 			return nil, err
 		}
-		s := &Server{Settings: database.Settings{Host: host, Port: port, Timeout: callTimeout}, authority: tls.authority, securePort: secure}
+		s := &Server{Settings: dbpool.Settings{Host: host, Port: port, Timeout: callTimeout}, authority: tls.authority, securePort: secure}
 		s.command = func() *exec.Cmd {
 			return exec.Command(redis, "--tls-port", strconv.Itoa(secure), "--tls-cert-file", tls.cert, "--tls-key-file", tls.key, "--tls-ca-cert-file", tls.authority,
 				"--tls-auth-clients", "no", "--bind", host, "--port", strconv.Itoa(port), "--save", "", "--appendonly", "yes", "--appendfsync", "always", "--dir", dir)
 		}
 		s.ready = func(ctx context.Context) error {
-			r, err := database.OpenRedis(s.Settings)
+			r, err := dbpool.OpenRedis(s.Settings)
 			if err != nil {
 				return err
 			}
@@ -160,7 +160,7 @@ func Memcached(t testing.TB) *Server {
 		if err != nil {
 			return nil, err
 		}
-		s := &Server{Settings: database.Settings{Host: host, Port: port, Timeout: callTimeout}}
+		s := &Server{Settings: dbpool.Settings{Host: host, Port: port, Timeout: callTimeout}}
 		s.command = func() *exec.Cmd {
 			args := []string{"-l", host, "-p", strconv.Itoa(port), "-U", "0", "-m", "16"}
 			if os.Getuid() == 0 {
@@ -169,7 +169,7 @@ func Memcached(t testing.TB) *Server {
 			return exec.Command(memcached, args...)
 		}
 		s.ready = func(ctx context.Context) error {
-			m := database.OpenMemcached(s.Settings)
+			m := dbpool.OpenMemcached(s.Settings)
 			defer m.Close()
 			return m.Ping(ctx)
 		}
@@ -198,8 +198,8 @@ func Mongo(t testing.TB) *Server {
 		if err != nil {
 			return nil, err
 		}
-		s := &Server{authority: tls.authority, securePort: secure, Settings: database.Settings{
-			Host: host, Port: port, User: "broker", Password: "of the broker", Database: "test", Timeout: callTimeout, Mongo: database.MongoSettings{AuthSource: "users"},
+		s := &Server{authority: tls.authority, securePort: secure, Settings: dbpool.Settings{
+			Host: host, Port: port, User: "broker", Password: "of the broker", Database: "test", Timeout: callTimeout, Mongo: dbpool.MongoSettings{AuthSource: "users"},
 		}}
 		s.command = func() *exec.Cmd {
 			return exec.Command(ferretdb, "--handler=sqlite", "--sqlite-url=file:"+data+"/", "--state-dir="+data, "--telemetry=disable", "--debug-addr=-", "--log-level=error",
@@ -207,7 +207,7 @@ func Mongo(t testing.TB) *Server {
 				"--test-enable-new-auth", "--setup-database="+s.Settings.Mongo.AuthSource, "--setup-username="+s.Settings.User, "--setup-password="+s.Settings.Password)
 		}
 		s.ready = func(ctx context.Context) error {
-			m, err := database.OpenMongo(s.Settings)
+			m, err := dbpool.OpenMongo(s.Settings)
 			if err != nil {
 				return err
 			}

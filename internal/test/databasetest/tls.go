@@ -16,7 +16,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/database"
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 )
 
 // certificate is that of a server, which an authority of its own has signed.
@@ -24,7 +24,7 @@ type certificate struct{ authority, cert, key string } // files
 
 // Secure returns the settings for connections over TLS but for the TLS settings themselves, and the
 // file with the authority that a client has to trust.
-func (s *Server) Secure() (settings database.Settings, authority string) {
+func (s *Server) Secure() (settings dbpool.Settings, authority string) {
 	settings = s.Settings
 	if s.securePort != 0 {
 		settings.Port = s.securePort

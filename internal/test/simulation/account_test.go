@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/ban"
-	"github.com/mqadmin/mqadmin/internal/loss"
-	"github.com/mqadmin/mqadmin/internal/queue"
+	"github.com/mqadmin/mqadmin/internal/cluster/ban"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/mqadmin/mqadmin/internal/database/faultfs"
-	"github.com/mqadmin/mqadmin/internal/file"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
 )
 
 // Disk is a disk in memory that can lose power and become full. It is the meta.Disk of one process.
@@ -119,7 +119,7 @@ func syncNames(mem *vfs.MemFS, dir string) {
 	if err != nil {
 		return // not a directory, or gone
 	}
-	_ = file.SyncDir(mem, dir)
+	_ = atomicfile.SyncDir(mem, dir)
 	for _, n := range names {
 		path := mem.PathJoin(dir, n)
 		if info, err := mem.Stat(path); err == nil && info.IsDir() {
@@ -131,7 +131,7 @@ func syncNames(mem *vfs.MemFS, dir string) {
 // OpenSnapshots implements meta.Disk.
 func (d *Disk) OpenSnapshots(dir string, keep int, _ hclog.Logger) (raft.SnapshotStore, error) {
 	dir = d.fs.PathJoin(dir, "snapshots")
-	return &snapshots{fs: d.fs, dir: dir, keep: keep}, file.MkdirAll(d.fs, dir, 0o700)
+	return &snapshots{fs: d.fs, dir: dir, keep: keep}, atomicfile.MkdirAll(d.fs, dir, 0o700)
 }
 
 // snapshots keeps each snapshot in one file: a line that describes it, and the
@@ -171,7 +171,7 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 }
 
 func (s *snapshots) read(id string) (*raft.SnapshotMeta, []byte, error) {
-	b, err := file.Read(s.fs, s.fs.PathJoin(s.dir, id+".snap"))
+	b, err := atomicfile.Read(s.fs, s.fs.PathJoin(s.dir, id+".snap"))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -213,5 +213,5 @@ func (s *sink) Close() error {
 		return err
 	}
 	head = append(head, '\n')
-	return file.Replace(s.store.fs, s.store.fs.PathJoin(s.store.dir, s.meta.ID+".snap"), append(head, s.buf.Bytes()...))
+	return atomicfile.Replace(s.store.fs, s.store.fs.PathJoin(s.store.dir, s.meta.ID+".snap"), append(head, s.buf.Bytes()...))
 }

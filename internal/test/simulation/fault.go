@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/mqadmin/mqadmin/internal/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
 // Kill ends the process as kill -9 does: written data stays.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/loss"
-	"github.com/mqadmin/mqadmin/internal/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 

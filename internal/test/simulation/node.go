@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/broker"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/logging"
-	"github.com/mqadmin/mqadmin/internal/peer"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // dataDir is the data_dir of every node.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 

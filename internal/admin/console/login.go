@@ -1,0 +1,175 @@
+package console
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+)
+
+// cookieName is the cookie of a login.
+const cookieName = "mqadmin_console"
+
+// identify returns the identity of a request: that of the API key of the login, or else of a client
+// certificate with a role.
+func (s *Console) identify(r *http.Request) (admin.Identity, bool) {
+	if s.IsOpen {
+		return admin.Identity{Name: "HTTP without an API key", Role: pb.Role_ROLE_ADMIN}, true
+	}
+	if login, ok := s.loginOf(r); ok {
+		return admin.KeyIdentity(login.Key), true
+	}
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+		id := admin.CertificateIdentity(r.TLS.PeerCertificates[0])
+		return id, id.Role != pb.Role_ROLE_UNSPECIFIED
+	}
+	return admin.Identity{}, false
+}
+
+// sign returns a signature of texts that only members of the cluster can make.
+func (s *Console) sign(texts ...string) string {
+	secret := s.Secret()
+	mac := hmac.New(sha256.New, secret[:])
+	for _, t := range texts {
+		mac.Write([]byte(strconv.Itoa(len(t)) + ":" + t))
+	}
+	return hex.EncodeToString(mac.Sum(nil))
+}
+
+func isSame(a, b string) bool { return hmac.Equal([]byte(a), []byte(b)) }
+
+// cookieOf returns the value of a new login's cookie: the key's ID, the end in Unix seconds with a random
+// text that makes the login unique, and the signature of both.
+func (s *Console) cookieOf(k apikey.Key, ends time.Time) string {
+	end := strconv.FormatInt(ends.Unix(), 10) + "-" + rand.Text()
+	return k.ID() + "." + end + "." + s.sign("login", string(k.Hash[:]), end)
+}
+
+// loginOf returns the login of a request if it is valid. It ends with its time, with a logout, and when
+// its key is deleted or expires.
+func (s *Console) loginOf(r *http.Request) (apikey.Login, bool) {
+	c, err := r.Cookie(cookieName)
+	if err != nil {
+		return apikey.Login{}, false
+	}
+	parts := strings.Split(c.Value, ".")
+	if len(parts) != 3 {
+		return apikey.Login{}, false
+	}
+	seconds, _, _ := strings.Cut(parts[1], "-") // cookies of older versions have no random text
+	end, err := strconv.ParseInt(seconds, 10, 64)
+	if err != nil || time.Now().Unix() >= end {
+		return apikey.Login{}, false
+	}
+	k, err := s.Keys.Find(parts[0], apikey.Management)
+	login := apikey.Login{Key: k, Cookie: c.Value, Expires: time.Unix(end, 0)}
+	return login, err == nil && isSame(parts[2], s.sign("login", string(k.Hash[:]), parts[1])) && !s.Keys.IsLoggedOut(login)
+}
+
+// formToken is the token of the forms that a request's sender gets.
+func (s *Console) formToken(r *http.Request, id admin.Identity) string {
+	login := ""
+	if c, err := r.Cookie(cookieName); err == nil {
+		login = c.Value
+	}
+	return s.sign("form", id.Name, login)
+}
+
+// loginPage has the data of the login template.
+type loginPage struct {
+	Next, Error string
+	// Certificate names one that was sent and has no role.
+	Certificate string
+}
+
+// sendToLogin asks a person to log in, and then returns to the page.
+func (s *Console) sendToLogin(w http.ResponseWriter, r *http.Request) {
+	target := Path + "login"
+	if r.Method == http.MethodGet && r.URL.Path != Path {
+		target += "?next=" + url.QueryEscape(r.URL.RequestURI())
+	}
+	http.Redirect(w, r, target, http.StatusSeeOther)
+}
+
+// pageAfterLogin returns a page of the console; never another site.
+func pageAfterLogin(next string) string {
+	if u, err := url.Parse(next); err == nil && u.Scheme == "" && u.Host == "" && strings.HasPrefix(u.Path, Path) && !strings.ContainsAny(next, "\\\r\n") {
+		return next
+	}
+	return Path
+}
+
+func (s *Console) showLogin(w http.ResponseWriter, r *http.Request) {
+	next := pageAfterLogin(r.URL.Query().Get("next"))
+	if _, ok := s.identify(r); ok {
+		http.Redirect(w, r, next, http.StatusSeeOther)
+		return
+	}
+	s.writeLogin(w, r, http.StatusOK, loginPage{Next: next})
+}
+
+func (s *Console) writeLogin(w http.ResponseWriter, r *http.Request, status int, p loginPage) {
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+		p.Certificate = r.TLS.PeerCertificates[0].Subject.CommonName
+	}
+	s.render(&request{Request: r, w: w}, status, "login", "Log in", p)
+}
+
+// login takes an API key and answers with a cookie that stands for it.
+func (s *Console) login(w http.ResponseWriter, r *http.Request) {
+	r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
+	next := pageAfterLogin(r.PostFormValue("next"))
+	key, err := s.Keys.Check(r.RemoteAddr, strings.TrimSpace(r.PostFormValue("key")), apikey.Management)
+	if err != nil {
+		s.reportRefusal(r, admin.Identity{}, err)
+	}
+	switch {
+	case errors.Is(err, apikey.ErrLimited):
+		w.Header().Set("Retry-After", "60")
+		s.writeLogin(w, r, http.StatusTooManyRequests, loginPage{next, "Too many wrong keys came from your address. Wait a minute.", ""})
+		return
+	case errors.Is(err, apikey.ErrExpired):
+		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{next, "This key has expired.", ""})
+		return
+	case err != nil:
+		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{next, "This is no API key of the scope mgmt.", ""})
+		return
+	}
+	s.setCookie(w, r, s.cookieOf(key, time.Now().Add(s.MaxAge)), int(s.MaxAge/time.Second))
+	http.Redirect(w, r, next, http.StatusSeeOther)
+}
+
+func (s *Console) setCookie(w http.ResponseWriter, r *http.Request, value string, seconds int) {
+	http.SetCookie(w, &http.Cookie{
+		Name: cookieName, Value: value, Path: strings.TrimSuffix(Path, "/"), MaxAge: seconds,
+		HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
+	})
+}
+
+// logout ends the login, also for copies of its cookie. The browser loses its cookie even if the cluster cannot record
+// that, as the user may be leaving a shared computer.
+func (s *Console) logout(r *request) error {
+	s.setCookie(r.w, r.Request, "", -1)
+	if login, ok := s.loginOf(r.Request); ok {
+		ctx, cancel := context.WithTimeout(r.Context(), memberTimeout)
+		defer cancel()
+		if err := s.Keys.LogOut(ctx, login); err != nil {
+			s.writeLogin(r.w, r.Request, http.StatusServiceUnavailable, loginPage{Path, "This browser is logged out, but the cluster could not record the logout: " +
+				err.Error() + ". A copy of the cookie stays valid until it expires or its key is deleted.", ""})
+			return nil //nolint:nilerr // the page shows it
+		}
+	}
+	http.Redirect(r.w, r.Request, Path+"login", http.StatusSeeOther)
+	return nil
+}

@@ -1,0 +1,71 @@
+package console
+
+import (
+	"strings"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// tab is a link to a page in the bar above all.
+type tab struct {
+	Label, URL string
+	IsCurrent  bool
+}
+
+// tabOf makes a tab. A client's page belongs to the clients.
+func tabOf(label, url, page, current string) tab {
+	return tab{label, url, page == current || page == "clients" && current == "client"}
+}
+
+// option is a choice in a form.
+type option struct {
+	Value, Label string
+	IsChosen     bool
+}
+
+// optionsOf makes choices of values and labels in turn.
+func optionsOf(chosen string, texts ...string) []option {
+	var out []option
+	for i := 0; i+1 < len(texts); i += 2 {
+		out = append(out, option{texts[i], texts[i+1], texts[i] == chosen})
+	}
+	return out
+}
+
+// target is the client that a form acts on.
+type target struct{ Token, Mountpoint, ID string }
+
+func targetOf(token, mountpoint, id string) target { return target{token, mountpoint, id} }
+
+// innerFilter is a filter without $share and the group.
+func innerFilter(filter string) string {
+	_, inner, _ := topic.SplitShare(filter)
+	return inner
+}
+
+func groupOf(filter string) string {
+	group, _, _ := topic.SplitShare(filter)
+	return group
+}
+
+// protocolName is an MQTT version as people call it.
+func protocolName(level uint32) string {
+	const bridge = 128 // set by bridges
+	text := map[uint32]string{3: "MQTT 3.1", 4: "MQTT 3.1.1", 5: "MQTT 5"}[level%bridge]
+	if level >= bridge {
+		text += ", bridge"
+	}
+	return text
+}
+
+func roleName(r pb.MemberRole) string {
+	if r == pb.MemberRole_MEMBER_ROLE_UNSPECIFIED {
+		return "–"
+	}
+	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(r.String(), "MEMBER_ROLE_")), "_", "-")
+}
+
+// hasTopics reports whether the session of these rows has subscriptions. A session without any has
+// a row without a topic.
+func hasTopics(p sessionPage) bool { return len(p.Rows) > 0 && p.Rows[0].Topic != nil }

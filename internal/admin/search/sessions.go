@@ -1,0 +1,234 @@
+// Package search finds the rows of lists in this node and its metadata: sessions by client id,
+// prefix, mountpoint or topic, and the routes of the cluster. It reads slowly enough that messages
+// are not delayed.
+package search
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/router"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Scope restricts a search. A zero field does not restrict.
+type Scope struct {
+	ClientID   *string
+	Mountpoint *string
+	// Prefix begins the client id.
+	Prefix string
+	// From is where to begin, inclusive.
+	From message.SessionID
+	// Receives is a topic: only sessions with a subscription that matches it.
+	Receives string
+	// Accept reports which sessions are of interest, before anything of them is read.
+	Accept func(message.SessionID) bool
+	// IsConnected: only sessions with a connection are of interest.
+	IsConnected bool
+	// IsQuick: a person waits for the answer, which is one page.
+	IsQuick bool
+	// Count, if there is one, may be offered the number of rows of a session in
+	// place of the session; when it takes that, nothing more is read of it.
+	Count func(rows int) bool
+}
+
+// Finder finds sessions with their queue on this node, and routes.
+type Finder struct {
+	Self     message.NodeID
+	Meta     *meta.Store
+	Sessions *session.Manager
+	Router   *router.Router
+	Store    *msgstore.Store
+}
+
+// Each calls fn for the sessions of this node in the order of SessionID.Key. It follows the
+// registry, which is sorted and can be read at any speed, and then reads each session, so it
+// collects nothing.
+func (f *Finder) Each(ctx context.Context, scope Scope, fn func(*session.Info) bool) error {
+	if scope.Receives != "" {
+		for _, id := range f.receivers(scope) {
+			if i, ok := f.Sessions.Get(id); ok && (ctx.Err() != nil || !fn(&i)) {
+				break
+			}
+		}
+		return ctx.Err()
+	}
+	if scope.ClientID != nil {
+		for _, id := range f.named(scope) {
+			if i, ok := f.Sessions.Get(id); ok && !fn(&i) {
+				break
+			}
+		}
+		return ctx.Err()
+	}
+	view := f.Meta.View()
+	pace := newPace(view.SessionCount(), searchBeats, searchBeat)
+	if scope.IsQuick {
+		pace = newPace(view.SessionCount(), quickBeats, quickBeat)
+		pace.traffic = f.Sessions.Traffic
+	}
+	f.among(view, scope, func(id message.SessionID, s *state.Session) bool {
+		switch {
+		case !pace.step(ctx):
+			return false
+		case scope.Accept != nil && !scope.Accept(id), !f.here(s):
+			return true
+		}
+		if scope.Count != nil || scope.IsConnected {
+			n, ok := f.Sessions.CountConnections(id)
+			if !ok || scope.IsConnected && n == 0 || scope.Count != nil && scope.Count(max(n, 1)) {
+				return true
+			}
+		}
+		i, ok := f.Sessions.Get(id)
+		return !ok || fn(&i)
+	})
+	return ctx.Err()
+}
+
+// receivers returns the sessions of this node that receive messages of the scope's topic, in order.
+func (f *Finder) receivers(scope Scope) []message.SessionID {
+	var ids []message.SessionID
+	for _, mp := range f.mountpoints(scope) {
+		ids = append(ids, f.Router.Receivers(mp, scope.Receives)...)
+	}
+	return slices.DeleteFunc(ids, func(id message.SessionID) bool {
+		return id.Mountpoint == scope.From.Mountpoint && id.ClientID < scope.From.ClientID || !strings.HasPrefix(id.ClientID, scope.Prefix) ||
+			scope.ClientID != nil && id.ClientID != *scope.ClientID || scope.Accept != nil && !scope.Accept(id)
+	})
+}
+
+// among calls look for the sessions of the registry that a scope without a client id selects, in
+// order, until it returns false. It reads only those with the scope's prefix.
+func (f *Finder) among(view *state.View, scope Scope, look func(message.SessionID, *state.Session) bool) {
+	if scope.Mountpoint == nil && scope.Prefix == "" {
+		view.SessionsByID(scope.From, look)
+		return
+	}
+	for _, mp := range f.mountpoints(scope) {
+		from := message.SessionID{Mountpoint: mp, ClientID: scope.Prefix}
+		if mp == scope.From.Mountpoint {
+			from.ClientID = max(from.ClientID, scope.From.ClientID)
+		}
+		more := true
+		view.SessionsByID(from, func(id message.SessionID, s *state.Session) bool {
+			if id.Mountpoint != mp || !strings.HasPrefix(id.ClientID, scope.Prefix) {
+				return false
+			}
+			more = look(id, s)
+			return more
+		})
+		if !more {
+			return
+		}
+	}
+}
+
+// mountpoints are those that a scope can mean, in order.
+func (f *Finder) mountpoints(scope Scope) []string {
+	if scope.Mountpoint != nil {
+		return []string{*scope.Mountpoint}
+	}
+	return slices.DeleteFunc(f.Meta.View().Mountpoints(), func(mp string) bool { return mp < scope.From.Mountpoint })
+}
+
+// here reports whether this node has a queue of the session: as its owner, or
+// because its owner has not taken all over.
+func (f *Finder) here(s *state.Session) bool {
+	return s.Owner == f.Self || s.HasSource(f.Self)
+}
+
+// named are the sessions that a scope with a client id can mean, in order: one
+// for each mountpoint.
+func (f *Finder) named(scope Scope) []message.SessionID {
+	var ids []message.SessionID
+	for _, mp := range f.mountpoints(scope) {
+		ids = append(ids, message.SessionID{Mountpoint: mp, ClientID: *scope.ClientID})
+	}
+	return ids
+}
+
+// Locate returns the names of the members that may have sessions of scope.ClientID. It is false
+// while the registry may be stale.
+func (f *Finder) Locate(scope Scope) ([]string, bool) {
+	if st := f.Meta.Status(); !st.Quorum || st.Provisional {
+		return nil, false // other members may have given it to themselves
+	}
+	var names []string
+	for _, id := range f.named(scope) {
+		s, ok := f.Meta.Session(id)
+		if !ok {
+			continue
+		}
+		if m, ok := f.Meta.Member(s.Owner); ok {
+			names = append(names, m.Name)
+		}
+		names = append(names, f.former(s)...)
+	}
+	return names, true
+}
+
+// Missing returns the names of the members from which a part of a session's queue may still come,
+// oldest first.
+func (f *Finder) Missing(id message.SessionID) []string {
+	if s, ok := f.Meta.Session(id); ok {
+		return f.former(s)
+	}
+	return nil
+}
+
+// former are the names of the other members that are sources of a session, oldest first.
+func (f *Finder) former(s *state.Session) (names []string) {
+	for _, src := range s.Sources {
+		m, ok := f.Meta.Member(src.Node)
+		if ok && src.Node != s.Owner && !slices.Contains(names, m.Name) { // it may have had the session more than once
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// Subscriptions returns those of one session.
+func (f *Finder) Subscriptions(_ context.Context, id message.SessionID) ([]message.Subscription, error) {
+	return f.Router.Subscriptions(id), nil
+}
+
+// maxMessages is how many messages of one queue a list shows.
+const maxMessages = 1000
+
+// ErrTooLarge is returned by Messages when the messages exceed the caller's limit.
+var ErrTooLarge = errors.New("the messages of the queue are too large")
+
+// Messages returns the stored messages of one queue, oldest first, without their properties, and their
+// payloads only if wanted: a thousand can be larger than the memory. maxBytes limits their size, unless it is 0.
+func (f *Finder) Messages(ctx context.Context, id message.SessionID, withPayloads bool, maxBytes int) (out []msgstore.Stored, err error) {
+	size := 0
+	for from := uint64(0); len(out) < maxMessages && ctx.Err() == nil; {
+		page, err := f.Store.ReadQueue(id, from, maxMessages-len(out))
+		if err != nil {
+			return nil, fmt.Errorf("reading the queue of %s: %w", id, err)
+		}
+		if len(page) == 0 {
+			break
+		}
+		for _, s := range page {
+			s.Message.Properties = nil // the store has decoded the message for this call
+			if !withPayloads {
+				s.Message.Payload = nil
+			}
+			if size += s.Message.Size(); maxBytes > 0 && size > maxBytes {
+				return nil, ErrTooLarge
+			}
+			out = append(out, s)
+		}
+		from = page[len(page)-1].Seq + 1
+	}
+	return out, ctx.Err()
+}

@@ -1,0 +1,178 @@
+package web
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/admin/rest"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Keys are the API keys of the cluster.
+type Keys interface {
+	// Check returns the holder of a key from remote, host:port, if the key is valid for scope. With
+	// ErrLimited the key was not checked.
+	Check(remote, key, scope string) (Caller, error)
+}
+
+// Caller is the sender of a request.
+type Caller struct {
+	// Key is nil on a listener that wants none.
+	Key *apikey.Key
+}
+
+// callerKey is the key of the Caller in the context of a request.
+type callerKey struct{}
+
+// callerOf returns the Caller that withKey has found.
+func callerOf(r *http.Request) Caller {
+	c, _ := r.Context().Value(callerKey{}).(Caller)
+	return c
+}
+
+// ErrLimited is an error of Keys: too many wrong keys came from that address.
+var ErrLimited = errors.New("too many wrong API keys")
+
+// errNoKey: none was sent, or there are none.
+var errNoKey = errors.New("no API key")
+
+var errOtherSite = errors.New("pages of other sites cannot use this API")
+
+// counters are of all listeners together.
+type counters struct {
+	requests, refused, tooLarge *metrics.Counter
+	// Messages over HTTP, under VerneMQ's names.
+	published, publishInvalid, publishRefused *metrics.Counter
+}
+
+func newCounters(r *metrics.Registry) counters {
+	return counters{
+		requests: r.Counter("http_requests", "Requests to HTTP listeners."),
+		refused:  r.Counter("http_requests_refused", "Requests to HTTP listeners without a valid API key where one is needed."),
+		tooLarge: r.Counter("http_requests_too_large", "Requests to HTTP listeners refused because they had a body, or too long a one."),
+
+		published:      r.Counter("http_pub_published", "Messages published over HTTP."),
+		publishInvalid: r.Counter("http_pub_api_error", "Publishes over HTTP that could not be read."),
+		publishRefused: r.Counter("http_pub_auth_error", "Publishes over HTTP refused by a plugin: the client or the topic."),
+	}
+}
+
+// bounded counts requests, refuses bodies, which no page takes, and adds the
+// headers that keep answers out of frames and caches.
+func (h *handler) bounded(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h.count.requests.Inc()
+		if strings.HasPrefix(r.URL.Path, restPath) {
+			w = rest.JSONErrors(w)
+		}
+		header := w.Header()
+		header.Set("X-Content-Type-Options", "nosniff")
+		header.Set("Cache-Control", "no-store")
+		header.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; frame-ancestors 'none'")
+		switch longest := h.longestBody(r); {
+		case longest == 0 && r.ContentLength != 0: // -1 is one of unknown length
+			h.refuseBody(w, "there is nothing here that takes a body")
+			return
+		case r.ContentLength > longest: // before it is sent
+			h.refuseBody(w, fmt.Sprintf("the body is longer than %d bytes", longest))
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// longestBody returns how many bytes the body of a request can have.
+func (h *handler) longestBody(r *http.Request) int64 {
+	for prefix, longest := range h.bodies {
+		if strings.HasPrefix(r.URL.Path, prefix) {
+			return longest
+		}
+	}
+	return 0
+}
+
+// refuseBody answers instead of reading a body, and closes the connection.
+func (h *handler) refuseBody(w http.ResponseWriter, text string) {
+	h.count.tooLarge.Inc()
+	w.Header().Set("Connection", "close")
+	http.Error(w, text, http.StatusRequestEntityTooLarge)
+}
+
+// ofScripts refuses requests that pages of other sites make a browser send. A browser adds the
+// password that it has for this address, and the first API changes things with GET.
+func (h *handler) ofScripts(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
+			h.count.refused.Inc()
+			h.reportRefusal(r, errOtherSite)
+			http.Error(w, errOtherSite.Error(), http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// withKey requires an API key: as user name of HTTP Basic with any password or, without the header
+// Authorization, in x-api-key.
+func (h *handler) withKey(scope string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		key := r.Header.Get("X-Api-Key")
+		if r.Header.Get("Authorization") != "" {
+			key, _, _ = r.BasicAuth()
+		}
+		caller, err := Caller{}, errNoKey
+		if key != "" && h.Keys != nil {
+			caller, err = h.Keys.Check(r.RemoteAddr, key, scope)
+		}
+		switch {
+		case err == nil:
+			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, caller)))
+			return
+		case errors.Is(err, ErrLimited):
+			w.Header().Set("Retry-After", "60")
+			http.Error(w, ErrLimited.Error(), http.StatusTooManyRequests)
+		default:
+			w.Header().Set("WWW-Authenticate", `Basic realm="VerneMQ"`)
+			http.Error(w, "an API key of the scope "+scope+" is needed", http.StatusUnauthorized)
+		}
+		h.count.refused.Inc()
+		h.reportRefusal(r, err)
+	})
+}
+
+// commandWords finds the noun and verb in the path of a command. Further parts may be arguments, such as
+// an API key, which has 16 characters or more.
+var commandWords = regexp.MustCompile(`^` + commandPath + `(/[a-z_-]{1,15}\b){1,2}`)
+
+// reportRefusal passes a refused request to OnRefused.
+func (h *handler) reportRefusal(r *http.Request, reason error) {
+	if h.OnRefused == nil {
+		return
+	}
+	route := r.Pattern
+	if words := commandWords.FindString(r.URL.Path); words != "" {
+		route = r.Method + " " + words
+	}
+	h.OnRefused(callerOf(r), r.RemoteAddr, route, reason)
+}
+
+// parseQuery returns the parameters of a request. URL.Query silently drops those that it cannot parse, and a
+// request without its mountpoint or client id is about other clients.
+func parseQuery(r *http.Request) (url.Values, error) {
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return nil, fmt.Errorf("the query is malformed: %w; write ; as %%3B and %% as %%25", err)
+	}
+	for name, values := range query {
+		if len(values) > 1 {
+			return nil, fmt.Errorf("the parameter %q is given more than once", name)
+		}
+	}
+	return query, nil
+}

@@ -1,0 +1,143 @@
+// Package brokercmd is the command line of the program broker: it runs a broker in the
+// foreground or background, stops it, checks its configuration and edits password files.
+package brokercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mqadmin/mqadmin/internal/admin/web"
+	"github.com/mqadmin/mqadmin/internal/base/version"
+	"github.com/mqadmin/mqadmin/internal/broker/daemon"
+	"github.com/mqadmin/mqadmin/internal/config"
+)
+
+// Exit codes of the command line.
+const (
+	exitFailed = 1                 // the operation failed
+	exitConfig = daemon.ExitConfig // bad configuration or arguments; nothing was started
+)
+
+// vernemqConfig is where `vernemq` (a symlink to broker) looks for its file.
+const vernemqConfig = "/etc/vernemq/vernemq.conf"
+
+// installedConfig is the file of the broker that is installed on this machine.
+const installedConfig = "/etc/mqadmin/broker.conf"
+
+// Stdio is where a command reads and writes.
+type Stdio struct {
+	In       io.Reader
+	Out, Err io.Writer
+	Environ  []string
+	// Commands runs lines of vmq-admin for the HTTP API, as in broker.Options.
+	Commands web.Commands
+}
+
+// command is one invocation of the program.
+type command struct {
+	name                            string // that it was called by
+	installed                       string // the file that is meant without --config, if it exists
+	stdio                           Stdio
+	config, dataDir, runDir, logDir string
+}
+
+// Main runs the command line args (program name first) and returns the exit
+// code: 0 done, 1 failed, 2 bad configuration or arguments.
+func Main(ctx context.Context, args []string, stdio Stdio) int {
+	return daemon.Serve(ctx, stdio.Err, func(ctx context.Context, errs io.Writer) int {
+		stdio.Err = errs
+		return execute(ctx, args, stdio)
+	})
+}
+
+func execute(ctx context.Context, args []string, stdio Stdio) int {
+	c := &command{name: strings.TrimSuffix(filepath.Base(args[0]), ".exe"), installed: installedConfig, stdio: stdio}
+	words := c.translate(args[1:])
+	root := c.root()
+	root.SetArgs(words)
+	root.SetIn(stdio.In)
+	root.SetOut(stdio.Out)
+	root.SetErr(stdio.Err)
+	err := root.ExecuteContext(ctx)
+	var usage *usageError
+	switch {
+	case err == nil:
+		return 0
+	case errors.As(err, &usage):
+		fmt.Fprintf(stdio.Err, "error: %v\nrun \"%s --help\"\n", err, c.name)
+		return exitConfig
+	case errors.Is(err, config.ErrConfig):
+		fmt.Fprintf(stdio.Err, "error: %v\n", err)
+		return exitConfig
+	}
+	fmt.Fprintf(stdio.Err, "error: %v\n", err)
+	return exitFailed
+}
+
+// Tree returns all commands, for the manual pages.
+func Tree() *cobra.Command { return (&command{name: "broker", installed: installedConfig}).root() }
+
+// usageError is a mistake on the command line.
+type usageError struct{ err error }
+
+func (u *usageError) Error() string { return u.err.Error() }
+func (u *usageError) Unwrap() error { return u.err }
+
+func (c *command) root() *cobra.Command {
+	root := &cobra.Command{
+		Use:           c.name,
+		Short:         "Clustered MQTT broker",
+		Long:          "An MQTT 3.1, 3.1.1 and 5.0 broker that forms a cluster. Without --config it is the\nbroker of " + installedConfig + ", if that file exists. If not, or with --data-dir, it serves this\nmachine only, with its data under ./data.",
+		Example:       "  " + c.name + " start\n  " + c.name + " console --config broker.conf",
+		SilenceUsage:  true,
+		SilenceErrors: true,
+		Args:          noArgs,
+		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	f := root.PersistentFlags()
+	f.StringVar(&c.config, "config", "", "configuration `file`")
+	f.StringVar(&c.dataDir, "data-dir", "", "`directory` of metadata and messages")
+	f.StringVar(&c.runDir, "run-dir", "", "`directory` of the admin socket and the pid file")
+	f.StringVar(&c.logDir, "log-dir", "", "`directory` of log files")
+	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &usageError{err} })
+	root.CompletionOptions.HiddenDefaultCmd = true
+	add := func(use, short, example string, run func(cmd *cobra.Command) error) {
+		root.AddCommand(&cobra.Command{
+			Use: use, Short: short, Example: "  " + c.name + " " + example, Args: noArgs,
+			RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd) },
+		})
+	}
+	add("console", "Run in the foreground", "console --config broker.conf", c.console)
+	add("start", "Run in the background and wait until it serves", "start --config broker.conf", c.start)
+	add("stop", "Stop the broker that runs in the background", "stop --config broker.conf", c.stop)
+	add("restart", "Stop and start", "restart --config broker.conf", c.restart)
+	add("getpid", "Print the process id of the broker", "getpid", c.getpid)
+	add("ping", "Tell whether the broker runs", "ping", c.ping)
+	add("chkconfig", "Check the configuration and start nothing", "chkconfig --config broker.conf", c.chkconfig)
+	add("version", "Print the version", "version", func(cmd *cobra.Command) error {
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), version.String())
+		return err
+	})
+	root.AddCommand(c.configCommand(), c.passwdCommand())
+	root.AddCommand(c.serviceCommands()...)
+	return root
+}
+
+// noArgs refuses stray words with the nearest command.
+func noArgs(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	cmd.SuggestionsMinimumDistance = 2 // the default of cobra's own message
+	text := fmt.Sprintf("unknown command %q for %q", args[0], cmd.CommandPath())
+	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+		text += fmt.Sprintf(" (did you mean %s?)", strings.Join(near, " or "))
+	}
+	return &usageError{errors.New(text)}
+}

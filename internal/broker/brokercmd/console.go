@@ -1,0 +1,150 @@
+package brokercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mqadmin/mqadmin/internal/base/version"
+	"github.com/mqadmin/mqadmin/internal/broker"
+	"github.com/mqadmin/mqadmin/internal/broker/daemon"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+)
+
+// console runs the broker in this process. A child of `start` comes here too.
+func (c *command) console(cmd *cobra.Command) (err error) {
+	notify := daemon.NewNotifier()
+	defer func() {
+		if err != nil {
+			notify.Failed(err)
+		}
+	}()
+	cfg, err := c.load()
+	if err != nil {
+		return err
+	}
+	if err := broker.CheckStart(cfg); err != nil {
+		return err
+	}
+	options, err := broker.LogOptions(cfg)
+	if err != nil {
+		return err
+	}
+	options.Stdout = cmd.ErrOrStderr() // standard output is for the line that says that it serves
+	if !notify.Detached() {
+		options.Console = onTerminal(options.Console)
+	}
+	log, err := logging.New(options)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = log.Close() }()
+	for _, w := range cfg.Warnings() {
+		log.Warn(fmt.Sprint(w))
+	}
+	if cfg.LocalOnly() {
+		log.Info("no configuration file and every MQTT listener on loopback: anonymous clients of this machine may publish and subscribe to everything")
+	}
+	raiseFileLimit(cfg, log)
+	if err := os.MkdirAll(cfg.String("run_dir"), 0o755); err != nil {
+		return fmt.Errorf("making the run directory: %w", err)
+	}
+	pid, err := daemon.WritePIDFile(pidFile(cfg))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = pid.Remove() }()
+	if err := addDockerUsers(cfg, c.stdio.Environ); err != nil {
+		log.Error("the users of DOCKER_VERNEMQ_USER_ variables are not in the password file", "error", err)
+	}
+	for {
+		b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.load, Commands: c.stdio.Commands, Waiting: notify.Waiting})
+		if err != nil {
+			return err
+		}
+		if err := run(cmd, cfg, log, b, notify); !errors.Is(err, broker.ErrReopen) {
+			return err
+		}
+		log.Warn("the broker starts again")
+	}
+}
+
+// onTerminal adds standard output to where the console log goes.
+func onTerminal(console string) string {
+	switch console {
+	case "file":
+		return "both"
+	case "off":
+		return "console"
+	}
+	return console
+}
+
+// run serves until a signal or an error ends it.
+func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.Broker, notify *daemon.Notifier) error {
+	ctx, stop := context.WithCancel(cmd.Context())
+	defer stop()
+	signals := daemon.Catch()
+	go signals.Run(ctx, func(s os.Signal) {
+		log.Info("stopping", "signal", s.String())
+		notify.Stopping()
+		stop()
+	}, func() {
+		defer notify.Reloading()()
+		b.Reload()
+	}, func(s os.Signal) {
+		log.Error("a second signal ends the process at once", "signal", s.String())
+		os.Exit(exitFailed)
+	})
+	go notify.Watchdog(ctx, b.StallError)
+	ended := make(chan struct{})
+	defer close(ended)
+	go endAfterFailure(ended, cfg, log, b)
+	err := b.Run(ctx, func(text string) {
+		fmt.Fprintln(cmd.OutOrStdout(), text)
+		log.Info(text, "version", version.String())
+		daemon.ReportReady(ctx)
+		if err := notify.Ready(text); err != nil {
+			log.Warn("whoever started this process could not be told that it serves", "error", err)
+		}
+	})
+	if ctx.Err() != nil && errors.Is(err, broker.ErrReopen) {
+		return nil // it was asked to stop
+	}
+	return err
+}
+
+// closeTimeout is how long a broker that cannot go on may take to close its files.
+const closeTimeout = 10 * time.Second
+
+// endAfterFailure ends the process of a broker that cannot go on, should that not come to
+// its end by itself: closing files waits for a disk that hangs.
+func endAfterFailure(ended <-chan struct{}, cfg *config.Config, log *logging.Logger, b *broker.Broker) {
+	select {
+	case <-ended:
+		return
+	case <-b.Failed():
+	}
+	select {
+	case <-ended:
+		return
+	case <-time.After(cfg.Duration("shutdown_timeout") + closeTimeout):
+	}
+	log.Error("the broker does not come to its end, so the process ends at once")
+	os.Exit(exitFailed)
+}
+
+// raiseFileLimit makes room for as many connections as the listeners take;
+// erlang.max_ports is VerneMQ's name for that.
+func raiseFileLimit(cfg *config.Config, log *logging.Logger) {
+	want := uint64(cfg.Int("erlang.max_ports"))
+	got, err := daemon.RaiseFileLimit(want)
+	if cfg.IsSet("erlang.max_ports") && (err != nil || got < want) {
+		log.Warn("fewer files can be open than erlang.max_ports asks for, so fewer clients can be connected", "asked", want, "limit", got, "error", err)
+	}
+}

@@ -1,0 +1,155 @@
+// Package bancmd has the commands that keep clients out.
+package bancmd
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// New returns the command "ban".
+func New(f *command.Factory) *cobra.Command {
+	return command.NewGroup("ban", "Keep clients out",
+		"By client id, by user, or by address. Bans hold on all members, and over restarts, until they end or are deleted.",
+		"  mqadmin ban add client-id=alpha --for 2h\n  mqadmin ban show",
+		newAdd(f, nil), newDelete(f, nil), newShow(f))
+}
+
+// target names the clients of a ban.
+type target struct{ client, user, address, mountpoint string }
+
+func (t *target) args() []kv.Arg {
+	return []kv.Arg{
+		{Key: "client-id", Usage: "the client with this id", Value: &t.client},
+		{Key: "user", Usage: "the clients of this user", Value: &t.user},
+		{Key: "address", Usage: "the clients of an address, or of a range such as 192.0.2.0/24", Value: &t.address},
+		{Key: "mountpoint", Usage: "namespace of the client or user", Value: &t.mountpoint},
+	}
+}
+
+func (t *target) check() error {
+	given := 0
+	for _, s := range []string{t.client, t.user, t.address} {
+		if s != "" {
+			given++
+		}
+	}
+	switch {
+	case given != 1:
+		return command.Usage("name the clients by one of client-id=, user= and address=")
+	case t.address != "" && t.mountpoint != "":
+		return command.Usage("an address has no mountpoint")
+	}
+	return nil
+}
+
+type addOptions struct {
+	target
+	reason   string
+	duration time.Duration
+}
+
+func newAdd(f *command.Factory, runF func(context.Context, addOptions) error) *cobra.Command {
+	var o addOptions
+	cmd := &cobra.Command{
+		Use:   "add",
+		Short: "Refuse clients and disconnect those that are connected",
+		Long: "They are refused with the code Banned, or Not authorized in MQTT 3, until the ban ends or is deleted. Their sessions\n" +
+			"stay, with the messages that wait for them; session disconnect -c deletes these. A ban of the same clients is replaced.",
+		Example: "  mqadmin ban add client-id=alpha --for 2h --reason=flood\n" +
+			"  mqadmin ban add user=guest\n" +
+			"  mqadmin ban add address=192.0.2.0/24 --for 24h",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := o.check(); err != nil {
+				return err
+			}
+			if o.duration < 0 || o.duration == 0 && cmd.Flags().Changed("for") {
+				return command.Usage("--for must be a positive time, such as 2h")
+			}
+			if runF != nil {
+				return runF(cmd.Context(), o)
+			}
+			return add(cmd.Context(), f, o)
+		},
+	}
+	kv.Bind(cmd, append(o.args(), kv.Arg{Key: "reason", Usage: "why, for those who read the list; clients are not told", Value: &o.reason})...)
+	cmd.Flags().DurationVar(&o.duration, "for", 0, "how long; otherwise until it is deleted")
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func add(ctx context.Context, f *command.Factory, o addOptions) error {
+	if err := f.Confirm("Ban " + o.client + o.user + o.address + "? Clients that are connected are disconnected."); err != nil {
+		return err
+	}
+	req := &pb.AddBanRequest{ClientId: o.client, User: o.user, Address: o.address, Mountpoint: o.mountpoint, Reason: o.reason}
+	if o.duration > 0 {
+		req.ExpiresAt = timestamppb.New(time.Now().Add(o.duration))
+	}
+	resp, err := command.Ask(ctx, f, pb.NewBanServiceClient, pb.BanServiceClient.AddBan, req)
+	if err != nil {
+		return err
+	}
+	if resp.GetReplaced() {
+		f.Note("note: there was a ban of the same clients, which this one replaces")
+	}
+	return f.Done("Done")
+}
+
+func newDelete(f *command.Factory, runF func(context.Context, target) error) *cobra.Command {
+	var t target
+	cmd := &cobra.Command{
+		Use:     "delete",
+		Short:   "Let clients connect again",
+		Long:    "Names the ban as it was added.",
+		Example: "  mqadmin ban delete client-id=alpha\n  mqadmin ban delete address=192.0.2.0/24",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := t.check(); err != nil {
+				return err
+			}
+			if runF != nil {
+				return runF(cmd.Context(), t)
+			}
+			return command.Do(cmd.Context(), f, "Done", pb.NewBanServiceClient, pb.BanServiceClient.DeleteBan,
+				&pb.DeleteBanRequest{ClientId: t.client, User: t.user, Address: t.address, Mountpoint: t.mountpoint})
+		},
+	}
+	kv.Bind(cmd, t.args()...)
+	return cmd
+}
+
+func newShow(f *command.Factory) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "show",
+		Short:   "List the bans in force",
+		Long:    "Those of the whole cluster, with who added them and when they end.",
+		Example: "  mqadmin ban show",
+		Args:    kv.NoWords,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return show(cmd.Context(), f) },
+	}
+	command.MarkReading(cmd)
+	command.MarkWide(cmd, "mountpoint", "created_at", "created_by")
+	return cmd
+}
+
+func show(ctx context.Context, f *command.Factory) error {
+	resp, err := command.Ask(ctx, f, pb.NewBanServiceClient, pb.BanServiceClient.ShowBans, &pb.ShowBansRequest{})
+	if err != nil {
+		return err
+	}
+	t := f.Table("client_id", "user", "address", "mountpoint", "reason", "expires_at", "created_at", "created_by")
+	for _, b := range resp.GetBans() {
+		if err := t.Row(output.OrNone(b.GetClientId()), output.OrNone(b.GetUser()), output.OrNone(b.GetAddress()), b.GetMountpoint(), output.OrNone(b.GetReason()), output.Time(b.GetExpiresAt()),
+			output.Time(b.GetCreatedAt()), output.OrNone(b.GetCreatedBy())); err != nil {
+			return err
+		}
+	}
+	return f.CloseTable(t, "nobody is banned")
+}

@@ -1,0 +1,235 @@
+// Package eventscmd has the command that shows events of clients, members and listeners.
+package eventscmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+type options struct {
+	types, client, mountpoint, user, node string
+	limit                                 uint32
+	since, duration                       time.Duration
+	follow                                bool
+}
+
+// New returns the command "events".
+func New(f *command.Factory) *cobra.Command { return newEvents(f, nil) }
+
+func newEvents(f *command.Factory, runF func(context.Context, *pb.WatchEventsRequest) error) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:   "events",
+		Short: "See who came and went, and why",
+		Long: "Prints the latest events of all members in the order of their time, and with --follow those that happen, until it is\n" +
+			"interrupted. Keys leave those that have all of these values. The types, of which there may be several with commas\n" +
+			"between, are\n  " + wrapped(typeNames()) + ".\n" +
+			"Each member remembers events.kept of them, until it stops.",
+		Example: "  mqadmin events\n" +
+			"  mqadmin events --follow type=client_refused,client_disconnected\n" +
+			"  mqadmin events client-id=alpha --since 10m --format jsonl",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			req, err := o.request(cmd.Flags().Changed("limit"))
+			if err != nil {
+				return err
+			}
+			if runF != nil {
+				return runF(cmd.Context(), req)
+			}
+			return watch(cmd.Context(), f, req, o.duration)
+		},
+	}
+	kv.Bind(cmd,
+		kv.Arg{Key: "type", Usage: "only events of these types", Value: &o.types, Complete: func(context.Context) []string { return typeNames() }},
+		kv.Arg{Key: "client-id", Usage: "only events of this client", Value: &o.client},
+		kv.Arg{Key: "mountpoint", Usage: "its namespace", Value: &o.mountpoint},
+		kv.Arg{Key: "user", Usage: "only events of clients of this user", Value: &o.user},
+		kv.Arg{Key: "node", Usage: "only what this member has told, or what is about it", Value: &o.node, Complete: f.NodeNames()})
+	fs := cmd.Flags()
+	fs.BoolVarP(&o.follow, "follow", "f", false, "go on with what happens")
+	fs.Uint32Var(&o.limit, "limit", 0, "of the former events only so many, the newest")
+	fs.DurationVar(&o.since, "since", 0, "only events of that last time, such as 10m")
+	fs.DurationVar(&o.duration, "for", 0, "end after this time; otherwise when interrupted")
+	return cmd
+}
+
+const typePrefix = "EVENT_TYPE_"
+
+func typeNames() []string {
+	var out []string
+	for _, n := range slices.Sorted(maps.Keys(pb.EventType_name)) {
+		if n != 0 {
+			out = append(out, typeName(pb.EventType(n)))
+		}
+	}
+	return out
+}
+
+func typeName(t pb.EventType) string {
+	return strings.ToLower(strings.TrimPrefix(t.String(), typePrefix))
+}
+
+// wrapped breaks a list into lines of a help page.
+func wrapped(list []string) string {
+	var b strings.Builder
+	width := 0
+	for i, s := range list {
+		if i > 0 {
+			b.WriteString(", ")
+		}
+		if width += len(s) + 2; width > 110 {
+			b.WriteString("\n  ")
+			width = len(s)
+		}
+		b.WriteString(s)
+	}
+	return strings.ReplaceAll(b.String(), " \n", "\n")
+}
+
+func (o *options) request(limited bool) (*pb.WatchEventsRequest, error) {
+	req := &pb.WatchEventsRequest{Follow: o.follow, ClientId: o.client, User: o.user, Node: o.node}
+	if o.types != "" {
+		for name := range strings.SplitSeq(o.types, ",") {
+			t := pb.EventType(pb.EventType_value[typePrefix+strings.ToUpper(strings.TrimSpace(name))])
+			if t == pb.EventType_EVENT_TYPE_UNSPECIFIED {
+				text := "there is no event " + name
+				if s := kv.Suggest(name, typeNames()); s != "" {
+					text += ` (did you mean "` + s + `"?)`
+				}
+				return nil, command.Usage("%s", text)
+			}
+			req.Types = append(req.Types, t)
+		}
+	}
+	switch {
+	case o.since < 0:
+		return nil, command.Usage("--since must be a positive time, such as 10m")
+	case o.duration < 0:
+		return nil, command.Usage("--for must be a positive time, such as 1m")
+	case o.mountpoint != "" && o.client == "":
+		return nil, command.Usage("mountpoint= goes with client-id=")
+	}
+	if o.client != "" {
+		req.Mountpoint = &o.mountpoint
+	}
+	if o.since > 0 {
+		req.Since = timestamppb.New(time.Now().Add(-o.since))
+	}
+	if limited {
+		req.Limit = &o.limit
+	}
+	return req, nil
+}
+
+// watch prints events as they arrive.
+func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, duration time.Duration) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if duration > 0 {
+		timer := time.AfterFunc(duration, cancel)
+		defer timer.Stop()
+	}
+	conn, err := f.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	stream, err := pb.NewEventServiceClient(conn).WatchEvents(ctx, req)
+	if err != nil {
+		return err
+	}
+	var t *output.Table // begun with the first answer, so that an error leaves stdout empty
+	var missing command.Missing
+	isEmpty := true
+	for {
+		r, err := stream.Recv()
+		ended := errors.Is(err, io.EOF) || ctx.Err() != nil && (status.Code(err) == codes.Canceled || errors.Is(err, context.Canceled))
+		if err != nil && !ended {
+			return err
+		}
+		if t == nil && f.OutputFormat() != output.Human {
+			t = f.Table(columns...)
+		}
+		switch {
+		case ended && t != nil:
+			err = t.Close()
+		case ended:
+			err = nil
+		case r.GetLost() > 0:
+			f.Note("warning: %d events are missing here: they came faster than they were read", r.GetLost())
+		case r.GetOutdated() && req.GetFollow():
+			f.Note("warning: the events of %s are missing until it is upgraded", r.GetMissingNode())
+		case r.GetMissingNode() != "" && req.GetFollow():
+			f.Note("warning: the events of %s are missing until it can be reached", r.GetMissingNode())
+		case r.GetMissingNode() != "":
+			missing.Add(r.GetMissingNode(), r.GetOutdated())
+		case r.GetEvent() != nil:
+			isEmpty = false
+			err = write(f, t, r.GetEvent())
+		}
+		if err != nil {
+			return err
+		}
+		if ended {
+			break
+		}
+	}
+	if isEmpty && !req.GetFollow() {
+		f.Note("the members remember no such event")
+	}
+	return missing.Err()
+}
+
+// columns are those of machines.
+var columns = []string{"time", "node", "type", "client_id", "mountpoint", "user", "address", "reason", "topic", "member"}
+
+// write prints a line for people, and a row for machines.
+func write(f *command.Factory, t *output.Table, e *pb.Event) error {
+	if t != nil {
+		cells := []any{e.GetTime().AsTime(), e.GetNode(), typeName(e.GetType())}
+		for _, s := range []string{e.GetClientId(), e.GetMountpoint(), e.GetUser(), e.GetAddress(), e.GetReason(), e.GetTopic(), e.GetMember()} {
+			if s == "" {
+				cells = append(cells, nil)
+			} else {
+				cells = append(cells, s)
+			}
+		}
+		if err := t.Row(cells...); err != nil {
+			return err
+		}
+		return t.Flush()
+	}
+	words := []string{e.GetTime().AsTime().UTC().Format("2006-01-02T15:04:05.000Z"), e.GetNode(), typeName(e.GetType())}
+	for _, part := range [][2]string{
+		{"member", e.GetMember()},
+		{"client-id", e.GetClientId()},
+		{"mountpoint", e.GetMountpoint()},
+		{"user", e.GetUser()},
+		{"address", e.GetAddress()},
+		{"topic", e.GetTopic()},
+	} {
+		if part[1] != "" {
+			words = append(words, part[0]+"="+part[1])
+		}
+	}
+	line := strings.Join(words, " ")
+	if e.GetReason() != "" {
+		line += ": " + e.GetReason()
+	}
+	_, err := io.WriteString(f.IO.Out, output.Escape(line)+"\n")
+	return err
+}

@@ -1,0 +1,201 @@
+// Package legacycmd has the command lines of emqttd_ctl that mean something here.
+// Each is another spelling of a command elsewhere, for people and scripts that
+// come from there; arguments are words, in emqttd_ctl's order.
+package legacycmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/list"
+	"github.com/mqadmin/mqadmin/internal/cli/nodecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/sessioncmd"
+)
+
+// New returns the commands at the top of the tree.
+func New(f *command.Factory) []*cobra.Command {
+	return []*cobra.Command{newClients(f), newSessions(f), newSubscriptions(f), newRoutes(f, "routes"), newRoutes(f, "topics"), newStatus(f)}
+}
+
+func newStatus(f *command.Factory) *cobra.Command {
+	cmd := nodecmd.Status(f)
+	cmd.Long = "The same as node status."
+	cmd.Example = "  mqadmin status"
+	return cmd
+}
+
+func newClients(f *command.Factory) *cobra.Command {
+	return command.NewGroup("clients", "Show and disconnect connected clients",
+		"emqttd_ctl's words for session show and session disconnect.",
+		"  mqadmin clients list",
+		newSessionList(f, listing{
+			use: "list", short: "List connected clients", is: "session show --is_online=true", example: "  mqadmin clients list\n  mqadmin clients list --limit=1000",
+			columns: clientColumns, wide: wideClientColumns, filters: []*pb.Filter{equal("is_online", "true")},
+		}),
+		newSessionList(f, listing{
+			use: "show", short: "Show one client", is: "session show --client_id=<client id>, with more columns", example: "  mqadmin clients show sensor-17",
+			columns: clientColumns, wide: wideClientColumns, one: true,
+		}),
+		newKick(f))
+}
+
+func newSessions(f *command.Factory) *cobra.Command {
+	all := newSessionList(f, listing{
+		use: "list", short: "List sessions, connected or not", is: "session show with other columns", example: "  mqadmin sessions list\n  mqadmin sessions list persistent",
+		columns: sessionColumns, wide: wideSessionColumns, kinds: true,
+	})
+	return command.NewGroup("sessions", "Show sessions",
+		"emqttd_ctl's words for session show.",
+		"  mqadmin sessions list",
+		all,
+		newSessionList(f, listing{
+			use: "show", short: "Show the session of one client", is: "session show --client_id=<client id>, with more columns", example: "  mqadmin sessions show sensor-17",
+			columns: sessionColumns, wide: wideSessionColumns, one: true,
+		}))
+}
+
+func newSubscriptions(f *command.Factory) *cobra.Command {
+	return command.NewGroup("subscriptions", "Show and change subscriptions of clients",
+		"emqttd_ctl's words for session show with the columns of subscriptions, and for session unsubscribe.",
+		"  mqadmin subscriptions list",
+		newSessionList(f, listing{
+			use: "list", short: "List the subscriptions of all clients, or those that get a topic's messages",
+			is: "session show --client_id --topic --qos '--topic=~.'. With topic= only subscriptions\nthat a message on this topic matches; of a shared group one member gets it", example: "  mqadmin subscriptions list\n  mqadmin subscriptions list topic=sensors/17/temperature",
+			columns: subscriptionColumns, filters: []*pb.Filter{{Field: "topic", Operator: pb.Filter_OPERATOR_MATCH}}, topics: true,
+		}),
+		newSessionList(f, listing{
+			use: "show", short: "List the subscriptions of one client", is: "session show --client_id=<client id> --topic --qos", example: "  mqadmin subscriptions show sensor-17",
+			columns: subscriptionColumns, one: true, filters: []*pb.Filter{{Field: "topic", Operator: pb.Filter_OPERATOR_MATCH}},
+		}),
+		newAdd(f), newDel(f))
+}
+
+// The columns of the lists.
+var (
+	clientColumns       = []string{"node", "mountpoint", "client_id", "clean_session", "user", "peer_host", "peer_port", "protocol", "session_started_at"}
+	sessionColumns      = []string{"node", "mountpoint", "client_id", "is_online", "offline_messages", "online_messages", "clean_session", "queue_started_at", "waiting_acks"}
+	subscriptionColumns = []string{"client_id", "mountpoint", "topic", "qos"}
+	// Those that people see with --wide only.
+	wideClientColumns  = []string{"mountpoint", "clean_session", "protocol"}
+	wideSessionColumns = []string{"mountpoint", "clean_session", "queue_started_at", "waiting_acks"}
+)
+
+func equal(field, value string) *pb.Filter {
+	return &pb.Filter{Field: field, Operator: pb.Filter_OPERATOR_EQUAL, Value: value}
+}
+
+// listing is one list of sessions.
+type listing struct {
+	use, short, is, example string
+	columns                 []string
+	filters                 []*pb.Filter
+	one                     bool // of the client that is named
+	kinds                   bool // persistent or transient, if that is said
+	topics                  bool // only those that match a topic, if one is named
+	wide                    []string
+}
+
+func newSessionList(f *command.Factory, l listing) *cobra.Command {
+	var client, kind, topic string
+	o := &list.Options{}
+	cmd := &cobra.Command{Use: l.use, Short: l.short, Long: "The same as " + l.is + ".", Example: l.example}
+	switch {
+	case l.one:
+		kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &client, Required: true, Bare: true, Search: sessioncmd.ClientIDs(f)})
+	case l.kinds:
+		kv.Bind(cmd, kv.Arg{Key: "kind", Usage: "{persistent|transient}", Value: &kind, Bare: true, Complete: func(context.Context) []string {
+			return []string{"persistent", "transient"}
+		}})
+	case l.topics:
+		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of a message", Value: &topic, Bare: true})
+	default:
+		cmd.Args = kv.NoWords
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		filters := l.filters
+		if l.one {
+			filters = append([]*pb.Filter{equal("client_id", client)}, filters...)
+		}
+		if topic != "" {
+			filters = []*pb.Filter{matching(topic)}
+		}
+		switch kind {
+		case "":
+		case "persistent":
+			filters = append(filters, equal("clean_session", "false"))
+		case "transient":
+			filters = append(filters, equal("clean_session", "true"))
+		default:
+			return command.Usage("kind %q: valid values are {persistent|transient}", kind)
+		}
+		if err := o.Check(); err != nil {
+			return err
+		}
+		return sessioncmd.Show(cmd.Context(), f, o, filters)
+	}
+	o.BindPaging(cmd, l.columns)
+	command.MarkReading(cmd)
+	if l.wide != nil {
+		command.MarkWide(cmd, l.wide...)
+	}
+	return cmd
+}
+
+func newKick(f *command.Factory) *cobra.Command {
+	var client, mountpoint string
+	cmd := &cobra.Command{
+		Use: "kick", Short: "Close the connection of a client",
+		Long:    "The same as session disconnect client-id=<client id>.",
+		Example: "  mqadmin clients kick sensor-17",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return sessioncmd.Disconnect(cmd.Context(), f, client, mountpoint, false)
+		},
+	}
+	kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &client, Required: true, Bare: true, Search: sessioncmd.ClientIDs(f)})
+	cmd.Flags().StringVarP(&mountpoint, "mountpoint", "m", "", "mountpoint of the client")
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func newAdd(f *command.Factory) *cobra.Command {
+	var client, topic, qos, mountpoint string
+	cmd := &cobra.Command{
+		Use: "add", Short: "Subscribe a client to a topic",
+		Long: "As if the client had sent SUBSCRIBE, whether it is connected or not; no plugin is asked whether it may. It gets\n" +
+			"retained messages. There is no such line in vmq-admin.",
+		Example: "  mqadmin subscriptions add sensor-17 commands/# 1",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return sessioncmd.Subscribe(cmd.Context(), f, client, mountpoint, topic, qos)
+		},
+	}
+	kv.Bind(cmd,
+		kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &client, Required: true, Bare: true, Search: sessioncmd.ClientIDs(f)},
+		kv.Arg{Key: "topic", Usage: "topic filter", Value: &topic, Required: true, Bare: true},
+		kv.Arg{Key: "qos", Usage: "{0|1|2}", Value: &qos, Required: true, Bare: true, Complete: func(context.Context) []string {
+			return []string{"0", "1", "2"}
+		}})
+	cmd.Flags().StringVarP(&mountpoint, "mountpoint", "m", "", "mountpoint of the client")
+	return cmd
+}
+
+func newDel(f *command.Factory) *cobra.Command {
+	req := &pb.UnsubscribeSessionRequest{Plugin: true}
+	cmd := &cobra.Command{
+		Use: "del", Short: "Remove a subscription of a client",
+		Long:    "The same as session unsubscribe client-id=<client id> topic=<topic> -p.",
+		Example: "  mqadmin subscriptions del sensor-17 commands/#",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return sessioncmd.Unsubscribe(cmd.Context(), f, req)
+		},
+	}
+	kv.Bind(cmd,
+		kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &req.ClientId, Required: true, Bare: true, Search: sessioncmd.ClientIDs(f)},
+		kv.Arg{Key: "topic", Usage: "topic filter as the client subscribed to it", Value: &req.Topic, Required: true, Bare: true})
+	cmd.Flags().StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the client")
+	command.MarkDestructive(cmd)
+	return cmd
+}

@@ -1,0 +1,96 @@
+package legacycmd
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/list"
+)
+
+// newRoutes returns the command routes or topics, which are the same: in emqttd a topic is a filter
+// with subscribers.
+func newRoutes(f *command.Factory, use string) *cobra.Command {
+	short := map[string]string{"routes": "Show which nodes have subscribers of which topic filters", "topics": "Show the topic filters that have subscribers"}[use]
+	return command.NewGroup(use, short,
+		"One row for each topic filter and node that has subscribers of it; a shared group has rows of its own. Every member\n"+
+			"knows all of them.",
+		"  mqadmin "+use+" list",
+		newRouteList(f, use, "list", false), newRouteList(f, use, "show", true))
+}
+
+func newRouteList(f *command.Factory, noun, use string, one bool) *cobra.Command {
+	var topic string
+	o := &list.Options{}
+	cmd := &cobra.Command{
+		Use: use, Short: "List topic filters and the nodes of their subscribers", Long: list.Grammar,
+		Example: "  mqadmin " + noun + " list\n  mqadmin " + noun + " list --topic --node --group --topic=~^sensors/",
+	}
+	if one {
+		cmd.Short = "Show where messages on a topic go"
+		cmd.Long = "The topic filters that a message on this topic matches, and the nodes of their subscribers; of a shared group one\n" +
+			"member gets it. subscriptions list topic=<topic> names the clients. A topic filter with wildcards is looked up as it\n" +
+			"was subscribed to."
+		cmd.Example = "  mqadmin " + noun + " show topic=sensors/17/temperature\n  mqadmin " + noun + " show sensors/#"
+		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of a message, or a topic filter", Value: &topic, Required: true, Bare: true})
+		o.BindPaging(cmd, []string{"topic", "node", "group"})
+	} else {
+		o.Bind(cmd, list.Columns[*pb.RouteRow](), []string{"topic", "node"})
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := o.Check(); err != nil {
+			return err
+		}
+		filters := o.Filters
+		if one {
+			filters = []*pb.Filter{matching(topic)}
+		}
+		return routes(cmd.Context(), f, o, filters)
+	}
+	command.MarkReading(cmd)
+	return cmd
+}
+
+func routes(ctx context.Context, f *command.Factory, o *list.Options, filters []*pb.Filter) error {
+	return list.Show(ctx, f, o, func(ctx context.Context, conn grpc.ClientConnInterface, p list.Page) (list.Stream[*pb.RouteRow], error) {
+		return list.Receive(pb.NewRouteServiceClient(conn).ShowRoutes(ctx, &pb.ShowRoutesRequest{
+			Fields: o.Fields, Filters: filters, OrderBy: o.OrderBy, Limit: p.Limit, PageToken: p.Token,
+		}))
+	})
+}
+
+// matching is the filter for subscriptions that get messages on a topic. A topic
+// filter with wildcards is only itself.
+func matching(topic string) *pb.Filter {
+	if strings.ContainsAny(topic, "+#") {
+		return equal("topic", topic)
+	}
+	return &pb.Filter{Field: "topic", Operator: pb.Filter_OPERATOR_MATCH, Value: matchingFilters(topic)}
+}
+
+// matchingFilters returns the regular expression of all topic filters that match a
+// topic, with $share and a group in front or not. Every broker understands it, also
+// one that is older than this program.
+func matchingFilters(topic string) string {
+	levels := strings.Split(topic, "/")
+	expr := ""
+	for i, level := range slices.Backward(levels) {
+		one := "(?:" + regexp.QuoteMeta(level) + `|\+)`
+		rest := "(?:/#)?" // a/# matches a, too
+		if i < len(levels)-1 {
+			rest = "/(?:#|" + expr + ")"
+		}
+		if i == 0 && strings.HasPrefix(level, "$") { // wildcards do not stand for $SYS
+			return `^(?:\$share/[^/]+/)?` + regexp.QuoteMeta(level) + rest + "$"
+		}
+		expr = one + rest
+	}
+	return `^(?:\$share/[^/]+/)?(?:#|` + expr + ")$"
+}

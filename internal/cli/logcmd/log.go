@@ -1,0 +1,106 @@
+// Package logcmd has the commands for the broker's logs.
+package logcmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// levels completes level=; the broker has the last word.
+var levels = []string{"debug", "info", "notice", "warning", "error", "critical", "alert", "emergency"}
+
+// New returns the command "log".
+func New(f *command.Factory) *cobra.Command {
+	return command.NewGroup("log", "Show and change what is logged",
+		"Where the broker's log records go, and which of them.",
+		"  mqadmin log show config",
+		newShow(f), newLevel(f, nil))
+}
+
+// newShow returns "show", which shows the only thing that there is to show.
+func newShow(f *command.Factory) *cobra.Command {
+	cmd := newShowConfig(f, nil)
+	cmd.Use, cmd.Example = "show", "  mqadmin log show"
+	cmd.AddCommand(newShowConfig(f, nil))
+	return cmd
+}
+
+func newShowConfig(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "config",
+		Short:   "List the loggers with their levels",
+		Long:    "One row for each place that records go to. A logger without a level writes whatever is meant for it.",
+		Example: "  mqadmin log show config",
+		Args:    kv.NoWords,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if runF != nil {
+				return runF(cmd.Context())
+			}
+			return showConfig(cmd.Context(), f)
+		},
+	}
+	command.MarkPerNode(cmd)
+	command.MarkReading(cmd)
+	return cmd
+}
+
+func showConfig(ctx context.Context, f *command.Factory) error {
+	resp, err := command.Ask(ctx, f, pb.NewLogServiceClient, pb.LogServiceClient.ShowLoggers, &pb.ShowLoggersRequest{})
+	if err != nil {
+		return err
+	}
+	t := f.Table("logger", "level", "type", "file")
+	for _, l := range resp.GetLoggers() {
+		if err := t.Row(l.GetLogger(), output.OrNone(l.GetLevel()), l.GetType(), output.OrNone(l.GetFile())); err != nil {
+			return err
+		}
+	}
+	return t.Close()
+}
+
+type levelOptions struct{ logger, level string }
+
+func newLevel(f *command.Factory, runF func(context.Context, levelOptions) error) *cobra.Command {
+	var o levelOptions
+	cmd := &cobra.Command{
+		Use:   "level",
+		Short: "Change what a logger writes",
+		Long: "From now on the logger writes records of this level and worse, until the broker stops. That of the console is the\n" +
+			"setting log.console.level.",
+		Example: "  mqadmin log level logger=console level=debug",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if runF != nil {
+				return runF(cmd.Context(), o)
+			}
+			return level(cmd.Context(), f, o)
+		},
+	}
+	kv.Bind(cmd,
+		kv.Arg{Key: "logger", Usage: "as in log show config", Value: &o.logger, Required: true, Complete: func(ctx context.Context) []string { return loggers(ctx, f) }},
+		kv.Arg{Key: "level", Usage: "debug, info, notice, warning, error, critical, alert or emergency", Value: &o.level, Required: true, Complete: func(context.Context) []string { return levels }})
+	command.MarkPerNode(cmd)
+	return cmd
+}
+
+func loggers(ctx context.Context, f *command.Factory) []string {
+	resp := command.Peek(ctx, f, pb.NewLogServiceClient, pb.LogServiceClient.ShowLoggers, &pb.ShowLoggersRequest{})
+	var out []string
+	seen := map[string]bool{}
+	for _, l := range resp.GetLoggers() {
+		if l.GetLevel() != "" && !seen[l.GetLogger()] {
+			seen[l.GetLogger()] = true
+			out = append(out, l.GetLogger())
+		}
+	}
+	return out
+}
+
+func level(ctx context.Context, f *command.Factory, o levelOptions) error {
+	return command.Do(ctx, f, "Done", pb.NewLogServiceClient, pb.LogServiceClient.SetLogLevel, &pb.SetLogLevelRequest{Logger: o.logger, Level: o.level})
+}

@@ -1,0 +1,200 @@
+// Package lossescmd has the command that shows lost messages and their causes.
+package lossescmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// New returns the command "losses".
+func New(f *command.Factory) *cobra.Command {
+	return command.NewGroup("losses", "See which messages did not arrive, and why",
+		"Messages are lost for a limit, an expiry, a full queue, a refused publish, or because a session has ended.",
+		"  mqadmin losses show",
+		newShow(f, nil))
+}
+
+// keys are the keys for counting losses, with their columns.
+var keys = map[string]pb.LossKey{
+	"reason": pb.LossKey_LOSS_KEY_REASON, "client": pb.LossKey_LOSS_KEY_CLIENT, "topic": pb.LossKey_LOSS_KEY_TOPIC, "node": pb.LossKey_LOSS_KEY_NODE,
+}
+
+type showOptions struct {
+	by, since, client, mountpoint string
+	limit                         uint32
+	all                           bool
+}
+
+func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesRequest) error) *cobra.Command {
+	var o showOptions
+	cmd := &cobra.Command{
+		Use:   "show",
+		Short: "Count them by reason, client, topic or node",
+		Long: "Adds up what all members have counted in the last time, an hour unless --since says otherwise, and a day at most.\n" +
+			"Clients and topics with the most losses have a row of their own; those of the rest are summed in the last one.\n" +
+			"A member counts in memory: what it lost before its last start is not known.",
+		Example: "  mqadmin losses show\n" +
+			"  mqadmin losses show --by client --since 24h\n" +
+			"  mqadmin losses show by=topic since=10m --limit=10\n" +
+			"  mqadmin losses show client-id=alpha",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			req, err := o.request(f.Node != "")
+			if err != nil {
+				return err
+			}
+			if runF != nil {
+				return runF(cmd.Context(), req)
+			}
+			return show(cmd.Context(), f, req)
+		},
+	}
+	kv.Bind(cmd,
+		kv.Arg{Key: "by", Usage: "what has a row", Value: &o.by, Enum: []string{"reason", "client", "topic", "node"}},
+		kv.Arg{Key: "since", Usage: "the time that counts, such as 10m or 24h", Value: &o.since},
+		kv.Arg{Key: "client-id", Usage: "only losses of this client, by reason or node", Value: &o.client},
+		kv.Arg{Key: "mountpoint", Usage: "its namespace", Value: &o.mountpoint})
+	fs := cmd.Flags()
+	fs.Uint32Var(&o.limit, "limit", 100, "most rows to print, the largest")
+	fs.BoolVarP(&o.all, "all", "a", true, "the whole cluster; with --node only that member")
+	command.MarkReading(cmd)
+	command.MarkWide(cmd, "mountpoint", "partial", "last")
+	return cmd
+}
+
+// request checks the options. For a named member the request is for that one only.
+func (o *showOptions) request(single bool) (*pb.ShowLossesRequest, error) {
+	since, err := time.ParseDuration(cmp.Or(o.since, "1h"))
+	switch {
+	case err != nil || since <= 0 || since > 24*time.Hour:
+		return nil, command.Usage("since must be a time up to 24h, such as 10m")
+	case o.limit == 0:
+		return nil, command.Usage("--limit must be a positive number of rows")
+	case o.client != "" && (o.by == "client" || o.by == "topic"):
+		return nil, command.Usage("the losses of one client are counted by reason or node")
+	}
+	return &pb.ShowLossesRequest{
+		By: keys[cmp.Or(o.by, "reason")], Since: durationpb.New(since), Limit: o.limit, ClientId: o.client, Mountpoint: o.mountpoint,
+		LocalOnly: single || !o.all,
+	}, nil
+}
+
+func show(ctx context.Context, f *command.Factory, req *pb.ShowLossesRequest) error {
+	resp, err := command.Ask(ctx, f, pb.NewLossServiceClient, pb.LossServiceClient.ShowLosses, req)
+	if err != nil {
+		return err
+	}
+	t := f.Table(columns(req.GetBy())...)
+	for _, l := range resp.GetLosses() {
+		if err := t.Row(row(f, req.GetBy(), l, "")...); err != nil {
+			return err
+		}
+	}
+	if others := resp.GetOthers(); others.GetMessages() > 0 {
+		if err := t.Row(row(f, req.GetBy(), others, "(others)")...); err != nil {
+			return err
+		}
+	}
+	disks, empty := resp.GetLostDisks(), "no message was lost since "
+	if len(disks) > 0 {
+		empty = "no loss was counted since "
+	}
+	if len(disks) > 0 && req.GetBy() == pb.LossKey_LOSS_KEY_REASON && req.GetClientId() == "" {
+		if err := t.Row(diskRow(f, disks)...); err != nil {
+			return err
+		}
+	}
+	if err := f.CloseTable(t, empty+resp.GetSince().AsTime().UTC().Format(time.RFC3339)); err != nil {
+		return err
+	}
+	for _, d := range disks {
+		f.Note("warning: the messages that were queued on %s were lost with its disk: %s", d.GetNode(), describeUnknown(d.GetSessions()))
+	}
+	var missing command.Missing
+	missing.AddAll(resp.GetMissingNodes(), resp.GetOutdatedNodes())
+	return missing.Err()
+}
+
+// diskRow returns the row of the reason disk_lost. In machine-readable formats it has no number of messages.
+func diskRow(f *command.Factory, disks []*pb.LostDisk) []any {
+	cells := []any{"disk_lost", nil, output.Time(disks[len(disks)-1].GetTime())}
+	if f.OutputFormat() == output.Human {
+		var sessions uint64
+		for _, d := range disks {
+			sessions += d.GetSessions()
+		}
+		cells[1] = describeUnknown(sessions)
+	}
+	return cells
+}
+
+func describeUnknown(sessions uint64) string {
+	if sessions == 1 {
+		return "unknown number, 1 session"
+	}
+	return fmt.Sprintf("unknown number, %d sessions", sessions)
+}
+
+func columns(by pb.LossKey) []string {
+	switch by {
+	case pb.LossKey_LOSS_KEY_CLIENT:
+		return []string{"client_id", "mountpoint", "messages", "reasons", "partial", "last"}
+	case pb.LossKey_LOSS_KEY_TOPIC:
+		return []string{"topic", "mountpoint", "messages", "reasons", "partial", "last"}
+	case pb.LossKey_LOSS_KEY_NODE:
+		return []string{"node", "messages", "reasons", "last"}
+	case pb.LossKey_LOSS_KEY_REASON, pb.LossKey_LOSS_KEY_UNSPECIFIED:
+	}
+	return []string{"reason", "messages", "last"}
+}
+
+// row returns the cells of a loss. In machine-readable formats the row for all others has no key.
+func row(f *command.Factory, by pb.LossKey, l *pb.Loss, others string) []any {
+	key := func(name string) any {
+		switch {
+		case others == "":
+			return name
+		case f.OutputFormat() == output.Human:
+			return others
+		}
+		return nil
+	}
+	last := output.Time(l.GetLast())
+	switch by {
+	case pb.LossKey_LOSS_KEY_CLIENT:
+		return []any{key(l.GetClientId()), l.GetMountpoint(), l.GetMessages(), reasons(f, l), l.GetPartial(), last}
+	case pb.LossKey_LOSS_KEY_TOPIC:
+		return []any{key(l.GetTopic()), l.GetMountpoint(), l.GetMessages(), reasons(f, l), l.GetPartial(), last}
+	case pb.LossKey_LOSS_KEY_NODE:
+		return []any{key(l.GetNode()), l.GetMessages(), reasons(f, l), last}
+	case pb.LossKey_LOSS_KEY_REASON, pb.LossKey_LOSS_KEY_UNSPECIFIED:
+	}
+	return []any{key(l.GetReason()), l.GetMessages(), last}
+}
+
+// reasons is a map for formats that have them, else a list: queue_full 12, expired 3.
+func reasons(f *command.Factory, l *pb.Loss) any {
+	if f.OutputFormat().Structured() {
+		m := map[string]string{}
+		for _, r := range l.GetReasons() {
+			m[r.GetReason()] = strconv.FormatUint(r.GetMessages(), 10)
+		}
+		return m
+	}
+	var list []string
+	for _, r := range l.GetReasons() {
+		list = append(list, fmt.Sprintf("%s %d", r.GetReason(), r.GetMessages()))
+	}
+	return strings.Join(list, ", ")
+}

@@ -1,0 +1,65 @@
+package lossescmd
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/clitest"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+func TestOutput(t *testing.T) {
+	at := timestamppb.New(time.Unix(1_800_000_000, 0))
+	reasons := []*pb.LossReason{{Reason: "queue_full", Messages: 12}, {Reason: "expired", Messages: 3}}
+	for by, losses := range map[string][]*pb.Loss{
+		"reason": {{Reason: "queue_full", Messages: 12, Last: at}, {Reason: "expired", Messages: 3, Last: at}},
+		"client": {{ClientId: "a\x1b[2J", Mountpoint: "m", Messages: 15, Reasons: reasons, Partial: true, Last: at}},
+		"topic":  {{Topic: "plant/7/#", Messages: 15, Reasons: reasons, Last: at}},
+		"node":   {{Node: "a@h", Messages: 15, Reasons: reasons, Last: at}},
+	} {
+		var req *pb.ShowLossesRequest
+		api := &clitest.API{WatchingAPI: clitest.WatchingAPI{ShowLossesFunc: func(r *pb.ShowLossesRequest) (*pb.ShowLossesResponse, error) {
+			req = r
+			resp := &pb.ShowLossesResponse{Losses: losses, MissingNodes: []string{"c@h"}}
+			if by == "client" || by == "topic" {
+				resp.Others = &pb.Loss{Messages: 7, Reasons: []*pb.LossReason{{Reason: "offline", Messages: 7}}, Last: at}
+			}
+			return resp, nil
+		}}}
+		for _, format := range output.Formats() {
+			f, stdout, _ := clitest.Factory(t, api)
+			f.Format, f.Wide = format, true
+			err := clitest.Execute(t, newShow(f, nil), "by="+by, "--since", "10m", "--limit=7")
+			if e := command.Explain(t.Context(), err, "mqadmin", ""); e.Code != command.ExitPartial || e.Message != "no answer from c@h" {
+				t.Errorf("%v", err)
+			}
+			clitest.Golden(t, by+"."+format, stdout.String())
+		}
+		if req.GetBy() != keys[by] || req.GetSince().AsDuration() != 10*time.Minute || req.GetLimit() != 7 || req.GetLocalOnly() {
+			t.Errorf("%v", req)
+		}
+	}
+}
+
+func TestLostDiskAndOutdatedMember(t *testing.T) {
+	f, stdout, stderr := clitest.Factory(t, &clitest.API{WatchingAPI: clitest.WatchingAPI{
+		ShowLossesFunc: func(*pb.ShowLossesRequest) (*pb.ShowLossesResponse, error) {
+			return &pb.ShowLossesResponse{
+				LostDisks:    []*pb.LostDisk{{Node: "dead@h", Sessions: 1500, Time: timestamppb.Now()}},
+				MissingNodes: []string{"down@h", "old@h"}, OutdatedNodes: []string{"old@h"},
+			}, nil
+		},
+	}})
+	e := command.Explain(t.Context(), clitest.Execute(t, newShow(f, nil)), "mqadmin", "")
+	if e.Code != command.ExitPartial || e.Message != "no answer from down@h; the version of old@h is too old for this command" {
+		t.Errorf("%+v", e)
+	}
+	if !strings.Contains(stdout.String(), "| disk_lost | unknown number, 1500 sessions |") || !strings.Contains(stderr.String(), "dead@h") {
+		t.Errorf("stdout %q, stderr %q", stdout, stderr)
+	}
+}

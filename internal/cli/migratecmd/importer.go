@@ -1,0 +1,243 @@
+package migratecmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+)
+
+const (
+	// workers is how many imports are under way at once: they share the entries of the
+	// metadata's log.
+	workers = 64
+	// told limits the failures of each kind that are printed one by one.
+	told = 10
+	// reportInterval is the time between two lines about the progress.
+	reportInterval = 2 * time.Second
+)
+
+// tally counts the results for objects of one kind.
+type tally struct {
+	kind     string
+	outcomes map[pb.ImportOutcome]int
+	failed   int
+}
+
+func (t *tally) done() int {
+	n := t.failed
+	for _, c := range t.outcomes {
+		n += c
+	}
+	return n
+}
+
+// importer imports objects into the cluster.
+type importer struct {
+	f         *command.Factory
+	conn      grpc.ClientConnInterface
+	dryRun    bool
+	members   []string // that run; sessions are spread over them
+	clusterID string
+	progress  *command.Progress
+	reported  time.Time
+	// isUnverified: there is no list of the retained messages to compare the received ones with.
+	isUnverified bool
+
+	mu      sync.Mutex // guards the fields below
+	tallies []*tally
+	notes   []string
+}
+
+// newImporter connects to the cluster. It fails for callers without the role, before VerneMQ is
+// read for minutes.
+func newImporter(ctx context.Context, f *command.Factory, dryRun bool) (*importer, error) {
+	conn, err := f.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	in := &importer{f: f, conn: conn, dryRun: dryRun}
+	ctx, cancel := f.Context(ctx)
+	defer cancel()
+	if _, err := pb.NewSessionServiceClient(conn).ImportSession(ctx, &pb.ImportSessionRequest{ClientId: "mqadmin-migrate", ValidateOnly: true}); err != nil {
+		return nil, err
+	}
+	resp, err := pb.NewClusterServiceClient(conn).ShowCluster(ctx, &pb.ShowClusterRequest{})
+	if err != nil {
+		return nil, err
+	}
+	in.clusterID = resp.GetClusterId()
+	for _, m := range resp.GetMembers() {
+		if m.GetRunning() && f.Node == "" {
+			in.members = append(in.members, m.GetNode())
+		}
+	}
+	return in, nil
+}
+
+// tally begins to count the things of one kind.
+func (in *importer) tally(kind string) *tally {
+	t := &tally{kind: kind, outcomes: map[pb.ImportOutcome]int{}}
+	in.tallies = append(in.tallies, t)
+	return t
+}
+
+// report prints the progress, at intervals unless end is set.
+func (in *importer) report(t *tally, total int, end bool) {
+	if !end && !in.f.IO.ErrTTY && time.Since(in.reported) < reportInterval {
+		return
+	}
+	in.reported = time.Now()
+	in.mu.Lock()
+	done := t.done()
+	in.mu.Unlock()
+	line := fmt.Sprintf("%s: %d", t.kind, done)
+	if total == 0 {
+		in.progress.Report(line)
+		return
+	}
+	in.progress.Report(fmt.Sprintf("%s of %d", line, total), command.Bar{Name: t.kind, Done: int64(done), Total: int64(total)})
+}
+
+// count records the result of one import. It returns an error that all other imports would have,
+// too.
+func (in *importer) count(t *tally, name string, outcome pb.ImportOutcome, err error) error {
+	switch {
+	case err == nil:
+		in.mu.Lock()
+		defer in.mu.Unlock()
+		t.outcomes[outcome]++
+	case concernsAll(err):
+		return err
+	default:
+		in.countFailure(t, name, status.Convert(err).Message())
+	}
+	return nil
+}
+
+// countFailure records that one object could not be imported.
+func (in *importer) countFailure(t *tally, name, reason string) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if t.failed++; t.failed <= told {
+		in.notes = append(in.notes, fmt.Sprintf("warning: %s, %q: %s", t.kind, name, reason))
+	}
+}
+
+// concernsAll reports whether an error concerns the cluster or the caller, and not a single object
+// or its member.
+func concernsAll(err error) bool {
+	st := status.Convert(err)
+	for _, d := range st.Details() {
+		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetReason() == "NODE_DOWN" {
+			return false
+		}
+	}
+	return slices.Contains([]codes.Code{codes.Unavailable, codes.PermissionDenied, codes.Unauthenticated, codes.Canceled, codes.Unimplemented}, st.Code())
+}
+
+// sessions imports those of VerneMQ, spread over the members.
+func (in *importer) sessions(ctx context.Context, list []*session) error {
+	if len(list) == 0 {
+		return nil
+	}
+	t := in.tally("sessions")
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(workers)
+	for i, s := range list {
+		if ctx.Err() != nil {
+			break
+		}
+		node := ""
+		if len(in.members) > 0 {
+			node = in.members[i%len(in.members)]
+		}
+		group.Go(func() error { return in.session(ctx, t, s, node) })
+		in.report(t, len(list), false)
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	in.report(t, len(list), true)
+	return nil
+}
+
+func (in *importer) session(ctx context.Context, t *tally, s *session, node string) error {
+	req := &pb.ImportSessionRequest{ClientId: s.id.ClientID, Mountpoint: s.id.Mountpoint, ValidateOnly: in.dryRun}
+	for _, sub := range s.subs {
+		req.Subscriptions = append(req.Subscriptions, &pb.ImportedSubscription{
+			Topic: sub.Filter, Qos: uint32(sub.QoS), NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
+		})
+	}
+	ctx, cancel := in.f.Context(ctx)
+	defer cancel()
+	if node != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, command.NodeKey, node)
+	}
+	resp, err := pb.NewSessionServiceClient(in.conn).ImportSession(ctx, req)
+	return in.count(t, s.id.ClientID, resp.GetOutcome(), err)
+}
+
+// summarize prints the results, and the data that stays on VerneMQ.
+func (in *importer) summarize(o *options, sessions []*session) error {
+	table := in.f.Table("Kind", "Created", "Updated", "Unchanged", "Kept", "Failed")
+	failed, kept := 0, 0
+	for _, t := range in.tallies {
+		failed += t.failed
+		kept += t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_KEPT]
+		if err := table.Row(t.kind, t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_CREATED], t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_UPDATED],
+			t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_UNCHANGED], t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_KEPT], t.failed); err != nil {
+			return err
+		}
+	}
+	if err := table.Close(); err != nil {
+		return err
+	}
+	for _, n := range in.notes {
+		in.f.Note("%s", n)
+	}
+	if o.dryRun {
+		in.f.Note("nothing was changed; this is what would be done")
+	}
+	if kept > 0 {
+		in.f.Note("note: %d were kept as clients here have them", kept)
+	}
+	in.noteWaiting(sessions)
+	if failed > 0 {
+		return command.Partial("%d could not be imported; the command can be repeated", failed)
+	}
+	if in.isUnverified {
+		return command.Partial("retained messages may be missing, as VerneMQ's list of them could not be read; repeat the command with access to its HTTP API")
+	}
+	return nil
+}
+
+// noteWaiting names the queued messages, which cannot be imported.
+func (in *importer) noteWaiting(sessions []*session) {
+	var messages uint64
+	clients := uint64(0)
+	for _, s := range sessions {
+		if s.waiting > 0 {
+			clients++
+			messages += uint64(s.waiting)
+		}
+	}
+	if clients == 0 {
+		return
+	}
+	in.f.Note("note: %s in VerneMQ for %s, and cannot come along; let these clients connect there once more before they move",
+		command.Count(messages, "message waits", "messages wait"), command.Count(clients, "client", "clients"))
+	in.f.Note("note: they are listed by: vmq-admin session show --client_id --offline_messages --is_online=false")
+	in.f.Note("note: a bridge joins the two brokers meanwhile: docs/migrate.md")
+}

@@ -1,0 +1,223 @@
+package migratecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+const (
+	// maxBatch is how many retained messages are asked for at once. VerneMQ drops those that
+	// exceed max_online_messages, 1000 by default.
+	maxBatch = 200
+	// quiet is how long the reader waits for the next message of a batch: with
+	// subscriber_retain_mode = syncwait VerneMQ begins after two seconds.
+	quiet = 3 * time.Second
+	// maxIdleRounds is how often the missing messages are asked for without any result.
+	maxIdleRounds = 2
+)
+
+// errNotSent is the failure of a retained message that never arrives.
+var errNotSent = errors.New("VerneMQ lists it but does not send it; check that vernemq= is a listener of this mountpoint, and that the user may read the topic")
+
+// importRetained imports the retained messages of a listener's mountpoint. VerneMQ sends only so
+// many at a subscription, so it is asked for them in batches, by the list of its HTTP API.
+func (in *importer) importRetained(ctx context.Context, src *source) error {
+	t := in.tally("retained messages")
+	topics, listErr := src.retainedTopics(ctx)
+	if listErr != nil && src.o.only != onlyRetained {
+		return listErr
+	}
+	topics = slices.DeleteFunc(topics, func(name string) bool {
+		return !slices.ContainsFunc(src.o.topics, func(filter string) bool { return topic.Match(filter, name) })
+	})
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(workers)
+	r := &retainedReader{
+		src: src, batch: maxBatch, received: map[string]bool{}, news: make(chan struct{}, 1),
+		onBatch: func() { in.report(t, len(topics), false) },
+		onMessage: func(m *retained) { // waits while the cluster is slower than VerneMQ
+			group.Go(func() error { return in.importMessage(ctx, t, src.o.mountpoint, m) })
+		},
+	}
+	var missing []string
+	err := r.connect(ctx)
+	switch {
+	case err != nil:
+	case listErr != nil:
+		in.isUnverified = true
+		in.notes = append(in.notes, fmt.Sprintf("warning: %v; without it VerneMQ sends no more than max_online_messages, 1000 by default, of each --topic", listErr))
+		err = r.fetchFilters(ctx, src.o.topics)
+	default:
+		missing, err = r.fetchTopics(ctx, topics)
+	}
+	r.disconnect() // before Wait: the connection calls group.Go
+	if failed := group.Wait(); failed != nil {
+		return failed
+	}
+	if err != nil {
+		return err
+	}
+	for _, name := range r.dropReceived(missing) {
+		in.countFailure(t, name, errNotSent.Error())
+	}
+	in.report(t, len(topics), true)
+	return nil
+}
+
+func (in *importer) importMessage(ctx context.Context, t *tally, mountpoint string, m *retained) error {
+	ctx, cancel := in.f.Context(ctx)
+	defer cancel()
+	// VerneMQ does not keep the QoS that a message was published with, and sends it with that
+	// of the subscription: 2 has the same effect here.
+	resp, err := pb.NewRetainServiceClient(in.conn).ImportRetained(ctx, &pb.ImportRetainedRequest{
+		Topic: m.topic, Mountpoint: mountpoint, Payload: m.payload, Qos: 2, Expiry: m.expiry, Properties: m.properties, ValidateOnly: in.dryRun,
+	})
+	return in.count(t, m.topic, resp.GetOutcome(), err)
+}
+
+// retainedReader subscribes to topics in order to receive their retained messages.
+type retainedReader struct {
+	src       *source
+	onMessage func(*retained) // called once for each topic
+	onBatch   func()
+	client    *client // nil without a connection
+	batch     int     // filters in one SUBSCRIBE; it shrinks to fit VerneMQ's limits
+
+	news     chan struct{} // signals that a message has arrived
+	mu       sync.Mutex    // guards received
+	received map[string]bool
+}
+
+func (r *retainedReader) connect(ctx context.Context) (err error) {
+	r.client, err = r.src.connect(ctx, r.receive)
+	return err
+}
+
+func (r *retainedReader) disconnect() {
+	if r.client != nil {
+		r.client.close()
+		r.client = nil
+	}
+}
+
+// receive passes a message on, unless it answers a repeated request.
+func (r *retainedReader) receive(m *retained) {
+	r.mu.Lock()
+	isNew := !r.received[m.topic]
+	r.received[m.topic] = true
+	r.mu.Unlock()
+	if isNew {
+		r.onMessage(m)
+	}
+	latch.Signal(r.news)
+}
+
+// dropReceived returns the topics whose messages have not arrived.
+func (r *retainedReader) dropReceived(topics []string) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return r.received[name] })
+}
+
+// fetchTopics asks for the missing messages until no further one arrives. It returns the topics that
+// VerneMQ still lists and does not send.
+func (r *retainedReader) fetchTopics(ctx context.Context, topics []string) (missing []string, err error) {
+	for idle := 0; len(topics) > 0 && idle < maxIdleRounds; topics = missing {
+		for rest := topics; len(rest) > 0; {
+			n, err := r.fetchBatch(ctx, rest)
+			if err != nil {
+				return nil, err
+			}
+			rest = rest[n:]
+			r.onBatch()
+		}
+		if missing = r.dropReceived(topics); len(missing) < len(topics) {
+			idle = 0
+			continue
+		}
+		idle++
+		if missing, err = r.dropDeleted(ctx, missing); err != nil {
+			return nil, err
+		}
+	}
+	return missing, nil
+}
+
+// dropDeleted returns the topics that VerneMQ still lists.
+func (r *retainedReader) dropDeleted(ctx context.Context, topics []string) ([]string, error) {
+	listed, err := r.src.retainedTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(topics, func(name string) bool {
+		_, found := slices.BinarySearch(listed, name)
+		return !found
+	}), nil
+}
+
+// fetchBatch asks for the messages of the first topics, and returns how many topics it has asked for.
+func (r *retainedReader) fetchBatch(ctx context.Context, topics []string) (int, error) {
+	topics = r.client.limitToPacket(topics[:min(len(topics), r.batch)])
+	granted, err := r.client.subscribe(ctx, topics)
+	switch {
+	case errors.Is(err, errClosed) && len(topics) > 1:
+		// VerneMQ closes the connection at a packet beyond max_message_size, and need not announce that limit.
+		r.batch = len(topics) / 2
+		r.disconnect()
+		return 0, r.connect(ctx)
+	case err != nil:
+		return 0, err
+	case granted < len(topics):
+		// This is max_subscriptions_per_client, or else the next batch begins with a forbidden topic and fails.
+		r.batch = granted
+	}
+	if err := r.await(ctx, func() bool { return len(r.dropReceived(topics[:granted])) == 0 }); err != nil {
+		return 0, err
+	}
+	return granted, r.client.unsubscribe(ctx, topics)
+}
+
+// fetchFilters receives the messages of filters. Their number is unknown, so it waits until VerneMQ is quiet.
+func (r *retainedReader) fetchFilters(ctx context.Context, filters []string) error {
+	for filter := range slices.Chunk(filters, 1) {
+		if _, err := r.client.subscribe(ctx, filter); err != nil {
+			return err
+		}
+		if err := r.await(ctx, func() bool { return false }); err != nil {
+			return err
+		}
+		if err := r.client.unsubscribe(ctx, filter); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// await returns when isComplete reports true or VerneMQ is quiet.
+func (r *retainedReader) await(ctx context.Context, isComplete func() bool) error {
+	silence := time.NewTimer(quiet)
+	defer silence.Stop()
+	for !isComplete() {
+		select {
+		case <-r.news:
+			silence.Reset(quiet)
+		case <-silence.C:
+			return nil
+		case <-r.client.gone:
+			return r.client.explainClose()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}

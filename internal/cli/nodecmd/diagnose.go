@@ -1,0 +1,167 @@
+package nodecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+)
+
+// kinds are the profiles by their names.
+var kinds = map[string]pb.ProfileKind{
+	"cpu": pb.ProfileKind_PROFILE_KIND_CPU, "heap": pb.ProfileKind_PROFILE_KIND_HEAP, "goroutines": pb.ProfileKind_PROFILE_KIND_GOROUTINES,
+}
+
+// diagnosis has the arguments of both commands.
+type diagnosis struct {
+	kind, file string
+	duration   time.Duration
+}
+
+const maxDuration = time.Hour
+
+func newProfile(f *command.Factory, runF func(context.Context, diagnosis) error) *cobra.Command {
+	var o diagnosis
+	cmd := &cobra.Command{
+		Use:   "profile",
+		Short: "Measure the broker's process, into a file",
+		Long: "cpu shows where the processors' time goes, heap what holds memory, goroutines what all of them do or wait for. Prints\n" +
+			"the name of the file, which go tool pprof reads; goroutines is text. The broker goes on meanwhile, a little slower.",
+		Example: "  mqadmin node profile cpu --for 10s\n" +
+			"  mqadmin node profile heap file=heap.pprof",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("for") && o.kind != "cpu" {
+				return command.Usage("--for is for cpu only: %s is of one moment", o.kind)
+			}
+			if o.duration <= 0 || o.duration > maxDuration {
+				return command.Usage("--for must be a positive time, one hour at most")
+			}
+			if runF != nil {
+				return runF(cmd.Context(), o)
+			}
+			return profile(cmd.Context(), f, o)
+		},
+	}
+	kv.Bind(cmd,
+		kv.Arg{Key: "kind", Usage: "what to measure", Value: &o.kind, Required: true, Bare: true, Enum: []string{"cpu", "heap", "goroutines"}},
+		kv.Arg{Key: "file", Usage: "the file to write, - for standard output; otherwise one named after kind and time", Value: &o.file})
+	cmd.Flags().DurationVar(&o.duration, "for", 30*time.Second, "how long to measure cpu")
+	return cmd
+}
+
+func profile(ctx context.Context, f *command.Factory, o diagnosis) error {
+	ending := ".pprof"
+	if o.kind == "goroutines" {
+		ending = ".txt"
+	}
+	return save(ctx, f, o.file, o.kind+stamp()+ending, func(ctx context.Context, w io.Writer) error {
+		conn, err := f.Conn(ctx)
+		if err != nil {
+			return err
+		}
+		if o.kind == "cpu" {
+			f.Note("note: measuring for %v", o.duration)
+		}
+		s, err := pb.NewDiagnosisServiceClient(conn).ProfileNode(ctx, &pb.ProfileNodeRequest{Kind: kinds[o.kind], Duration: durationpb.New(o.duration)})
+		if err != nil {
+			return err
+		}
+		return receive(w, s.Recv)
+	})
+}
+
+func newReport(f *command.Factory, runF func(context.Context, diagnosis) error) *cobra.Command {
+	var o diagnosis
+	cmd := &cobra.Command{
+		Use:   "report",
+		Short: "Gather what a bug report needs, into one archive",
+		Long: "Settings without secrets, versions, the states of the cluster and its metadata, the ends of the log files, metrics, and\n" +
+			"profiles of one node. Prints the name of the archive. The log names clients, users, addresses and topics: look into\n" +
+			"it before you give it to others.",
+		Example: "  mqadmin node report\n" +
+			"  mqadmin node report file=n1.tar.gz --for 30s",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.duration < 0 || o.duration > maxDuration {
+				return command.Usage("--for must be a time, one hour at most")
+			}
+			if runF != nil {
+				return runF(cmd.Context(), o)
+			}
+			return report(cmd.Context(), f, o)
+		},
+	}
+	kv.Bind(cmd, kv.Arg{Key: "file", Usage: "the archive to write, - for standard output; otherwise one named after the time", Value: &o.file})
+	cmd.Flags().DurationVar(&o.duration, "for", 5*time.Second, "how long to measure where the processors' time goes; 0 leaves it out")
+	return cmd
+}
+
+func report(ctx context.Context, f *command.Factory, o diagnosis) error {
+	return save(ctx, f, o.file, "report"+stamp()+".tar.gz", func(ctx context.Context, w io.Writer) error {
+		conn, err := f.Conn(ctx)
+		if err != nil {
+			return err
+		}
+		s, err := pb.NewDiagnosisServiceClient(conn).ReportNode(ctx, &pb.ReportNodeRequest{CpuDuration: durationpb.New(o.duration)})
+		if err != nil {
+			return err
+		}
+		return receive(w, s.Recv)
+	})
+}
+
+func stamp() string { return time.Now().UTC().Format("-20060102T150405Z") }
+
+// receive writes the parts of a file until the stream ends.
+func receive[T interface{ GetData() []byte }](w io.Writer, next func() (T, error)) error {
+	for {
+		part, err := next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if _, err := w.Write(part.GetData()); err != nil {
+			return err
+		}
+	}
+}
+
+// save has a file written, and prints its name. It is there whole or not at all, and only
+// its owner can read it.
+func save(ctx context.Context, f *command.Factory, name, otherwise string, write func(context.Context, io.Writer) error) error {
+	ctx, cancel := f.LongContext(ctx)
+	defer cancel()
+	if name == "-" {
+		return write(ctx, f.IO.Out)
+	}
+	if name == "" {
+		name = otherwise
+	}
+	tmp, err := os.CreateTemp(filepath.Dir(name), ".mqadmin-*") // mode 0600
+	if err != nil {
+		return fmt.Errorf("writing %s: %w", name, err)
+	}
+	defer os.Remove(tmp.Name()) // fails once it has its name
+	err = write(ctx, tmp)
+	if closed := tmp.Close(); err == nil {
+		err = closed
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(tmp.Name(), name); err != nil {
+		return fmt.Errorf("writing %s: %w", name, err)
+	}
+	return f.Done(name)
+}

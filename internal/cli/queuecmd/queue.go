@@ -1,0 +1,123 @@
+// Package queuecmd has the commands that show and delete the messages that wait for one client.
+package queuecmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/list"
+	"github.com/mqadmin/mqadmin/internal/cli/sessioncmd"
+)
+
+// New returns the command "queue".
+func New(f *command.Factory) *cobra.Command {
+	return command.NewGroup("queue", "Show and delete the messages that wait for a client",
+		"Each session has one queue, on the member that has the session. Any member answers.",
+		"  mqadmin queue show client-id=sensor-17",
+		newShow(f, nil), newPurge(f, nil))
+}
+
+// request separates the session, which is no filter: its node is asked.
+func request(o *list.Options) (*pb.ShowQueueRequest, error) {
+	req := &pb.ShowQueueRequest{Fields: o.Fields, OrderBy: o.OrderBy}
+	for _, f := range o.Filters {
+		var name *string
+		switch f.GetField() {
+		case "client_id":
+			name = &req.ClientId
+		case "mountpoint":
+			name = &req.Mountpoint
+		default:
+			req.Filters = append(req.Filters, f)
+			continue
+		}
+		if f.GetOperator() != pb.Filter_OPERATOR_EQUAL || *name != "" {
+			return nil, command.Usage("%s: a queue belongs to one client: client-id=<id>", f.GetField())
+		}
+		*name = f.GetValue()
+	}
+	if req.GetClientId() == "" {
+		return nil, command.Usage("client-id is missing: client-id=<id>")
+	}
+	return req, nil
+}
+
+func newShow(f *command.Factory, runF func(context.Context, *pb.ShowQueueRequest) error) *cobra.Command {
+	o := &list.Options{Complete: map[string]func(context.Context, string) []string{"client_id": sessioncmd.ClientIDs(f)}}
+	cmd := &cobra.Command{
+		Use:   "show",
+		Short: "List the messages of a client's queue, with the columns and filters that you name",
+		Long: list.Grammar + "\nWithout a column: state, qos, topic, payload.\n\nMessages are in the order in which they are sent; those in flight have been sent and wait for the client's\n" +
+			"acknowledgement.\n" + list.Times,
+		Example: "  mqadmin queue show client-id=sensor-17\n" +
+			"  mqadmin queue show client-id=sensor-17 topic=~^alarms/ --topic --payload_size --limit=1000",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := o.Check(); err != nil {
+				return err
+			}
+			req, err := request(o)
+			if err != nil {
+				return err
+			}
+			if runF != nil {
+				return runF(cmd.Context(), req)
+			}
+			return show(cmd.Context(), f, o, req)
+		},
+	}
+	o.Bind(cmd, list.Columns[*pb.QueueRow](), []string{"state", "qos", "topic", "payload"})
+	command.MarkReading(cmd)
+	return cmd
+}
+
+func show(ctx context.Context, f *command.Factory, o *list.Options, req *pb.ShowQueueRequest) error {
+	return list.Show(ctx, f, o, func(ctx context.Context, conn grpc.ClientConnInterface, p list.Page) (list.Stream[*pb.QueueRow], error) {
+		req.Limit, req.PageToken = p.Limit, p.Token
+		return list.Receive(pb.NewQueueServiceClient(conn).ShowQueue(ctx, req))
+	})
+}
+
+func newPurge(f *command.Factory, runF func(context.Context, *pb.PurgeQueueRequest) error) *cobra.Command {
+	req := &pb.PurgeQueueRequest{}
+	cmd := &cobra.Command{
+		Use:   "purge",
+		Short: "Delete the messages that wait for a client",
+		Long: "The session and its subscriptions stay. Messages that the client has been sent and has not acknowledged stay too, and\n" +
+			"so do those that come meanwhile. To end the session as well: session disconnect client-id=<id> --cleanup",
+		Example: "  mqadmin queue purge client-id=sensor-17",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if runF != nil {
+				return runF(cmd.Context(), req)
+			}
+			return purge(cmd.Context(), f, req)
+		},
+	}
+	kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &req.ClientId, Required: true, Search: sessioncmd.ClientIDs(f)})
+	cmd.Flags().StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the client")
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func purge(ctx context.Context, f *command.Factory, req *pb.PurgeQueueRequest) error {
+	if err := f.Confirm(fmt.Sprintf("The messages that wait for %q are deleted. Go on?", req.GetClientId())); err != nil {
+		return err
+	}
+	ctx, cancel := f.LongContext(ctx)
+	defer cancel()
+	conn, err := f.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	resp, err := pb.NewQueueServiceClient(conn).PurgeQueue(ctx, req)
+	if err != nil {
+		return err
+	}
+	f.Note("%s deleted", command.Count(resp.GetDeleted(), "message was", "messages were"))
+	return f.Done("Done")
+}

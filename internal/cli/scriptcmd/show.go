@@ -1,0 +1,75 @@
+package scriptcmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "show", Short: "List the scripts with the time of their hooks",
+		Long: "A table for each script, in the order in which they are asked. It has a column for each hook that was called, with the\n" +
+			"mean time in microseconds of the last calls, 100 at most, the wait for a state included. With --all, and in formats for\n" +
+			"programs, it is one table with a row for each hook.",
+		Example: "  mqadmin script show",
+		Args:    kv.NoWords,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if runF != nil {
+				return runF(cmd.Context())
+			}
+			return show(cmd.Context(), f)
+		},
+	}
+	command.MarkPerNode(cmd)
+	command.MarkReading(cmd)
+	return cmd
+}
+
+func show(ctx context.Context, f *command.Factory) error {
+	resp, err := command.Ask(ctx, f, pb.NewScriptServiceClient, pb.ScriptServiceClient.ShowScripts, &pb.ShowScriptsRequest{})
+	if err != nil {
+		return err
+	}
+	list := resp.GetScripts()
+	if f.OutputFormat() == output.Human && !f.All {
+		return showBoxes(f, list)
+	}
+	t := f.Table("script", "hook", "microseconds")
+	for _, s := range list {
+		if len(s.GetHooks()) == 0 {
+			if err := t.Row(s.GetPath(), nil, nil); err != nil {
+				return err
+			}
+		}
+		for _, h := range s.GetHooks() {
+			if err := t.Row(s.GetPath(), h.GetHook(), h.GetMean().AsDuration().Microseconds()); err != nil {
+				return err
+			}
+		}
+	}
+	return t.Close()
+}
+
+// showBoxes writes VerneMQ's table for each script.
+func showBoxes(f *command.Factory, list []*pb.Script) error {
+	for _, s := range list {
+		columns, cells := []string{"script"}, []any{s.GetPath()}
+		for _, h := range s.GetHooks() {
+			columns, cells = append(columns, h.GetHook()), append(cells, h.GetMean().AsDuration().Microseconds())
+		}
+		t := f.Table(columns...)
+		if err := t.Row(cells...); err != nil {
+			return err
+		}
+		if err := t.Close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,247 @@
+package sessioncmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// latest is how many subscriptions, messages and events inspect shows.
+const latest = 20
+
+func newInspect(f *command.Factory, runF func(context.Context, *inspection) error) *cobra.Command {
+	i := &inspection{}
+	cmd := &cobra.Command{
+		Use:   "inspect",
+		Short: "Show all that is known of one client",
+		Long: "Its connection, subscriptions, the messages that wait for it or are in flight, those that it lost within a day, and its\n" +
+			"latest events. Formats for programs have one table, a row for each value.",
+		Example: "  mqadmin session inspect client-id=sensor-17",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if runF != nil {
+				return runF(cmd.Context(), i)
+			}
+			return i.run(cmd.Context(), f)
+		},
+	}
+	kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &i.clientID, Required: true, Search: ClientIDs(f)})
+	cmd.Flags().StringVarP(&i.mountpoint, "mountpoint", "m", "", "mountpoint of the client")
+	command.MarkReading(cmd)
+	return cmd
+}
+
+// inspection has the data of a client from all sources.
+type inspection struct {
+	clientID, mountpoint string
+	parts                []part
+	missing              command.Missing // members without an answer about losses or events
+}
+
+// part is one of the tables.
+type part struct {
+	name string // in the formats for programs
+	output.Section
+}
+
+func newPart(name, title string, columns ...string) part {
+	return part{name, output.Section{Title: title, Columns: columns}}
+}
+
+func (i *inspection) run(ctx context.Context, f *command.Factory) error {
+	ctx, cancel := f.Context(ctx)
+	defer cancel()
+	conn, err := f.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	i.parts, i.missing = nil, command.Missing{} // --watch repeats it
+	for _, read := range []func(context.Context, grpc.ClientConnInterface) (part, error){
+		i.session, i.subscriptions, i.messages, i.losses, i.events,
+	} {
+		p, err := read(ctx, conn)
+		if status.Code(err) == codes.Unimplemented { // a member of an earlier version
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		i.parts = append(i.parts, p)
+	}
+	if err := i.print(f); err != nil {
+		return err
+	}
+	return i.missing.Err()
+}
+
+func (i *inspection) print(f *command.Factory) error {
+	if f.OutputFormat() != output.Human {
+		return i.table(f)
+	}
+	return f.Lines(func(w io.Writer) {
+		var list []output.Section
+		for _, p := range i.parts {
+			list = append(list, p.Section)
+		}
+		output.WriteSections(w, 0, list)
+	})
+}
+
+// rows asks for the fields of the session, a row for each subscription if one is of those.
+func (i *inspection) rows(ctx context.Context, conn grpc.ClientConnInterface, fields ...string) (rows []*pb.SessionRow, total uint64, err error) {
+	equal := func(field, value string) *pb.Filter {
+		return &pb.Filter{Field: field, Operator: pb.Filter_OPERATOR_EQUAL, Value: value}
+	}
+	stream, err := pb.NewSessionServiceClient(conn).ShowSessions(ctx, &pb.ShowSessionsRequest{
+		Fields: fields, Limit: latest, Filters: []*pb.Filter{equal("client_id", i.clientID), equal("mountpoint", i.mountpoint)},
+	})
+	for err == nil {
+		var resp *pb.ShowSessionsResponse
+		if resp, err = stream.Recv(); err != nil {
+			break
+		}
+		rows = append(rows, resp.GetRows()...)
+		if sum := resp.GetSummary(); sum != nil {
+			return rows, sum.GetTotal(), nil
+		}
+	}
+	return nil, 0, err
+}
+
+// session has no rows when there is none; messages fails then.
+func (i *inspection) session(ctx context.Context, conn grpc.ClientConnInterface) (part, error) {
+	p := newPart("session", "Session of "+i.clientID, "field", "value")
+	rows, _, err := i.rows(ctx, conn, "node", "statename", "user", "peer_host", "peer_port", "protocol", "session_started_at", "offline_since",
+		"offline_reason", "clean_session", "queue_size", "waiting_acks", "waiting_acks_bytes", "dropped_messages", "missing_nodes")
+	if err != nil {
+		return p, err
+	}
+	add := func(name string, value any, has bool) {
+		if has {
+			p.Rows = append(p.Rows, []any{name, value})
+		}
+	}
+	at := time.UnixMilli
+	for _, r := range rows {
+		add("node", r.GetNode(), true)
+		add("state", r.GetStatename(), true)
+		add("user", r.GetUser(), r.GetUser() != "")
+		add("address", fmt.Sprintf("%s:%d", r.GetPeerHost(), r.GetPeerPort()), r.PeerHost != nil)
+		add("protocol", r.GetProtocol(), r.Protocol != nil)
+		add("connected since", at(r.GetSessionStartedAt()), r.SessionStartedAt != nil)
+		add("offline since", at(r.GetOfflineSince()), r.OfflineSince != nil)
+		add("offline because", r.GetOfflineReason(), r.OfflineReason != nil)
+		add("ends with its connection", r.GetCleanSession(), true)
+		add("messages in its queue", r.GetQueueSize(), true)
+		add("of them in flight", r.GetWaitingAcks(), r.WaitingAcks != nil)
+		add("bytes in flight", r.GetWaitingAcksBytes(), r.WaitingAcksBytes != nil)
+		add("dropped by limits", r.GetDroppedMessages(), true)
+		add("a part of its queue is on", r.GetMissingNodes(), r.MissingNodes != nil)
+	}
+	return p, nil
+}
+
+func (i *inspection) subscriptions(ctx context.Context, conn grpc.ClientConnInterface) (part, error) {
+	p := newPart("subscriptions", "Subscriptions", "topic", "qos")
+	rows, total, err := i.rows(ctx, conn, "topic", "qos")
+	for _, r := range rows {
+		if r.Topic != nil {
+			p.Rows = append(p.Rows, []any{r.GetTopic(), r.GetQos()})
+		}
+	}
+	p.cut(total)
+	return p, err
+}
+
+func (i *inspection) messages(ctx context.Context, conn grpc.ClientConnInterface) (part, error) {
+	p := newPart("messages", "Messages", "state", "qos", "topic", "payload")
+	stream, err := pb.NewQueueServiceClient(conn).ShowQueue(ctx, &pb.ShowQueueRequest{ClientId: i.clientID, Mountpoint: i.mountpoint, Limit: latest})
+	for err == nil {
+		var resp *pb.ShowQueueResponse
+		if resp, err = stream.Recv(); err != nil {
+			break
+		}
+		for _, r := range resp.GetRows() {
+			p.Rows = append(p.Rows, []any{r.GetState(), r.GetQos(), r.GetTopic(), r.GetPayload()})
+		}
+		if sum := resp.GetSummary(); sum != nil {
+			p.cut(sum.GetTotal())
+			return p, nil
+		}
+	}
+	return p, err
+}
+
+func (i *inspection) losses(ctx context.Context, conn grpc.ClientConnInterface) (part, error) {
+	p := newPart("losses", "Lost within a day", "reason", "messages")
+	resp, err := pb.NewLossServiceClient(conn).ShowLosses(ctx, &pb.ShowLossesRequest{
+		By: pb.LossKey_LOSS_KEY_REASON, Since: durationpb.New(24 * time.Hour), ClientId: i.clientID, Mountpoint: i.mountpoint,
+	})
+	for _, l := range resp.GetLosses() {
+		p.Rows = append(p.Rows, []any{l.GetReason(), l.GetMessages()})
+	}
+	i.missing.AddAll(resp.GetMissingNodes(), resp.GetOutdatedNodes())
+	return p, err
+}
+
+func (i *inspection) events(ctx context.Context, conn grpc.ClientConnInterface) (part, error) {
+	p := newPart("events", "Latest events", "time", "event", "node", "address", "reason")
+	stream, err := pb.NewEventServiceClient(conn).WatchEvents(ctx, &pb.WatchEventsRequest{ClientId: i.clientID, Mountpoint: &i.mountpoint, Limit: new(uint32(latest))})
+	for err == nil {
+		var resp *pb.WatchEventsResponse
+		if resp, err = stream.Recv(); err != nil {
+			break
+		}
+		if resp.GetMissingNode() != "" {
+			i.missing.Add(resp.GetMissingNode(), resp.GetOutdated())
+		}
+		if resp.GetEvent() != nil {
+			e := resp.GetEvent()
+			kind := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(e.GetType().String(), "EVENT_TYPE_"), "_", " "))
+			p.Rows = append(p.Rows, []any{e.GetTime().AsTime(), kind, e.GetNode(), e.GetAddress(), e.GetReason()})
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return p, err
+}
+
+// cut says in the title of how many rows these are the first.
+func (p *part) cut(total uint64) {
+	if n := uint64(len(p.Rows)); n > 0 && total > n {
+		p.Title += fmt.Sprintf(", the first %d of %d", n, total)
+	}
+}
+
+// table has a row for each value, in the formats for programs.
+func (i *inspection) table(f *command.Factory) error {
+	t := f.Table("part", "row", "field", "value")
+	for _, p := range i.parts {
+		for n, row := range p.Rows {
+			fields := p.Columns
+			if p.name == "session" { // its rows are fields already
+				n, fields, row = 0, []string{row[0].(string)}, row[1:] //nolint:forcetypeassert // see session
+			}
+			for k, value := range row {
+				if err := t.Row(p.name, n+1, fields[k], value); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return t.Close()
+}

@@ -1,0 +1,122 @@
+package topcmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	tea "charm.land/bubbletea/v2"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// watch shows the tables until the user ends it.
+func watch(ctx context.Context, f *command.Factory, o *options) error {
+	first, err := o.measure(ctx, f) // before the screen is used, so that a mistake is reported as by any other command
+	if err != nil {
+		return err
+	}
+	s := &screen{ctx: ctx, f: f, o: o, last: first, at: time.Now(), shown: o.show, widths: map[string]output.Widths{}}
+	for _, name := range names() {
+		s.widths[name] = output.Widths{}
+	}
+	_, err = tea.NewProgram(s, tea.WithContext(ctx), tea.WithInput(f.IO.In), tea.WithOutput(f.IO.Out)).Run()
+	if errors.Is(err, tea.ErrProgramKilled) || errors.Is(err, tea.ErrInterrupted) { // the usual end of a command that watches
+		return nil
+	}
+	return err
+}
+
+// screen is the content of the terminal. It implements tea.Model.
+type screen struct {
+	ctx context.Context //nolint:containedctx // a tea.Model has no other place for it
+	f   *command.Factory
+	o   *options
+
+	last   *pb.ShowActivityResponse
+	at     time.Time
+	err    error  // of the last attempt
+	shown  string // name of the only table; "" shows all
+	paused bool
+	widths map[string]output.Widths
+
+	width, height int
+}
+
+// measured is the answer of a broker.
+type measured struct {
+	resp *pb.ShowActivityResponse
+	err  error
+}
+
+func (s *screen) measure() tea.Msg {
+	resp, err := s.o.measure(s.ctx, s.f)
+	return measured{resp, err}
+}
+
+// Init implements tea.Model.
+func (s *screen) Init() tea.Cmd { return s.measure }
+
+// Update implements tea.Model.
+func (s *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
+	switch msg := msg.(type) {
+	case tea.WindowSizeMsg:
+		s.width, s.height = msg.Width, msg.Height
+	case measured:
+		if s.err = msg.err; msg.err != nil { // a member that is away for a moment comes back
+			return s, tea.Tick(s.o.interval, func(time.Time) tea.Msg { return s.measure() })
+		}
+		if !s.paused {
+			s.last, s.at = msg.resp, time.Now()
+		}
+		return s, s.measure // which takes an interval
+	case tea.KeyPressMsg:
+		return s, s.press(msg.String())
+	}
+	return s, nil
+}
+
+func (s *screen) press(key string) tea.Cmd {
+	switch key {
+	case "q", "esc", "ctrl+c":
+		return tea.Quit
+	case "p", "space":
+		s.paused = !s.paused
+	case "0":
+		s.shown = ""
+	case "1", "2", "3", "4":
+		s.shown = names()[key[0]-'1']
+	}
+	return nil
+}
+
+// View implements tea.Model.
+func (s *screen) View() tea.View {
+	var b bytes.Buffer
+	state := "every " + s.o.interval.String()
+	if s.paused {
+		state = "paused"
+	}
+	fmt.Fprintf(&b, "%s  messages per second, %s   1 members  2 clients  3 topics  4 queues  0 all  p pause  q quit\n", s.at.Format(time.TimeOnly), state)
+	switch {
+	case s.err != nil:
+		fmt.Fprintf(&b, "no answer: %s\n", output.Escape(s.err.Error()))
+	case len(s.last.GetFailures()) > 0:
+		fmt.Fprintf(&b, "no answer from %s\n", failures(s.last))
+	default:
+		fmt.Fprintln(&b)
+	}
+	writeAll(&b, s.last, s.shown, s.widths, s.width)
+	lines := strings.Split(strings.TrimRight(b.String(), "\n"), "\n")
+	if s.height > 1 && len(lines) > s.height {
+		lines = append(lines[:s.height-1], fmt.Sprintf("… %d more lines", len(lines)-s.height+1))
+	}
+	v := tea.NewView(strings.Join(lines, "\n"))
+	v.AltScreen = true
+	return v
+}

@@ -1,0 +1,251 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// The messages of a session arrive in order on its new owner, and the source keeps nothing.
+func TestMessagesMove(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	a.deliver("1", "2", "3", "4", "5")
+	got, att, c := b.connect()
+	if diff := cmp.Diff(Result{}, got, cmpopts.IgnoreFields(Result{}, "Wait", "Queue")); diff != "" {
+		t.Error(diff)
+	}
+	b.deliver("6")
+	if diff := cmp.Diff([]string{"1", "2", "3", "4", "5", "6"}, c.receive(t, att, 6)); diff != "" {
+		t.Error(diff)
+	}
+	b.await(complete)
+	if s, _ := w.Session(sid); len(s.Sources) > 0 || a.queues.HasQueue(sid) {
+		t.Errorf("sources %+v, queue on the former owner: %v", s.Sources, a.queues.HasQueue(sid))
+	}
+}
+
+// A client does not wait for a former owner that is down. Messages in flight there have packet
+// identifiers that new messages must not use. They arrive when that node is back.
+func TestSourceReturnsLater(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	a.deliver("1", "2", "3")
+	w.setDown(a, true)
+	got, att, c := b.connect()
+	if diff := cmp.Diff(Result{PreviousIncomplete: true}, got, cmpopts.IgnoreFields(Result{}, "Wait", "Queue")); diff != "" {
+		t.Error(diff)
+	}
+	b.await(incomplete)
+	if n := b.receiver.countIncomplete(); n != 1 {
+		t.Errorf("%d sessions are incomplete", n)
+	}
+	b.deliver("4")
+	if got := c.receive(t, att, 1); got[0] != "4" || c.lastID <= math.MaxInt16 {
+		t.Errorf("received %q with identifier %d, want one that the missing node has not used", got, c.lastID)
+	}
+	w.setDown(a, false)
+	b.receiver.Retry()
+	if diff := cmp.Diff([]string{"1", "2", "3"}, c.receive(t, att, 3)); diff != "" {
+		t.Error(diff)
+	}
+	b.await(complete)
+}
+
+// A client may give up while its messages are fetched. Then the session is offline, so that it expires, and
+// has all messages when the client returns.
+func TestClientGivesUp(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	a.deliver("1", "2", "3")
+	ctx, cancel := context.WithCancel(t.Context())
+	a.onHandOver.Store(new(func() { cancel() }))
+	end := b.receiver.BeginRegistration(sid)
+	_, err := b.receiver.Open(ctx, openRequest(), w.register(b))
+	end()
+	if info, _ := b.queues.Info(sid); !errors.Is(err, context.Canceled) || info.OfflineSince.IsZero() {
+		t.Errorf("error %v, offline since %v", err, info.OfflineSince)
+	}
+	b.await(complete)
+	_, att, c := b.connect()
+	if diff := cmp.Diff([]string{"1", "2", "3"}, c.receive(t, att, 3)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// The client is told to discard its messages in flight if missing nodes have used both halves of the
+// packet identifiers.
+func TestMissingNodesUsedAllPacketIDs(t *testing.T) {
+	w := newWorld(t)
+	a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
+	a.connect()
+	w.setDown(a, true)
+	b.connect()
+	w.setDown(b, true)
+	got, _, _ := c.connect()
+	if diff := cmp.Diff(Result{ReportAsNew: true, PreviousIncomplete: true}, got, cmpopts.IgnoreFields(Result{}, "Wait", "Queue")); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// A client that has ended its session on one node gets a new one on another, even if the end reaches the
+// metadata after the registration.
+func TestSessionEndedOnItsFormerNode(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	s, _ := w.Session(sid)
+	onRecorded := a.sender.cfg.Ending.Begin(sid, s.Epoch)
+	reg := w.register(b)
+	time.AfterFunc(10*time.Millisecond, func() { onRecorded(true) })
+	if _, err := b.receiver.Open(t.Context(), openRequest(), reg); !errors.Is(err, ErrEnded) {
+		t.Errorf("error %v", err)
+	}
+}
+
+// A member that is down may have spooled messages, so its mark is missing. If the source were removed
+// nevertheless, these messages would be lost.
+func TestMarkOfAnAbsentMember(t *testing.T) {
+	w := newWorld(t)
+	w.setDown(w.nodes[3], true)
+	result, absent := w.nodes[1].sender.cfg.awaitMarks(t.Context(), 5)
+	if diff := cmp.Diff([]string{"n3"}, absent); diff != "" || result != spooled {
+		t.Errorf("state %d, absent (-want +got):\n%s", result, diff)
+	}
+}
+
+// The metadata may give this node a session whose client has given up. A client that connects while the
+// queue is being opened waits for that, and keeps its connection.
+func TestClientConnectsWhileItsQueueIsOpened(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	a.deliver("1", "2", "3")
+	w.register(b)
+	opening := make(chan struct{})
+	b.onOpen.Store(new(func() {
+		close(opening)
+		time.Sleep(50 * time.Millisecond) // time for the client to connect, which it must not use
+	}))
+	b.receiver.Expect(sid)
+	<-opening
+	_, att, c := b.connect()
+	if diff := cmp.Diff([]string{"1", "2", "3"}, c.receive(t, att, 3)); diff != "" {
+		t.Error(diff)
+	}
+	b.await(complete)
+	if c.closed.Load() {
+		t.Error("the client has lost its queue")
+	}
+}
+
+// Operators see for which node a client has waited.
+func TestWait(t *testing.T) {
+	w := newWorld(t)
+	a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
+	a.connect()
+	w.setDown(a, true)
+	b.connect() // a remains a source
+	w.setDown(a, false)
+	a.onHandOver.Store(new(func() { time.Sleep(30 * time.Millisecond) }))
+	if got, _, _ := c.connect(); got.Wait.Node != "n1" || got.Wait.Duration < 30*time.Millisecond {
+		t.Errorf("waited %+v", got.Wait)
+	}
+	counts := map[string]uint64{}
+	for _, s := range c.metrics.Samples() {
+		if s.Name == waitTime {
+			counts[s.Labels[0].Value] = s.Distribution.Count
+		}
+	}
+	if diff := cmp.Diff(map[string]uint64{"n1": 1, "n2": 1}, counts); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// The former owner hands over nothing once the session has returned to it.
+func TestSessionHasReturned(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	w.register(b)
+	gone, _ := w.Session(sid)
+	w.register(a)
+	a.deliver("1", "2")
+	for _, confirmed := range []uint64{0, 1 << 40} {
+		req := &clusterpb.PullRequest{Session: &clusterpb.SessionID{ClientId: sid.ClientID}, Confirmed: confirmed, Limit: 10}
+		if _, err := a.sender.nextAnswer(t.Context(), req, 0, a.sender.isCurrent(gone)); !errors.Is(err, queue.ErrNotOwner) {
+			t.Errorf("confirmed %d: %v", confirmed, err)
+		}
+	}
+	if info, _ := a.queues.Info(sid); info.Pending+info.Inflight != 2 {
+		t.Errorf("%d of 2 messages are left", info.Pending+info.Inflight)
+	}
+}
+
+// A transfer that is replaced before it starts reports its sources as missing. Otherwise CONNECT would
+// reuse packet identifiers of the former owner, and the client would take a new message for a repetition.
+func TestReplacedTransferHasFetchedNothing(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	a.deliver("1")
+	reg := w.register(b)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	replaced := &transfer{r: b.receiver, id: sid, epoch: reg.Epoch, asked: make(chan firstAnswers, 1)}
+	replaced.run(ctx)
+	if got := <-replaced.asked; len(got.missing) != 1 || got.missing[0] != a.id {
+		t.Errorf("missing: %v", got.missing)
+	}
+}
+
+// Withheld messages are delivered once no other node can fetch them from their source.
+func TestWithheldUntilNoSource(t *testing.T) {
+	r := newWorld(t).nodes[2].receiver
+	epoch := message.Epoch{Index: 5}
+	s := &state.Session{Sources: []state.Source{{Node: 1, Epoch: epoch}}}
+	for name, c := range map[string]struct {
+		node    message.NodeID
+		epoch   message.Epoch
+		leaving bool
+		want    bool
+	}{
+		"a source":               {1, epoch, false, false},
+		"any":                    {0, message.Epoch{}, false, false},
+		"no source any more":     {1, message.Epoch{}, false, true},
+		"removed":                {99, epoch, false, true},
+		"this node has to leave": {1, epoch, true, true},
+	} {
+		r.SetLeaving(c.leaving)
+		if got := r.isSourceRemoved(s)(c.node, c.epoch); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// A transfer stops once the session has left, but not for the end of an earlier registration.
+func TestCancel(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	w.setDown(a, true)
+	b.connect()
+	b.receiver.Cancel(sid)
+	b.await(incomplete)
+	w.register(a)
+	b.receiver.Cancel(sid)
+	b.await(complete)
+}

@@ -1,0 +1,320 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.uber.org/goleak"
+	"google.golang.org/grpc"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+var sid = message.SessionID{ClientID: "mover"}
+
+// world has the nodes 1, 2 and 3 with one session. Queues and stores are real; the metadata and the
+// links are in memory, and all nodes apply a change at once.
+type world struct {
+	t     *testing.T
+	nodes map[message.NodeID]*node
+
+	mu      sync.Mutex // guards the fields below
+	index   uint64
+	session *state.Session // never changed, only replaced
+	members []*state.Member
+	down    map[message.NodeID]bool
+}
+
+// node is a node of a world. It implements Streams.
+type node struct {
+	*world
+	id       message.NodeID
+	queues   *queue.Manager
+	receiver *Receiver
+	sender   *Sender
+	timeout  time.Duration
+	metrics  *metrics.Registry
+	// onOpen is called once, before the next queue is opened, onHandOver before the next part is handed over.
+	onOpen, onHandOver atomic.Pointer[func()]
+}
+
+// hookedQueues calls onOpen.
+type hookedQueues struct {
+	*queue.Manager
+	n *node
+}
+
+func (q hookedQueues) Open(r queue.OpenRequest) (*queue.Queue, error) {
+	if fn := q.n.onOpen.Swap(nil); fn != nil {
+		(*fn)()
+	}
+	return q.Manager.Open(r)
+}
+
+func newWorld(t *testing.T) *world {
+	w := &world{t: t, nodes: map[message.NodeID]*node{}, down: map[message.NodeID]bool{}, index: 10}
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	for id := range message.NodeID(3) {
+		n := &node{world: w, id: id + 1, timeout: 5 * time.Second}
+		w.nodes[n.id] = n
+		w.members = append(w.members, &state.Member{ID: n.id, Name: fmt.Sprintf("n%d", n.id)})
+		store, err := msgstore.Open(msgstore.Config{Dir: "s", FS: vfs.NewMem(), MinFreeBytes: -1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.metrics = metrics.New()
+		if n.queues, err = queue.New(queue.Config{Store: store, Metrics: n.metrics}); err != nil {
+			t.Fatal(err)
+		}
+		n.queues.Start()
+		cfg := Config{
+			Self: n.id, Queues: hookedQueues{n.queues, n}, Metadata: w, IsUp: n.IsUp, HasAddress: n.IsUp, Client: n.client, Streams: n, Ending: new(EndingSessions), NameOf: func(id message.NodeID) string { return fmt.Sprintf("n%d", id) }, QueueOptions: unlimited,
+			Timeout: func() time.Duration { return n.timeout }, PartSize: 2, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
+		}
+		n.receiver, n.sender = NewReceiver(ctx, cfg), NewSender(cfg)
+		t.Cleanup(func() {
+			n.queues.Close()
+			if err := store.Close(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	t.Cleanup(func() {
+		cancel()
+		wg.Wait()
+	})
+	return w
+}
+
+func unlimited() queue.Options { return queue.Options{MaxOnline: -1, MaxOffline: -1} }
+
+// register makes a node the owner of the session, as the metadata do.
+func (w *world) register(owner *node) state.Registration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.index++
+	s := &state.Session{ID: sid, Owner: owner.id, Epoch: message.Epoch{Cluster: 1, Index: w.index}, Since: w.index, Durable: true, Expiry: message.NeverExpires}
+	if old := w.session; old != nil {
+		s.Present, s.Previous, s.UpperHalf, s.Forgotten, s.Sources = true, old.Owner, old.UpperHalf, old.Forgotten, old.Sources
+		if old.Owner != s.Owner {
+			s.Sources = append(slices.Clip(old.Sources), state.Source{Node: old.Owner, Epoch: old.Epoch, Since: old.Since, Until: w.index, UpperHalf: old.UpperHalf})
+		}
+	}
+	w.session = s
+	return state.Registration{Session: *s, Index: w.index}
+}
+
+// change replaces the session by a changed copy.
+func (w *world) change(fn func(*state.Session)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := *w.session
+	fn(&s)
+	w.session = &s
+}
+
+func (w *world) setDown(n *node, down bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.down[n.id] = down
+}
+
+func (w *world) Session(message.SessionID) (*state.Session, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.session, w.session != nil
+}
+
+func (w *world) Sessions(fn func(*state.Session) bool) {
+	if s, ok := w.Session(sid); ok {
+		fn(s)
+	}
+}
+
+func (w *world) Subscriptions(message.SessionID) []message.Subscription { return nil }
+
+func (w *world) Member(id message.NodeID) (*state.Member, bool) {
+	for _, m := range w.Members() {
+		if m.ID == id {
+			return m, true
+		}
+	}
+	return nil, false
+}
+
+func (w *world) Members() []*state.Member { return w.members }
+
+func (w *world) WaitApplied(context.Context, uint64) error { return nil }
+func (w *world) WaitVisible(context.Context, uint64) error { return nil }
+
+func (w *world) RemoveSource(_ context.Context, _ message.SessionID, src state.Source) (uint64, error) {
+	w.change(func(s *state.Session) {
+		s.Sources = slices.DeleteFunc(slices.Clone(s.Sources), func(o state.Source) bool { return o == src })
+	})
+	return 0, nil
+}
+
+func (w *world) SetHalf(_ context.Context, _ message.SessionID, _ message.Epoch, upper, forgotten bool) (uint64, error) {
+	w.change(func(s *state.Session) {
+		if s.UpperHalf = upper; forgotten {
+			s.Forgotten = s.Since
+		}
+	})
+	return 0, nil
+}
+
+var errDown = errors.New("the node is down")
+
+func (n *node) IsUp(to message.NodeID) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return !n.down[to]
+}
+
+// calls are those of one node to another.
+type calls struct {
+	clusterpb.ClusterServiceClient
+	from, to *node
+}
+
+func (n *node) client(to message.NodeID) clusterpb.ClusterServiceClient {
+	return calls{from: n, to: n.nodes[to]}
+}
+
+func (c calls) Pull(ctx context.Context, req *clusterpb.PullRequest, _ ...grpc.CallOption) (*clusterpb.PullResponse, error) {
+	if !c.from.IsUp(c.to.id) {
+		return nil, errDown
+	}
+	if fn := c.to.onHandOver.Swap(nil); fn != nil {
+		(*fn)()
+	}
+	return c.to.sender.HandOver(ctx, c.from.id, req)
+}
+
+func (c calls) Mark(ctx context.Context, req *clusterpb.MarkRequest, _ ...grpc.CallOption) (*clusterpb.MarkResponse, error) {
+	if !c.from.IsUp(c.to.id) {
+		return nil, errDown
+	}
+	return &clusterpb.MarkResponse{}, c.to.SendMark(ctx, c.from.id, req.GetIndex())
+}
+
+func (n *node) AwaitSent(context.Context, uint64) error                 { return nil }
+func (n *node) SendMark(context.Context, message.NodeID, uint64) error  { return nil }
+func (n *node) LastMark(message.NodeID) uint64                          { return 0 }
+func (n *node) AwaitMark(context.Context, message.NodeID, uint64) error { return nil }
+
+func openRequest() queue.OpenRequest {
+	return queue.OpenRequest{ID: sid, Durable: true, Expiry: message.NeverExpires, Options: unlimited()}
+}
+
+// connect registers a client on the node, fetches its messages and attaches it to its queue.
+func (n *node) connect() (Result, *queue.Attachment, *client) {
+	n.t.Helper()
+	defer n.receiver.BeginRegistration(sid)()
+	reg := n.register(n)
+	if reg.Previous != 0 && reg.Previous != n.id {
+		n.receiver.Expect(sid)
+	}
+	got, err := n.receiver.Open(n.t.Context(), openRequest(), reg)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	c := &client{woken: make(chan struct{}, 1)}
+	a, err := got.Queue.Attach(c)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return got, a, c
+}
+
+// deliver delivers messages with the given payloads, of QoS 2, to the session on this node.
+func (n *node) deliver(payloads ...string) {
+	n.t.Helper()
+	for _, p := range payloads {
+		n.mu.Lock()
+		n.index++
+		m := &message.Message{ID: message.ID{Origin: 9, Sequence: n.index}, Topic: "t", Payload: []byte(p), QoS: 2}
+		n.mu.Unlock()
+		done := make(chan error, 1)
+		n.queues.Deliver(sid, queue.Delivery{Message: m, QoS: 2}, func(err error) { done <- err })
+		if err := <-done; err != nil {
+			n.t.Fatalf("delivering %s: %v", p, err)
+		}
+	}
+}
+
+// client is the consumer of a queue.
+type client struct {
+	lastID uint16 // packet identifier of the last message
+	woken  chan struct{}
+	closed atomic.Bool
+}
+
+func (c *client) Wake() {
+	select {
+	case c.woken <- struct{}{}:
+	default:
+	}
+}
+
+func (c *client) Close(packet.Reason) { c.closed.Store(true) }
+
+// receive returns the payloads of the next n messages, and acknowledges none.
+func (c *client) receive(t *testing.T, a *queue.Attachment, n int) (got []string) {
+	t.Helper()
+	limit := time.After(10 * time.Second)
+	for len(got) < n {
+		out := a.Pull(nil, n-len(got))
+		for _, o := range out {
+			got, c.lastID = append(got, string(o.Message.Payload)), o.PacketID
+		}
+		if len(out) > 0 {
+			continue
+		}
+		select {
+		case <-c.woken:
+		case <-limit:
+			t.Fatalf("received %q, want %d messages", got, n)
+		}
+	}
+	return got
+}
+
+// complete is the state of a session without a transfer.
+const complete transferState = -1
+
+// await polls until the session is in a state on the node.
+func (n *node) await(want transferState) {
+	n.t.Helper()
+	for end := time.Now().Add(10 * time.Second); n.state() != want; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			n.t.Fatalf("state %v, want %v", n.state(), want)
+		}
+	}
+}
+
+func (n *node) state() transferState {
+	n.receiver.mu.Lock()
+	defer n.receiver.mu.Unlock()
+	if t := n.receiver.transfers[sid]; t != nil {
+		return t.state
+	}
+	return complete
+}

@@ -1,0 +1,236 @@
+package handover
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file opens the queues of sessions that have moved to this node. Open does so for a client that is
+// connecting, openExpected for a session whose client has given up, or that a leaving node has moved.
+
+// Result is the result of Open.
+type Result struct {
+	Queue *queue.Queue
+	// ReportAsNew: the client has to be told that it has no session, so that it discards its messages
+	// in flight.
+	ReportAsNew bool
+	// PreviousIncomplete: the previous owner has not handed over all its messages in time, whether it answered or not.
+	PreviousIncomplete bool
+	Wait               *Wait // nil if there was no source
+}
+
+// Open opens the queue of a session for a client that is connecting: it waits until the former owner has
+// closed its connection, and fetches the messages. It returns when every source was asked, at the latest
+// after Config.Timeout; the transfer then continues in the background. See openQueue for o.
+func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Registration) (result Result, err error) {
+	if reg.Previous != 0 && reg.Previous != r.cfg.Self && reg.Connected {
+		if err := r.cfg.Metadata.WaitVisible(ctx, reg.Index); err != nil {
+			return result, err
+		}
+	}
+	result.Queue, err = r.openQueue(o, reg)
+	switch {
+	case err != nil || !reg.Present:
+	case len(reg.Sources) > 0:
+		err = r.fetchForClient(ctx, &result, reg)
+	default:
+		err = r.deliverWithheld(o.ID, nil) // a former process may have ended before it did
+	}
+	if err != nil && result.Queue != nil { // no client attaches
+		result.Queue.SetOfflineSince(time.Now())
+		r.cfg.Queues.EndImport(o.ID)
+	}
+	return result, err
+}
+
+// fetchForClient fetches the messages of all sources, as long as the client waits.
+func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state.Registration) error {
+	t := r.Start(result.Queue.ID(), reg.Epoch)
+	missing, err := r.awaitSources(ctx, t, time.After(r.cfg.Timeout()))
+	result.Wait = t.countWait()
+	if err == nil && len(missing) > 0 {
+		result.PreviousIncomplete = slices.Contains(missing, reg.Previous)
+		result.ReportAsNew, err = r.choosePacketIDs(ctx, result.Queue, reg, missing)
+	}
+	return err
+}
+
+// awaitSources waits until a transfer has asked every source, or limit fires. It returns the sources that have
+// not handed over all their messages.
+func (r *Receiver) awaitSources(ctx context.Context, t *transfer, limit <-chan time.Time) (missing []message.NodeID, err error) {
+	select {
+	case first := <-t.asked:
+		if first.ended {
+			return nil, ErrEnded
+		}
+		return first.missing, nil
+	case <-limit:
+		if s, ok := r.cfg.Metadata.Session(t.id); ok {
+			missing = t.undrained(s)
+		}
+		return missing, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// BeginRegistration announces that this node is about to register a session, and will call Open or
+// FetchOffline. The returned function ends that. If the client gave up or the answer was lost, the
+// registration may be committed all the same: then the session is offline here, and its queue has to
+// be opened.
+func (r *Receiver) BeginRegistration(id message.SessionID) (end func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.registrations[id]++
+	r.awaitOpening(id)
+	return func() {
+		r.mu.Lock()
+		if r.registrations[id]--; r.registrations[id] == 0 {
+			delete(r.registrations, id)
+		}
+		r.mu.Unlock()
+		if r.cfg.Queues.IsExpected(id) {
+			r.cfg.Schedule(func() { r.openExpected(id) })
+		}
+	}
+}
+
+// beginOpening reports whether openExpected may open the queue of a session, because no registration will
+// do so. Registrations that begin later wait until end is called; otherwise openExpected would take the
+// queue from their client.
+func (r *Receiver) beginOpening(id message.SessionID) (end func(), ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.awaitOpening(id)
+	if r.registrations[id] > 0 {
+		return nil, false
+	}
+	r.opening[id] = true
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.opening, id)
+		r.opened.Broadcast()
+	}, true
+}
+
+// awaitOpening waits until openExpected does not run for a session. r.mu is held, but not during the wait.
+func (r *Receiver) awaitOpening(id message.SessionID) {
+	for r.opening[id] {
+		r.opened.Wait()
+	}
+}
+
+func (r *Receiver) isRegistering(id message.SessionID) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.registrations[id] > 0
+}
+
+// Expect prepares for a durable session that has just moved to this node: messages matched after this
+// index are sent here. Call it while the change is being applied, before the router has the session.
+func (r *Receiver) Expect(id message.SessionID) {
+	r.cfg.Queues.Expect(id)
+	if !r.isRegistering(id) {
+		r.cfg.Schedule(func() { r.openExpected(id) })
+	}
+}
+
+// ExpectAll prepares for the durable sessions of this node in a replaced view that have no queue.
+// FetchAll has to follow.
+func (r *Receiver) ExpectAll(v *state.View) {
+	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
+		if s.Owner == r.cfg.Self && s.Durable && !r.cfg.Queues.HasQueue(s.ID) {
+			r.cfg.Queues.Expect(s.ID)
+		}
+		return true
+	})
+}
+
+// reopenPause is the pause after the queue of an expected session could not be opened.
+const reopenPause = 2 * time.Second
+
+// openExpected opens the queue of an expected session of this node, unless a running registration
+// will do so.
+func (r *Receiver) openExpected(id message.SessionID) {
+	end, ok := r.beginOpening(id)
+	if !ok {
+		return
+	}
+	defer end()
+	if !r.cfg.Queues.IsExpected(id) {
+		return
+	}
+	s, ok := r.cfg.Metadata.Session(id)
+	if !ok || s.Owner != r.cfg.Self || !s.Durable {
+		r.cfg.Queues.CancelExpect(id)
+		return
+	}
+	if err := r.openOffline(s); err != nil {
+		r.cfg.Logger.Error("the queue of a session that has moved here could not be opened; trying again", "client", id.String(), "error", err)
+		r.cfg.Go(func() { // messages wait for the queue, and their frames are not answered
+			if cadence.Pause(r.ctx, reopenPause) {
+				r.cfg.Schedule(func() { r.openExpected(id) })
+			}
+		})
+		return
+	}
+	r.Start(id, s.Epoch)
+}
+
+// openOffline opens the queue of a session without a connection.
+func (r *Receiver) openOffline(s *state.Session) error {
+	o := queue.OpenRequest{ID: s.ID, Durable: true, Expiry: s.Expiry, Options: r.cfg.QueueOptions()}
+	reg := state.Registration{Session: *s}
+	reg.Present, reg.Previous = true, 0
+	q, err := r.openQueue(o, reg)
+	if err != nil {
+		return err
+	}
+	since := time.Now()
+	if s.OfflineSince > 0 {
+		since = time.UnixMilli(s.OfflineSince)
+	}
+	q.SetOfflineSince(since)
+	return nil
+}
+
+// openQueue opens the queue of a registered session. While the session has sources, new messages wait
+// behind theirs. The caller sets ID, Durable, Expiry and Options of o.
+func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queue.Queue, error) {
+	o.Epoch, o.UpperHalf, o.Clean = reg.Epoch, reg.UpperHalf, !reg.Present
+	o.Importing, o.Returning = len(reg.Sources) > 0, reg.Previous != 0 && reg.Previous != r.cfg.Self
+	o.Durable = o.Durable || o.Importing // messages of the sources are stored, even if the session ends with its connection
+	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
+	q, err := r.cfg.Queues.Open(o)
+	if err != nil || !o.Importing || reg.Previous == r.cfg.Self {
+		return q, err
+	}
+	if s, ok := r.cfg.Metadata.Session(o.ID); ok && s.HasForgotten(lastStay(s, r.cfg.Self)) {
+		err = q.ResetInFlight() // in flight during the earlier stay on this node
+	}
+	return q, err
+}
+
+// FetchAll opens the queues of the sessions of this node that have none, and starts to fetch the messages of
+// those that have sources. It is for a start, and for a replaced view.
+func (r *Receiver) FetchAll() {
+	for s := range r.cfg.Metadata.Sessions {
+		switch {
+		case s.Owner != r.cfg.Self:
+		case s.Durable && !r.cfg.Queues.HasQueue(s.ID):
+			if !r.isRegistering(s.ID) {
+				r.cfg.Queues.Expect(s.ID)
+				r.openExpected(s.ID)
+			}
+		case len(s.Sources) > 0:
+			r.Start(s.ID, s.Epoch)
+		}
+	}
+}

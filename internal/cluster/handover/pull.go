@@ -1,0 +1,110 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// pullQueue fetches the messages of a session from one source, part by part, and removes the source once
+// it has deleted its queue. It returns the last state of the source. onAnswer is called for each answer;
+// drained reports that the source has no further messages.
+func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.Source, onAnswer func(drained bool)) (sourceState, error) {
+	stay := lastStay(s, src.Node)
+	importPart := queue.ImportPart{
+		Source: stay.Node, Epoch: stay.Epoch, Since: s.Since, SeveralSources: len(s.Sources) > 1,
+		Inbound: stay == s.Sources[len(s.Sources)-1] && stay.Node == s.Previous,
+	}
+	next, err := r.cfg.Queues.ImportProgress(s.ID, importPart)
+	if err != nil {
+		return sending, err
+	}
+	for began, end := next, time.Now().Add(r.cfg.Timeout()); ; {
+		a, err := r.requestPart(ctx, s, src.Node, next)
+		if err != nil {
+			return sending, err
+		}
+		r.cfg.Queues.MergeHistory(s.ID, a.part.History)
+		onAnswer(a.state.isDrained())
+		if next > 0 && a.state != ended { // the source has deleted the confirmed messages
+			if err := r.cfg.Queues.DeliverWithheld(s.ID, func(n message.NodeID, e message.Epoch) bool { return n == stay.Node && e == stay.Epoch }); err != nil {
+				return sending, err
+			}
+		}
+		switch a.state {
+		case sending:
+		case receiving:
+			if time.Now().Before(end) {
+				continue // the source has waited before it answered
+			}
+			return receiving, nil
+		case deleted:
+			return deleted, r.removeSource(ctx, s, src)
+		case spooled, ended:
+			return a.state, nil
+		}
+		importPart.From, importPart.Next, importPart.First = next, max(a.part.Next, 1), next == began // a part may consist of inbound identifiers only
+		// The client may be told meanwhile to discard its messages in flight.
+		if now, ok := r.cfg.Metadata.Session(s.ID); ok {
+			importPart.SendAsNew = now.HasForgotten(stay)
+		}
+		if err := r.cfg.Queues.Import(ctx, s.ID, a.part, importPart); err != nil {
+			return sending, err
+		}
+		r.moved.Add(len(a.part.Entries))
+		next = importPart.Next
+	}
+}
+
+// requestPart confirms the messages before the sequence number confirmed, and returns the next answer of
+// the source. It calls again if the connection had failed unnoticed.
+func (r *Receiver) requestPart(ctx context.Context, s *state.Session, node message.NodeID, confirmed uint64) (answer, error) {
+	if node == r.cfg.Self { // the session has returned to this node, which still has the queue
+		result, absent := r.cfg.awaitMarks(ctx, ownedUntil(s, node))
+		return answer{state: result, absent: absent}, ctx.Err()
+	}
+	req := &clusterpb.PullRequest{
+		Session: &clusterpb.SessionID{Mountpoint: s.ID.Mountpoint, ClientId: s.ID.ClientID},
+		Epoch:   s.Epoch.Index, Confirmed: confirmed, Limit: uint32(r.cfg.PartSize),
+	}
+	resp, err := r.cfg.Client(node).Pull(ctx, req)
+	if status.Code(err) == codes.Unavailable && r.cfg.isReachable(node) {
+		resp, err = r.cfg.Client(node).Pull(ctx, req)
+	}
+	if err != nil {
+		return answer{}, err
+	}
+	return decodeAnswer(resp)
+}
+
+// lastStay returns the last source entry of a node. A node that owned the session several times has one
+// queue but several entries. The import progress belongs to the last one, because messages that the node
+// fetched later may have lower sequences than those pulled for an earlier entry.
+func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
+	for _, src := range s.Sources {
+		if src.Node == node {
+			last = src
+		}
+	}
+	return last
+}
+
+// removeSource removes a source that has deleted its queue from the session. It is no error if the session has ended
+// or has another registration.
+func (r *Receiver) removeSource(ctx context.Context, s *state.Session, src state.Source) error {
+	_, err := r.cfg.Metadata.RemoveSource(ctx, s.ID, src)
+	if err != nil && !errors.Is(err, state.ErrStaleEpoch) && !errors.Is(err, state.ErrNoSession) && !errors.Is(err, state.ErrSuperseded) {
+		return fmt.Errorf("removing a drained source: %w", err)
+	}
+	r.cfg.Queues.DeleteImportProgress(s.ID, queue.ImportPart{Source: src.Node, Epoch: src.Epoch, Since: s.Since})
+	return nil
+}

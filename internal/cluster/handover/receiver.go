@@ -1,0 +1,113 @@
+package handover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Receiver fetches the messages of sessions that this node owns from their sources. Its methods may
+// be called from any goroutine.
+type Receiver struct {
+	cfg     Config
+	ctx     context.Context
+	leaving atomic.Bool
+
+	mu            sync.Mutex                 // guards the fields below
+	registrations map[message.SessionID]int  // running ones; each opens the queue itself
+	opening       map[message.SessionID]bool // openExpected opens the queue
+	opened        *sync.Cond                 // opening has changed
+	transfers     map[message.SessionID]*transfer
+	nodeBack      latch.Broadcast // woken by Retry
+
+	moved, failures, forgotten *metrics.Counter
+}
+
+// NewReceiver returns a Receiver that works until ctx ends.
+func NewReceiver(ctx context.Context, cfg Config) *Receiver {
+	r := &Receiver{
+		cfg: cfg, ctx: ctx,
+		registrations: map[message.SessionID]int{}, opening: map[message.SessionID]bool{},
+		transfers: map[message.SessionID]*transfer{},
+		moved:     cfg.Metrics.Counter("cluster_messages_moved", "Queued messages taken over from other nodes."),
+		failures:  cfg.Metrics.Counter("cluster_move_errors", "Attempts to take over a queue that failed; they are repeated."),
+		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Clients told that they have no session, though it goes on, as two former nodes of it could not be asked what they had in flight."),
+	}
+	r.opened = sync.NewCond(&r.mu)
+	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions of this node of which a part may still be on a former node that does not answer, or has to wait for another one.", r.countIncomplete)
+	return r
+}
+
+// SetLeaving records whether this node is about to be removed from the cluster. Its messages then
+// have to go to other members, and none is withheld.
+func (r *Receiver) SetLeaving(leaving bool) { r.leaving.Store(leaving) }
+
+// FetchOffline fetches the messages of a session without a connection from all sources that are
+// reachable. It returns when they are here.
+func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error {
+	s, ok := r.cfg.Metadata.Session(id)
+	if !ok || s.Owner != r.cfg.Self || s.IsConnected() { // its client has connected meanwhile
+		return nil
+	}
+	if err := r.openOffline(s); err != nil {
+		return err
+	}
+	defer r.cfg.Queues.EndImport(id)
+	missing, err := r.awaitSources(ctx, r.Start(id, s.Epoch), nil)
+	if i := slices.IndexFunc(missing, r.cfg.isReachable); i >= 0 {
+		return fmt.Errorf("%s has not handed over all messages of %s", r.cfg.NameOf(missing[i]), id)
+	}
+	return err
+}
+
+// StartOrRetry is Start for a session without a running transfer. A running one asks its missing
+// sources at once.
+func (r *Receiver) StartOrRetry(s *state.Session) {
+	r.mu.Lock()
+	t := r.transfers[s.ID]
+	r.mu.Unlock()
+	if t != nil {
+		latch.Signal(t.retry)
+	} else if len(s.Sources) > 0 {
+		r.Start(s.ID, s.Epoch)
+	}
+}
+
+// FetchFrom starts the transfers of all sessions of this node that have the given node as a source.
+func (r *Receiver) FetchFrom(node message.NodeID) {
+	r.Retry() // first, so that no running transfer ends without asking the node
+	for s := range r.cfg.Metadata.Sessions {
+		if r.ctx.Err() == nil && s.Owner == r.cfg.Self && s.HasSource(node) && !r.hasTransfer(s.ID) {
+			r.Start(s.ID, s.Epoch)
+		}
+	}
+}
+
+// Retry has all incomplete transfers ask their missing sources again, because a node is reachable again.
+func (r *Receiver) Retry() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.nodeBack.Wake()
+}
+
+// Cancel stops fetching the messages of a session that was deleted or has moved to another node. It does
+// nothing if the session has returned since.
+func (r *Receiver) Cancel(id message.SessionID) {
+	r.mu.Lock()
+	s, ok := r.cfg.Metadata.Session(id)
+	isHere := ok && s.Owner == r.cfg.Self
+	if t := r.transfers[id]; t != nil && !(isHere && s.HasEpoch(t.epoch)) {
+		t.stop()
+	}
+	r.mu.Unlock()
+	if !isHere {
+		r.cfg.Queues.CancelExpect(id)
+	}
+}

@@ -1,0 +1,74 @@
+package handover
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Wait is the time for which a client that was connecting has waited for the sources of its session.
+type Wait struct {
+	Duration time.Duration
+	Node     string // name of the source that took longest
+}
+
+// request is a request to a source. It lasts until the next one of the same transfer.
+type request struct {
+	node  message.NodeID
+	begin time.Time
+}
+
+// beginRequest records that a source is asked, if a client may be waiting.
+func (t *transfer) beginRequest(node message.NodeID) {
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	if t.state == fetching {
+		t.requests = append(t.requests, request{node, time.Now()})
+	}
+}
+
+// countWait returns how long a client has waited for the sources until now, and counts the time for each.
+func (t *transfer) countWait() *Wait {
+	t.r.mu.Lock()
+	requests := t.requests
+	t.r.mu.Unlock()
+	w, end := &Wait{}, time.Now()
+	byNode := map[message.NodeID]time.Duration{} // a node that has owned the session twice is two sources
+	for _, q := range slices.Backward(requests) {
+		byNode[q.node] += end.Sub(q.begin)
+		end = q.begin
+	}
+	var longest time.Duration
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		took, name := byNode[node], t.r.cfg.NameOf(node)
+		if t.r.isMember(node) { // a removed one has no metrics any more
+			t.r.waitTimes(name).Observe(took.Microseconds())
+		}
+		if w.Duration += took; took >= longest {
+			longest, w.Node = took, name
+		}
+	}
+	return w
+}
+
+// waitTime is the name of the histogram of waits for each member.
+const waitTime = "cluster_handover_wait_microseconds"
+
+func peerLabel(member string) metrics.Label { return metrics.Label{Name: "peer", Value: member} }
+
+func (r *Receiver) waitTimes(member string) *metrics.Histogram {
+	return r.cfg.Metrics.Histogram(waitTime, "Clients that connected here, from the request to a former node of their session until they had its messages or did not wait any longer.",
+		metrics.Latencies(), peerLabel(member))
+}
+
+// AddMember adds the metrics of a member.
+func (r *Receiver) AddMember(name string) { r.waitTimes(name) }
+
+// RemoveMember removes the metrics of a member, and has the transfers complete that have waited for it.
+func (r *Receiver) RemoveMember(name string) {
+	r.cfg.Metrics.Remove(waitTime, peerLabel(name))
+	r.Retry()
+}

@@ -1,0 +1,245 @@
+package meta
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// indexes are positions in the log that goroutines wait for.
+type indexes struct {
+	// raftApplied is the last index applied to the committed state.
+	raftApplied watermark
+	// applied is the last index that the state which is read contains, and the observer has
+	// processed.
+	applied watermark
+	// urgent is the last index that the leader must be informed of at once.
+	urgent watermark
+	// visible is the last index that every member with a lease has applied.
+	visible watermark
+	// retained is the index up to which HasCommittedRetainedAt is true.
+	retained watermark
+}
+
+// appliedOp is an op with its result.
+type appliedOp struct {
+	op     *op
+	result state.Result
+}
+
+// applyEntry applies one log entry, calls the observer, publishes the index and then answers the
+// proposals of this node in that entry.
+func (s *Store) applyEntry(n *node, l *raft.Log) error {
+	commands, err := state.DecodeEntry(l.Data)
+	if err != nil {
+		return err
+	}
+	s.applyMu.Lock()
+	defer s.applyMu.Unlock()
+	defer s.counters.latency.apply.Since(time.Now())
+	done, events, awaited, err := s.applyCommands(n, l, commands)
+	if err != nil {
+		return err
+	}
+	if len(events) > 0 {
+		s.cfg.Observer.Apply(l.Index, events)
+	}
+	s.publishIndex(n, awaited || !s.HasLease())
+	for _, d := range done {
+		s.answerOp(d.op, d.result)
+	}
+	return nil
+}
+
+// applyCommands changes the committed state. It returns no events while localState is read instead.
+// awaited: a caller may wait until the entry is visible.
+func (s *Store) applyCommands(n *node, l *raft.Log, commands []*metapb.Command) (done []appliedOp, events []state.Event, awaited bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range commands {
+		r, err := n.state.Apply(l.Index, c)
+		if err != nil {
+			return nil, nil, false, err
+		}
+		awaited = awaited || isAwaited(c, r)
+		s.clock.observe(c.GetStamp())
+		if c.GetOrigin() != uint64(s.self()) || s.mode.isJoining() {
+			continue
+		}
+		if o := s.proposer.onApplied(c, r); o != nil {
+			done = append(done, appliedOp{o, r})
+		}
+	}
+	if o, ok := n.state.Origin(s.self()); ok && !s.mode.isJoining() {
+		s.proposer.noteFence(o)
+	}
+	events = n.state.TakeEvents()
+	if s.localState != nil {
+		s.viewDelta = s.viewDelta.onApplied(l, events)
+		events, awaited = nil, true
+	}
+	return done, events, awaited, nil
+}
+
+// isAwaited reports whether a caller may wait until a command is visible. Connections that come and
+// go are not awaited, because there are many of them, unless a session moves from another node.
+func isAwaited(c *metapb.Command, r state.Result) bool {
+	switch c.GetOp().(type) {
+	case *metapb.Command_Register:
+		return r.Registration.Connected && r.Registration.Previous != message.NodeID(c.GetOrigin())
+	case *metapb.Command_Release:
+		return false
+	}
+	return true
+}
+
+// onSnapshotRestored replaces the committed state by that of a snapshot.
+func (s *Store) onSnapshotRestored(n *node, st *state.State) {
+	s.applyMu.Lock()
+	defer s.applyMu.Unlock()
+	s.clock.observe(st.LastStamp())
+	s.mu.Lock()
+	n.state, s.viewDelta = st, nil
+	var ops []*op
+	if o, ok := st.Origin(s.self()); ok && !s.mode.isJoining() {
+		ops = s.proposer.removeApplied(o)
+	}
+	var v *state.View
+	if s.localState == nil {
+		v = &st.Copy().View
+	}
+	s.mu.Unlock()
+	if v != nil {
+		s.cfg.Observer.Reset(v.Index(), v)
+	}
+	s.publishIndex(n, true)
+	for _, o := range ops {
+		s.answerOp(o, st.ResultInSnapshot(o.cmd))
+	}
+}
+
+// publishIndex announces that the committed state was applied and the observer has returned: to the
+// leader, at once if awaited, and to local waiters if the committed state is read. The caller holds
+// applyMu.
+func (s *Store) publishIndex(n *node, awaited bool) {
+	s.verifyIncarnation()
+	s.readCommittedIfCurrent()
+	s.mu.RLock()
+	index, current := n.state.Index(), s.localState == nil
+	s.mu.RUnlock()
+	if current {
+		s.indexes.applied.raise(index)
+	}
+	s.indexes.raftApplied.raise(index)
+	if awaited {
+		s.indexes.urgent.raise(index)
+	}
+	if l := s.leading.Load(); l != nil {
+		l.raiseVisible()
+	}
+}
+
+// readCommittedIfCurrent drops localState once the committed state contains all answered changes:
+// those that the leader had committed at the first contact, and all commands of the journal. The
+// caller holds applyMu.
+func (s *Store) readCommittedIfCurrent() {
+	queue := s.proposer.status()
+	s.mu.Lock()
+	if s.localState == nil || s.mode != following || queue.journalled > 0 || !queue.verified || s.node == nil ||
+		s.node.state.Index() < s.currentFrom || s.node.state.ClusterID() == 0 {
+		s.mu.Unlock()
+		return
+	}
+	events, complete := s.viewDelta.eventsSinceView()
+	s.localState, s.viewDelta = nil, nil
+	v := &s.node.state.Copy().View
+	s.mu.Unlock()
+	if complete {
+		s.cfg.Observer.Apply(v.Index(), events)
+	} else {
+		s.cfg.Observer.Reset(v.Index(), v)
+	}
+	if err := s.journal.clear(); err != nil {
+		s.log.Warn("the overlay journal keeps what the cluster has already", "error", err)
+	}
+	s.indexes.applied.reset(v.Index())
+	s.updateOwnMember(v)
+}
+
+// updateOwnMember corrects the record of this member. Its configuration may have changed before the start. It runs
+// after a start, a netsplit or a join, not when the level rises.
+func (s *Store) updateOwnMember(v *state.View) {
+	m, ok := v.Member(s.self())
+	if err := s.checkUniqueName(v); err != nil {
+		s.fatal(err)
+		return
+	}
+	if !ok || m.Name == s.cfg.Name && m.Address == s.cfg.Address && m.Version == s.cfg.Version && m.Level == s.cfg.level {
+		return
+	}
+	n := *m
+	n.Name, n.Address, n.Version, n.Level = s.cfg.Name, s.cfg.Address, s.cfg.Version, s.cfg.level
+	s.enqueue(&metapb.PutMember{Member: state.MemberToPB(&n)}, Options{})
+}
+
+// answerOp delivers the result of an op. If the caller of a registration has given up, the registration
+// is ended again; otherwise the registry would have an owner without a connection.
+func (s *Store) answerOp(o *op, r state.Result) {
+	s.proposer.mu.Lock()
+	awaited := s.proposer.finish(o, r)
+	s.proposer.mu.Unlock()
+	reg := o.cmd.GetRegister()
+	if awaited || o.journalled || reg == nil || r.Err != nil {
+		return
+	}
+	if w := reg.GetWill(); w != nil && s.KeepsWills() { // a client without CONNACK has no will
+		s.enqueue(&metapb.DropWill{Mountpoint: reg.GetMountpoint(), Client: reg.GetClient(), Token: w.GetToken()}, Options{WithoutQuorum: true})
+	}
+	s.enqueue(&metapb.Release{
+		Mountpoint: reg.GetMountpoint(), Client: reg.GetClient(), Epoch: state.EpochToPB(r.Registration.Epoch),
+		Durable: reg.GetDurable(), Expiry: reg.GetExpiry(), At: time.Now().UnixMilli(),
+	}, Options{WithoutQuorum: true})
+}
+
+// journalPending handles the queued commands that are allowed without a quorum: it writes them to
+// the journal, applies them to localState and answers them. It belongs to the run loop.
+func (s *Store) journalPending() {
+	ops := s.proposer.unjournalledOps(s.Applied())
+	if len(ops) == 0 || time.Now().Before(s.loop.journalRetryAt) {
+		return
+	}
+	s.applyMu.Lock()
+	defer s.applyMu.Unlock()
+	commands := make([]*metapb.Command, 0, len(ops))
+	for _, o := range ops {
+		if !o.volatile || o.session != (message.SessionID{}) { // a session may be durable on another member
+			commands = append(commands, o.cmd)
+		}
+	}
+	if err := s.journal.append(commands); err != nil { // the commands wait, as they would for a quorum
+		s.loop.journalRetryAt = time.Now().Add(retryJournal)
+		s.log.Warn("changes without quorum wait for the disk", "error", err)
+		return
+	}
+	s.mu.Lock()
+	s.viewDelta = nil
+	results := make([]state.Result, len(ops))
+	for i, o := range ops {
+		r, err := s.localState.Apply(s.localState.Index(), o.cmd)
+		if err != nil {
+			r.Err = err
+		}
+		results[i] = r
+	}
+	index, events := s.localState.Index(), s.localState.TakeEvents()
+	s.mu.Unlock()
+	if len(events) > 0 {
+		s.cfg.Observer.Apply(index, events)
+	}
+	s.counters.overlayCommands.Add(len(ops))
+	s.proposer.answerJournalled(ops, results)
+}

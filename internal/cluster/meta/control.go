@@ -1,0 +1,210 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Times of membership changes.
+const (
+	maxHops      = 3
+	controlLimit = 10 * time.Second
+)
+
+// controlErrors are sent between members by their text.
+var controlErrors = []error{
+	ErrNoQuorum, state.ErrNoMember, ErrNameTaken, ErrAddressTaken, ErrLastMember, ErrClosed, state.ErrOldMember,
+}
+
+func encodeError(err error) error {
+	for _, e := range controlErrors {
+		if errors.Is(err, e) {
+			return status.Error(codes.Aborted, e.Error())
+		}
+	}
+	return status.Error(codes.Unavailable, err.Error())
+}
+
+func decodeError(err error) error {
+	st, ok := status.FromError(err)
+	if !ok {
+		return err
+	}
+	for _, e := range controlErrors {
+		if st.Message() == e.Error() {
+			return e
+		}
+	}
+	return err
+}
+
+// JoinInfo identifies the cluster that a node was added to.
+type JoinInfo struct {
+	Cluster message.ClusterID
+	// Commit is the index that the joining node must apply before CommitJoin.
+	Commit uint64
+}
+
+func joinInfo(r *metapb.ControlResponse) JoinInfo {
+	return JoinInfo{message.ClusterID(r.GetCluster()), r.GetCommit()}
+}
+
+// AddMember adds a node to this cluster. Every member can be called; it forwards the call to the
+// leader. The node starts as a non-voter and is promoted when it has caught up. Adding a member
+// again corrects its address, name and version.
+func (s *Store) AddMember(ctx context.Context, m state.Member) (JoinInfo, error) {
+	r, err := s.sendControl(ctx, &metapb.ControlRequest{Action: &metapb.ControlRequest_Add{Add: state.MemberToPB(&m)}})
+	return joinInfo(r), err
+}
+
+// RemoveMember removes a node. Every member can be called; it forwards the call to the leader. A
+// leader that is to be removed transfers the leadership first.
+func (s *Store) RemoveMember(ctx context.Context, id message.NodeID) error {
+	_, err := s.sendControl(ctx, &metapb.ControlRequest{Action: &metapb.ControlRequest_Remove{Remove: uint64(id)}})
+	return err
+}
+
+// sendControl makes a membership change on the leader, directly or by a call. It retries while the
+// leadership changes.
+func (s *Store) sendControl(ctx context.Context, r *metapb.ControlRequest) (*metapb.ControlResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, controlLimit)
+	defer cancel()
+	for {
+		resp, err := s.trySendControl(ctx, r)
+		if err == nil || r.GetProbe() != nil || !isRetryable(err) {
+			return resp, err
+		}
+		if !cadence.Sleep(ctx, sessionRetry) || s.isNetsplit() {
+			return nil, fmt.Errorf("%w: %w", ErrNoQuorum, err)
+		}
+	}
+}
+
+// isRetryable reports whether the change was refused because there was no leader, or was never
+// begun.
+func isRetryable(err error) bool {
+	return errors.Is(err, ErrNoQuorum) || errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) ||
+		errors.Is(err, raft.ErrLeadershipTransferInProgress) ||
+		errors.Is(err, raft.ErrEnqueueTimeout) || status.Code(err) == codes.Unavailable
+}
+
+// trySendControl is one attempt of sendControl.
+func (s *Store) trySendControl(ctx context.Context, r *metapb.ControlRequest) (*metapb.ControlResponse, error) {
+	if l := s.leading.Load(); l != nil {
+		return l.handleControl(ctx, r)
+	}
+	if s.readStatus().Joining {
+		return nil, ErrJoining
+	}
+	leader := message.NodeID(0)
+	if n := s.runningNode(); n != nil {
+		leader = n.leader()
+	}
+	if leader == 0 || leader == s.self() || r.GetHops() >= maxHops {
+		return nil, ErrNoQuorum
+	}
+	conn, err := s.cfg.Dial(ctx, leader)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrNoQuorum, err)
+	}
+	resp, err := metapb.NewMetaClient(conn).Control(ctx, &metapb.ControlRequest{Hops: r.GetHops() + 1, Action: r.GetAction()})
+	return resp, decodeError(err)
+}
+
+// handleControl makes a membership change on this node, the leader.
+func (l *leadership) handleControl(ctx context.Context, r *metapb.ControlRequest) (*metapb.ControlResponse, error) {
+	switch a := r.GetAction().(type) {
+	case *metapb.ControlRequest_Add:
+		return l.addMember(ctx, state.MemberFromPB(a.Add))
+	case *metapb.ControlRequest_Remove:
+		return l.removeMember(ctx, message.NodeID(a.Remove))
+	case *metapb.ControlRequest_Probe:
+		return l.answerProbe(ctx, a.Probe)
+	}
+	return nil, fmt.Errorf("membership change: %w", state.ErrUnknownCommand)
+}
+
+func (l *leadership) controlResponse(member bool) *metapb.ControlResponse {
+	st := l.store.committed()
+	cluster, generation := st.Cluster()
+	return &metapb.ControlResponse{
+		Cluster: uint64(cluster), Generation: generation.Number, GenerationId: generation.Random,
+		Leader: uint64(l.store.self()), Commit: st.Index(), Member: member,
+	}
+}
+
+// addMember adds a node to Raft as a non-voter and then to the members. Commands of the node are
+// refused until both are done.
+func (l *leadership) addMember(ctx context.Context, m *state.Member) (*metapb.ControlResponse, error) {
+	s := l.store
+	if m.ID == 0 || m.Address == "" {
+		return nil, errors.New("a member needs an id and an address")
+	}
+	st := s.committed()
+	if m.Level < st.Level() {
+		return nil, fmt.Errorf("%s, version %s: %w", m.Name, m.Version, state.ErrOldMember)
+	}
+	for _, o := range st.Members() {
+		switch {
+		case o.ID == m.ID:
+		case o.Name == m.Name && m.Name != "":
+			return nil, fmt.Errorf("%s: %w", m.Name, ErrNameTaken)
+		case o.Address == m.Address:
+			return nil, fmt.Errorf("%s: %w", m.Address, ErrAddressTaken)
+		}
+	}
+	l.addMu.Lock()
+	defer l.addMu.Unlock()
+	if sv, known := l.node.server(m.ID); !known || sv.Address != raft.ServerAddress(m.Address) {
+		if err := l.node.setServer(raft.ServerID(m.ID.String()), raft.ServerAddress(m.Address), known && sv.Suffrage == raft.Voter); err != nil {
+			return nil, fmt.Errorf("adding member %s: %w", m.ID, err)
+		}
+	}
+	if _, err := s.propose(ctx, &metapb.PutMember{Member: state.MemberToPB(m)}, Options{}); err != nil {
+		return nil, err
+	}
+	return l.controlResponse(true), nil
+}
+
+// removeMember removes a node from Raft and then from the members. The leader cannot remove itself
+// without a time without a leader, so it transfers the leadership, and the next leader removes it.
+func (l *leadership) removeMember(ctx context.Context, id message.NodeID) (*metapb.ControlResponse, error) {
+	s := l.store
+	_, member := s.committed().Member(id)
+	_, server := l.node.server(id)
+	switch {
+	case !member && !server:
+		return nil, state.ErrNoMember
+	case id == s.self() && len(l.node.servers()) == 1:
+		return nil, ErrLastMember
+	case id == s.self():
+		if err := s.TransferLeadership(ctx); err != nil {
+			return nil, fmt.Errorf("removing the leader: %w", err)
+		}
+		return nil, ErrNoQuorum // sendControl retries with the next leader
+	}
+	if server {
+		if err := l.node.awaitFuture(l.node.raft.RemoveServer(raft.ServerID(id.String()), 0, barrierLimit)); err != nil {
+			return nil, fmt.Errorf("removing member %s: %w", id, err)
+		}
+	}
+	// A node that removes itself ends the call as soon as Raft has removed it. The
+	// second half must happen nevertheless.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), controlLimit)
+	defer cancel()
+	if _, err := s.propose(ctx, &metapb.DropMember{Id: uint64(id)}, Options{}); err != nil && !errors.Is(err, state.ErrNoMember) {
+		return nil, err
+	}
+	return l.controlResponse(false), nil
+}

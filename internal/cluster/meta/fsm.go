@@ -1,0 +1,107 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+)
+
+// This file makes a node the state machine of its Raft instance, which calls Apply, Snapshot and
+// Restore from one goroutine.
+
+// Apply implements raft.FSM.
+func (n *node) Apply(l *raft.Log) any {
+	if l.Type != raft.LogCommand || n.failed.Load() {
+		return nil
+	}
+	n.loggedBytes.Add(int64(len(l.Data)))
+	err := n.store.applyEntry(n, l)
+	if err == nil {
+		err = n.store.checkLevel(n.state)
+	}
+	if err != nil {
+		n.failed.Store(true)
+		n.store.fatal(err)
+	}
+	return nil
+}
+
+// isSnapshotDue reports whether a snapshot is due: the log is larger than threshold and than half
+// of the last snapshot. After a crash the whole log is applied again, which takes several times as
+// long as reading a snapshot of the same size (BenchmarkRestore). over: the log is twice as large
+// as that, so the snapshot does not wait for the turn of this member.
+func (n *node) isSnapshotDue(threshold int64) (due, over bool) {
+	logged, enough := n.loggedBytes.Load(), max(threshold, n.snapshotBytes.Load()/2)
+	if n.snapshotting.Load() {
+		return false, false
+	}
+	return logged > enough, logged > 2*enough
+}
+
+// Snapshot implements raft.FSM. It shares the state instead of copying it.
+func (n *node) Snapshot() (raft.FSMSnapshot, error) {
+	if n.failed.Load() {
+		return nil, errors.New("state machine has stopped")
+	}
+	n.store.mu.Lock()
+	defer n.store.mu.Unlock()
+	n.snapshotting.Store(true)
+	return &snapshot{node: n, state: n.state.Copy(), logged: n.loggedBytes.Load()}, nil
+}
+
+// Restore implements raft.FSM. It reads the snapshot into a new state and then replaces the old
+// one.
+func (n *node) Restore(r io.ReadCloser) error {
+	st, err := readSnapshot(r)
+	if err = errors.Join(err, r.Close()); err == nil {
+		err = n.store.checkLevel(st)
+	}
+	if err != nil {
+		return fmt.Errorf("restoring: %w", err)
+	}
+	n.store.onSnapshotRestored(n, st)
+	return nil
+}
+
+// snapshot is an immutable state that is being written to disk.
+type snapshot struct {
+	node   *node
+	state  *state.State
+	logged int64 // size of the log that the snapshot replaces
+}
+
+// Persist implements raft.FSMSnapshot. It runs beside Apply, at a limited rate so as not to delay
+// it.
+func (p *snapshot) Persist(sink raft.SnapshotSink) error {
+	var total, chunk int64
+	err := p.state.WriteSnapshot(sink, func(size int) error {
+		total, chunk = total+int64(size), chunk+int64(size)
+		if chunk < snapshotRate/100 || p.node.closing.Load() {
+			return nil
+		}
+		pause := time.Duration(chunk * int64(time.Second) / snapshotRate)
+		chunk = 0
+		select {
+		case <-time.After(pause):
+		case <-p.node.store.ctx.Done():
+		}
+		return nil
+	})
+	if err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	if err := sink.Close(); err != nil {
+		return fmt.Errorf("writing snapshot: %w", err)
+	}
+	p.node.snapshotBytes.Store(total)
+	p.node.loggedBytes.Add(-p.logged)
+	return nil
+}
+
+// Release implements raft.FSMSnapshot. Raft calls it for a refused snapshot too.
+func (p *snapshot) Release() { p.node.snapshotting.Store(false) }

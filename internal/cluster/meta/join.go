@@ -1,0 +1,221 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+)
+
+// Contents of the join file. Prepared: the pre-join directory is the valid one. Committed: the new
+// directory is valid, and the pre-join one is kept until it is merged.
+const (
+	joinPrepared  = "prepared\n"
+	joinCommitted = "committed\n"
+)
+
+func (s *Store) path(name string) string { return filepath.Join(s.cfg.Dir, name) }
+
+// writeJoinPhase writes the join file durably.
+func (s *Store) writeJoinPhase(phase string) error {
+	if err := atomicfile.Replace(s.cfg.Disk.FS(), s.path(joinFile), []byte(phase)); err != nil {
+		return fmt.Errorf("noting the join: %w", err)
+	}
+	return nil
+}
+
+// resumeJoin completes or undoes a join that a former process began.
+func (s *Store) resumeJoin() error {
+	b, err := atomicfile.Read(s.cfg.Disk.FS(), s.path(joinFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("recovering a join: %w", err)
+	}
+	if string(b) != joinCommitted {
+		s.log.Warn("a join was not completed, going back to the former metadata")
+		return s.restorePreJoinDir()
+	}
+	dir := s.path(preJoinDir)
+	if !atomicfile.Exists(s.cfg.Disk.FS(), dir) {
+		return s.removeFile(joinFile) // merged already
+	}
+	if s.preJoinState, err = readDirectory(s.cfg.Disk, dir, s.log.With("part", "former")); err != nil {
+		return fmt.Errorf("reading the former metadata: %w", err)
+	}
+	return s.clearGivenUp()
+}
+
+// restorePreJoinDir makes the pre-join directory the valid one again.
+func (s *Store) restorePreJoinDir() error {
+	if fs := s.cfg.Disk.FS(); atomicfile.Exists(fs, s.path(preJoinDir)) {
+		if err := fs.RemoveAll(s.path(raftDir)); err != nil {
+			return fmt.Errorf("going back to the former metadata: %w", err)
+		}
+		if err := fs.Rename(s.path(preJoinDir), s.path(raftDir)); err != nil {
+			return fmt.Errorf("going back to the former metadata: %w", err)
+		}
+	}
+	return s.removeFile(joinFile)
+}
+
+// removeFile deletes a file that records a join or its cause, if it exists.
+func (s *Store) removeFile(name string) error {
+	if err := s.cfg.Disk.FS().Remove(s.path(name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("ending a join: %w", err)
+	}
+	return atomicfile.SyncDir(s.cfg.Disk.FS(), s.cfg.Dir)
+}
+
+// PrepareJoin stops the cluster of one of this node, sets its directory aside, and starts an empty
+// replica that waits for the leader of another cluster. Reads continue from the old state;
+// proposals wait. Call it before AddMember.
+//
+// A node that was given up can join even if it still has other members. Its unanswered commands for
+// the former leader are dropped.
+func (s *Store) PrepareJoin(ctx context.Context) error {
+	st, givenUp := s.readStatus(), s.IsGivenUp()
+	switch {
+	case !givenUp && len(s.Members()) > 1:
+		return ErrOtherMembers
+	case st.Merging:
+		return ErrJoining
+	case !givenUp && st.Provisional:
+		return ErrNoQuorum
+	}
+	s.proposer.setPaused(true)
+	if !givenUp && !cadence.Await(ctx, time.Millisecond, func() bool { return s.proposer.status().isIdle }) {
+		s.proposer.setPaused(false)
+		return ctx.Err()
+	}
+	err := s.runOnLoop(ctx, s.prepareJoin)
+	if err != nil && !s.readStatus().Joining {
+		s.proposer.setPaused(false)
+	}
+	return err
+}
+
+// prepareJoin is the part of PrepareJoin that belongs to the run loop.
+func (s *Store) prepareJoin() error {
+	if err := s.writeJoinPhase(joinPrepared); err != nil {
+		return err
+	}
+	s.endLeaderSession()
+	s.applyMu.Lock()
+	s.keepView()
+	s.setMode(joining)
+	s.applyMu.Unlock()
+	err := s.restartNode(func() error { return s.cfg.Disk.FS().Rename(s.path(raftDir), s.path(preJoinDir)) })
+	if err != nil {
+		return errors.Join(fmt.Errorf("putting the former metadata aside: %w", err), s.abortJoin())
+	}
+	return nil
+}
+
+// restartNode stops the Raft instance, changes its directory, and starts it again. It belongs to the
+// run loop.
+func (s *Store) restartNode(change func() error) error {
+	s.mu.Lock()
+	old := s.node
+	s.node, s.viewDelta = nil, nil
+	s.mu.Unlock()
+	if old != nil { // nil after a restart that has failed
+		if err := old.close(); err != nil {
+			s.log.Warn("stopping raft", "error", err)
+		}
+	}
+	if err := change(); err != nil {
+		return err
+	}
+	n, err := s.startNode(s.path(raftDir), false)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	s.node = n
+	s.mu.Unlock()
+	for _, w := range []*watermark{&s.indexes.raftApplied, &s.indexes.urgent, &s.indexes.visible, &s.indexes.retained} {
+		w.reset(0)
+	}
+	s.loop.sessionRetryAt = time.Now()
+	return nil
+}
+
+// CommitJoin waits until this node has caught up with the cluster that added it, and switches to
+// its state. Merge follows. If it returns nil, this node is a member, even if ctx has ended.
+func (s *Store) CommitJoin(ctx context.Context, info JoinInfo) error {
+	if !s.readStatus().Joining {
+		return ErrNotJoining
+	}
+	if err := s.indexes.raftApplied.wait(ctx, s.ctx.Done(), info.Commit); err != nil {
+		return fmt.Errorf("catching up with the cluster: %w", err)
+	}
+	// The leader reaches this node; this node must reach the leader too.
+	if !cadence.Await(ctx, time.Millisecond, func() bool { return s.readStatus().Quorum }) {
+		return fmt.Errorf("connecting to the cluster's leader: %w", ctx.Err())
+	}
+	if err := s.runOnLoop(ctx, func() error { return s.commitJoin(info) }); err != nil {
+		return err
+	}
+	// The leader must accept this node as a member first. The end of ctx is no error here:
+	// the caller would try to undo a join that is final.
+	cadence.Await(ctx, time.Millisecond, func() bool { return !s.readStatus().Provisional })
+	return nil
+}
+
+// commitJoin is the part of CommitJoin that belongs to the run loop.
+func (s *Store) commitJoin(info JoinInfo) error {
+	st := s.committed()
+	if st.ClusterID() != info.Cluster {
+		return fmt.Errorf("caught up with cluster %s instead of %s: %w", st.ClusterID(), info.Cluster, errOtherCluster)
+	}
+	if _, ok := st.Member(s.self()); !ok {
+		return state.ErrNoMember
+	}
+	if err := s.writeJoinPhase(joinCommitted); err != nil {
+		return err
+	}
+	o, _ := st.Origin(s.self())
+	s.reincarnate(o, max(st.Level(), state.LevelFirst), s.IsGivenUp()) // the cluster has no sequences of this node
+	if err := s.clearGivenUp(); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	s.preJoinState = s.localState.Copy()
+	s.mu.Unlock()
+	s.endJoining() // the next session with the leader begins as a member
+	return nil
+}
+
+// endJoining lets this node find its leader again, and propose.
+func (s *Store) endJoining() {
+	s.endLeaderSession()
+	s.setMode(searching)
+	s.proposer.setPaused(false)
+	s.loop.sessionRetryAt = time.Now()
+}
+
+// AbortJoin restores the old cluster of one.
+func (s *Store) AbortJoin(ctx context.Context) error {
+	if !s.readStatus().Joining {
+		return ErrNotJoining
+	}
+	return s.runOnLoop(ctx, s.abortJoin)
+}
+
+// abortJoin is the part of AbortJoin that belongs to the run loop.
+func (s *Store) abortJoin() error {
+	s.endLeaderSession()
+	if err := s.restartNode(s.restorePreJoinDir); err != nil {
+		return err
+	}
+	s.endJoining()
+	return nil
+}

@@ -1,0 +1,186 @@
+package meta
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+)
+
+// The overlay journal begins with the magic and a format byte. Frames follow: length and CRC-32C,
+// four bytes each, big endian, and an encoded Command.
+const (
+	journalMagic  = "MQOVLY"
+	journalFormat = 1
+	journalHeader = len(journalMagic) + 1
+	frameHeader   = 8
+	// maxFrame bounds one command, as maxRecord does in a snapshot.
+	maxFrame = 257 << 20
+)
+
+var errJournal = errors.New("overlay journal has an unknown format")
+
+// journal keeps the commands that were answered without a quorum, until a quorum has committed
+// them.
+type journal struct {
+	fs   vfs.FS
+	path string
+	// file is nil if it is longer than size, or if its content may not be on disk. Then its valid part is
+	// written anew before anything is appended.
+	file vfs.File
+	size int64 // of the valid part
+}
+
+// openJournal opens or creates the journal and returns its commands. It cuts off an incomplete
+// frame at the end, whose command was never answered.
+func openJournal(fs vfs.FS, path string) (*journal, []*metapb.Command, error) {
+	b, err := atomicfile.Read(fs, path)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, nil, fmt.Errorf("opening overlay journal: %w", err)
+	}
+	commands, good, err := decodeJournal(b)
+	if err != nil {
+		return nil, nil, fmt.Errorf("opening overlay journal: %w", err)
+	}
+	j := &journal{fs: fs, path: path}
+	if good == 0 {
+		return j, nil, j.rewrite(append([]byte(journalMagic), journalFormat))
+	}
+	return j, commands, j.rewrite(b[:good])
+}
+
+// decodeJournal decodes the file and returns the length of its valid part.
+func decodeJournal(b []byte) (commands []*metapb.Command, good int, err error) {
+	header := append([]byte(journalMagic), journalFormat)
+	if len(b) < len(header) && bytes.HasPrefix(header, b) {
+		return nil, 0, nil // the header is incomplete
+	}
+	if !bytes.HasPrefix(b, header) {
+		return nil, 0, errJournal
+	}
+	good = len(header)
+	for {
+		rest := b[good:]
+		if len(rest) < frameHeader {
+			return commands, good, nil
+		}
+		n := binary.BigEndian.Uint32(rest)
+		if n > maxFrame || uint64(len(rest)-frameHeader) < uint64(n) {
+			return commands, good, nil
+		}
+		body := rest[frameHeader : frameHeader+int(n)]
+		if crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(rest[4:]) {
+			return commands, good, nil
+		}
+		c, err := state.DecodeCommand(body)
+		if err != nil {
+			return nil, 0, err
+		}
+		commands = append(commands, c)
+		good += frameHeader + int(n)
+	}
+}
+
+// append writes commands to disk.
+func (j *journal) append(commands []*metapb.Command) error {
+	var out []byte
+	for _, c := range commands {
+		b, err := proto.Marshal(c)
+		if err != nil {
+			return fmt.Errorf("writing overlay journal: %w", err)
+		}
+		out = binary.BigEndian.AppendUint32(out, uint32(len(b)))
+		out = binary.BigEndian.AppendUint32(out, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
+		out = append(out, b...)
+	}
+	if len(out) == 0 {
+		return nil
+	}
+	if j.file == nil {
+		b, err := atomicfile.Read(j.fs, j.path)
+		if err == nil {
+			err = j.rewrite(b[:min(int64(len(b)), j.size)])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	_, err := j.file.WriteAt(out, j.size)
+	if err == nil {
+		err = j.file.Sync()
+	}
+	if err != nil {
+		return fmt.Errorf("writing overlay journal: %w", errors.Join(err, j.close()))
+	}
+	j.size += int64(len(out))
+	return nil
+}
+
+// clear deletes all commands. If it fails, the remaining commands do no harm, because the cluster
+// has them.
+func (j *journal) clear() error {
+	if j.size == int64(journalHeader) {
+		return nil
+	}
+	return j.rewrite(append([]byte(journalMagic), journalFormat))
+}
+
+// rewrite replaces the content of the file.
+func (j *journal) rewrite(content []byte) error {
+	j.size = int64(len(content))
+	err := errors.Join(j.close(), atomicfile.Replace(j.fs, j.path, content))
+	if err == nil {
+		j.file, err = j.fs.OpenReadWrite(j.path, vfs.WriteCategoryUnspecified)
+	}
+	if err != nil {
+		return fmt.Errorf("cutting overlay journal: %w", err)
+	}
+	return nil
+}
+
+func (j *journal) close() error {
+	f := j.file
+	if j.file = nil; f == nil {
+		return nil
+	}
+	return f.Close()
+}
+
+// reviveJournal returns ops for the journal of a former process. Each registration also gets a command
+// that ends it, because its connection ended with that process.
+func reviveJournal(commands []*metapb.Command, wall int64) []*op {
+	var out []*op
+	for _, c := range commands {
+		if w := c.GetRegister().GetWill(); w != nil {
+			w.Orphaned = true
+		}
+		out = append(out, &op{cmd: c, overlay: true, journalled: true})
+	}
+	ended := map[message.SessionID]bool{}
+	for _, c := range slices.Backward(commands) { // the last registration of each session counts
+		r := c.GetRegister()
+		id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
+		if r == nil || ended[id] {
+			continue
+		}
+		ended[id] = true
+		end := state.NewCommand(&metapb.Release{
+			Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: &metapb.Epoch{Index: state.OverlayIndex(c.GetStamp())},
+			Durable: r.GetDurable(), Expiry: r.GetExpiry(), At: wall,
+		})
+		end.Origin, end.Stamp, end.Wall, end.Overlay = c.GetOrigin(), c.GetStamp()+1, wall, true
+		out = append(out, &op{overlay: true, journalled: true, cmd: end})
+	}
+	return out
+}

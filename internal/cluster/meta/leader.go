@@ -1,0 +1,322 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Times of the leader.
+const (
+	// memberLease is how long a silent member delays the visibility of a change.
+	memberLease  = time.Second
+	reportEvery  = 250 * time.Millisecond
+	updateEvery  = 100 * time.Millisecond
+	trimEvery    = time.Second
+	barrierLimit = 5 * time.Second
+	// replaceVoterAfter is how long a voter may be silent before a non-voter takes its place.
+	replaceVoterAfter = 5 * time.Second
+)
+
+// memberProgress is the state of one member as the leader sees it: its lease, and how much of the
+// log it has applied.
+type memberProgress struct {
+	validUntil   time.Time // end of the lease
+	reportedAt   time.Time // time of the last report, or when the leader first listed the member
+	applied      uint64
+	lateCommands uint64
+	// reported: the member has sent a report to this leader. requested: it asked for a lease, so it
+	// reads the committed state.
+	reported, requested bool
+	// retainedStored: all retained messages that the member had matched were in the metadata when
+	// it reported applied.
+	retainedStored bool
+	// inherited: the member may still hold a lease from a former leader.
+	inherited bool
+}
+
+// leadership is the work of this node while it leads.
+type leadership struct {
+	store   *Store
+	node    *node
+	batcher *batcher
+	ctx     context.Context
+
+	// addMu is held while a member is added, or gets another address: Raft has it before the record of
+	// the member.
+	addMu sync.Mutex
+
+	mu       sync.Mutex // guards the fields up to formerContacts
+	progress map[message.NodeID]*memberProgress
+	// caughtUpIndex is the index that this node had applied at the last updateMembers. A member
+	// that has reached it may become a voter.
+	caughtUpIndex uint64
+	// formerContacts is when each voter last had contact with the former leader.
+	formerContacts map[message.NodeID]time.Time
+
+	// trimQueue has the indexes that planTrims left to propose. It belongs to run.
+	trimQueue []uint64
+}
+
+// runLeader is the session with this node as the leader.
+func (s *Store) runLeader(ctx context.Context, n *node) error {
+	if err := n.awaitFutureWithin(ctx, n.raft.Barrier(barrierLimit)); err != nil {
+		return err
+	}
+	ctx, fail := context.WithCancelCause(ctx)
+	l := &leadership{store: s, node: n, ctx: ctx, progress: map[message.NodeID]*memberProgress{}, formerContacts: map[message.NodeID]time.Time{}}
+	l.batcher = newBatcher(n)
+	l.updateMembers()
+	for _, pr := range l.progress {
+		pr.inherited = true
+	}
+	l.noteFormerContact(s.self(), s.formerLeaderSilence())
+	s.leading.Store(l)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer fail(nil)
+	defer s.leading.Store(nil)
+	if err := s.confirmLeader(ctx, s.indexes.raftApplied.load()); err != nil {
+		return err
+	}
+	wg.Go(func() { l.batcher.run(ctx) })
+	wg.Go(func() { l.run(ctx) })
+	for {
+		limit := maxInFlight
+		if n.log.IsAlone() { // a second batch would only wait for the first, with fewer commands than afterwards
+			limit = 1
+		}
+		for b := s.proposer.takeBatch(limit); len(b.commands) > 0; b = s.proposer.takeBatch(limit) {
+			b.fail = fail
+			l.batcher.submit(b)
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-s.proposer.batchReady:
+			runtime.Gosched() // goroutines that are ready to run may have commands for the same entry
+		}
+	}
+}
+
+// run maintains the members, the level of commands and the tombstones until ctx ends.
+func (l *leadership) run(ctx context.Context) {
+	trimmed := time.Now()
+	for cadence.Sleep(ctx, updateEvery) {
+		l.updateMembers()
+		l.raiseVisible()
+		l.proposeNextTrim()
+		if now := time.Now(); now.Sub(trimmed) > trimEvery {
+			trimmed = now
+			if len(l.trimQueue) == 0 {
+				l.planTrims()
+			}
+			l.proposeLevel()
+		}
+	}
+}
+
+// updateMembers brings the leases and the configuration of Raft in line with the members. A new
+// member gets a lease before it asks for one, so that no change counts as visible before the member
+// could have reported. A member that has caught up becomes a voter, and a changed address is
+// corrected.
+func (l *leadership) updateMembers() {
+	servers := l.node.servers()
+	l.mu.Lock()
+	known := l.progress
+	l.progress = map[message.NodeID]*memberProgress{}
+	for _, sv := range servers {
+		if pr := known[sv.node]; pr != nil {
+			l.progress[sv.node] = pr
+		} else if sv.node != l.store.self() {
+			l.progress[sv.node] = &memberProgress{validUntil: time.Now().Add(memberLease), reportedAt: time.Now()}
+		}
+	}
+	l.mu.Unlock()
+	if l.addMu.TryLock() {
+		if l.demoteSilentVoter(servers) {
+			servers = l.node.servers()
+		}
+		members, voters := l.store.committed(), len(l.node.voters())
+		for _, sv := range servers {
+			if l.updateServer(sv, members, voters < MaxVoters) {
+				voters++
+			}
+		}
+		l.addMu.Unlock()
+	}
+	l.mu.Lock()
+	l.caughtUpIndex = l.store.indexes.raftApplied.load()
+	l.mu.Unlock()
+}
+
+// demoteSilentVoter takes the vote from a silent member if all seats are taken and a non-voter is ready
+// for one. updateServer then promotes the non-voter. In this order there are never more than MaxVoters, even
+// if the leader fails in between.
+func (l *leadership) demoteSilentVoter(servers []server) (demoted bool) {
+	var silent *server
+	voters, hasCandidate, now := 0, false, time.Now()
+	l.mu.Lock()
+	for _, sv := range servers {
+		pr := l.progress[sv.node]
+		if sv.Suffrage != raft.Voter {
+			hasCandidate = hasCandidate || l.isCaughtUp(pr, now)
+			continue
+		}
+		if voters++; pr != nil && now.Sub(pr.reportedAt) > replaceVoterAfter {
+			silent = &sv
+		}
+	}
+	l.mu.Unlock()
+	if voters < MaxVoters || silent == nil || !hasCandidate {
+		return false
+	}
+	if err := l.node.awaitFuture(l.node.raft.DemoteVoter(silent.ID, 0, barrierLimit)); err != nil {
+		l.store.log.Warn("a silent voter could not be replaced", "member", silent.node, "error", err)
+		return false
+	}
+	l.node.raft.Barrier(0) // see updateServer
+	l.store.log.Warn("a voter does not answer; a non-voter takes its place", "member", silent.node)
+	return true
+}
+
+// isCaughtUp reports whether a member may become a voter. pr is nil for this node. The caller holds mu.
+func (l *leadership) isCaughtUp(pr *memberProgress, now time.Time) bool {
+	return pr != nil && pr.requested && pr.applied >= l.caughtUpIndex && pr.validUntil.After(now)
+}
+
+// updateServer corrects the address of one member, and promotes it if it may and has caught up. It removes a
+// node whose join was not completed: the node has proposed no command, and has been silent for
+// Config.JoinTimeout. After a restart such a node is in its former cluster.
+func (l *leadership) updateServer(sv server, members *state.View, mayVote bool) (promoted bool) {
+	id, addr, now := sv.node, sv.Address, time.Now()
+	m, isMember := members.Member(id)
+	if id == l.store.self() {
+		addr = raft.ServerAddress(l.store.cfg.Address)
+	} else if isMember && m.Address != "" {
+		addr = raft.ServerAddress(m.Address)
+	}
+	if addr != sv.Address && slices.ContainsFunc(l.node.servers(), func(o server) bool { return o.Address == addr && o.node != id }) {
+		// Members have swapped addresses, and Raft refuses an address twice. The cluster port also dials by id.
+		addr = raft.ServerAddress(id.String())
+	}
+	l.mu.Lock()
+	pr := l.progress[id] // nil for this node
+	caughtUp := l.isCaughtUp(pr, now)
+	isSilent := pr != nil && now.Sub(pr.reportedAt) > l.store.cfg.JoinTimeout
+	l.mu.Unlock()
+	promote := sv.Suffrage != raft.Voter && caughtUp && mayVote
+	switch {
+	case isSilent && sv.Suffrage != raft.Voter && (!isMember || m.Joining):
+		l.store.log.Warn("a join was not completed, removing the node", "node", id, "address", sv.Address)
+		if _, err := l.removeMember(l.ctx, id); err != nil && !errors.Is(err, state.ErrNoMember) {
+			l.store.log.Warn("removing a node whose join was not completed", "node", id, "error", err)
+		}
+		return false
+	case !promote && addr == sv.Address:
+		return false
+	}
+	if err := l.node.setServer(sv.ID, addr, promote || sv.Suffrage == raft.Voter); err != nil {
+		l.store.log.Warn("changing a member in raft", "member", id, "voter", promote, "error", err)
+		return false
+	}
+	l.node.raft.Barrier(0) // Raft takes no snapshot while the last applied entry is a configuration
+	if promote {
+		l.store.log.Info("member votes from now on", "member", id)
+	}
+	return promote
+}
+
+// onReport records the report of a member and returns whether it holds a lease. A member that has
+// lost its lease gets it back once it has applied the visible index.
+func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
+	visible := l.store.indexes.visible.load()
+	now := time.Now()
+	granting := now.Sub(l.node.lastMajorityContact(now)) < grantWithin
+	l.mu.Lock()
+	pr := l.progress[id]
+	if pr == nil {
+		l.mu.Unlock()
+		return false
+	}
+	pr.applied, pr.lateCommands, pr.requested, pr.reportedAt = r.GetApplied(), r.GetOverlay(), r.GetSent() != 0, now
+	pr.retainedStored = r.GetSettled()
+	holds := pr.requested && (pr.applied >= visible || pr.reported && pr.validUntil.After(now))
+	pr.reported = true
+	switch {
+	case !holds:
+		pr.validUntil = now
+	case granting:
+		pr.validUntil = now.Add(memberLease)
+	default: // the present lease is not extended
+		holds = false
+	}
+	l.mu.Unlock()
+	l.raiseVisible()
+	return holds
+}
+
+// raiseVisible raises the visible index to the lowest index that a member with a lease has applied.
+func (l *leadership) raiseVisible() {
+	lowest := l.store.indexes.applied.load()
+	if lowest <= l.store.indexes.visible.load() {
+		return
+	}
+	retainedStored := l.store.isRetainedStored() // must be read after applied
+	now := time.Now()
+	l.mu.Lock()
+	for _, pr := range l.progress {
+		if pr.validUntil.After(now) {
+			lowest, retainedStored = min(lowest, pr.applied), retainedStored && pr.retainedStored
+		}
+	}
+	l.mu.Unlock()
+	if retainedStored {
+		l.store.indexes.retained.raise(lowest)
+	}
+	l.store.indexes.visible.raise(lowest)
+}
+
+// WaitVisible returns when every member with a lease has applied index and this node has a lease
+// itself; an isolated node must not answer with old data. A dead member delays it until its lease
+// ends, by one second at most. Without a quorum it returns at once.
+func (s *Store) WaitVisible(ctx context.Context, index uint64) error {
+	for {
+		if l := s.leading.Load(); l != nil {
+			l.raiseVisible()
+		}
+		v, changed := s.indexes.visible.get()
+		if v >= index && (s.HasLease() || s.lease.resigned.Load()) || s.isNetsplit() {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-time.After(reportEvery): // quorum may be lost meanwhile
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-s.ctx.Done():
+			return ErrClosed
+		}
+	}
+}
+
+// HasCommittedRetainedAt reports whether all retained messages are in the metadata that any member with a lease
+// had matched before it applied index. A client that subscribed with the command at index then
+// misses none of them. False means that this is not known.
+func (s *Store) HasCommittedRetainedAt(index uint64) bool { return s.indexes.retained.load() >= index }
+
+// isRetainedStored reports whether all retained messages that this node has routed are in the
+// metadata.
+func (s *Store) isRetainedStored() bool {
+	return s.cfg.HasCommittedRetained != nil && s.cfg.HasCommittedRetained()
+}

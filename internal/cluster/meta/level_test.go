@@ -1,0 +1,122 @@
+package meta
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/ban"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+)
+
+func older(c *Config) { c.level = state.LevelFirst }
+
+// TestRollingUpgrade: during an upgrade, node by node, no node gets a command that it does not
+// know. Afterwards every node accepts the new commands, and no older node can join.
+func TestRollingUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := cluster(t, 3, older)
+		change := func(n *testNode, value string) error {
+			_, err := n.store.PutBan(t.Context(), &ban.Ban{Target: ban.Target{Kind: ban.ByClient, Name: value}})
+			return err
+		}
+		setRoutes := func(n *testNode) {
+			t.Helper()
+			index, err := n.store.SetRoutes(t.Context(), "", []string{"a", "b", "c"}, Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := n.store.WaitVisible(t.Context(), index); err != nil {
+				t.Fatal(err)
+			}
+			for _, o := range nodes {
+				for _, f := range []string{"a", "b", "c"} {
+					if !o.rec.hasRoute(f, n.id) {
+						t.Errorf("node %d does not know that %d wants %s", o.id, n.id, f)
+					}
+				}
+			}
+		}
+		for _, n := range nodes {
+			for _, o := range nodes {
+				if err := change(o, "10"); !errors.Is(err, state.ErrOldMember) {
+					t.Fatalf("node %d, not all upgraded: %v", o.id, err)
+				}
+			}
+			n.stop()
+			n.start()
+			await(t, "it is back", func() bool { return n.store.Status().Quorum && !n.store.Status().Provisional })
+			mustRegister(t, n, durable("c"), Options{})
+			setRoutes(n)
+			time.Sleep(2 * trimEvery) // the leader has compared the levels
+		}
+		for _, n := range nodes {
+			await(t, "the level is raised", func() bool { return n.store.View().Level() == state.Level })
+		}
+		if err := change(nodes[1], "20"); err != nil {
+			t.Fatal(err)
+		}
+		setRoutes(nodes[1])
+		for _, n := range nodes {
+			await(t, "every node has the ban", func() bool { return len(n.store.View().Bans()) == 1 })
+			select {
+			case err := <-n.fatal:
+				t.Errorf("node %d: %v", n.id, err)
+			default:
+			}
+		}
+
+		late := nodes[0].net.node(4).start(older)
+		conn, err := late.dial(t.Context(), 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = requestAdd(t.Context(), conn, state.Member{ID: 4, Name: "n4", Address: late.address(), Level: late.store.cfg.level})
+		if !errors.Is(err, state.ErrOldMember) {
+			t.Errorf("an older node joins: %v", err)
+		}
+		if n := len(leaderOf(t, nodes).store.leading.Load().node.servers()); n != 3 {
+			t.Errorf("%d servers after a refused join", n)
+		}
+	})
+}
+
+// TestDowngradeStopsTheNode: a member that returns to an older version must stop, and not skip
+// commands.
+func TestDowngradeStopsTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t).node(1).start()
+		n.stop()
+		n.start(older)
+		select {
+		case err := <-n.fatal:
+			if !errors.Is(err, state.ErrUnknownCommand) {
+				t.Error(err)
+			}
+		case <-time.After(time.Minute):
+			t.Error("it goes on")
+		}
+	})
+}
+
+// TestDroppedCommandsFreeTheirPlaces: commands that are dropped when the quorum is lost free their
+// permits.
+func TestDroppedCommandsFreeTheirPlaces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := cluster(t, 2, func(c *Config) { c.MaxPending = 1 })
+		a, b := nodes[0], nodes[1]
+		b.crash()
+		await(t, "nobody leads", func() bool { return !a.store.Status().Quorum })
+		for range 2 {
+			if _, err := a.store.PutKey(t.Context(), &state.Key{Scope: "s"}); !errors.Is(err, ErrNoQuorum) {
+				t.Fatal(err)
+			}
+		}
+		b.start()
+		await(t, "quorum is back", func() bool { return a.store.Status().Quorum })
+		if _, err := a.store.PutKey(t.Context(), &state.Key{Scope: "s"}); err != nil {
+			t.Fatal(err)
+		}
+	})
+}

@@ -1,0 +1,185 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
+)
+
+// Names of files and directories inside Config.Dir.
+const (
+	raftDir      = "raft"
+	preJoinDir   = "raft.former"
+	joinFile     = "join.state"
+	journalFile  = "overlay.journal"
+	logDir       = "entries"
+	formerLogDir = "log" // of releases up to 0.1.0
+	snapshotKeep = 2
+)
+
+// node is a running Raft instance with its disk and the committed state.
+type node struct {
+	store *Store
+	id    raft.ServerID
+	raft  *raft.Raft
+	log   *raftlog.Log
+	snaps raft.SnapshotStore
+	trans *transport
+	// state is guarded by Store.mu.
+	state *state.State
+	// loggedBytes is the size of the entries applied since the last snapshot on disk, snapshotBytes
+	// the size of that snapshot. A failed snapshot changes neither, so the next one is due at once.
+	loggedBytes, snapshotBytes atomic.Int64
+	snapshotting               atomic.Bool // from Snapshot to Release
+	closing                    atomic.Bool // snapshots are written at full speed
+	failed                     atomic.Bool // a command could not be applied
+	// bootstrapped: the directory was empty, so this start began a cluster of one.
+	bootstrapped bool
+	// timeout is how long Raft waits for a leader. It belongs to the run loop.
+	timeout time.Duration
+}
+
+// HasState reports whether a directory has the state of a Store.
+func HasState(fs vfs.FS, dir string) bool {
+	return atomicfile.Exists(fs, filepath.Join(dir, raftDir)) || atomicfile.Exists(fs, filepath.Join(dir, preJoinDir))
+}
+
+// startNode starts Raft on a directory. In an empty directory it begins a cluster of one if
+// bootstrap is set; otherwise the node waits for a leader.
+func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
+	hl := logging.HCLog(slog.New(logging.LimitRepeated(s.log.Handler())).With("part", "raft"))
+	l, err := openLog(dir, raftlog.Config{FS: s.cfg.Disk.FS(), Logger: s.log.With("part", "raft"), Latency: s.counters.latency.fsync})
+	if err != nil {
+		return nil, err
+	}
+	n := &node{store: s, id: raft.ServerID(s.cfg.NodeID.String()), state: state.New(), timeout: s.cfg.LeaderTimeout, log: l}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, n.close())
+		}
+	}()
+	if n.snaps, err = s.cfg.Disk.OpenSnapshots(dir, snapshotKeep, hl.Named("snapshot")); err != nil {
+		return nil, err
+	}
+	if err := dropOutdatedLog(n.log, n.snaps); err != nil {
+		return nil, fmt.Errorf("reading metadata log: %w", err)
+	}
+	cache, err := raft.NewLogCache(cachedEntries, n.log)
+	if err != nil {
+		return nil, fmt.Errorf("opening metadata log: %w", err)
+	}
+	if n.trans, err = newTransport(s.cfg.Transport); err != nil {
+		return nil, err
+	}
+	conf := s.raftConfig(hl)
+	had, err := raft.HasExistingState(cache, n.log, n.snaps)
+	if err != nil {
+		return nil, fmt.Errorf("reading metadata log: %w", err)
+	}
+	if n.bootstrapped = !had && bootstrap; n.bootstrapped {
+		one := raft.Configuration{Servers: []raft.Server{{ID: n.id, Address: raft.ServerAddress(s.cfg.Address)}}}
+		if err = raft.BootstrapCluster(conf, cache, n.log, n.snaps, n.trans, one); err != nil {
+			return nil, fmt.Errorf("making a cluster of one: %w", err)
+		}
+	}
+	if n.raft, err = raft.NewRaft(conf, n, cache, n.log, n.snaps, n.trans); err != nil {
+		return nil, fmt.Errorf("starting raft: %w", err)
+	}
+	n.trans.attach(n)
+	n.log.SetMembers(len(n.servers()))
+	if n.isSoleVoter() {
+		n.trans.elect(n.id)
+	}
+	return n, nil
+}
+
+// server is a member in the configuration of Raft.
+type server struct {
+	raft.Server
+	node message.NodeID
+}
+
+// servers returns the latest configuration of Raft.
+func (n *node) servers() (list []server) {
+	for _, sv := range n.raft.GetConfiguration().Configuration().Servers {
+		if id, err := message.ParseNodeID(string(sv.ID)); err == nil {
+			list = append(list, server{sv, id})
+		}
+	}
+	return list
+}
+
+// server returns the entry of a node in the latest configuration of Raft.
+func (n *node) server(id message.NodeID) (server, bool) {
+	for _, sv := range n.servers() {
+		if sv.node == id {
+			return sv, true
+		}
+	}
+	return server{}, false
+}
+
+// setServer adds a member to the configuration of Raft, or changes its address or its vote.
+func (n *node) setServer(id raft.ServerID, address raft.ServerAddress, votes bool) error {
+	add := n.raft.AddNonvoter
+	if votes {
+		add = n.raft.AddVoter
+	}
+	return n.awaitFuture(add(id, address, 0, barrierLimit))
+}
+
+// voters returns the members that vote, in the order of the configuration of Raft.
+func (n *node) voters() (list []message.NodeID) {
+	for _, sv := range n.servers() {
+		if sv.Suffrage == raft.Voter {
+			list = append(list, sv.node)
+		}
+	}
+	return list
+}
+
+// isSoleVoter reports whether this node is the only voter, which elects itself within milliseconds.
+func (n *node) isSoleVoter() bool {
+	return slices.Equal(n.voters(), []message.NodeID{n.store.self()})
+}
+
+// leader returns the leader, or 0 if this node has none.
+func (n *node) leader() message.NodeID {
+	_, id := n.raft.LeaderWithID()
+	leader, err := message.ParseNodeID(string(id))
+	if err != nil || id == n.id && n.raft.State() != raft.Leader {
+		return 0
+	}
+	return leader
+}
+
+// close stops Raft and closes its disk. The transport of the caller stays open.
+func (n *node) close() error {
+	var errs []error
+	n.closing.Store(true)
+	if n.trans != nil {
+		close(n.trans.stopping)
+	}
+	n.log.Stop() // or the last write of Raft would wait for a failed disk
+	if n.raft != nil {
+		errs = append(errs, n.raft.Shutdown().Error())
+	}
+	if n.trans != nil {
+		n.trans.SetHeartbeatHandler(nil) // the caller's transport stays open
+		n.trans.wg.Wait()
+	}
+	return errors.Join(append(errs, n.log.Close())...)
+}

@@ -1,0 +1,33 @@
+package meta
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// op is a command of this node from its proposal until it is applied here.
+type op struct {
+	cmd *metapb.Command
+	// overlay: the command is allowed without a quorum.
+	overlay bool
+	// volatile: the effect of the command ends with this process, unless the session that it concerns,
+	// if any, is durable. So it need not be on disk at once; see raftlog.Lazy.
+	volatile bool
+	session  message.SessionID
+	// hasPermit: the command holds one of proposer.permits.
+	hasPermit bool
+	// data is the encoding. It never changes, because the log of some member may have it already.
+	data []byte
+	// journalled: the command was applied to localState and answered.
+	journalled bool
+	// done gets the result once. It is nil when no caller waits for it.
+	done chan state.Result
+}
+
+// newOp returns an op for an operation; see state.NewCommand.
+func newOp(operation proto.Message, o Options) *op {
+	return &op{cmd: state.NewCommand(operation), overlay: o.WithoutQuorum}
+}

@@ -1,0 +1,81 @@
+package meta
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+)
+
+// setCutOff begins or ends the time without a quorum. At the beginning it fails the ops that may
+// not go to the journal. Those that were never sent to a leader are removed; the outcome of the others
+// is unknown.
+func (p *proposer) setCutOff(off bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.cutOff = off
+	if !off {
+		latch.Signal(p.batchReady)
+		return
+	}
+	kept := p.ops[:0:0]
+	for i, o := range p.ops {
+		if !o.overlay && !o.journalled {
+			awaited := p.finish(o, state.Result{Err: ErrNoQuorum})
+			if i >= p.everSent && o.cmd.GetBootstrap() == nil {
+				continue
+			}
+			if awaited {
+				p.lateUntil = p.base + uint64(len(p.ops))
+			}
+		}
+		kept = append(kept, o)
+	}
+	p.ops = kept
+}
+
+// unjournalledOps returns the ops that have to go to the journal, with the incarnation of their commands set.
+// seen is the last index that this node has of the committed state.
+func (p *proposer) unjournalledOps(seen uint64) []*op {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.cutOff {
+		return nil
+	}
+	var out []*op
+	for i := len(p.ops) - 1; i >= 0; i-- { // journalled ops are at the front
+		o := p.ops[i]
+		if o.journalled {
+			break
+		}
+		if o.overlay {
+			o.cmd.Overlay = true
+			p.setIncarnation(o.cmd)
+			if r := o.cmd.GetRegister(); r != nil {
+				r.SeenIndex = seen
+			}
+			out = append(out, o)
+		}
+	}
+	slices.Reverse(out)
+	return out
+}
+
+// answerJournalled delivers the results of ops that were journalled and applied to localState.
+func (p *proposer) answerJournalled(ops []*op, results []state.Result) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, o := range ops {
+		o.journalled = true
+		p.journalledCount++
+		p.finish(o, results[i])
+	}
+}
+
+// prependJournalled puts the ops of a journal in front of the queue.
+func (p *proposer) prependJournalled(ops []*op) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ops = append(ops, p.ops...)
+	p.journalledCount += len(ops)
+}

@@ -1,0 +1,283 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// propose sends a command with this operation to the leader, and returns when it is applied on this node
+// and the observer has returned. If ctx ends first, the outcome is unknown: the command keeps its place
+// in the sequence.
+func (s *Store) propose(ctx context.Context, operation proto.Message, o Options) (state.Result, error) {
+	return s.proposeOp(ctx, newOp(operation, o))
+}
+
+// proposeChange is propose for an operation whose caller needs only the index.
+func (s *Store) proposeChange(ctx context.Context, operation proto.Message, o Options) (index uint64, err error) {
+	res, err := s.propose(ctx, operation, o)
+	return res.Index, err
+}
+
+// proposeVolatile is proposeChange for an operation whose effect ends with this process. A node without
+// a quorum, or without other members, does not wait for the disk with it.
+func (s *Store) proposeVolatile(ctx context.Context, operation proto.Message, o Options) (index uint64, err error) {
+	v := newOp(operation, o)
+	v.volatile = true
+	res, err := s.proposeOp(ctx, v)
+	return res.Index, err
+}
+
+// proposeForSession is propose for the begin or the end of a connection. Its effect ends with this process if
+// the session is not durable.
+func (s *Store) proposeForSession(ctx context.Context, id message.SessionID, durable bool, operation proto.Message, o Options) (state.Result, error) {
+	v := newOp(operation, o)
+	v.session, v.volatile = id, !durable
+	return s.proposeOp(ctx, v)
+}
+
+// proposeOp is propose for a command with its own conditions.
+func (s *Store) proposeOp(ctx context.Context, o *op) (state.Result, error) {
+	if !s.isEnabled(o.cmd) {
+		return state.Result{}, state.ErrOldMember
+	}
+	if err := checkSize(proto.Size(o.cmd)); err != nil {
+		return state.Result{}, err
+	}
+	began := time.Now()
+	if err := s.proposer.acquirePermit(ctx, s.ctx.Done(), o); err != nil {
+		return state.Result{}, err
+	}
+	done := make(chan state.Result, 1)
+	o.done = done
+	if err := s.proposer.enqueue(o); err != nil {
+		if errors.Is(err, ErrOverlayFull) {
+			s.counters.overlayRefusals.Inc()
+		}
+		return state.Result{}, err
+	}
+	select {
+	case r := <-done:
+		s.counters.latency.propose.Since(began)
+		return r, r.Err
+	case <-ctx.Done():
+	case <-s.ctx.Done():
+	}
+	if !s.proposer.abandon(o) {
+		r := <-done
+		return r, r.Err
+	}
+	if s.ctx.Err() != nil {
+		return state.Result{}, ErrClosed
+	}
+	return state.Result{}, ctx.Err()
+}
+
+// enqueue proposes an operation of which no caller awaits the result.
+func (s *Store) enqueue(operation proto.Message, o Options) {
+	if err := s.proposer.enqueue(newOp(operation, o)); err != nil {
+		s.log.Warn("a command was not proposed", "command", fmt.Sprintf("%T", operation), "error", err)
+	}
+}
+
+// RegisterRequest describes a session that a client opens on this node.
+type RegisterRequest struct {
+	ID         message.SessionID
+	CleanStart bool
+	// Durable sessions outlive their connection by Expiry seconds.
+	Durable bool
+	Expiry  uint32
+	// EpochOnDisk: the epoch will be on disk outside of the metadata, so it must not be given out
+	// again after a crash.
+	EpochOnDisk bool
+	// User is the user of the client, which a durable session keeps. Nil stands for an unknown
+	// user.
+	User *message.User
+	// Will has token and data of the will of the connection; nil for none. See KeepsWills.
+	Will *state.Will
+	// IfEpoch, unless zero, makes the registration fail with ErrSuperseded if the session has another epoch. It has no
+	// effect below state.LevelWills.
+	IfEpoch message.Epoch
+}
+
+// Register makes this node the owner of a session and gives it a new epoch. If ctx ends before the
+// result is known, the store ends the registration again.
+func (s *Store) Register(ctx context.Context, r RegisterRequest, o Options) (state.Registration, error) {
+	if old, ok := s.Session(r.ID); ok && (r.CleanStart || !old.Durable) { // the registration deletes all subscriptions
+		s.removeExcessSubs(ctx, r.ID, message.Epoch{}, o)
+	}
+	for {
+		res, err := s.proposeForSession(ctx, r.ID, r.Durable || r.EpochOnDisk, &metapb.Register{
+			Mountpoint: r.ID.Mountpoint, Client: r.ID.ClientID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry,
+			User: state.UserToPB(r.User), Will: r.Will, IfEpoch: state.EpochToPB(r.IfEpoch),
+		}, o)
+		if !errors.Is(err, state.ErrSameEntry) { // the next entry gives another epoch
+			return res.Registration, err
+		}
+	}
+}
+
+// EndRegistrationRequest describes the end of a session's connection.
+type EndRegistrationRequest struct {
+	ID    message.SessionID
+	Epoch message.Epoch
+	// Durable and Expiry are those at the end of the connection; a DISCONNECT may have changed
+	// them.
+	Durable bool
+	Expiry  uint32
+	At      time.Time
+}
+
+// EndRegistration records the end of a connection: a clean session is deleted, a durable one is offline.
+// If the session has a later epoch, it changes nothing and returns ErrStaleEpoch.
+func (s *Store) EndRegistration(ctx context.Context, r EndRegistrationRequest) (index uint64, err error) {
+	if !r.Durable {
+		s.removeExcessSubs(ctx, r.ID, r.Epoch, Options{WithoutQuorum: true})
+	}
+	err = s.retryAfterMerge(ctx, r.ID, r.Epoch, func(e message.Epoch) error {
+		res, err := s.proposeForSession(ctx, r.ID, r.Durable, &metapb.Release{
+			Mountpoint: r.ID.Mountpoint, Client: r.ID.ClientID, Epoch: state.EpochToPB(e), Durable: r.Durable, Expiry: r.Expiry,
+			At: r.At.UnixMilli(),
+		}, Options{WithoutQuorum: true})
+		index = res.Index
+		return err
+	})
+	return index, err
+}
+
+// DeleteSession removes a session with its subscriptions if e is its epoch or zero.
+func (s *Store) DeleteSession(ctx context.Context, id message.SessionID, e message.Epoch) (index uint64, err error) {
+	s.removeExcessSubs(ctx, id, e, Options{WithoutQuorum: true})
+	return s.proposeChange(ctx, &metapb.DeleteSession{
+		Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: state.EpochToPB(e),
+	}, Options{WithoutQuorum: true})
+}
+
+// Subscribe adds or replaces subscriptions of a durable session, in parts. existed reports for each
+// one whether it replaced another. After an error, existed covers the parts that were applied, and
+// index is that of the last of them.
+func (s *Store) Subscribe(ctx context.Context, id message.SessionID, e message.Epoch, subs []message.Subscription, o Options) (existed []bool, index uint64, err error) {
+	return proposeParts(ctx, s, id, e, o, subs, filterOf, func(e *metapb.Epoch, part []message.Subscription) proto.Message {
+		c := &metapb.Subscribe{Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: e}
+		for _, sub := range part {
+			c.Subscriptions = append(c.Subscriptions, state.SubToPB(sub))
+		}
+		return c
+	})
+}
+
+// Unsubscribe removes subscriptions of a durable session, in parts. Its results are like those of
+// Subscribe.
+func (s *Store) Unsubscribe(ctx context.Context, id message.SessionID, e message.Epoch, filters []string, o Options) (existed []bool, index uint64, err error) {
+	return proposeParts(ctx, s, id, e, o, filters, func(f string) string { return f }, func(e *metapb.Epoch, part []string) proto.Message {
+		return &metapb.Unsubscribe{Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: e, Filters: part}
+	})
+}
+
+// proposeParts proposes an operation for each part of a list that belongs to a session.
+func proposeParts[T any](ctx context.Context, s *Store, id message.SessionID, e message.Epoch, o Options, list []T, filter func(T) string, operation func(*metapb.Epoch, []T) proto.Message) (existed []bool, index uint64, err error) {
+	for len(list) > 0 && err == nil {
+		part := list[:countPart(list, filter)]
+		list = list[len(part):]
+		err = s.retryAfterMerge(ctx, id, e, func(e message.Epoch) error {
+			res, err := s.propose(ctx, operation(state.EpochToPB(e), part), o)
+			if err == nil {
+				existed, index = append(existed, padAnswers(res.Existed, len(part), true)...), res.Index
+			}
+			return err
+		})
+	}
+	return existed, index, err
+}
+
+// padAnswers fills b up to n answers with v. Answers are missing if the command arrived within a
+// snapshot.
+func padAnswers(b []bool, n int, v bool) []bool {
+	for len(b) < n {
+		b = append(b, v)
+	}
+	return b
+}
+
+// SetRoutes announces that clean sessions of this node subscribe to the filters. There must be at
+// least one filter.
+func (s *Store) SetRoutes(ctx context.Context, mountpoint string, filters []string, o Options) (index uint64, err error) {
+	return s.proposeVolatile(ctx, &metapb.SetRoute{Mountpoint: mountpoint, Filter: filters[0], More: filters[1:]}, o)
+}
+
+// ClearRoutes withdraws filters announced with SetRoutes.
+func (s *Store) ClearRoutes(ctx context.Context, mountpoint string, filters []string, o Options) (index uint64, err error) {
+	return s.proposeVolatile(ctx, &metapb.ClearRoute{Mountpoint: mountpoint, Filter: filters[0], More: filters[1:]}, o)
+}
+
+// JoinShared adds a clean session of this node to a shared group. sub.Filter starts with "$share/".
+func (s *Store) JoinShared(ctx context.Context, id message.SessionID, e message.Epoch, sub message.Subscription, o Options) (index uint64, err error) {
+	return s.proposeVolatile(ctx, &metapb.JoinShared{
+		Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: state.EpochToPB(e), Subscription: state.SubToPB(sub),
+	}, o)
+}
+
+// LeaveShared removes a clean session of this node from a shared group.
+func (s *Store) LeaveShared(ctx context.Context, id message.SessionID, filter string, o Options) (index uint64, err error) {
+	return s.proposeVolatile(ctx, &metapb.LeaveShared{Mountpoint: id.Mountpoint, Client: id.ClientID, Filter: filter}, o)
+}
+
+// SetRetained makes m the retained message of its topic.
+func (s *Store) SetRetained(ctx context.Context, m *message.Message, o Options) (index uint64, err error) {
+	return s.proposeChange(ctx, &metapb.SetRetained{Message: m.AppendBinary(nil)}, o)
+}
+
+// DeleteRetained removes the retained message of a topic.
+func (s *Store) DeleteRetained(ctx context.Context, mountpoint, topic string, o Options) (index uint64, err error) {
+	return s.proposeChange(ctx, &metapb.DeleteRetained{Mountpoint: mountpoint, Topic: topic}, o)
+}
+
+// DeleteExpiredRetained removes the retained message of a topic if it has expired at that time, and
+// reports whether it has.
+func (s *Store) DeleteExpiredRetained(ctx context.Context, mountpoint, topic string, at time.Time) (deleted bool, err error) {
+	return s.proposeForOne(ctx, &metapb.DeleteRetained{Mountpoint: mountpoint, Topic: topic, ExpiredAt: at.UnixMilli()}, true)
+}
+
+// RemoveSource removes a source that has no more messages of a session.
+func (s *Store) RemoveSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error) {
+	return s.proposeChange(ctx, &metapb.StrikeSource{Mountpoint: id.Mountpoint, Client: id.ClientID, Source: state.SourceToPB(src)}, Options{})
+}
+
+// SetHalf records which half of the packet identifiers the owner uses. forgotten: the client is
+// told to forget the messages in flight from the sources of the session.
+func (s *Store) SetHalf(ctx context.Context, id message.SessionID, e message.Epoch, upper, forgotten bool) (index uint64, err error) {
+	return s.proposeChange(ctx, &metapb.SetHalf{
+		Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: state.EpochToPB(e), Upper: upper, Forgotten: forgotten,
+	}, Options{WithoutQuorum: true})
+}
+
+// RecordUser records the user who was authorised for the subscriptions of a session, unless u is nil,
+// and whether some were removed. It returns ErrOldMember while a member has a version without this
+// record.
+func (s *Store) RecordUser(ctx context.Context, id message.SessionID, e message.Epoch, u *message.User, subscriptionsRemoved bool) error {
+	return s.retryAfterMerge(ctx, id, e, func(e message.Epoch) error {
+		_, err := s.propose(ctx, &metapb.NoteUser{
+			Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: state.EpochToPB(e), User: state.UserToPB(u), Narrowed: subscriptionsRemoved,
+		}, Options{WithoutQuorum: true})
+		return err
+	})
+}
+
+// NodeUp announces an incarnation of a node and deletes clean sessions and routes of earlier ones.
+// For this node itself, the incarnation is that of the store, whatever the argument is.
+func (s *Store) NodeUp(ctx context.Context, node message.NodeID, incarnation uint32) (index uint64, err error) {
+	return s.proposeVolatile(ctx, &metapb.NodeUp{Node: uint64(node), Incarnation: incarnation}, Options{WithoutQuorum: true})
+}
+
+// NodeDown fences an incarnation of a node, and deletes its clean sessions and routes. Its durable
+// sessions are offline from then on.
+func (s *Store) NodeDown(ctx context.Context, node message.NodeID, incarnation uint32) (index uint64, err error) {
+	return s.proposeChange(ctx, &metapb.NodeDown{Node: uint64(node), Incarnation: incarnation}, Options{})
+}

@@ -1,0 +1,266 @@
+package meta
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Times of the run loop.
+const (
+	runInterval  = 25 * time.Millisecond
+	calmInterval = 100 * time.Millisecond // while the leader answers: each step wakes the process
+	sessionRetry = 50 * time.Millisecond
+	checkEvery   = time.Second
+	retryJournal = time.Second
+	// snapshotTurn is how long each member may begin a snapshot before it is the turn of the next
+	// member.
+	snapshotTurn = 10 * time.Second
+)
+
+// leaderSession is the exchange with one leader, which may be this node itself.
+type leaderSession struct {
+	leader message.NodeID
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+// runLoop has the fields of the run loop, which is the only goroutine that starts and stops Raft
+// instances and sessions with a leader.
+type runLoop struct {
+	calls   chan func() // functions of other goroutines that have to run on the loop
+	session *leaderSession
+	// sessionRetryAt and journalRetryAt are the next attempts after an error.
+	sessionRetryAt, journalRetryAt time.Time
+	checkedAt                      time.Time   // last check for probes and snapshots
+	probing                        atomic.Bool // probeMembers is in progress, on goroutines of its own
+}
+
+// run is the run loop. It keeps one session with the current leader, and journals commands while
+// there is none.
+func (s *Store) run() {
+	defer s.endLeaderSession()
+	for {
+		var ended chan struct{}
+		if s.loop.session != nil {
+			ended = s.loop.session.done
+		}
+		select {
+		case <-s.ctx.Done():
+			return
+		case <-time.After(s.election.silence.interval):
+		case <-s.proposer.wakeLoop:
+		case fn := <-s.loop.calls:
+			fn()
+		case <-ended:
+			s.endLeaderSession()
+		}
+		s.runStep(time.Now())
+		s.election.silence.interval = cadence.Until(s.chooseInterval())
+	}
+}
+
+// chooseInterval returns the time until the next step of the run loop. A silent leader is watched
+// closely, as its silence counts only while this process runs.
+func (s *Store) chooseInterval() time.Duration {
+	if s.mode.hasLeader() && s.election.silence.total < s.cfg.LeaderTimeout/5 {
+		return calmInterval
+	}
+	return runInterval
+}
+
+// watchDisk ends the process when its disk hangs. It has its own goroutine, because the run loop
+// may wait for the disk itself.
+func (s *Store) watchDisk() {
+	for cadence.Sleep(s.ctx, hungAfter/10) {
+		if n := s.runningNode(); n != nil && n.log.IsHung(hungAfter) {
+			s.fatal(ErrHungDisk)
+		}
+	}
+}
+
+// runOnLoop runs fn on the run loop.
+func (s *Store) runOnLoop(ctx context.Context, fn func() error) error {
+	done := make(chan error, 1)
+	select {
+	case s.loop.calls <- func() { done <- fn() }:
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-s.ctx.Done():
+		return ErrClosed
+	}
+	return <-done // fn waits for the disk at most
+}
+
+// runStep compares the leader, the quorum and the queue with the last step, and starts the work
+// that follows.
+func (s *Store) runStep(now time.Time) {
+	if s.ctx.Err() != nil || s.node == nil {
+		return
+	}
+	leader := s.watchLeader(now)
+	s.yieldLeadership()
+	if s.loop.session != nil && s.loop.session.leader != leader {
+		s.endLeaderSession()
+	}
+	if s.loop.session == nil && leader != 0 && now.After(s.loop.sessionRetryAt) {
+		s.startLeaderSession(leader)
+	}
+	// During a netsplit the announcement of a new incarnation would be applied to localState, where it would end the
+	// connections that the journal is about to register again.
+	if s.proposer.status().fenced && s.mode != isolated {
+		s.replaceFenced()
+	}
+	s.noteHealth()
+	waited := now.Sub(s.modeSince)
+	if s.mode == searching && (waited > s.cfg.NetsplitGrace || s.isSurvivor(s.node.voters())) {
+		s.enterNetsplit()
+	}
+	s.journalPending()
+	if now.Sub(s.loop.checkedAt) < checkEvery {
+		return
+	}
+	s.loop.checkedAt = now
+	if (s.mode == searching || s.mode == isolated) && waited > checkEvery {
+		s.probeMembers()
+	}
+	if due, urgent := s.node.isSnapshotDue(s.cfg.SnapshotBytes); urgent || due && s.isSnapshotTurn(now) {
+		s.startSnapshot()
+	}
+}
+
+// isSnapshotTurn reports whether this member may begin a snapshot. All members log the same
+// entries, so without turns all would write a snapshot at the same moment and delay every client.
+func (s *Store) isSnapshotTurn(now time.Time) bool {
+	members := s.committed().Members()
+	if len(members) == 0 {
+		return true
+	}
+	return members[now.UnixNano()/int64(snapshotTurn)%int64(len(members))].ID == s.self()
+}
+
+// startSnapshot lets Raft write a snapshot in the background.
+func (s *Store) startSnapshot() {
+	n := s.node
+	f := n.raft.Snapshot()
+	s.wg.Go(func() {
+		if err := n.awaitFuture(f); err != nil && s.ctx.Err() == nil {
+			s.log.Warn("metadata snapshot failed", "error", err)
+		}
+	})
+}
+
+// replaceFenced takes a new incarnation because the present one was declared down. NodeUp announces it.
+func (s *Store) replaceFenced() {
+	st := s.committed()
+	o, _ := st.Origin(s.self())
+	s.log.Warn("this incarnation was declared dead, taking a new one")
+	s.reincarnate(o, state.Level, false)
+	if _, ok := st.Member(s.self()); ok {
+		s.enqueue(&metapb.NodeUp{Node: uint64(s.self())}, Options{WithoutQuorum: true})
+	}
+}
+
+// reincarnate numbers the commands of this node anew, under an incarnation that its origin in the
+// committed state does not have yet.
+func (s *Store) reincarnate(o state.Origin, level uint32, onlyJournalled bool) {
+	incarnation := max(s.proposer.status().incarnation, o.Incarnation, o.Fenced) + 1
+	s.cfg.OnIncarnation(incarnation)
+	s.proposer.reincarnate(incarnation, level, onlyJournalled)
+}
+
+// startLeaderSession starts the exchange with a leader.
+func (s *Store) startLeaderSession(leader message.NodeID) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	ss := &leaderSession{leader: leader, cancel: cancel, done: make(chan struct{})}
+	s.loop.session = ss
+	n := s.node
+	s.wg.Go(func() {
+		defer close(ss.done)
+		defer cancel()
+		var err error
+		if leader == s.self() {
+			err = s.runLeader(ctx, n)
+		} else {
+			err = s.runFollower(ctx, leader)
+		}
+		if err != nil && ctx.Err() == nil {
+			s.log.Info("session with the metadata leader ended", "leader", leader, "error", err)
+		}
+	})
+}
+
+// endLeaderSession ends the exchange with the leader. The next leader gets all commands that are
+// not applied.
+func (s *Store) endLeaderSession() {
+	if s.loop.session == nil {
+		return
+	}
+	s.loop.session.cancel()
+	<-s.loop.session.done
+	s.loop.session, s.loop.sessionRetryAt = nil, time.Now().Add(sessionRetry)
+	switch s.mode {
+	case following:
+		s.setMode(searching)
+	case admitted:
+		s.setMode(joining)
+	case searching, isolated, joining: // without a leader already
+	}
+	s.lease.until.Store(0)
+}
+
+// confirmLeader records that the leader of the present session has confirmed its quorum. The
+// committed state is current once this node has applied index, which the leader had applied then.
+func (s *Store) confirmLeader(ctx context.Context, index uint64) error {
+	return s.runOnLoop(ctx, func() error {
+		s.applyMu.Lock()
+		defer s.applyMu.Unlock()
+		s.mu.Lock()
+		s.currentFrom = index
+		s.mu.Unlock()
+		s.proposer.setCutOff(false)
+		if s.mode == joining {
+			s.setMode(admitted)
+		} else {
+			if s.mode == isolated {
+				s.log.Info("quorum is back", "leader", s.loop.session.leader)
+			}
+			s.setMode(following)
+			s.cfg.Observer.Quorum(true)
+		}
+		s.verifyIncarnation()
+		s.readCommittedIfCurrent()
+		s.proposer.rewind()
+		return nil
+	})
+}
+
+// enterNetsplit notes that no leader has a quorum. From here on the node reads and writes
+// localState.
+func (s *Store) enterNetsplit() {
+	s.applyMu.Lock()
+	defer s.applyMu.Unlock()
+	s.keepView()
+	s.mu.Lock()
+	s.localState.SetLocal()
+	s.mu.Unlock()
+	s.setMode(isolated)
+	s.log.Warn("no metadata leader with quorum")
+	s.proposer.setCutOff(true)
+	s.cfg.Observer.Quorum(false)
+}
+
+// keepView makes reads continue from the present state, whatever happens to the committed one. The caller
+// holds applyMu.
+func (s *Store) keepView() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.localState == nil {
+		s.localState = s.node.state.Copy()
+	}
+}

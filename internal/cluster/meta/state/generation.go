@@ -1,0 +1,76 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// GenerationEnd is the end of a generation: a forced recovery continued the cluster without the members
+// that are gone. Index and Stamp are those of the first command of the next generation, which contains
+// all earlier changes.
+type GenerationEnd = metapb.Parting
+
+func endedGeneration(p *GenerationEnd) message.Generation {
+	return message.Generation{Number: p.GetNumber(), Random: p.GetRandom()}
+}
+
+// beginGeneration ends the present generation and gives up members. It applies at every level: all
+// remaining members know the command, as Recover has checked.
+func (s *State) beginGeneration(c *metapb.Command, b *metapb.BeginGeneration) {
+	p := &GenerationEnd{Number: s.generation.Number, Random: s.generation.Random, Index: s.index, Stamp: c.GetStamp()}
+	for _, id := range b.GetGone() {
+		if m, ok := s.members.Get(message.NodeID(id)); ok {
+			p.Gone = append(p.Gone, MemberToPB(m))
+			s.dropMember(c, m.ID)
+		}
+	}
+	s.partings = append(slices.Clip(s.partings), p)
+	s.generation = message.Generation{Number: b.GetNumber(), Random: b.GetRandom()}
+	s.level = max(s.level, LevelGenerations)
+}
+
+// GenerationEnds returns the ends of former generations, oldest first.
+func (v *View) GenerationEnds() []*GenerationEnd { return v.partings }
+
+// HasFormerGeneration reports whether the cluster had that generation before a forced recovery.
+func (v *View) HasFormerGeneration(g message.Generation) bool {
+	return slices.ContainsFunc(v.partings, func(p *GenerationEnd) bool { return endedGeneration(p) == g })
+}
+
+// generationOf returns the generation with that number in the history of the state.
+func (v *View) generationOf(number uint32) message.Generation {
+	for _, p := range v.partings {
+		if p.GetNumber() == number {
+			return endedGeneration(p)
+		}
+	}
+	return v.generation
+}
+
+// FindParting returns the parting after which a former state of the same cluster differs from this
+// one.
+func (v *View) FindParting(former *View) *GenerationEnd {
+	if former.cluster != v.cluster {
+		return &GenerationEnd{}
+	}
+	for _, p := range slices.Backward(v.partings) {
+		if former.generationOf(p.GetNumber()) == endedGeneration(p) {
+			return p
+		}
+	}
+	return &GenerationEnd{}
+}
+
+// IsImportNeeded reports whether a joining node has to import a session of its former state. If the
+// state is of the same cluster, this cluster has all sessions from before the parting, or has
+// deleted them since. Sessions registered without a quorum are excluded, because the journal brings
+// them.
+func (v *View) IsImportNeeded(former *View, e *Session, joined message.NodeID) bool {
+	if former.cluster != v.cluster {
+		return true
+	}
+	p := v.FindParting(former)
+	return e.Owner == joined && e.Epoch.Index < OverlayIndex(0) && (e.Epoch.Generation > p.GetNumber() || e.Epoch.Index > p.GetIndex())
+}

@@ -1,0 +1,55 @@
+package state
+
+import (
+	"fmt"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+)
+
+// During an upgrade a cluster has members of different versions, and a command that one of them
+// cannot apply would end that member. So each command has a level. A new kind of command, or a new
+// field that changes the effect of a command, belongs to a new level. The leader raises the level
+// of the cluster when every member knows it. Until then nobody proposes such a command, and from
+// then on no older node can join.
+const (
+	// LevelFirst is the level of the first release; its clusters begin with it.
+	LevelFirst uint32 = iota + 7
+	// levelUser: a durable session records the user who was authorised for its subscriptions.
+	levelUser
+	// LevelGenerations: a cluster can be recovered without a majority.
+	LevelGenerations
+	// levelBans: clients can be banned by id, user or address.
+	levelBans
+	// LevelWills: a registration has the will of its connection, and frames between nodes name the durable
+	// sessions that they are for.
+	LevelWills
+	// Level is the highest level that this version knows.
+	Level = LevelWills
+)
+
+// LevelOf returns the level that a command belongs to.
+func LevelOf(c *metapb.Command) uint32 {
+	switch c.GetOp().(type) {
+	case *metapb.Command_BeginGeneration:
+		return LevelGenerations
+	case *metapb.Command_PutBan, *metapb.Command_DropBan:
+		return levelBans
+	case *metapb.Command_DropWill:
+		return LevelWills
+	case *metapb.Command_NoteUser:
+		return levelUser
+	}
+	return LevelFirst
+}
+
+// raiseLevel raises the level of the cluster if all members know the new one.
+func (s *State) raiseLevel(level uint32) Result {
+	for _, m := range s.members.Values() {
+		if m.Level < level {
+			return Result{Err: fmt.Errorf("%s: %w", m.Name, ErrOldMember)}
+		}
+	}
+	s.level = max(s.level, level)
+	s.emit(LevelChanged{Level: s.level})
+	return Result{}
+}

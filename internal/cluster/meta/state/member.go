@@ -1,0 +1,147 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// bootstrap gives a new cluster its id, its level and its first member.
+func (s *State) bootstrap(c *metapb.Command, b *metapb.Bootstrap) Result {
+	if s.cluster != 0 {
+		return Result{Err: errBootstrapped}
+	}
+	s.cluster, s.level = message.ClusterID(b.GetCluster()), b.GetLevel()
+	s.emit(LevelChanged{Level: s.level})
+	return s.putMember(c, b.GetMember())
+}
+
+// putMember adds a member, unless its version is too old, or corrects its name, address and
+// version.
+func (s *State) putMember(c *metapb.Command, p *metapb.Member) Result {
+	n := MemberFromPB(p)
+	old, ok := s.members.Get(n.ID)
+	if ok {
+		n.Incarnation, n.Up, n.JoinedAt, n.Joining = old.Incarnation, old.Up, old.JoinedAt, old.Joining
+	} else {
+		if n.Level < s.level {
+			return Result{Err: ErrOldMember}
+		}
+		n.JoinedAt = c.GetWall()
+		o, _ := s.origins.Get(n.ID)
+		n.Incarnation, n.Up, n.Joining = max(n.Incarnation, o.Incarnation), true, n.ID != message.NodeID(c.GetOrigin())
+	}
+	s.setMember(old, *n)
+	return Result{}
+}
+
+// setMember adds a member, or replaces old by it if they differ.
+func (s *State) setMember(old *Member, n Member) {
+	if old == nil || n != *old {
+		s.members.Set(n.ID, &n)
+		s.emit(MemberChanged{Old: old, New: &n})
+	}
+}
+
+// endJoining records that a member has completed its join: it has proposed its first command.
+func (s *State) endJoining(id message.NodeID) {
+	if old, ok := s.members.Get(id); ok {
+		n := *old
+		n.Joining = false
+		s.setMember(old, n)
+	}
+}
+
+// dropMember removes a member. Its later commands are refused, and its durable sessions stay until
+// another node registers them.
+func (s *State) dropMember(c *metapb.Command, id message.NodeID) Result {
+	old, ok := s.members.Get(id)
+	if !ok {
+		return Result{Err: ErrNoMember}
+	}
+	o, _ := s.origins.Get(id)
+	o.Fenced = max(o.Fenced, o.Incarnation, old.Incarnation)
+	s.origins.Set(id, o)
+	s.endIncarnations(id, o.Fenced, c.GetWall(), true)
+	s.members.Delete(id)
+	s.emit(MemberChanged{Old: old})
+	return Result{}
+}
+
+// nodeUp records that a node has started. Clean sessions and routes of its earlier incarnations end.
+func (s *State) nodeUp(c *metapb.Command, r *metapb.NodeUp) Result {
+	id := message.NodeID(r.GetNode())
+	old, ok := s.members.Get(id)
+	if !ok {
+		return Result{Err: ErrNoMember}
+	}
+	o, _ := s.origins.Get(id)
+	switch {
+	case r.GetIncarnation() <= o.Fenced || r.GetIncarnation() < old.Incarnation:
+		return Result{Err: ErrFenced}
+	case r.GetIncarnation() > o.Incarnation:
+		s.endIncarnations(id, r.GetIncarnation(), c.GetWall(), false)
+		o.Incarnation, o.Sequence = r.GetIncarnation(), 0
+		s.origins.Set(id, o)
+	}
+	n := *old
+	n.Up, n.Incarnation = true, r.GetIncarnation()
+	s.setMember(old, n)
+	return Result{}
+}
+
+// nodeDown fences an incarnation: its later commands are refused.
+func (s *State) nodeDown(c *metapb.Command, r *metapb.NodeDown) Result {
+	id := message.NodeID(r.GetNode())
+	old, ok := s.members.Get(id)
+	if !ok {
+		return Result{Err: ErrNoMember}
+	}
+	o, _ := s.origins.Get(id)
+	if r.GetIncarnation() < o.Incarnation || r.GetIncarnation() < old.Incarnation {
+		return Result{Err: ErrFenced} // the node is back with a later incarnation
+	}
+	o.Fenced = max(o.Fenced, r.GetIncarnation())
+	s.origins.Set(id, o)
+	s.endIncarnations(id, r.GetIncarnation(), c.GetWall(), true)
+	n := *old
+	n.Up, n.Incarnation = false, r.GetIncarnation()
+	s.setMember(old, n)
+	return Result{}
+}
+
+// endIncarnations deletes the clean sessions, routes and shared members of all incarnations of a
+// node before inc, and of inc itself if inclusive. Durable sessions are offline from wall on;
+// whether their clients have disconnected is only certain if the node has a later incarnation. It
+// scans the whole state, because nodes rarely start or stop.
+func (s *State) endIncarnations(node message.NodeID, inc uint32, wall int64, inclusive bool) {
+	absence := AbsenceEnded
+	if inclusive {
+		absence = AbsenceOwnerDown
+	}
+	s.orphanWills(node, inc, inclusive)
+	for _, e := range s.sessions.Copy().Scan { // a copy, because the loop changes the sessions
+		switch {
+		case e.Owner != node || e.Incarnation > inc || e.Incarnation == inc && !inclusive:
+		case !e.Durable:
+			s.removeSession(e, Stamp{Time: max(s.stamp, e.Stamp.Time) + 1, Node: e.Stamp.Node})
+		case e.IsConnected(), e.Absence == AbsenceOwnerDown && !inclusive:
+			n := *e
+			n.OfflineSince, n.Absence = max(wall, 1), absence
+			s.putSession(e, &n)
+		}
+	}
+	for _, r := range s.routes.Copy().Scan {
+		if slices.ContainsFunc(r.nodes, func(n routeNode) bool { return n.clean && n.node == node }) {
+			s.editRoute(r.mountpoint(), r.filter(), node, func(n *routeNode) { n.clean = false })
+		}
+	}
+	for _, all := range s.memberships.Copy().Scan {
+		for _, m := range all.Scan {
+			if m.Node == node {
+				s.leaveGroup(m)
+			}
+		}
+	}
+}

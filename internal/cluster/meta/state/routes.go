@@ -1,0 +1,86 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// route has the nodes with subscribers of a filter, ordered by id.
+type route struct {
+	key   string // the same string as the key in the tree, to save memory
+	nodes []routeNode
+}
+
+// mountpoint and filter return the parts of the key.
+func (r route) mountpoint() string { return r.key[:strings.IndexByte(r.key, 0)] }
+func (r route) filter() string     { return r.key[strings.IndexByte(r.key, 0)+1:] }
+
+// routeNode has the subscribers of a route on one node, or in all large sessions (noNode).
+type routeNode struct {
+	node    message.NodeID
+	durable int32
+	clean   bool
+}
+
+func (n routeNode) compare(o routeNode) int { return cmp.Compare(n.node, o.node) }
+
+// routeKey is the key of a route, and of a retained message, in its tree.
+func routeKey(mountpoint, filter string) string { return mountpoint + "\x00" + filter }
+
+// editRoute changes the entry of a node in a route, and emits an event for its first and last
+// subscriber. It returns the filter as the route stores it, so that subscriptions can share the
+// string.
+func (s *State) editRoute(mountpoint, filter string, node message.NodeID, edit func(*routeNode)) string {
+	key := routeKey(mountpoint, filter)
+	r, ok := s.routes.Get(key)
+	if !ok {
+		r.key = key
+	}
+	i, found := slices.BinarySearchFunc(r.nodes, routeNode{node: node}, routeNode.compare)
+	n := routeNode{node: node}
+	if found {
+		n = r.nodes[i]
+	}
+	was := n.clean || n.durable > 0
+	edit(&n)
+	is := n.clean || n.durable > 0
+	switch {
+	case !was && !is:
+		return r.filter()
+	case !was:
+		nodes := make([]routeNode, 0, len(r.nodes)+1)
+		r.nodes = append(append(append(nodes, r.nodes[:i]...), n), r.nodes[i:]...)
+	case !is:
+		r.nodes = slices.Delete(slices.Clone(r.nodes), i, i+1)
+	default:
+		r.nodes = slices.Clone(r.nodes)
+		r.nodes[i] = n
+	}
+	if len(r.nodes) == 0 {
+		s.routes.Delete(key)
+	} else {
+		s.routes.Set(r.key, r)
+	}
+	if was != is && node != noNode { // large sessions have SubscriptionsChanged instead
+		s.emit(RouteChanged{Mountpoint: mountpoint, Filter: r.filter(), Node: node, Present: is})
+	}
+	return r.filter()
+}
+
+// countDurable adds d to the durable subscriptions of a node in a route.
+func (s *State) countDurable(mountpoint, filter string, node message.NodeID, d int32) string {
+	return s.editRoute(mountpoint, filter, node, func(n *routeNode) { n.durable += d })
+}
+
+// setCleanRoutes sets or clears the announcements of the origin for its clean sessions.
+func (s *State) setCleanRoutes(c *metapb.Command, mountpoint string, set bool, filter string, more []string) {
+	node, edit := message.NodeID(c.GetOrigin()), func(n *routeNode) { n.clean = set }
+	s.editRoute(mountpoint, filter, node, edit)
+	for _, f := range more {
+		s.editRoute(mountpoint, f, node, edit)
+	}
+}

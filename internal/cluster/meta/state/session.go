@@ -1,0 +1,275 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// register makes the origin of the command the owner of a session.
+func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
+	id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
+	old, _ := s.sessions.Get(id.Key())
+	stamp := stampOf(c)
+	if e := r.GetIfEpoch(); e != nil && s.level >= LevelWills && (old == nil || !old.HasEpoch(epochFromPB(e))) {
+		return Result{Err: ErrSuperseded}
+	}
+	if s.isOverlayMerge(c) {
+		switch {
+		case old != nil && old.Stamp == stamp:
+			return s.registrationResult(old, old.IsConnected())
+		case old != nil && (old.Stamp.After(stamp) || s.isConnectedToMajority(old, c)):
+			s.addLosingSource(c, r, old)
+			return Result{Err: ErrSuperseded}
+		case old == nil && s.isDeletedAfter(tombSession, id.Key(), stamp):
+			return Result{Err: ErrSuperseded}
+		}
+	} else if !s.local && s.isRegisteredInEntry(id, old) {
+		return Result{Err: ErrSameEntry}
+	}
+	n := &Session{
+		ID: id, Owner: stamp.Node, Incarnation: c.GetIncarnation(), Epoch: s.newEpoch(c), Durable: r.GetDurable(),
+		Expiry: r.GetExpiry(), ConnectedAt: c.GetWall(), Stamp: stamp, OverlayIndex: OverlayIndex(c.GetStamp()),
+		Since: s.ownerSince(c), WithoutQuorum: s.level >= LevelWills && c.GetOverlay(),
+	}
+	if t, ok := s.tombstones.Get(tombSession + id.Key()); ok {
+		n.CleanStartStamp = t.stamp.Time
+	}
+	connected := false
+	if old != nil {
+		n.Stamp, n.Previous, n.Large, connected = s.changeStamp(c, old.Stamp), old.Owner, old.Large, old.IsConnected()
+	}
+	switch {
+	case old != nil && old.Durable && !r.GetCleanStart():
+		n.Present, n.UpperHalf, n.Forgotten, n.Sources, n.CleanStartStamp = true, old.UpperHalf, old.Forgotten, old.Sources, old.CleanStartStamp
+		s.inheritUser(n, old, r)
+		if old.Owner == n.Owner {
+			n.Since = old.Since
+		} else {
+			n.Sources = append(slices.Clip(old.Sources), Source{
+				Node: old.Owner, Epoch: old.Epoch, Since: old.Since, Until: s.sourceUntil(), UpperHalf: old.UpperHalf,
+			})
+			s.moveRoutes(old, n)
+		}
+	case old != nil || r.GetCleanStart():
+		n.CleanStartStamp = max(n.CleanStartStamp, n.Stamp.Time)
+		s.wipeSubs(id, old, n, s.isOverlayMerge(c))
+	}
+	if !n.Present {
+		n.User = s.firstUser(r)
+	}
+	s.leaveGroups(id)
+	s.replaceWill(c, r, n) // first, as observers close the former connection when the session changes
+	s.putSession(old, n)
+	return s.registrationResult(s.shrinkIfSmall(n), connected)
+}
+
+// isConnectedToMajority reports whether a session has a connection that a majority has registered during the
+// netsplit in which c was answered. That connection stays, whichever came later. One from before the netsplit
+// does not, because its client has moved to the origin of c.
+func (s *State) isConnectedToMajority(cur *Session, c *metapb.Command) bool {
+	seen := c.GetRegister().GetSeenIndex()
+	return s.level >= LevelWills && seen != 0 && cur.Epoch.Index > seen && !cur.WithoutQuorum && cur.IsConnected() &&
+		cur.Owner != message.NodeID(c.GetOrigin())
+}
+
+// putSession adds a registration, or replaces old by it.
+func (s *State) putSession(old, n *Session) {
+	s.sessions.Set(n.ID.Key(), n)
+	s.emit(SessionChanged{Old: old, New: n})
+}
+
+// isRegisteredInEntry reports whether an earlier command of the present log entry has registered
+// the session. The index of the entry is the epoch of that registration. The session may have been
+// deleted since.
+func (s *State) isRegisteredInEntry(id message.SessionID, old *Session) bool {
+	if old != nil {
+		return old.Epoch.Index == s.index
+	}
+	t, ok := s.tombstones.Get(tombEpoch + id.Key())
+	return ok && t.index == s.index
+}
+
+// ownerSince returns the first index whose matched messages are for the new owner. It is 0 without
+// a quorum, because matches then have no comparable index.
+func (s *State) ownerSince(c *metapb.Command) uint64 {
+	if s.local || s.isOverlayMerge(c) {
+		return 0
+	}
+	return s.index
+}
+
+// sourceUntil returns the index before which matched messages are for the former owner.
+func (s *State) sourceUntil() uint64 {
+	if s.local {
+		return 0
+	}
+	return s.index
+}
+
+// addLosingSource handles a registration without a quorum that loses against a later one: its node
+// becomes a source, because it may have messages of the session.
+func (s *State) addLosingSource(c *metapb.Command, r *metapb.Register, cur *Session) {
+	node := message.NodeID(c.GetOrigin())
+	if !r.GetDurable() || !cur.Durable || cur.Owner == node || c.GetStamp() < cur.CleanStartStamp {
+		return
+	}
+	n := *cur
+	src := Source{Node: node, Epoch: message.Epoch{
+		Cluster: s.cluster, Generation: s.generation.Number, Index: OverlayIndex(c.GetStamp()),
+	}}
+	if slices.Contains(cur.Sources, src) {
+		return
+	}
+	n.Sources = append([]Source{src}, cur.Sources...)
+	s.putSession(cur, &n)
+}
+
+// registrationResult returns the answer to a Register command.
+func (s *State) registrationResult(n *Session, connected bool) Result {
+	return Result{Registration: Registration{*n, s.index, connected}}
+}
+
+// findSession returns a session. If e is not its epoch, it returns ErrStaleEpoch as well.
+func (s *State) findSession(mountpoint, client string, e *metapb.Epoch) (*Session, error) {
+	key := message.SessionID{Mountpoint: mountpoint, ClientID: client}.Key()
+	cur, ok := s.sessions.Get(key)
+	if !ok {
+		return nil, ErrNoSession
+	}
+	if !cur.HasEpoch(epochFromPB(e)) {
+		return cur, ErrStaleEpoch
+	}
+	return cur, nil
+}
+
+// endRegistration records the end of a connection: a clean session is deleted, a durable one is offline.
+func (s *State) endRegistration(c *metapb.Command, r *metapb.Release) Result {
+	cur, err := s.findSession(r.GetMountpoint(), r.GetClient(), r.GetEpoch())
+	if err != nil {
+		return Result{Err: err}
+	}
+	if !r.GetDurable() {
+		s.removeSession(cur, s.changeStamp(c, cur.Stamp))
+		return Result{}
+	}
+	n := *cur
+	n.Durable, n.Expiry, n.OfflineSince, n.Absence = true, r.GetExpiry(), max(r.GetAt(), 1), AbsenceEnded
+	s.putSession(cur, &n)
+	return Result{}
+}
+
+// deleteSession deletes a session. Without an epoch it deletes any registration of it.
+func (s *State) deleteSession(c *metapb.Command, r *metapb.DeleteSession) Result {
+	cur, err := s.findSession(r.GetMountpoint(), r.GetClient(), r.GetEpoch())
+	switch {
+	case cur == nil, err != nil && r.GetEpoch() != nil:
+		return Result{Err: err}
+	case s.isOverlayMerge(c) && cur.Stamp.After(stampOf(c)):
+		return Result{Err: ErrSuperseded}
+	}
+	s.removeSession(cur, s.changeStamp(c, cur.Stamp))
+	return Result{}
+}
+
+// removeSession deletes a session with its subscriptions, and leaves a tombstone.
+func (s *State) removeSession(cur *Session, st Stamp) {
+	s.dropSubs(cur, slices.Collect(s.subsOf(cur.ID)))
+	s.leaveGroups(cur.ID)
+	s.sessions.Delete(cur.ID.Key())
+	s.addTombstone(tombSession, cur.ID.Key(), st)
+	if cur.Epoch.Index == s.index {
+		s.addTombstone(tombEpoch, cur.ID.Key(), st)
+	}
+	s.emit(SessionChanged{Old: cur})
+}
+
+// removeSource removes a source that has no more messages of the session.
+func (s *State) removeSource(r *metapb.StrikeSource) Result {
+	id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
+	cur, ok := s.sessions.Get(id.Key())
+	if !ok {
+		return Result{Err: ErrNoSession}
+	}
+	i := slices.Index(cur.Sources, sourceFromPB(r.GetSource()))
+	if i < 0 {
+		return Result{} // removed before
+	}
+	n := *cur
+	n.Sources = slices.Delete(slices.Clone(cur.Sources), i, i+1)
+	if len(n.Sources) == 0 {
+		n.Sources = nil
+	}
+	s.putSession(cur, &n)
+	return Result{}
+}
+
+// setHalf records which packet identifiers the owner uses, and whether the client has lost its
+// messages in flight.
+func (s *State) setHalf(r *metapb.SetHalf) Result {
+	cur, err := s.findSession(r.GetMountpoint(), r.GetClient(), r.GetEpoch())
+	if err != nil {
+		return Result{Err: err}
+	}
+	if cur.UpperHalf == r.GetUpper() && !r.GetForgotten() {
+		return Result{}
+	}
+	n := *cur
+	n.UpperHalf = r.GetUpper()
+	if r.GetForgotten() {
+		n.Forgotten = s.index
+	}
+	s.putSession(cur, &n)
+	return Result{}
+}
+
+// importSession adds a session of a former cluster of its owner. Epochs of another cluster are
+// older than all of this one. So an existing registration stays, and gets the importing node as its
+// oldest source and the subscriptions that it lacks.
+func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result {
+	in := sessionFromPB(r.GetSession())
+	if s.level < levelUser { // some member would not store these fields
+		in.User, in.SubscriptionsRemoved = nil, false
+	}
+	in.WithoutQuorum = false // the import is a registration with a quorum
+	cur, _ := s.sessions.Get(in.ID.Key())
+	if cur != nil && cur.Stamp == in.Stamp && cur.Owner == message.NodeID(c.GetOrigin()) {
+		return s.registrationResult(cur, cur.IsConnected()) // imported before
+	}
+	n := in
+	n.Owner, n.Incarnation, n.Epoch, n.OverlayIndex, n.Since, n.Forgotten = message.NodeID(c.GetOrigin()), c.GetIncarnation(), s.newEpoch(c), 0, s.ownerSince(c), 0
+	var err error
+	if cur != nil {
+		err = ErrSuperseded
+		if !cur.Durable || !in.Durable {
+			return Result{Err: err}
+		}
+		kept := *cur
+		n = &kept
+		if n.SubscriptionsRemoved = n.SubscriptionsRemoved || in.SubscriptionsRemoved; n.User == nil || in.User == nil || *n.User != *in.User {
+			n.User = nil // the session now has the subscriptions of both users
+		}
+		if src := (Source{Node: message.NodeID(c.GetOrigin()), Epoch: in.Epoch}); cur.Owner != src.Node && !slices.Contains(cur.Sources, src) {
+			n.Sources = append([]Source{src}, cur.Sources...)
+		}
+	}
+	if cur == nil {
+		s.addWill(n, r.GetWill())
+	}
+	s.putSession(cur, n)
+	n = s.enlargeIfNeeded(n, len(r.GetSubscriptions()))
+	var added []message.Subscription
+	for _, p := range r.GetSubscriptions() {
+		sub := subFromPB(p)
+		if _, ok := s.subs.get(n.ID.Key(), sub.Filter); !ok {
+			added = append(added, s.setSub(n, sub, n.Stamp))
+		}
+	}
+	if len(added) > 0 {
+		s.emit(SubscriptionsChanged{Session: n.ID, Added: added})
+	}
+	res := s.registrationResult(n, n.IsConnected())
+	res.Err = err
+	return res
+}

@@ -1,0 +1,255 @@
+// Package state is the state machine of the replicated metadata: members, registrations of sessions,
+// subscriptions, routes, shared groups, retained messages, bans, API keys and settings. State is a
+// pure function of the commands applied to it, so every member that applies the same log has the same
+// state. View is the part that is read.
+//
+// Apply makes a change: admit recognises repeated commands, and applyOp calls the method of the
+// command, which is in the file of its subject (session.go, subs.go, member.go, …). That method replaces
+// values in the trees of the View and emits events for the observers.
+//
+// For the state to be a pure function, the package reads no clock, random number, file or configuration, starts no
+// goroutine, and does not import Raft; golangci-lint checks its imports. Everything that differs
+// between members is in the commands. Package meta replicates them.
+package state
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// State is the state machine: a View, and the methods that apply commands to it. Values in its trees are replaced and never changed, so Copy takes the same short time for any size. It is
+// not safe for concurrent use.
+type State struct {
+	View
+	// local states apply commands that no quorum has committed. They check no sequences, and give
+	// out overlay epochs.
+	local bool
+	// events are those of the commands applied since TakeEvents.
+	events []Event
+}
+
+// Origin is the progress of one proposer: its incarnation, the last applied sequence, and the
+// incarnation up to which it is fenced.
+type Origin struct {
+	Incarnation uint32
+	Sequence    uint64
+	Fenced      uint32
+}
+
+// Result is the answer to the proposer of a command.
+type Result struct {
+	// Index is that of the log entry.
+	Index uint64
+	// Refused: the state machine did not accept the command, and its sequence may be used again.
+	Refused bool
+	Err     error
+	// Registration is the answer to a registration or an import.
+	Registration Registration
+	// Existed reports for each item of the command whether it existed before.
+	Existed []bool
+}
+
+// New returns the state before the first command.
+func New() *State { return &State{View: View{subs: newSubTable()}} }
+
+// Copy returns a second state. Both share all data until one of them changes.
+func (s *State) Copy() *State {
+	c := *s
+	c.members, c.sessions, c.subs = *s.members.Copy(), *s.sessions.Copy(), s.subs.copy()
+	c.routes, c.memberships, c.retained = *s.routes.Copy(), *s.memberships.Copy(), *s.retained.Copy()
+	c.tombstones, c.origins, c.keys = *s.tombstones.Copy(), *s.origins.Copy(), *s.keys.Copy()
+	c.settings, c.bans, c.events = *s.settings.Copy(), *s.bans.Copy(), nil
+	c.wills, c.orphanedWills = *s.wills.Copy(), *s.orphanedWills.Copy()
+	return &c
+}
+
+// SetLocal makes the state apply commands without a quorum from now on.
+func (s *State) SetLocal() { s.local = true }
+
+// TakeEvents returns the events since the last call.
+func (s *State) TakeEvents() []Event {
+	e := s.events
+	s.events = nil
+	return e
+}
+
+// emit adds an event for TakeEvents.
+func (s *State) emit(e Event) { s.events = append(s.events, e) }
+
+// Apply applies one command. An error means that the node must stop. A refused command returns the
+// reason in its result, which is the same on every node.
+func (s *State) Apply(index uint64, c *metapb.Command) (Result, error) {
+	if c.GetOp() == nil {
+		return Result{}, fmt.Errorf("applying index %d: %w", index, ErrUnknownCommand)
+	}
+	if !s.local {
+		s.index = index
+		if err := s.admit(c); err != nil {
+			return Result{Index: index, Refused: true, Err: err}, nil //nolint:nilerr // a refusal is a result, not a failure of the node
+		}
+	}
+	s.stamp = max(s.stamp, c.GetStamp())
+	r, err := s.applyOp(c)
+	r.Index = s.index
+	return r, err
+}
+
+// admit checks the origin, incarnation and sequence of a command. The first command of a new
+// incarnation deletes what depended on earlier ones.
+func (s *State) admit(c *metapb.Command) error {
+	if c.GetBeginGeneration() != nil { // written by Recover, without a sequence
+		return nil
+	}
+	node := message.NodeID(c.GetOrigin())
+	if _, ok := s.members.Get(node); !ok && c.GetBootstrap() == nil {
+		return ErrNoMember
+	}
+	o, _ := s.origins.Get(node)
+	inc := c.GetIncarnation()
+	switch {
+	case inc <= o.Fenced || inc < o.Incarnation:
+		return ErrFenced
+	case inc > o.Incarnation:
+		if c.GetSequence() != 1 {
+			return ErrGap
+		}
+		o.Incarnation, o.Sequence = inc, 0
+		s.endIncarnations(node, inc, c.GetWall(), false)
+		s.endJoining(node)
+	}
+	switch seq := c.GetSequence(); {
+	case seq <= o.Sequence:
+		return errOldDuplicate
+	case seq > o.Sequence+1:
+		return ErrGap
+	}
+	o.Sequence++
+	s.origins.Set(node, o)
+	return nil
+}
+
+// applyOp applies the operation of an admitted command.
+func (s *State) applyOp(c *metapb.Command) (Result, error) {
+	switch op := c.GetOp().(type) {
+	case *metapb.Command_Bootstrap:
+		return s.bootstrap(c, op.Bootstrap), nil
+	case *metapb.Command_PutMember:
+		return s.putMember(c, op.PutMember.GetMember()), nil
+	case *metapb.Command_DropMember:
+		return s.dropMember(c, message.NodeID(op.DropMember.GetId())), nil
+	case *metapb.Command_NodeUp:
+		return s.nodeUp(c, op.NodeUp), nil
+	case *metapb.Command_NodeDown:
+		return s.nodeDown(c, op.NodeDown), nil
+	case *metapb.Command_Register:
+		return s.register(c, op.Register), nil
+	case *metapb.Command_Release:
+		return s.endRegistration(c, op.Release), nil
+	case *metapb.Command_DeleteSession:
+		return s.deleteSession(c, op.DeleteSession), nil
+	case *metapb.Command_Subscribe:
+		return s.subscribe(c, op.Subscribe), nil
+	case *metapb.Command_Unsubscribe:
+		return s.unsubscribe(c, op.Unsubscribe), nil
+	case *metapb.Command_SetRoute:
+		s.setCleanRoutes(c, op.SetRoute.GetMountpoint(), true, op.SetRoute.GetFilter(), op.SetRoute.GetMore())
+		return Result{}, nil
+	case *metapb.Command_ClearRoute:
+		s.setCleanRoutes(c, op.ClearRoute.GetMountpoint(), false, op.ClearRoute.GetFilter(), op.ClearRoute.GetMore())
+		return Result{}, nil
+	case *metapb.Command_JoinShared:
+		return s.joinShared(c, op.JoinShared), nil
+	case *metapb.Command_LeaveShared:
+		return s.leaveShared(c, op.LeaveShared), nil
+	case *metapb.Command_SetRetained:
+		return s.setRetained(c, op.SetRetained.GetMessage(), false), nil
+	case *metapb.Command_DeleteRetained:
+		return s.deleteRetained(c, op.DeleteRetained), nil
+	case *metapb.Command_StrikeSource:
+		return s.removeSource(op.StrikeSource), nil
+	case *metapb.Command_NoteUser:
+		return s.recordUser(op.NoteUser), nil
+	case *metapb.Command_SetHalf:
+		return s.setHalf(op.SetHalf), nil
+	case *metapb.Command_ImportSession:
+		return s.importSession(c, op.ImportSession), nil
+	case *metapb.Command_ImportRetained:
+		return s.setRetained(c, op.ImportRetained.GetMessage(), true), nil
+	case *metapb.Command_TrimTombstones:
+		s.trimTombstones(op.TrimTombstones.GetIndex())
+		return Result{}, nil
+	case *metapb.Command_PutKey:
+		return s.putKey(op.PutKey.GetKey()), nil
+	case *metapb.Command_DropKey:
+		return s.dropKey(op.DropKey), nil
+	case *metapb.Command_RaiseLevel:
+		return s.raiseLevel(op.RaiseLevel.GetLevel()), nil
+	case *metapb.Command_BeginGeneration:
+		s.beginGeneration(c, op.BeginGeneration)
+		return Result{}, nil
+	case *metapb.Command_ChangeSettings:
+		s.changeSettings(op.ChangeSettings)
+		return Result{}, nil
+	case *metapb.Command_DropWill:
+		s.dropWill(op.DropWill)
+		return Result{}, nil
+	case *metapb.Command_PutBan:
+		return s.putBan(op.PutBan.GetBan()), nil
+	case *metapb.Command_DropBan:
+		return s.dropBan(op.DropBan), nil
+	}
+	return Result{}, fmt.Errorf("applying index %d: %T: %w", s.index, c.GetOp(), ErrUnknownCommand)
+}
+
+// ResultInSnapshot returns the result of a command that arrived within a snapshot.
+func (s *State) ResultInSnapshot(c *metapb.Command) Result {
+	r := c.GetRegister()
+	if r == nil {
+		return Result{Index: s.index}
+	}
+	cur, err := s.findSession(r.GetMountpoint(), r.GetClient(), nil)
+	if cur == nil {
+		return Result{Index: s.index, Err: err}
+	}
+	if cur.OverlayIndex != OverlayIndex(c.GetStamp()) || cur.Owner != stampOf(c).Node {
+		return Result{Index: s.index, Err: ErrSuperseded}
+	}
+	res := s.registrationResult(cur, false)
+	res.Index = s.index
+	return res
+}
+
+// stampOf returns the command's stamp.
+func stampOf(c *metapb.Command) Stamp {
+	return Stamp{Time: c.GetStamp(), Node: message.NodeID(c.GetOrigin())}
+}
+
+// isOverlayMerge reports whether a command that was answered without a quorum is applied to the
+// committed state. Stamps then decide which change remains.
+func (s *State) isOverlayMerge(c *metapb.Command) bool { return c.GetOverlay() && !s.local }
+
+// changeStamp returns the stamp of a change. One that a quorum commits is always later than the
+// change it replaces.
+func (s *State) changeStamp(c *metapb.Command, replaced Stamp) Stamp {
+	st := stampOf(c)
+	if !s.isOverlayMerge(c) && replaced.After(st) {
+		st.Time = replaced.Time + 1
+	}
+	return st
+}
+
+// OverlayIndex returns the Index of an epoch given out without a quorum. It is higher than all Raft
+// indexes, and ordered by stamp.
+func OverlayIndex(stamp uint64) uint64 { return 1<<63 | stamp&math.MaxInt64 }
+
+// newEpoch returns the epoch of the registration in a command.
+func (s *State) newEpoch(c *metapb.Command) message.Epoch {
+	e := message.Epoch{Cluster: s.cluster, Generation: s.generation.Number, Index: s.index}
+	if s.local {
+		e.Index = OverlayIndex(c.GetStamp())
+	}
+	return e
+}

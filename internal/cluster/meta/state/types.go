@@ -1,0 +1,172 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Stamp orders changes that different nodes made without contact. It has a hybrid logical clock
+// (Unix milliseconds << 16 | counter) and the node that generated it.
+type Stamp struct {
+	Time uint64
+	Node message.NodeID
+}
+
+// After reports whether s is later than o.
+func (s Stamp) After(o Stamp) bool {
+	return cmp.Or(cmp.Compare(s.Time, o.Time), cmp.Compare(s.Node, o.Node)) > 0
+}
+
+// Member is a node of the cluster.
+type Member struct {
+	ID      message.NodeID
+	Name    string
+	Address string
+	Version string
+	// Incarnation of the last NodeUp or NodeDown.
+	Incarnation uint32
+	// Up is false from NodeDown until the next NodeUp.
+	Up bool
+	// JoinedAt is the time of the join in Unix milliseconds.
+	JoinedAt int64
+	// Level is the highest level of commands that the version of the member can apply.
+	Level uint32
+	// Joining: the member was added and has not proposed a command yet. Its join may have failed.
+	Joining bool
+}
+
+// Source is a former owner that may still hold messages of a session. Epoch is its registration.
+type Source struct {
+	Node  message.NodeID
+	Epoch message.Epoch
+	// Since and Until limit the indexes at which the node owned the session: at Since or later, and
+	// before Until. Messages matched there are for this source to deliver or to hand over.
+	Since, Until uint64
+	// UpperHalf: the source used packet identifiers of the upper half.
+	UpperHalf bool
+}
+
+// Absence is the reason why a session is offline.
+type Absence = metapb.Absence
+
+// Reasons of absence. Unspecified is for sessions that are online.
+const (
+	AbsenceUnspecified = metapb.Absence_ABSENCE_UNSPECIFIED
+	// AbsenceEnded: the client or its owner ended the connection.
+	AbsenceEnded = metapb.Absence_ABSENCE_ENDED
+	// AbsenceOwnerDown: the owner was declared down. It may only be isolated, and still serve the
+	// client.
+	AbsenceOwnerDown = metapb.Absence_ABSENCE_OWNER_DOWN
+)
+
+// Session is the registration of a session. It is immutable.
+type Session struct {
+	ID message.SessionID
+
+	// Owner is the node that the client is or was connected to, with its incarnation at the
+	// registration. Epoch identifies the registration.
+	Owner       message.NodeID
+	Incarnation uint32
+	Epoch       message.Epoch
+	// OverlayIndex is the Index of the epoch that the client's connection got if the session was
+	// registered without a quorum first.
+	OverlayIndex uint64
+	// Present: the last registration has resumed a durable session. Previous is the owner before it, or
+	// 0; it may be the same node.
+	Present  bool
+	Previous message.NodeID
+
+	// Sources are former owners whose messages the owner has to fetch, oldest first.
+	Sources []Source
+	// Since is the first index whose matched messages are for the owner; earlier ones are for the
+	// sources. It is 0 if there are no sources, and for a registration without a quorum, whose
+	// matches have no index.
+	Since uint64
+	// UpperHalf: the owner uses packet identifiers of the upper half.
+	UpperHalf bool
+	// Forgotten is the index up to which messages in flight are lost to the client: it was answered
+	// without a present session.
+	Forgotten uint64
+
+	// Durable sessions outlive their connection by Expiry seconds.
+	Durable bool
+	Expiry  uint32
+	// ConnectedAt and OfflineSince are in Unix milliseconds. OfflineSince is 0 while the client is
+	// connected.
+	ConnectedAt, OfflineSince int64
+	// Absence is the reason why the session is offline.
+	Absence Absence
+
+	// User is the user who was authorised for the subscriptions. It is nil if another user has
+	// resumed the session since, or if the session is older than levelUser.
+	User *message.User
+	// SubscriptionsRemoved: the user may not have some subscriptions. Queued messages are delivered only
+	// if they match one of the remaining ones.
+	SubscriptionsRemoved bool
+	// Large: the session has so many subscriptions that its routes do not name its node; they would
+	// take too long to change with each move. Members may disagree on this.
+	Large bool
+	// WithoutQuorum: the last registration was answered during a netsplit. It is false below LevelWills.
+	WithoutQuorum bool
+
+	// Stamp is that of the last registration. CleanStartStamp is the time of the last clean start,
+	// which removed all subscriptions with an earlier stamp.
+	Stamp           Stamp
+	CleanStartStamp uint64
+}
+
+// IsConnected reports whether the client is connected.
+func (s *Session) IsConnected() bool { return s.OfflineSince == 0 }
+
+// HasSource reports whether a node may hold messages that the owner has not fetched.
+func (s *Session) HasSource(node message.NodeID) bool {
+	return slices.ContainsFunc(s.Sources, func(src Source) bool { return src.Node == node })
+}
+
+// HasForgotten reports whether the client has lost its state of the messages in flight from a source.
+// They are then sent as new messages.
+func (s *Session) HasForgotten(src Source) bool { return src.Until > 0 && src.Until <= s.Forgotten }
+
+// HasEpoch reports whether e is the epoch of the current registration, or the one given out when the
+// session was registered without a quorum.
+func (s *Session) HasEpoch(e message.Epoch) bool {
+	return s.Epoch == e || s.OverlayIndex != 0 && s.OverlayIndex == e.Index
+}
+
+// Route announces that a node has subscribers of a filter.
+type Route struct {
+	Mountpoint, Filter string
+	Node               message.NodeID
+}
+
+// SharedMember is a member of a shared group.
+type SharedMember struct {
+	Session message.SessionID
+	// Node is the node of a clean session. It is 0 for a durable session, whose registration has
+	// the owner.
+	Node  message.NodeID
+	Group string
+	// Subscription has the filter as the client sent it, with "$share/group/". Inner is the filter
+	// without that prefix.
+	Subscription message.Subscription
+	Inner        string
+	// Durable members come from the subscriptions of durable sessions, the others from JoinShared.
+	Durable bool
+}
+
+// Retained is the current retained message of a topic.
+type Retained struct {
+	Message *message.Message
+	Stamp   Stamp
+}
+
+// Registration is the result of Register: the session as it was registered.
+type Registration struct {
+	Session
+	// Index is the index at which it was committed. Connected: the session had a connection on Previous.
+	Index     uint64
+	Connected bool
+}

@@ -1,0 +1,185 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/ban"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// View is the metadata at one moment. One that was taken from a copied state does not change, and
+// many goroutines may read it.
+type View struct {
+	index      uint64
+	cluster    message.ClusterID
+	generation message.Generation
+	// partings are the ends of the former generations, oldest first.
+	partings []*GenerationEnd
+	// level is the highest level of commands that all members know.
+	level uint32
+	// stamp is the highest stamp of the applied commands.
+	stamp uint64
+
+	members  btree.Map[message.NodeID, *Member]
+	sessions btree.Map[string, *Session] // SessionID.Key
+	subs     subTable
+	routes   btree.Map[string, route] // mountpoint, NUL, filter
+	// memberships are those of clean sessions, by SessionID.Key. Durable sessions are members by their
+	// subscriptions.
+	memberships btree.Map[string, *memberships]
+	retained    btree.Map[string, *Retained] // mountpoint, NUL, topic
+	tombstones  btree.Map[string, tombstone]
+	origins     btree.Map[message.NodeID, Origin]
+	keys        btree.Map[string, *Key] // hash, scope
+	settings    btree.Map[string, string]
+	// wills are those that their nodes publish, orphanedWills those that the leader does, by SessionID.Key.
+	wills, orphanedWills btree.Map[string, *Will]
+	bans                 btree.Map[string, *ban.Ban] // Target.Key
+}
+
+// Index returns the last index that the view contains.
+func (v *View) Index() uint64 { return v.index }
+
+// Cluster returns the cluster's id and generation.
+func (v *View) Cluster() (message.ClusterID, message.Generation) { return v.cluster, v.generation }
+
+// ClusterID returns the cluster's id, or 0 before the first command.
+func (v *View) ClusterID() message.ClusterID { return v.cluster }
+
+// LastStamp returns the highest stamp of the applied commands.
+func (v *View) LastStamp() uint64 { return v.stamp }
+
+// Origin returns the progress of a proposer, if it has proposed a command.
+func (v *View) Origin(id message.NodeID) (Origin, bool) { return v.origins.Get(id) }
+
+// Level returns the level of commands that is enabled in the cluster.
+func (v *View) Level() uint32 { return v.level }
+
+// Members returns all members, ordered by id.
+func (v *View) Members() []*Member { return v.members.Values() }
+
+// Member returns one member.
+func (v *View) Member(id message.NodeID) (*Member, bool) { return v.members.Get(id) }
+
+// Session returns the registration of a session.
+func (v *View) Session(id message.SessionID) (*Session, bool) { return v.sessions.Get(id.Key()) }
+
+// Sessions calls fn for each session from that id on, in order, until it returns false.
+func (v *View) Sessions(from message.SessionID, fn func(*Session) bool) {
+	v.SessionsByID(from, func(_ message.SessionID, s *Session) bool { return fn(s) })
+}
+
+// SessionsByID is like Sessions, for callers that need few of the registrations. To read one takes
+// several times as long as to read its id, because it is elsewhere in memory.
+func (v *View) SessionsByID(from message.SessionID, fn func(message.SessionID, *Session) bool) {
+	pivot := from.Key()
+	if from == (message.SessionID{}) {
+		pivot = ""
+	}
+	v.sessions.Ascend(pivot, func(key string, s *Session) bool {
+		id, err := message.ParseKey(key)
+		return err != nil || fn(id, s)
+	})
+}
+
+// SessionCount returns the number of sessions.
+func (v *View) SessionCount() int { return v.sessions.Len() }
+
+// Mountpoints returns the mountpoints of all sessions, in order. It takes one look-up for each.
+func (v *View) Mountpoints() (list []string) {
+	for pivot, more := "", true; more; {
+		more = false
+		v.sessions.Ascend(pivot, func(_ string, e *Session) bool {
+			list = append(list, e.ID.Mountpoint)
+			pivot, more = e.ID.Mountpoint+"\x01", true // after all keys that begin with the mountpoint and NUL
+			return false
+		})
+	}
+	return list
+}
+
+// Subscriptions returns the subscriptions of a registered session, ordered by filter.
+func (v *View) Subscriptions(id message.SessionID) []message.Subscription {
+	var out []message.Subscription // without spare capacity, because callers may keep it
+	for run := range v.subs.runsOf(id.Key()) {
+		out = slices.Grow(out, len(run))
+		for _, h := range run {
+			out = append(out, h.sub)
+		}
+	}
+	return out
+}
+
+// CountSubscriptions returns the number of subscriptions of a registered session.
+func (v *View) CountSubscriptions(id message.SessionID) (n int) {
+	for run := range v.subs.runsOf(id.Key()) {
+		n += len(run)
+	}
+	return n
+}
+
+// Subscription returns the subscription of a registered session with this filter.
+func (v *View) Subscription(id message.SessionID, filter string) (message.Subscription, bool) {
+	e, ok := v.subs.get(id.Key(), filter)
+	return e.sub, ok
+}
+
+// Routes calls fn for each filter and node until it returns false. It omits nodes that have only
+// large sessions for a filter.
+func (v *View) Routes(fn func(Route) bool) {
+	v.RoutesFrom("", "", func(r Route) bool { return r.Node == noNode || fn(r) })
+}
+
+// RoutesFrom is like Routes, from that mountpoint and filter on, in order. A filter that large sessions
+// have is included with node 0.
+func (v *View) RoutesFrom(mountpoint, filter string, fn func(Route) bool) {
+	v.routes.Ascend(routeKey(mountpoint, filter), func(_ string, r route) bool {
+		found := Route{Mountpoint: r.mountpoint(), Filter: r.filter()}
+		for _, n := range r.nodes {
+			if found.Node = n.node; !fn(found) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// SharedMembers calls fn for each member of a shared group until it returns
+// false.
+func (v *View) SharedMembers(fn func(*SharedMember) bool) {
+	for e := range v.subs.scan {
+		id, _ := message.ParseKey(e.session)
+		if m, ok := newSharedMember(id, 0, e.sub); ok && !fn(&m) {
+			return
+		}
+	}
+	v.eachMembership(fn)
+}
+
+// Retained returns the retained message of a topic.
+func (v *View) Retained(mountpoint, topic string) (*message.Message, bool) {
+	if r, ok := v.retained.Get(routeKey(mountpoint, topic)); ok {
+		return r.Message, true
+	}
+	return nil, false
+}
+
+// RetainedFrom calls fn for each retained message from that mountpoint and topic on, in order,
+// until it returns false.
+func (v *View) RetainedFrom(mountpoint, topic string, fn func(*message.Message) bool) {
+	v.retained.Ascend(routeKey(mountpoint, topic), func(_ string, r *Retained) bool { return fn(r.Message) })
+}
+
+// RetainedSince calls fn for each retained message that was set after a time of Stamp, until it
+// returns false.
+func (v *View) RetainedSince(stamp uint64, fn func(*message.Message) bool) {
+	v.retained.Scan(func(_ string, r *Retained) bool { return r.Stamp.Time <= stamp || fn(r.Message) })
+}
+
+// AllRetained calls fn for each retained message, ordered by mountpoint and
+// topic, until it returns false.
+func (v *View) AllRetained(fn func(*message.Message) bool) {
+	v.retained.Scan(func(_ string, r *Retained) bool { return fn(r.Message) })
+}

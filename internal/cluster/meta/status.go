@@ -1,0 +1,184 @@
+package meta
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// activeState returns the state that is read: localState if there is one, otherwise the committed
+// state. The caller holds mu.
+func (s *Store) activeState() *state.State {
+	if s.localState != nil {
+		return s.localState
+	}
+	return s.node.state
+}
+
+// committed returns an immutable copy of the committed state. It is empty for moments of a join.
+func (s *Store) committed() *state.View {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.node == nil {
+		return &state.New().View
+	}
+	return &s.node.state.Copy().View
+}
+
+// View returns an immutable copy of the current state.
+func (s *Store) View() *state.View {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &s.activeState().Copy().View
+}
+
+// Session returns the registration of a session.
+func (s *Store) Session(id message.SessionID) (*state.Session, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Session(id)
+}
+
+// Cluster returns the id of the cluster in the current state.
+func (s *Store) Cluster() message.ClusterID { return s.readStatus().Cluster }
+
+// Membership returns the cluster that this node belongs to. After a join, reads continue from the
+// old state until the journalled commands have reached the new cluster; Membership already returns
+// the new one.
+func (s *Store) Membership() (message.ClusterID, message.Generation, []*state.Member) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	st := s.activeState()
+	if s.preJoinState != nil && s.node != nil && s.node.state.ClusterID() != 0 {
+		st = s.node.state
+	}
+	cluster, generation := st.Cluster()
+	return cluster, generation, st.Members()
+}
+
+// Subscriptions returns the subscriptions of a registered session, ordered by
+// filter.
+func (s *Store) Subscriptions(id message.SessionID) []message.Subscription {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Subscriptions(id)
+}
+
+// CountSubscriptions returns the number of subscriptions of a registered session.
+func (s *Store) CountSubscriptions(id message.SessionID) int {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().CountSubscriptions(id)
+}
+
+// Subscription returns the subscription of a registered session with this filter.
+func (s *Store) Subscription(id message.SessionID, filter string) (message.Subscription, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Subscription(id, filter)
+}
+
+// Sessions calls fn for each session, in order, until it returns false. It uses one View.
+func (s *Store) Sessions(fn func(*state.Session) bool) { s.View().Sessions(message.SessionID{}, fn) }
+
+// Member returns one member.
+func (s *Store) Member(id message.NodeID) (*state.Member, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Member(id)
+}
+
+// Members returns all members, ordered by id.
+func (s *Store) Members() []*state.Member {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Members()
+}
+
+// Applied returns the last index that is applied on this node and that its observer has processed.
+func (s *Store) Applied() uint64 { return s.indexes.applied.load() }
+
+// WaitApplied returns when index is applied on this node.
+func (s *Store) WaitApplied(ctx context.Context, index uint64) error {
+	return s.indexes.applied.wait(ctx, s.ctx.Done(), index)
+}
+
+// Incarnation returns the incarnation of this node's commands.
+func (s *Store) Incarnation() uint32 { return s.proposer.status().incarnation }
+
+// HasLease reports whether this node holds a lease: a change then becomes visible only after this
+// node has applied it. Without a quorum it is true.
+func (s *Store) HasLease() bool { return s.HasLeaseFor(0) }
+
+// HasLeaseFor reports whether the lease lasts for d even without further contact with the leader.
+func (s *Store) HasLeaseFor(d time.Duration) bool {
+	if s.lease.resigned.Load() {
+		return false
+	}
+	if l := s.leading.Load(); l != nil {
+		now := time.Now()
+		if now.Add(d).Sub(l.node.lastMajorityContact(now)) < formerLease {
+			return true
+		}
+	}
+	return s.lease.until.Load() > s.monotonic()+int64(d) || s.isNetsplit()
+}
+
+// isNetsplit reports whether the node has given up the search for a leader.
+func (s *Store) isNetsplit() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mode == isolated
+}
+
+// readStatus returns the part of Status that does not depend on Raft.
+func (s *Store) readStatus() Status {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	st := Status{
+		Quorum: s.mode.hasLeader(), Provisional: s.localState != nil,
+		Joining: s.mode.isJoining(), Merging: s.mode.isJoining() || s.preJoinState != nil,
+	}
+	if s.mode == isolated {
+		st.NetsplitSince = s.modeSince
+	}
+	if s.node != nil || s.localState != nil { // other members may call before open has set node
+		st.Cluster, st.Generation = s.activeState().Cluster()
+	}
+	return st
+}
+
+// Status returns the state of the store.
+func (s *Store) Status() Status {
+	st := s.readStatus()
+	st.Overlay = s.proposer.status().journalled
+	if n := s.runningNode(); n != nil && s.ctx.Err() == nil {
+		st.Leader = n.leader()
+		st.Leads = st.Leader == s.self()
+		st.Voters = slices.Sorted(slices.Values(n.voters()))
+	}
+	return st
+}
+
+// Status is the state of the store at one moment.
+type Status struct {
+	Leader     message.NodeID
+	Leads      bool             // this node is the leader
+	Voters     []message.NodeID // ordered
+	Cluster    message.ClusterID
+	Generation message.Generation
+	// Quorum: the node has contact with a leader that has a quorum. NetsplitSince is zero until
+	// Config.NetsplitGrace has passed without one.
+	Quorum        bool
+	NetsplitSince time.Time
+	// Provisional: no leader has confirmed the state that is read, which is that of the disk at the start,
+	// or of a netsplit.
+	Provisional bool
+	// Joining: a join is between PrepareJoin and CommitJoin or AbortJoin. Merging: so is its merge.
+	Joining, Merging bool
+	// Overlay is the number of commands in the journal.
+	Overlay int
+}

@@ -1,0 +1,241 @@
+package meta
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+)
+
+// openWait is how long Open waits for the next entry of the log to be applied, on a node that is
+// the only voter.
+const openWait = 10 * time.Second
+
+// Store is one node's replica of the metadata. Each part with a type of its own is documented there.
+type Store struct {
+	cfg     Config
+	log     *slog.Logger
+	started time.Time
+	ctx     context.Context // ends with Close
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+
+	// A change begins in proposer, as a command with a stamp of clock.
+	clock    clock
+	proposer *proposer
+
+	// applyMu serialises changes of the view and calls of the observer, and guards journal. It is
+	// taken before mu.
+	applyMu sync.Mutex
+	journal *journal // commands answered without a quorum
+
+	// mu guards the fields up to preJoinState, and all states.
+	mu        sync.RWMutex
+	mode      mode
+	modeSince time.Time
+	// node is the Raft instance with the committed state, nil for moments of a join.
+	node *node
+	// localState is a copy of the metadata that this node reads while the state that Raft has committed
+	// (node.state) may be outdated: after the start, and from the beginning of a netsplit, a join or a forced
+	// recovery. Changes that are accepted without a quorum are written to the journal and applied to this copy.
+	// It is nil otherwise. readCommittedIfCurrent drops it once the node follows a leader with a quorum, and
+	// the committed state has all commands of the journal and has reached currentFrom.
+	localState *state.State
+	// currentFrom is the index that the leader had applied when it confirmed its quorum to this node.
+	currentFrom uint64
+	// viewDelta has the changes since the provisional view.
+	viewDelta *viewDelta
+	// preJoinState is the state that is to be merged after a join.
+	preJoinState *state.State
+
+	// The parts below have locks of their own, or are atomic.
+	indexes indexes
+	lease   ownLease
+	leading atomic.Pointer[leadership] // nil while another member leads
+	links   linkTable
+	givenUp atomic.Bool // see GiveUp
+	// formerContactAt is the last contact with the leader of a former term, on the clock of monotonic; 0
+	// if unknown.
+	formerContactAt atomic.Int64
+
+	// Only the run loop uses these two, except for the fields whose comment says otherwise.
+	loop     runLoop
+	election election
+
+	stall                  stallWatch
+	counters               counters
+	removedOnce, fatalOnce sync.Once
+}
+
+// Open starts the store. An empty directory becomes a cluster of one node with a random id. Open
+// returns when the store can be read: an only voter leads then, and other nodes have the
+// provisional view from their disk.
+func Open(cfg Config) (*Store, error) {
+	s := newStore(cfg)
+	if err := s.open(); err != nil {
+		s.cancel()
+		return nil, errors.Join(err, s.closeDisk())
+	}
+	s.wg.Go(s.run)
+	s.wg.Go(s.watchDisk)
+	if s.node.isSoleVoter() {
+		s.awaitOwnLog()
+	}
+	return s, nil
+}
+
+// awaitOwnLog returns when the log is applied, or when no entry was applied for openWait.
+func (s *Store) awaitOwnLog() {
+	last, at := uint64(0), time.Now()
+	cadence.Await(s.ctx, time.Millisecond, func() bool {
+		if applied := s.indexes.raftApplied.load(); applied != last {
+			last, at = applied, time.Now()
+		}
+		return !s.readStatus().Provisional || time.Since(at) > openWait
+	})
+}
+
+func newStore(cfg Config) *Store {
+	cfg.NetsplitGrace = cmp.Or(cfg.NetsplitGrace, 3*time.Second)
+	cfg.LeaderTimeout = cmp.Or(cfg.LeaderTimeout, 1500*time.Millisecond)
+	cfg.JoinTimeout = cmp.Or(cfg.JoinTimeout, time.Minute)
+	cfg.MaxPending = cmp.Or(cfg.MaxPending, 65536)
+	cfg.MaxOverlay = cmp.Or(cfg.MaxOverlay, 1_000_000)
+	cfg.MaxTombstones = cmp.Or(cfg.MaxTombstones, 1_000_000)
+	cfg.SnapshotBytes = cmp.Or(cfg.SnapshotBytes, 16<<20)
+	cfg.Incarnation = cmp.Or(cfg.Incarnation, 1)
+	cfg.level = cmp.Or(cfg.level, state.Level)
+	cfg.trailingLogs = cmp.Or(cfg.trailingLogs, trailingLogs)
+	cfg.Disk = cmp.Or(cfg.Disk, SystemDisk())
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	s := &Store{
+		cfg: cfg, log: cfg.Logger, started: time.Now(), links: linkTable{members: map[message.NodeID]linkState{}},
+		modeSince: time.Now(), loop: runLoop{calls: make(chan func())},
+	}
+	s.clock.now = s.cfg.WallClock
+	s.proposer = newProposer(&s.cfg, &s.clock)
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.counters.register(cfg.Metrics)
+	return s
+}
+
+// open reads the disk and starts Raft.
+func (s *Store) open() error {
+	if s.cfg.NodeID == 0 || s.cfg.Address == "" || s.cfg.Transport == nil {
+		return errors.New("metadata store: node id, address and transport are required")
+	}
+	if err := atomicfile.MkdirAll(s.cfg.Disk.FS(), s.cfg.Dir, 0o700); err != nil {
+		return fmt.Errorf("opening metadata store: %w", err)
+	}
+	if err := s.resumeJoin(); err != nil {
+		return err
+	}
+	s.givenUp.Store(atomicfile.Exists(s.cfg.Disk.FS(), s.path(givenUpFile)))
+	j, commands, err := openJournal(s.cfg.Disk.FS(), filepath.Join(s.cfg.Dir, journalFile))
+	if err != nil {
+		return err
+	}
+	s.journal = j
+	s.localState = state.New() // until serveProvisional has read the disk, or this node leads
+	n, err := s.startNode(filepath.Join(s.cfg.Dir, raftDir), true)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	s.node = n
+	s.mu.Unlock()
+	_, wall := s.clock.nextStamp()
+	revived := reviveJournal(commands, wall)
+	s.proposer.prependJournalled(revived)
+	if n.bootstrapped {
+		s.proposeBootstrap()
+	}
+	if n.isSoleVoter() && len(revived) == 0 {
+		return nil // this node will lead within milliseconds
+	}
+	return s.serveProvisional(revived)
+}
+
+// proposeBootstrap proposes the random id and the first member of a new cluster.
+func (s *Store) proposeBootstrap() {
+	s.enqueue(&metapb.Bootstrap{
+		Cluster: rand.Uint64() | 1, Level: s.cfg.level,
+		Member: state.MemberToPB(&state.Member{
+			ID: s.cfg.NodeID, Name: s.cfg.Name, Address: s.cfg.Address, Version: s.cfg.Version, Level: s.cfg.level,
+		}),
+	}, Options{})
+}
+
+// Close transfers the leadership, waits for writes in progress and stops the store.
+func (s *Store) Close() error {
+	if s.ctx.Err() != nil {
+		return nil //nolint:nilerr // closed before
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, time.Second)
+	defer cancel()
+	if err := s.TransferLeadership(ctx); err != nil {
+		s.log.Warn("leadership was not handed over", "error", err)
+	}
+	s.writeFinalSnapshot()
+	s.cancel()
+	s.wg.Wait()
+	s.proposer.failAll(ErrClosed)
+	return s.closeDisk()
+}
+
+// writeFinalSnapshot writes a snapshot at full speed if the next start would otherwise have to
+// apply much of the log.
+func (s *Store) writeFinalSnapshot() {
+	n := s.runningNode()
+	if n == nil || n.loggedBytes.Load() < stopSnapshotBytes {
+		return
+	}
+	n.closing.Store(true)
+	if err := n.raft.Snapshot().Error(); err != nil {
+		s.log.Info("no metadata snapshot at the stop", "error", err)
+	}
+}
+
+// closeDisk stops Raft and closes the journal.
+func (s *Store) closeDisk() error {
+	var errs []error
+	if s.node != nil {
+		errs = append(errs, s.node.close())
+	}
+	if s.journal != nil {
+		errs = append(errs, s.journal.close())
+	}
+	return errors.Join(errs...)
+}
+
+// fatal ends the process, because this node would otherwise diverge from the other members or block
+// them.
+func (s *Store) fatal(err error) {
+	s.fatalOnce.Do(func() {
+		s.log.Error("metadata store must stop", "error", err)
+		go s.cfg.OnFatal(err)
+	})
+}
+
+// reportRemoved calls Config.OnRemoved, once.
+func (s *Store) reportRemoved() {
+	s.removedOnce.Do(func() {
+		s.log.Warn("this node was removed from the cluster")
+		go s.cfg.OnRemoved()
+	})
+}
+
+// self returns this node's id.
+func (s *Store) self() message.NodeID { return s.cfg.NodeID }

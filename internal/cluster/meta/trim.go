@@ -1,0 +1,45 @@
+package meta
+
+import (
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+)
+
+// planTrims plans the deletion of tombstones that every member has applied, if no member has late
+// commands: no older change can then arrive. While a member is unreachable, it plans only the
+// deletion of the oldest above Config.MaxTombstones.
+func (l *leadership) planTrims() {
+	s := l.store
+	last := s.indexes.applied.load()
+	allApplied := s.proposer.status().late == 0
+	l.mu.Lock()
+	for _, pr := range l.progress {
+		allApplied = allApplied && pr.reported && pr.requested && pr.lateCommands == 0 && pr.validUntil.After(time.Now())
+		last = min(last, pr.applied)
+	}
+	l.mu.Unlock()
+	st := s.committed()
+	count := st.CountTombstones()
+	surplus := count - s.cfg.MaxTombstones
+	if count == 0 || !allApplied && surplus <= 0 {
+		return
+	}
+	if !allApplied {
+		surplus += s.cfg.MaxTombstones / 10 // more than needed, so that it does not happen at each call
+		last = st.IndexOfOldestTombstones(surplus)
+		s.counters.tombstonesForgotten.Add(surplus)
+		s.log.Warn("a member has been away for so long that deletions are forgotten; what it did without the others before may undo them", "forgotten", surplus)
+	}
+	l.trimQueue = st.TrimSteps(last)
+	l.proposeNextTrim()
+}
+
+// proposeNextTrim proposes the next planned deletion of tombstones.
+func (l *leadership) proposeNextTrim() {
+	if len(l.trimQueue) == 0 {
+		return
+	}
+	l.store.enqueue(&metapb.TrimTombstones{Index: l.trimQueue[0]}, Options{})
+	l.trimQueue = l.trimQueue[1:]
+}

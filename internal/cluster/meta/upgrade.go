@@ -1,0 +1,34 @@
+package meta
+
+import (
+	"fmt"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+)
+
+// checkLevel refuses a state with a higher level than this version knows.
+func (s *Store) checkLevel(st *state.State) error {
+	if st.Level() > s.cfg.level {
+		return fmt.Errorf("metadata of level %d, this version knows %d: %w", st.Level(), s.cfg.level, state.ErrUnknownCommand)
+	}
+	return nil
+}
+
+// isEnabled reports whether every member can apply a command.
+func (s *Store) isEnabled(c *metapb.Command) bool {
+	level := state.LevelOf(c)
+	return level == state.LevelFirst || s.View().Level() >= level
+}
+
+// proposeLevel proposes the highest level that all members know.
+func (l *leadership) proposeLevel() {
+	s := l.store
+	st, level := s.committed(), s.cfg.level
+	for _, m := range st.Members() {
+		level = min(level, m.Level)
+	}
+	if level > max(st.Level(), state.LevelFirst) {
+		s.enqueue(&metapb.RaiseLevel{Level: level}, Options{})
+	}
+}

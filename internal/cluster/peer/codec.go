@@ -1,0 +1,255 @@
+package peer
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file encodes each Frame, for a link and for a spool.
+//
+// All released versions read these encodings, so frames without a message of their own use values that no client
+// can produce: a Mark is typePublish with QoS 1 and no topic, Notes is the same with QoS 0, and the queries are
+// typeDirect without a client id. The QoS also decides whether the link spools the frame.
+
+// Bits of the options of typeDirect and typeAddressed.
+const (
+	optionQoS             = 0x03
+	optionRefuseIfOffline = 0x04
+	optionClean           = 0x08
+	optionSpooled         = 0x10
+	optionRepeated        = 0x20
+)
+
+// optionIf returns option if isSet, and 0 otherwise.
+func optionIf(isSet bool, option byte) byte {
+	if isSet {
+		return option
+	}
+	return 0
+}
+
+// queuedFrame is a frame that waits to be written or answered.
+type queuedFrame struct {
+	seq        uint64
+	applied    uint64
+	msg        *message.Message
+	frameType  byte
+	options    byte        // of typeAddressed
+	owned      bool        // see Publish.Owned
+	recipients []Recipient // of typeAddressed
+	direct     *Direct     // of typeDirect
+	reply      Reply       // nil once answered
+	// size is an upper bound of the encoded size, which is also close to the memory that the frame holds.
+	size int
+}
+
+// frameOverhead bounds the bytes of a frame that are neither message nor names.
+const frameOverhead = 64
+
+func (f *Publish) toQueued() queuedFrame {
+	e := queuedFrame{applied: f.Applied, msg: f.Message, frameType: typePublish, owned: f.Owned, size: frameOverhead + f.Message.Size()}
+	switch {
+	case f.Addressed:
+		e.frameType, e.recipients = typeAddressed, f.Recipients
+		e.options = optionIf(f.Repeated, optionRepeated) | optionIf(f.Spooled, optionSpooled)
+		for _, r := range f.Recipients {
+			e.size += len(r.ClientID) + binary.MaxVarintLen16 + binary.MaxVarintLen64
+		}
+	case f.Repeated:
+		e.frameType = typeRepeat
+	}
+	return e
+}
+
+func (f *Direct) toQueued() queuedFrame {
+	own := *f
+	own.Round = nil
+	names := len(f.Session.Mountpoint) + len(f.Session.ClientID) + len(f.Group) + len(f.Filter) + binary.MaxVarintLen32*len(f.SubscriptionIDs)
+	return queuedFrame{applied: f.Applied, msg: f.Message, frameType: typeDirect, direct: &own, size: frameOverhead + f.Message.Size() + names}
+}
+
+func (f *Mark) toQueued() queuedFrame {
+	return (&Publish{Applied: f.Index, Message: &message.Message{QoS: 1}}).toQueued()
+}
+
+func (f *Notes) toQueued() queuedFrame {
+	return (&Publish{Message: &message.Message{Payload: f.Data}}).toQueued()
+}
+
+func (f *GroupQuery) toQueued() queuedFrame {
+	return (&Direct{
+		Message: &message.Message{ID: f.ID, Mountpoint: f.Mountpoint, Topic: f.Topic, QoS: 1},
+		Group:   f.Group, Filter: f.Filter, RefuseIfOffline: true, Clean: true, Spooled: f.Redispatched,
+	}).toQueued()
+}
+
+func (*RetainedQuery) toQueued() queuedFrame { return (&GroupQuery{}).toQueued() }
+
+// asSpooled returns the frame with the option that obliges the receiver to store its message.
+func (e queuedFrame) asSpooled() queuedFrame {
+	e.options |= optionSpooled
+	if e.direct != nil {
+		f := *e.direct
+		f.Spooled = true
+		e.direct = &f
+	}
+	return e
+}
+
+// appendTo appends the frame as it is written to a link.
+func (e *queuedFrame) appendTo(b []byte) []byte {
+	b, at := beginFrame(b, e.frameType)
+	return finishFrame(e.appendBody(binary.AppendUvarint(b, e.seq)), at)
+}
+
+// appendBody appends the fields behind the sequence.
+func (e *queuedFrame) appendBody(b []byte) []byte {
+	b = binary.AppendUvarint(b, e.applied)
+	switch e.frameType {
+	case typeDirect:
+		b = e.direct.appendTarget(b)
+	case typeAddressed:
+		b = binary.AppendUvarint(append(b, e.options), uint64(len(e.recipients)))
+		for _, r := range e.recipients {
+			b = binary.AppendUvarint(appendString(b, r.ClientID), r.Stamp)
+		}
+	}
+	return e.msg.AppendBinary(b)
+}
+
+// appendTarget appends the fields between the applied index and the message.
+func (f *Direct) appendTarget(b []byte) []byte {
+	b = appendString(b, f.Session.Mountpoint)
+	b = appendString(b, f.Session.ClientID)
+	b = append(b, f.QoS&optionQoS|optionIf(f.RefuseIfOffline, optionRefuseIfOffline)|optionIf(f.Clean, optionClean)|
+		optionIf(f.Spooled, optionSpooled)|optionIf(f.Repeated, optionRepeated))
+	b = appendString(b, f.Group)
+	b = appendString(b, f.Filter)
+	b = binary.AppendUvarint(b, uint64(len(f.SubscriptionIDs)))
+	for _, id := range f.SubscriptionIDs {
+		b = binary.AppendUvarint(b, uint64(id))
+	}
+	return b
+}
+
+// carriesFrame reports whether typ is the encoding of a Frame.
+func carriesFrame(typ byte) bool {
+	return typ == typePublish || typ == typeRepeat || typ == typeAddressed || typ == typeDirect
+}
+
+// EncodeSpooled encodes a frame for a Spool.
+func EncodeSpooled(f Frame) []byte { return encodeSpoolRecord(f.toQueued()) }
+
+// encodeSpoolRecord returns the type of a frame and the fields behind its sequence, which is the key of the record.
+func encodeSpoolRecord(e queuedFrame) []byte {
+	e = e.asSpooled()
+	return e.appendBody(append(make([]byte, 0, e.size), e.frameType))
+}
+
+// spooledType returns the frame type of a record.
+func spooledType(s Spooled) (byte, error) {
+	if len(s.Frame) < 2 || !carriesFrame(s.Frame[0]) {
+		return 0, fmt.Errorf("spooled frame %d has an unknown format", s.Seq)
+	}
+	return s.Frame[0], nil
+}
+
+// appendSpooled appends the frame that a record of a Spool holds.
+func appendSpooled(b []byte, s Spooled) ([]byte, error) {
+	typ, err := spooledType(s)
+	if err != nil {
+		return b, err
+	}
+	b, at := beginFrame(b, typ)
+	b = binary.AppendUvarint(b, s.Seq)
+	return finishFrame(append(b, s.Frame[1:]...), at), nil
+}
+
+// DecodeSpooled decodes a frame from a Spool, for delivery to another node than the one it was
+// spooled for.
+func DecodeSpooled(s Spooled) (Frame, error) {
+	typ, err := spooledType(s)
+	if err != nil {
+		return nil, err
+	}
+	f, err := new(frameDecoder).decode(typ, s.Frame[1:])
+	if err != nil {
+		return nil, fmt.Errorf("spooled frame %d: %w", s.Seq, err)
+	}
+	return f, nil
+}
+
+// frameDecoder decodes the frames of one stream.
+type frameDecoder struct {
+	messages message.Decoder
+	publish  Publish // the memory of each Publish
+}
+
+// decode decodes the fields behind the sequence. The frame is valid until the next call; its fields stay valid.
+func (d *frameDecoder) decode(typ byte, b []byte) (_ Frame, err error) {
+	r := fieldReader{b: b}
+	if typ == typeDirect {
+		return d.decodeDirect(&r)
+	}
+	f := &d.publish
+	*f = Publish{Applied: r.uvarint(), Repeated: typ == typeRepeat}
+	if typ == typeAddressed {
+		f.decodeRecipients(&r)
+	}
+	switch f.Message, err = d.decodeMessage(&r); {
+	case err != nil:
+		return nil, err
+	case f.Message.Topic != "":
+		return f, nil
+	case f.Message.QoS == 0:
+		return &Notes{Data: f.Message.Payload}, nil
+	}
+	return &Mark{Index: f.Applied}, nil
+}
+
+// decodeMessage decodes the last field of a frame.
+func (d *frameDecoder) decodeMessage(r *fieldReader) (*message.Message, error) {
+	if err := r.err(); err != nil {
+		return nil, err
+	}
+	return d.messages.Decode(r.b)
+}
+
+func (f *Publish) decodeRecipients(r *fieldReader) {
+	options := r.uvarint()
+	f.Addressed, f.Repeated, f.Spooled = true, options&optionRepeated != 0, options&optionSpooled != 0
+	if n := r.count(); n > 0 {
+		f.Recipients = make([]Recipient, n)
+	}
+	for i := range f.Recipients {
+		f.Recipients[i] = Recipient{ClientID: r.string(), Stamp: r.uvarint()}
+	}
+}
+
+// decodeDirect decodes a frame of typeDirect.
+func (d *frameDecoder) decodeDirect(r *fieldReader) (_ Frame, err error) {
+	f := &Direct{Applied: r.uvarint(), Session: message.SessionID{Mountpoint: r.string(), ClientID: r.string()}}
+	options := byte(r.uvarint())
+	f.QoS, f.RefuseIfOffline = options&optionQoS, options&optionRefuseIfOffline != 0
+	f.Clean, f.Spooled, f.Repeated = options&optionClean != 0, options&optionSpooled != 0, options&optionRepeated != 0
+	f.Group, f.Filter = r.string(), r.string()
+	if n := r.count(); n > 0 {
+		f.SubscriptionIDs = make([]uint32, n)
+	}
+	for i := range f.SubscriptionIDs {
+		f.SubscriptionIDs[i] = uint32(r.uvarint())
+	}
+	r.bad = r.bad || f.QoS > 2
+	switch f.Message, err = d.decodeMessage(r); {
+	case err != nil:
+		return nil, err
+	case f.Session.ClientID != "":
+		return f, nil
+	case f.Group == "":
+		return &RetainedQuery{}, nil
+	}
+	m := f.Message
+	return &GroupQuery{ID: m.ID, Mountpoint: m.Mountpoint, Topic: m.Topic, Group: f.Group, Filter: f.Filter, Redispatched: f.Spooled}, nil
+}

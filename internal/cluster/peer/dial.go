@@ -1,0 +1,154 @@
+package peer
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/netio"
+)
+
+// dialNode connects to a node and runs the handshake. expect is the id that the node must have, 0
+// for any.
+func (p *Port) dialNode(ctx context.Context, kind Kind, address string, expect message.NodeID, anyCluster bool) (*conn, error) {
+	own := hello{kind: byte(kind), anyCluster: anyCluster, versions: p.versions, target: expect, id: p.Identity(), process: p.start}
+	c, err := p.dialAs(ctx, own, address)
+	if err != nil {
+		return nil, fmt.Errorf("connecting to %s: %w", address, err)
+	}
+	if l := p.link(c.peer.Node); anyCluster && l != nil && c.peer.Cluster == own.id.Cluster && !l.isUp() {
+		l.updateAddress(c.peer.Address)
+	}
+	return c, nil
+}
+
+// Greet makes a handshake with the node at an address. If it is a member, each side learns the address of the
+// other one.
+func (p *Port) Greet(ctx context.Context, address string) error {
+	c, err := p.dialNode(ctx, KindGRPC, address, 0, true)
+	if err == nil {
+		c.abort()
+	}
+	return err
+}
+
+// dialAs is dialNode with the record of this node, and errors without the address.
+func (p *Port) dialAs(ctx context.Context, own hello, address string) (*conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.HandshakeTimeout)
+	defer cancel()
+	defer context.AfterFunc(p.ctx, cancel)()
+	raw, err := p.cfg.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	cut := context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })
+	below := &netio.BelowTLS{Conn: raw}
+	t := tls.Client(below, p.client)
+	peer, err := p.dialHandshake(ctx, t, own)
+	if !cut() || err != nil {
+		raw.Close()
+		if ctx.Err() != nil && !errors.As(err, new(*refusedError)) {
+			err = fmt.Errorf("no answer to the handshake: %w", context.Cause(ctx))
+		}
+		return nil, err
+	}
+	if c := p.newConn(t, below, Kind(own.kind), own.id, peer, true); c != nil {
+		return c, nil
+	}
+	if p.ctx.Err() != nil {
+		return nil, ErrClosed
+	}
+	return nil, errors.New("this node's cluster or incarnation changed meanwhile")
+}
+
+// wsaRefused is the error of Windows for a refused connection; no other system uses its number.
+const wsaRefused = syscall.Errno(10061)
+
+// isRefused reports whether the host answered that no process listens at the address.
+func isRefused(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, wsaRefused)
+}
+
+// dialHandshake is the dialer's side of the handshake. It returns the record of the acceptor.
+func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, own hello) (hello, error) {
+	if err := t.HandshakeContext(ctx); err != nil {
+		return hello{}, explainTLSError(err)
+	}
+	s, err := newHandshake(p.cfg.Secret, t)
+	if err != nil {
+		return hello{}, err
+	}
+	proof, err := s.writeHello(t, labelDialer, nil, own)
+	if err != nil {
+		return hello{}, explainAnswerError(err)
+	}
+	h, _, err := s.readHello(t, labelAcceptor, proof)
+	if err != nil {
+		return hello{}, explainAnswerError(err)
+	}
+	st := status(h.kind)
+	if st == statusOK {
+		st = checkAcceptor(own, h)
+	}
+	p.noteGeneration(h.id.Node, Kind(own.kind), st)
+	if st == statusOK {
+		return h, nil
+	}
+	err = describeRefusal(st, own, h)
+	if st == statusDuplicate && !own.anyCluster && p.cfg.OnDuplicate != nil {
+		p.cfg.OnDuplicate(err)
+	}
+	return hello{}, err
+}
+
+// checkAcceptor repeats, on the dialer, the checks of node, cluster and version after the acceptor
+// has agreed.
+func checkAcceptor(own, h hello) status {
+	switch {
+	case !h.versions.overlaps(own.versions):
+		return statusVersion
+	case own.target != 0 && h.id.Node != own.target:
+		return statusNode
+	case !own.anyCluster && h.id.Cluster != own.id.Cluster:
+		return statusCluster
+	}
+	return statusOK
+}
+
+// notPeerHint is the remedy if the service at the address is not a cluster port.
+const notPeerHint = "check host and port (44053 unless configured otherwise)"
+
+// explainTLSError returns the error for operators after a failed TLS handshake.
+func explainTLSError(err error) error {
+	switch {
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return newRefusal(ErrNotPeer, "something else than a cluster port answers: "+notPeerHint)
+	case errors.Is(err, ErrCertificate):
+		return newRefusal(ErrCertificate, "its certificate is not of our CA (%v): check listener.vmqs.* on both nodes", err)
+	case isRemoteAlert(err):
+		return newRefusal(ErrCertificate, "it refused TLS (%v): configure listener.vmqs.* on both nodes or on none", err)
+	case isHangUp(err):
+		return newRefusal(ErrNotPeer, "it hung up before TLS was set up: something else than a cluster port, or one that is too busy; "+notPeerHint)
+	}
+	return err
+}
+
+// explainAnswerError returns the error for operators when the acceptor did not answer the record
+// of this node.
+func explainAnswerError(err error) error {
+	switch {
+	case isRemoteAlert(err):
+		return newRefusal(ErrCertificate, "it refused our certificate (%v): check listener.vmqs.* on both nodes", err)
+	case errors.Is(err, ErrCookie):
+		return newRefusal(ErrCookie, "its proof of distributed_cookie is wrong: it is not a node of this cluster, or somebody stands in between")
+	case isHangUp(err):
+		return newRefusal(ErrCookie, "it hung up when we proved distributed_cookie: set the same distributed_cookie on both nodes and restart the one that was wrong")
+	case errors.Is(err, ErrProtocol):
+		return newRefusal(ErrNotPeer, "something else than a cluster port answers: "+notPeerHint)
+	}
+	return fmt.Errorf("waiting for its proof: %w", err)
+}

@@ -1,0 +1,179 @@
+package peer
+
+import (
+	"context"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/netio"
+)
+
+// Frame is one message from one node to another: a *Publish, *Direct, *Mark, *Notes, *GroupQuery or
+// *RetainedQuery. codec.go has their encodings.
+type Frame interface {
+	// toQueued returns the frame in the form in which a link keeps it.
+	toQueued() queuedFrame
+}
+
+// Publish carries a published message to a node that has subscribers of it.
+type Publish struct {
+	// Applied is the metadata index at which the sender matched the message.
+	Applied uint64
+	Message *message.Message
+	// Addressed reports that the sender has decided which durable sessions get the message: those in
+	// Recipients, and no others. Without it the receiver works them out from Applied. Only messages of QoS 0
+	// and clusters with a member older than state.LevelWills use that form.
+	Addressed bool
+	// Recipients are in the mountpoint of the message, and ordered by client id. Nobody changes the slice.
+	Recipients []Recipient
+	// Repeated reports that the publisher has sent the message again and that its node has no
+	// record of the sessions that have received it.
+	Repeated bool
+	// Spooled is as in Direct. It is transferred only if the frame is Addressed.
+	Spooled bool
+	// Owned: when Forward has returned, nothing but the link refers to Message, so its memory can be used again
+	// after the member has acknowledged it. It is not transferred.
+	Owned bool
+	// Round is the round of the goroutine that sends or receives several frames in a row; nil for
+	// a single frame. It is not transferred and only valid until Forward or Receive returns.
+	Round *netio.Round
+}
+
+// Recipient is a durable session that has to get the message of a Publish.
+type Recipient struct {
+	ClientID string
+	// Stamp is the time of the session's last registration that the sender knew. A clean start after it has
+	// begun another session, which does not get the message.
+	Stamp uint64
+}
+
+// Direct carries a message to one session: a member of a shared group that the sender has chosen, or a session
+// that has moved since the message was matched.
+type Direct struct {
+	// Applied is the metadata index at which the sender chose the node.
+	Applied uint64
+	Message *message.Message
+	Session message.SessionID
+	// QoS is the QoS granted to the session.
+	QoS byte
+	// Group and Filter name the shared subscription, so that the receiver can choose another
+	// member if the session has left the group.
+	Group, Filter   string
+	SubscriptionIDs []uint32
+	// Repeated is as in Publish: the owner of the session has to check whether the session has received
+	// the message.
+	Repeated bool
+	// RefuseIfOffline requests CodeOffline instead of queueing while the client is offline. If the link
+	// is down, Send fails with ErrLinkDown.
+	RefuseIfOffline bool
+	// Clean reports that the session ends with its connection. Such frames are never spooled.
+	Clean bool
+	// Spooled is set by the link on a frame from the spool. Its sender was already told
+	// CodeAccepted, so a refusal reaches nobody, and the receiver has to store the message.
+	Spooled bool
+	// Round is set for the receiver, as in Publish.
+	Round *netio.Round
+}
+
+// Mark reports how far the stream of a node has come: all frames behind it were matched at Index or later. It
+// keeps its position in the stream and in the spool. A mark of index 0 has no effect.
+type Mark struct{ Index uint64 }
+
+// Notes carries data from one router to another. It is never spooled.
+type Notes struct{ Data []byte }
+
+// GroupQuery asks whether a member of a shared group on the receiver has received a message. The answer is
+// CodeAccepted if one has, and CodeNoSession otherwise. If the link is down, Send fails with ErrLinkDown.
+type GroupQuery struct {
+	ID                message.ID
+	Mountpoint, Topic string
+	Group, Filter     string
+	// Redispatched: deliveries at the time of the publication do not count, as those members gave the message up.
+	Redispatched bool
+}
+
+// RetainedQuery asks whether every member has the retained messages that the receiver has routed. The answer is
+// CodeAccepted if so, and CodeOffline otherwise. If the link is down, Send fails with ErrLinkDown.
+type RetainedQuery struct{}
+
+// Reply receives the answer to one frame.
+type Reply interface {
+	// Answer is called exactly once, without locks held, and must not block. r is the round of the
+	// calling goroutine, nil without one.
+	Answer(code Code, err error, r *netio.Round)
+}
+
+// FailedReply is a Reply whose Fail is called instead of Answer for a message that was not sent.
+type FailedReply interface {
+	Reply
+	Fail(m *message.Message, err error)
+}
+
+type replyFunc func(Code, error)
+
+func (fn replyFunc) Answer(code Code, err error, _ *netio.Round) {
+	if fn != nil {
+		fn(code, err)
+	}
+}
+
+// Code is the receiver's answer to one frame.
+type Code byte
+
+// The answers. Numbers are on the wire.
+const (
+	// CodeAccepted: the receiver has the message, for durable sessions on disk.
+	CodeAccepted Code = 0
+	// CodeOffline: the client of the session is offline, and the frame was RefuseIfOffline.
+	CodeOffline Code = 1
+	// CodeNoSession: the receiver does not own the session.
+	CodeNoSession Code = 2
+	// CodeFull: the session's queue is full.
+	CodeFull Code = 3
+	// CodeError: the receiver could not store the message.
+	CodeError Code = 4
+)
+
+var codeNames = [...]string{CodeAccepted: "accepted", CodeOffline: "offline", CodeNoSession: "no session", CodeFull: "full", CodeError: "error"}
+
+// String returns the code's name for logs.
+func (c Code) String() string {
+	if int(c) < len(codeNames) {
+		return codeNames[c]
+	}
+	return "unknown"
+}
+
+// Receiver receives the frames of other nodes. Implemented by the router.
+type Receiver interface {
+	// Receive is called in the order of the sender, from one goroutine per sender. It may block,
+	// which pauses reading from that sender. done must be called once, unless the process is about
+	// to end; it may be called later, in any order and from any goroutine, and does not block. The
+	// port drops repeated frames by their sequence while this process lives; after a restart, the
+	// store of the destination has to recognise repeated messages of QoS ≥ 1 by their ids.
+	//
+	// f is valid until Receive returns; its fields stay valid. ctx ends when the port closes.
+	Receive(ctx context.Context, from Identity, f Frame, done func(Code))
+}
+
+// Spooled is one frame in a Spool.
+type Spooled struct {
+	Seq   uint64
+	Frame []byte
+}
+
+// Spool stores the frames for an unreachable node on disk, in the order of their sequences. Frames
+// and sequences survive a restart of this node.
+type Spool interface {
+	// Append adds a frame and keeps the slice. It does not block. done is called exactly once,
+	// possibly before Append returns, when the frame is durable or has failed. Sequences grow from
+	// call to call.
+	Append(peer message.NodeID, seq uint64, frame []byte, done func(error))
+	// Read returns up to limit durable frames with sequences ≥ from, in order; none at the end.
+	Read(peer message.NodeID, from uint64, limit int) ([]Spooled, error)
+	// Truncate deletes the frames with sequences ≤ upTo. It may do so later: after a crash the
+	// receiver drops frames that are sent again.
+	Truncate(peer message.NodeID, upTo uint64) error
+	// Replace stores another frame under the sequence of an existing one. done is called once,
+	// when Read returns the new frame.
+	Replace(peer message.NodeID, seq uint64, frame []byte, done func(error))
+}

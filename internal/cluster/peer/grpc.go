@@ -1,0 +1,137 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// callerCredentials passes the identity of a caller to gRPC. The rest of the interface does nothing,
+// because connections of the port have TLS already.
+type callerCredentials struct {
+	credentials.TransportCredentials
+}
+
+func (callerCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	c, ok := raw.(*conn)
+	if !ok {
+		return nil, nil, errors.New("connection did not come through the cluster port")
+	}
+	return c, c.peer, nil
+}
+
+// Conn returns the connection for calls to a member, or to a node of AllowCalls. There is one per
+// node, made by the first Conn and kept until the member is removed; do not close it. It connects
+// at the first call and reconnects when needed.
+func (p *Port) Conn(_ context.Context, node message.NodeID) (*grpc.ClientConn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ctx.Err() != nil {
+		return nil, ErrClosed
+	}
+	if c := p.clients[node]; c != nil {
+		return c, nil
+	}
+	if _, ok := p.Address(node); !ok {
+		return nil, fmt.Errorf("connecting to node %s: %w", node, ErrUnknownNode)
+	}
+	c, err := p.newClient(node.String(), func(ctx context.Context) (net.Conn, error) {
+		address, ok := p.Address(node)
+		if !ok {
+			return nil, ErrUnknownNode
+		}
+		return asNet(p.dialNode(ctx, KindGRPC, address, node, false))
+	})
+	if err != nil {
+		return nil, err
+	}
+	p.clients[node] = c
+	return c, nil
+}
+
+// DialAddress connects to a node of any cluster, member or not, and returns its identity:
+// discovery before a join. The caller closes the connection.
+func (p *Port) DialAddress(ctx context.Context, address string) (*grpc.ClientConn, Identity, error) {
+	first, err := p.dialNode(ctx, KindGRPC, address, 0, true)
+	if err != nil {
+		return nil, Identity{}, err
+	}
+	conns := make(chan *conn) // passes first to gRPC, which dials again only after a failure
+	c, err := p.newClient(address, func(ctx context.Context) (net.Conn, error) {
+		if c, ok := <-conns; ok {
+			return c, nil
+		}
+		return asNet(p.dialNode(ctx, KindGRPC, address, first.peer.Node, true))
+	})
+	if err != nil {
+		first.abort()
+		return nil, Identity{}, err
+	}
+	c.Connect()
+	conns <- first
+	close(conns)
+	return c, first.peer, nil
+}
+
+// asNet converts the results of dialNode, so that a nil *conn does not become a non-nil net.Conn.
+func asNet(c *conn, err error) (net.Conn, error) {
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// callKeepAlive is the time without received data after which a call sends a ping to the other
+// node: the shortest that gRPC allows.
+const callKeepAlive = 10 * time.Second
+
+// callWindow is the flow-control window in bytes, for one call and for all calls on a connection.
+// With a dynamic window gRPC measures the bandwidth with a ping for nearly every message, and most
+// messages between nodes are small.
+const callWindow = 4 << 20
+
+// maxResponse bounds a response between members, in bytes. It equals the limit of mqadmin, which
+// receives the response from the member that forwards it. gRPC's default is less than a page of
+// retained messages.
+const maxResponse = 512 << 20
+
+// ServerOptions returns the options of the internal grpc.Server: the credentials that CallerFrom
+// needs in handlers, the window, and permission for the pings of callKeepAlive.
+func ServerOptions() []grpc.ServerOption {
+	return []grpc.ServerOption{
+		grpc.Creds(callerCredentials{insecure.NewCredentials()}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: callKeepAlive / 2}),
+		grpc.StaticStreamWindowSize(callWindow), grpc.StaticConnWindowSize(callWindow),
+	}
+}
+
+func (p *Port) newClient(name string, dial func(context.Context) (net.Conn, error)) (*grpc.ClientConn, error) {
+	c, err := grpc.NewClient("passthrough:///"+name,
+		grpc.WithTransportCredentials(insecure.NewCredentials()), // the port makes TLS,
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx) }),
+		// Pings detect a connection that a firewall has dropped silently; without them a call to a
+		// running node would hang until TCP times out.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: callKeepAlive, Timeout: p.cfg.HandshakeTimeout}),
+		grpc.WithStaticStreamWindowSize(callWindow), grpc.WithStaticConnWindowSize(callWindow),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponse)),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			// A short, constant pause lets calls resume with the link. The only way to end a
+			// longer pause, ClientConn.ResetConnectBackoff, reads a map of gRPC without its lock.
+			Backoff:           backoff.Config{BaseDelay: minBackoff, Multiplier: 1, Jitter: 0.2, MaxDelay: minBackoff},
+			MinConnectTimeout: p.cfg.HandshakeTimeout,
+		}))
+	if err != nil {
+		return nil, fmt.Errorf("preparing calls to %s: %w", name, err)
+	}
+	return c, nil
+}

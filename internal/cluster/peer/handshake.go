@@ -1,0 +1,187 @@
+package peer
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// The handshake inside TLS is one record in each direction: a preamble of fixed size, whose layout
+// is the same in all versions, a proof of the whole record, and a body. Before the proof is
+// checked, only the magic and the length of the body are read.
+const (
+	magic        = "mqadmin\x01"
+	preambleSize = 56
+	proofSize    = sha256.Size
+	// maxBody bounds the bytes read from an unauthenticated node: three strings of at most 255
+	// bytes, and room for fields of later versions.
+	maxBody = 2048
+
+	labelDialer   = "mqadmin peer dialer"
+	labelAcceptor = "mqadmin peer acceptor"
+	// labelExporter binds the proofs to one TLS session, so that a relay cannot use them (RFC 8446
+	// §7.5).
+	labelExporter = "EXPORTER-mqadmin-peer"
+)
+
+// preamble is the first part of a record, integers big endian.
+type preamble struct {
+	Magic            [len(magic)]byte
+	Kind             byte // the Kind from the dialer, the status from the acceptor
+	Flags            byte
+	Versions         versionRange
+	BodySize         uint16
+	Node, Target     message.NodeID
+	Cluster          message.ClusterID
+	Generation       uint32
+	Incarnation      uint32
+	GenerationRandom uint64
+}
+
+// offBody is the offset of BodySize, the only field that is read before the proof is checked.
+const offBody = 14
+
+// flagAnyCluster is set by a dialer in search of a cluster to join.
+const flagAnyCluster = 0x01
+
+// versionRange is the range of protocol versions that a node supports, both ends included. Raise
+// max when frames change, and min when support for an old format ends.
+type versionRange struct{ Min, Max uint16 }
+
+func supportedVersions() versionRange { return versionRange{1, 1} }
+
+// overlaps reports whether there is a version in both ranges.
+func (v versionRange) overlaps(o versionRange) bool { return v.Min <= o.Max && o.Min <= v.Max }
+
+func (v versionRange) String() string {
+	if v.Min == v.Max {
+		return fmt.Sprintf("version %d", v.Min)
+	}
+	return fmt.Sprintf("versions %d to %d", v.Min, v.Max)
+}
+
+// hello is the content of one handshake record.
+type hello struct {
+	kind       byte // Kind, or status
+	anyCluster bool
+	versions   versionRange
+	target     message.NodeID // expected at the other end, 0 when unknown
+	id         Identity
+	process    uint64 // Port.start of the sender, 0 from versions that do not send it
+}
+
+// handshake holds the secrets that prove one TLS session.
+type handshake struct {
+	secret   Secret
+	exporter []byte
+}
+
+func newHandshake(s Secret, conn *tls.Conn) (handshake, error) {
+	state := conn.ConnectionState()
+	ekm, err := state.ExportKeyingMaterial(labelExporter, nil, 32)
+	if err != nil {
+		return handshake{}, fmt.Errorf("deriving keying material: %w", err)
+	}
+	return handshake{s, ekm}, nil
+}
+
+// computeProof returns the HMAC over the role of the sender (label), the TLS session, the earlier
+// proof, and the record.
+func (s handshake) computeProof(label string, former, preamble, body []byte) []byte {
+	key := s.secret.key()
+	m := hmac.New(sha256.New, key[:])
+	for _, part := range [][]byte{[]byte(label), s.exporter, former, preamble, body} {
+		var n [4]byte
+		binary.BigEndian.PutUint32(n[:], uint32(len(part)))
+		m.Write(n[:])
+		m.Write(part)
+	}
+	return m.Sum(nil)
+}
+
+// writeHello sends h in one record and returns its proof.
+func (s handshake) writeHello(w io.Writer, label string, former []byte, h hello) ([]byte, error) {
+	var body []byte
+	for _, f := range []string{h.id.Name, h.id.Version, h.id.Address} {
+		f = f[:min(len(f), 255)]
+		body = append(append(body, byte(len(f))), f...)
+	}
+	if h.process != 0 {
+		body = binary.BigEndian.AppendUint64(body, h.process)
+	}
+	pre := preamble{
+		Magic: [len(magic)]byte([]byte(magic)), Kind: h.kind, Versions: h.versions, BodySize: uint16(len(body)),
+		Node: h.id.Node, Target: h.target, Cluster: h.id.Cluster, Incarnation: h.id.Incarnation,
+		Generation: h.id.Generation.Number, GenerationRandom: h.id.Generation.Random,
+	}
+	if h.anyCluster {
+		pre.Flags |= flagAnyCluster
+	}
+	p, err := binary.Append(nil, binary.BigEndian, &pre)
+	if err != nil {
+		return nil, err
+	}
+	proof := s.computeProof(label, former, p, body)
+	_, err = w.Write(slices.Concat(p, proof, body))
+	return proof, err
+}
+
+// readHello reads one record, checks its proof, and decodes it afterwards. A wrong proof is
+// ErrCookie, a malformed record ErrProtocol.
+func (s handshake) readHello(r io.Reader, label string, former []byte) (hello, []byte, error) {
+	var head [preambleSize + proofSize]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return hello{}, nil, err
+	}
+	p, proof := head[:preambleSize], head[preambleSize:]
+	if !bytes.Equal(p[:len(magic)], []byte(magic)) {
+		return hello{}, nil, fmt.Errorf("handshake does not begin as one: %w", ErrProtocol)
+	}
+	n := int(binary.BigEndian.Uint16(p[offBody:]))
+	if n > maxBody {
+		return hello{}, nil, fmt.Errorf("handshake of %d bytes: %w", n, ErrProtocol)
+	}
+	body := make([]byte, n)
+	if _, err := io.ReadFull(r, body); err != nil {
+		return hello{}, nil, err
+	}
+	if !hmac.Equal(proof, s.computeProof(label, former, p, body)) {
+		return hello{}, nil, ErrCookie
+	}
+	h, err := decodeHello(p, body)
+	return h, proof, err
+}
+
+// decodeHello decodes a record with a correct proof. Bytes behind the known fields are ignored:
+// they are fields of a later version.
+func decodeHello(p, body []byte) (hello, error) {
+	var pre preamble
+	if _, err := binary.Decode(p, binary.BigEndian, &pre); err != nil {
+		return hello{}, err
+	}
+	h := hello{
+		kind: pre.Kind, anyCluster: pre.Flags&flagAnyCluster != 0, versions: pre.Versions, target: pre.Target,
+		id: Identity{
+			Node: pre.Node, Cluster: pre.Cluster, Incarnation: pre.Incarnation,
+			Generation: message.Generation{Number: pre.Generation, Random: pre.GenerationRandom},
+		},
+	}
+	for _, f := range []*string{&h.id.Name, &h.id.Version, &h.id.Address} {
+		if len(body) == 0 || len(body) < 1+int(body[0]) {
+			return hello{}, fmt.Errorf("handshake is truncated: %w", ErrProtocol)
+		}
+		end := 1 + int(body[0])
+		*f, body = string(body[1:end]), body[end:]
+	}
+	if len(body) >= 8 {
+		h.process = binary.BigEndian.Uint64(body)
+	}
+	return h, nil
+}

@@ -1,0 +1,230 @@
+package peer
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/netio"
+)
+
+// inboundLink is one connection of a sending node.
+type inboundLink struct {
+	p        *Port
+	conn     *conn
+	frames   *frameReader
+	sender   *sender
+	finished chan struct{} // closed when the Receiver gets no further frame of the connection
+
+	lastReceived lastData
+
+	// Used only by the reader.
+
+	round      netio.Round
+	decoder    frameDecoder
+	frameCount int // received frames
+
+	// Guarded by the lock of the sender.
+
+	ackSent     uint64
+	refusedSent int
+}
+
+// serveLink receives the frames of a member until the connection fails.
+func (p *Port) serveLink(c *conn) {
+	defer c.abort()
+	select {
+	case <-p.receiverReady:
+	case <-time.After(p.cfg.HandshakeTimeout):
+		return
+	case <-c.ctx.Done():
+		return
+	}
+	in := &inboundLink{
+		p: p, conn: c, finished: make(chan struct{}),
+		frames: newFrameReader(c, p.cfg.MaxFrame, keepAlive, p.counters.received),
+	}
+	in.frames.lastReceived = &in.lastReceived
+	defer close(in.finished)
+	err := in.answerHello()
+	if err == nil {
+		w := newLinkWriter(c, in.encodeAnswers)
+		c.below.Start(&in.round, &w.Writer)
+		in.sender.writer.Store(w)
+		err = w.exchangeFrames(in.readFrames)
+	}
+	p.log.Debug("link from a node ended", slog.Any("node", c.peer), slog.Any("error", err))
+}
+
+// answerHello reads the hello of the sender, ends its previous connection, and answers with the
+// last received sequence.
+func (in *inboundLink) answerHello() error {
+	var start, confirmed uint64
+	if err := in.frames.readNumbers(typeHello, &start, &confirmed); err != nil {
+		return err
+	}
+	if err := in.p.endInbound(in.conn.peer.Node); err != nil {
+		return err
+	}
+	if former := in.p.assignSender(in, start); former != nil {
+		former.conn.abort()
+		<-former.finished
+	}
+	in.confirmRefusals(confirmed)
+	if l := in.p.link(in.conn.peer.Node); l != nil {
+		latch.Signal(l.retryNow)
+	}
+	_, err := in.conn.Write(appendNumbers(nil, typeWelcome, in.sender.receivedSeq))
+	return err
+}
+
+// endInbound ends the present connection from a node. It fails if the Receiver does not return from its last frame in
+// time, so that the attempts of the node to connect do not pile up behind that frame.
+func (p *Port) endInbound(node message.NodeID) error {
+	p.mu.Lock()
+	var current *inboundLink
+	if s := p.senders[node]; s != nil {
+		current = s.current
+	}
+	p.mu.Unlock()
+	if current == nil {
+		return nil
+	}
+	current.conn.abort()
+	select {
+	case <-current.finished:
+		return nil
+	case <-time.After(p.cfg.HandshakeTimeout):
+		return errors.New("an earlier frame of the node is still being processed")
+	}
+}
+
+// readFrames receives frames until the connection fails.
+func (in *inboundLink) readFrames() error {
+	defer in.round.Yield()
+	for {
+		typ, b, err := in.frames.next()
+		if err != nil {
+			return err
+		}
+		f := fieldReader{b: b}
+		n := f.uvarint()
+		if f.bad {
+			return fmt.Errorf("frame without a number: %w", ErrProtocol)
+		}
+		switch typ {
+		case typePublish, typeRepeat, typeAddressed, typeDirect:
+			if err := in.acceptFrame(typ, n, f.b); err != nil {
+				return err
+			}
+		case typePing:
+			in.confirmRefusals(n)
+			in.sender.writer.wake(nil) // a ping also requests postponed acknowledgements
+		default:
+			return fmt.Errorf("frame of type %d: %w", typ, ErrProtocol)
+		}
+	}
+}
+
+// framesPerRound is the number of frames after which the round writes to the sessions, so that a
+// burst does not overflow a queue before its client could receive messages.
+const framesPerRound = 512
+
+// acceptFrame delivers a frame to the receiver, unless it is a duplicate. If the unanswered frames
+// exceed receiveWindow, it waits for answers.
+func (in *inboundLink) acceptFrame(typ byte, seq uint64, b []byte) error {
+	s := in.sender
+	if seq <= s.receivedSeq {
+		return nil
+	}
+	s.receivedSeq = seq
+	if in.frameCount++; in.frameCount%framesPerRound == 0 {
+		in.round.Flush()
+		in.round.Begin(&s.writer.Load().Writer)
+	}
+	at, isWindowFull := s.addFrame(seq, len(b))
+	in.deliverFrame(at, typ, b)
+	if !isWindowFull {
+		return nil
+	}
+	in.round.Yield()
+	for s.isWindowFull() {
+		select {
+		case <-s.windowFreed:
+		case <-in.conn.ctx.Done():
+			return net.ErrClosed
+		}
+	}
+	return nil
+}
+
+// deliverFrame decodes a frame and passes it to the receiver, which may end the round and wait
+// before it answers.
+func (in *inboundLink) deliverFrame(at *receivedFrame, typ byte, b []byte) {
+	frame, err := in.decoder.decode(typ, b)
+	if err != nil {
+		in.p.log.Error("a node sent a frame that cannot be read; it is refused",
+			slog.Any("node", in.conn.peer), slog.String("error", err.Error()))
+		at.answer(CodeError)
+		return
+	}
+	at.isAwaited = true
+	switch f := frame.(type) {
+	case *Publish:
+		f.Round, at.isAwaited = &in.round, f.Message.QoS > 0
+	case *Direct:
+		f.Round, at.isAwaited = &in.round, f.Message.QoS > 0
+	}
+	in.p.receiver.Receive(in.p.ctx, in.conn.peer, frame, at.answerFunc)
+}
+
+// The sender does not wait for acknowledgements of QoS 0, so they are written once per ackBytes,
+// or after ackDelay.
+const (
+	ackBytes = 256 << 10
+	ackDelay = 20 * time.Millisecond
+)
+
+// encodeAnswers encodes the next answers. Without any it encodes a ping, which shows the sender that
+// this node is running even while reading is paused.
+func (in *inboundLink) encodeAnswers(b []byte, _, isPingDue bool) (_ []byte, more bool, err error) {
+	if b = in.appendAnswers(b); len(b) == 0 && isPingDue {
+		b = appendNumbers(b, typePing, 0)
+		in.p.counters.sent.Add(len(b))
+	}
+	return b, false, nil
+}
+
+// appendAnswers appends the answers that were not yet sent on this connection. Refusals precede
+// the acknowledgement that covers them.
+func (in *inboundLink) appendAnswers(b []byte) []byte {
+	s := in.sender
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.refusals[in.refusedSent:] {
+		b = appendNumbers(b, typeOutcome, a.seq, uint64(a.code))
+	}
+	in.refusedSent, s.isAwaited, s.unackedBytes = len(s.refusals), false, 0
+	if s.ackedSeq > in.ackSent {
+		in.ackSent = s.ackedSeq
+		b = appendNumbers(b, typeAck, in.ackSent)
+	}
+	in.p.counters.sent.Add(len(b))
+	return b
+}
+
+// confirmRefusals deletes the refusals up to seq: the sender has received them, because they precede
+// the acknowledgement that it confirms.
+func (in *inboundLink) confirmRefusals(seq uint64) {
+	s := in.sender
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := len(s.refusals)
+	s.refusals = slices.DeleteFunc(s.refusals, func(a refusal) bool { return a.seq <= seq })
+	in.refusedSent = max(0, in.refusedSent-before+len(s.refusals))
+}

@@ -1,0 +1,325 @@
+package peer
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// linkState decides where a frame of QoS ≥ 1 waits: in the spool or in the buffer.
+type linkState byte
+
+const (
+	// linkDown: no connection. Frames go into the spool; without a spool, into the buffer.
+	linkDown linkState = iota
+	// linkDraining: connected, and the spool is being sent. New frames go behind it into the
+	// spool, to keep their order.
+	linkDraining
+	// linkClosing: the end of the spool is being sent, and new frames go into the buffer behind
+	// it. This state ends even if new frames arrive without a pause.
+	linkClosing
+	// linkLive: the spool is empty; frames go into the buffer and are written from there.
+	linkLive
+)
+
+const (
+	// maxBatch is the approximate size of a batch, in bytes.
+	maxBatch = 128 << 10
+	// spoolPage is the number of frames in one read of the spool.
+	spoolPage = 64
+)
+
+// link transfers frames to one member. Its buffer outlives connections.
+//
+// Each frame has a sequence number. While mu is free, these orders hold:
+//
+//	ackedSeq ≤ sentSeq < nextSeq
+//	firstSeq-1 ≤ writtenSeq < nextSeq
+//	ackedSeq < probeSeq ≤ sentSeq, unless probeSeq is 0
+//
+// ackedSeq, writtenSeq and nextSeq never fall. A new connection sets sentSeq back to the last frame that the
+// member has, so that later ones are sent again. ackedSeq and sentSeq may be below firstSeq: they begin at 0,
+// and the spool may hold frames of a former process.
+type link struct {
+	p      *Port
+	node   message.NodeID
+	ctx    context.Context
+	cancel context.CancelFunc
+	// spoolLock holds an element while a connection is up, or while OfferSpooled offers a page of
+	// the spool to other nodes. The other one waits.
+	spoolLock chan struct{}
+	retryNow  chan struct{} // the member may be reachable again
+
+	writer       currentWriter
+	lastReceived lastData    // from the member
+	readRound    netio.Round // of the goroutine that reads answers
+
+	label           metrics.Label // of the member in metrics
+	otherGeneration atomic.Bool   // in the last handshake; see Port.OtherGeneration
+
+	mu      sync.Mutex
+	member  Member // as in the metadata
+	address string // of the member: the one in the metadata, or that of a later handshake
+	closed  bool
+	state   linkState
+	bytes   int
+	// buffer holds frames until they are acknowledged. Those before cursor were written to the
+	// current connection.
+	buffer       fifo.Queue[queuedFrame]
+	cursor       int
+	firstSeq     uint64    // first sequence of this process
+	nextSeq      uint64    // next sequence to assign
+	sentSeq      uint64    // highest sequence that the member has, or was sent on this connection
+	writtenSeq   uint64    // highest sequence ever written
+	ackedSeq     uint64    // highest cumulative acknowledgement
+	ackWaitSince time.Time // last progress of acknowledgements, or first unacknowledged write after it
+	ackRequested bool      // by a ping, because the buffer is half full
+	// unconfirmed are frames that were written and moved to the spool when the connection ended: the
+	// member may have refused them.
+	unconfirmed     map[uint64]queuedFrame
+	peerIncarnation uint32 // of the member on the last connection, 0 before the first
+
+	// probeSeq is the sequence whose acknowledgement is being timed, since probedAt; 0 for none.
+	probeSeq      uint64
+	probedAt      time.Time
+	ackTimes      *metrics.Histogram
+	lastAckMicros atomic.Int64 // last measured time
+
+	spooling serial.Tasks // appends to the spool
+	// spoolPending is the number of frames whose append has not finished.
+	spoolPending int
+	spoolNext    uint64 // first sequence of the next read
+	spoolMax     uint64 // highest sequence that the spool may hold
+}
+
+func newLink(p *Port, m Member, next uint64) *link {
+	l := &link{
+		p: p, node: m.ID, member: m, address: m.Address, firstSeq: next, nextSeq: next, writtenSeq: next - 1, unconfirmed: map[uint64]queuedFrame{},
+		spoolLock: make(chan struct{}, 1), retryNow: make(chan struct{}, 1),
+	}
+	l.ctx, l.cancel = context.WithCancel(p.ctx)
+	l.spooling.Start(p.wg.Go)
+	return l
+}
+
+// setMember updates the record of the member. A new address in the metadata is that of the last
+// handshake, or a later one.
+func (l *link) setMember(m Member) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if m.Address != l.member.Address {
+		l.address = m.Address
+		latch.Signal(l.retryNow)
+	}
+	l.member = m
+}
+
+// updateAddress records the address that the member sent in its handshake, and dials the member
+// there at once if it has changed. The metadata cannot be corrected before there is a leader, and
+// electing one may need this link.
+func (l *link) updateAddress(address string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if address != "" && address != l.address {
+		l.p.log.Info("a member has moved", "node", l.member.Name, "from", l.address, "to", address)
+		l.address = address
+		latch.Signal(l.retryNow)
+	}
+}
+
+func (l *link) dialAddress() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.address
+}
+
+// retire closes the link of a removed member and returns its next sequence.
+func (l *link) retire() uint64 {
+	l.cancel()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+	return l.nextSeq
+}
+
+func (l *link) isUp() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.state != linkDown
+}
+
+func (l *link) buffered() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return int64(l.bytes)
+}
+
+// send queues a frame, or answers it with an error; see Port.Send.
+func (l *link) send(e queuedFrame, w *netio.Round) {
+	l.mu.Lock()
+	err := l.enqueue(e)
+	l.mu.Unlock()
+	if err != nil {
+		reportFailures([]failure{{e.reply, e.msg, err}})
+		return
+	}
+	l.writer.wake(w)
+}
+
+// enqueue puts a frame into the buffer or in line for the spool, unless a limit refuses it. mu is
+// held.
+func (l *link) enqueue(e queuedFrame) error {
+	switch {
+	case l.closed:
+		return ErrClosed
+	case e.size > l.p.cfg.MaxFrame:
+		return ErrTooLarge
+	case e.direct != nil && e.direct.RefuseIfOffline && l.state == linkDown:
+		return ErrLinkDown
+	case l.bytes+e.size > l.p.cfg.BufferSize:
+		if e.direct == nil && e.msg.QoS == 0 {
+			l.p.counters.dropped.Add(e.size)
+		}
+		return ErrBufferFull
+	}
+	l.bytes += e.size
+	e.seq = l.nextSeq
+	l.nextSeq++
+	if e.msg.QoS > 0 && (e.direct == nil || !e.direct.Clean) && l.isSpooling() {
+		l.spoolFrame(e)
+	} else {
+		l.buffer.Push(e)
+	}
+	return nil
+}
+
+// run keeps the link connected until the member is removed or the port closed.
+func (l *link) run() {
+	defer l.failAll()
+	pause, lastError, lost := minBackoff, "", false
+	for l.ctx.Err() == nil {
+		began := time.Now()
+		s, err := l.connect()
+		if err != nil && lost {
+			// Calls fail at once, and not at the timeout of TCP.
+			l.p.closeConns(func(c *conn) bool { return c.kind == KindGRPC && c.peer.Node == l.node })
+			if l.p.cfg.OnRefused != nil && isRefused(err) {
+				l.p.callbacks.Add(func() { l.p.cfg.OnRefused(l.node) })
+			}
+			lost = false
+		}
+		if err == nil {
+			lastError = ""
+			l.p.log.Debug("link to a node is up", slog.Any("node", s.conn.peer))
+			l.spoolLock <- struct{}{}
+			err = l.exchangeFrames(s)
+			<-l.spoolLock
+			lost = true
+			if time.Since(began) >= keepAlive {
+				pause = minBackoff
+			}
+		}
+		if l.ctx.Err() != nil {
+			return
+		}
+		if text := err.Error(); text != lastError { // once per cause, not per attempt
+			lastError = text
+			l.p.log.Warn("link to a node is down", slog.String("node", l.name()), slog.String("error", text))
+		}
+		l.waitToRetry(pause)
+		pause = min(2*pause, maxBackoff)
+	}
+}
+
+func (l *link) name() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.member.Name
+}
+
+// waitToRetry waits for d ± 25 %, so that nodes which lost the same member do not reconnect at the
+// same moment. It returns early when the member may be reachable.
+func (l *link) waitToRetry(d time.Duration) {
+	select {
+	case <-time.After(d*3/4 + rand.N(d/2+1)):
+	case <-l.retryNow:
+	case <-l.ctx.Done():
+	}
+}
+
+// linkConn is one connection of a link, on the sending node.
+type linkConn struct {
+	conn        *conn
+	frames      *frameReader
+	receivedSeq uint64 // highest sequence that the member has received
+}
+
+// connect dials the member and exchanges hello and welcome.
+func (l *link) connect() (*linkConn, error) {
+	l.mu.Lock()
+	address, confirmed := l.address, l.ackedSeq
+	l.mu.Unlock()
+	c, err := l.p.dialNode(l.ctx, KindLink, address, l.node, false)
+	if err != nil {
+		return nil, err
+	}
+	s := &linkConn{conn: c, frames: newFrameReader(c, l.p.cfg.MaxFrame, l.p.cfg.HandshakeTimeout, l.p.counters.received)}
+	if _, err = c.Write(appendNumbers(nil, typeHello, l.p.start, confirmed)); err == nil {
+		err = s.frames.readNumbers(typeWelcome, &s.receivedSeq)
+	}
+	if err != nil {
+		c.abort()
+		return nil, err
+	}
+	s.frames.maxSilence, s.frames.lastReceived = keepAlive, &l.lastReceived
+	c.below.Start(&l.readRound, nil)
+	return s, nil
+}
+
+// exchangeFrames writes frames and reads answers until the connection fails.
+func (l *link) exchangeFrames(s *linkConn) error {
+	l.checkRestart(s.conn.peer.Incarnation)
+	l.markUp(s.receivedSeq)
+	l.p.callbacks.Add(func() { l.p.cfg.OnLink(l.node, true) })
+	w := newLinkWriter(s.conn, l.encodeBatch)
+	w.Gathers = true
+	l.writer.Store(w)
+	err := w.exchangeFrames(func() error { return l.readAnswers(s) })
+	l.writer.Store(nil)
+	l.readRound.Flush()
+	l.markDown()
+	select {
+	case <-l.retryNow: // signalled during the connection
+	default:
+	}
+	l.p.callbacks.Add(func() { l.p.cfg.OnLink(l.node, false) })
+	return err
+}
+
+// markUp starts sending behind last, the highest sequence that the member has received.
+func (l *link) markUp(last uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.nextSeq = max(l.nextSeq, last+1)
+	l.sentSeq = max(last, l.ackedSeq)
+	l.spoolNext = l.sentSeq + 1
+	l.spoolMax = max(l.spoolMax, last)
+	l.ackWaitSince = time.Now()
+	l.probeSeq, l.ackRequested = 0, false
+	for l.cursor = 0; l.cursor < l.buffer.Len() && l.buffer.At(l.cursor).seq <= last; l.cursor++ {
+	}
+	l.state = linkLive
+	if l.p.cfg.Spool != nil {
+		l.state = linkDraining
+	}
+}

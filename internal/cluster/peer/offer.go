@@ -1,0 +1,59 @@
+package peer
+
+import (
+	"log/slog"
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// OfferSpooled offers the spooled frames for an unreachable node to offer, which has to call done.
+// With taken a frame leaves the spool. written reports that the node may have the frame. OfferSpooled
+// returns at the end of the spool, or when the node is reachable again; its link stays down while a
+// page of frames is offered.
+func (p *Port) OfferSpooled(node message.NodeID, offer func(f Frame, written bool, done func(taken bool))) {
+	l := p.link(node)
+	if l == nil || p.cfg.Spool == nil {
+		return
+	}
+	for from, more := uint64(0), true; more; {
+		select {
+		case l.spoolLock <- struct{}{}:
+		default:
+			return
+		}
+		from, more = l.offerPage(from, offer)
+		<-l.spoolLock
+	}
+}
+
+// offerPage offers one page of the spool. It returns the first sequence of the next page, and
+// whether there may be one.
+func (l *link) offerPage(from uint64, offer func(Frame, bool, func(bool))) (next uint64, more bool) {
+	page, err := l.p.cfg.Spool.Read(l.node, from, spoolPage)
+	if err != nil || l.ctx.Err() != nil {
+		l.p.log.Warn("the spool of a node cannot be read to give its messages to others", slog.String("node", l.name()), slog.Any("error", err))
+		return 0, false
+	}
+	l.mu.Lock()
+	written := l.writtenSeq
+	l.mu.Unlock()
+	var offered sync.WaitGroup
+	for _, s := range page {
+		next = s.Seq + 1
+		f, err := DecodeSpooled(s)
+		if _, isMark := f.(*Mark); err != nil || isMark {
+			continue
+		}
+		offered.Add(1)
+		offer(f, s.Seq <= written, func(taken bool) {
+			if !taken {
+				offered.Done()
+				return
+			}
+			l.p.cfg.Spool.Replace(l.node, s.Seq, EncodeSpooled(&Mark{}), func(error) { offered.Done() })
+		})
+	}
+	offered.Wait()
+	return next, len(page) == spoolPage
+}

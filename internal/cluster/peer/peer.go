@@ -1,0 +1,91 @@
+// Package peer is the cluster port: one TCP port for all traffic between nodes. Every connection
+// begins with TLS 1.3 and a mutual proof of distributed_cookie that is bound to the TLS session,
+// so that no decoder reads a byte of an unauthenticated node. The port carries streams for Raft,
+// gRPC calls, and message links, which transfer publishes in order, acknowledged, and without
+// duplicates across reconnects.
+//
+// Each node has one Port (port.go), which knows the other members by SetMembers:
+//
+//	connections    handshake.go, dial.go, accept.go    Run accepts them; the proof comes first
+//	messages       link.go, inbound.go                 Send and Forward on one node, Receiver on the other
+//	calls          grpc.go                             Conn reaches a member, DialAddress any node with the cookie
+//	Raft           stream.go                           StreamLayer
+package peer
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// TLS holds the configured certificates (listener.vmqs.*). Both nodes must present a certificate
+// of the CA, in addition to the proof of the cookie. Host names are not compared, because the
+// handshake proves the node id.
+type TLS struct {
+	// Certificate is called at each handshake, so that files can be renewed.
+	Certificate func() (*tls.Certificate, error)
+	// CA is also called at each handshake.
+	CA func() *x509.CertPool
+	// Check may refuse chains that the CA has signed, such as those of revoked certificates; it
+	// may be nil.
+	Check func(chains [][]*x509.Certificate) error
+}
+
+// Config holds the settings and dependencies of a Port. A zero duration or size selects the
+// default in parentheses.
+type Config struct {
+	Identity Identity
+	Secret   Secret
+	// TLS is nil when no certificates are configured; the port then makes a certificate at each
+	// start.
+	TLS *TLS
+	// Dial opens a connection to host:port.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// OnLink is called when a link goes up or down, also because the member was removed, in order and
+	// from one goroutine.
+	OnLink func(node message.NodeID, up bool)
+	// OnRefused is called from the same goroutine when the host of a node refuses the reconnect
+	// after a lost link: the process of that node has ended. It may be nil.
+	OnRefused func(node message.NodeID)
+	// MayLackMembers reports whether nodes may have joined that this one does not know. Raft connections of such
+	// nodes are accepted then, because one of them may be the leader. Nil stands for false.
+	MayLackMembers func() bool
+	// OnDuplicate is called when a member refuses this node with ErrDuplicate. The process has to end. It may be nil.
+	OnDuplicate func(error)
+	// Spool may be nil: frames for an unreachable node then stay in memory and are answered when
+	// that node has received them.
+	Spool   Spool
+	Logger  *slog.Logger
+	Metrics *metrics.Registry
+
+	// HandshakeTimeout limits TLS and proof together (5 s).
+	HandshakeTimeout time.Duration
+	// AckTimeout (link_ack_timeout) is how long a link stays open without progress while frames
+	// await an acknowledgement (2 s).
+	AckTimeout time.Duration
+	// MaxFrame (incoming_clustering_buffer_size) is the largest frame accepted,
+	// in bytes (64 MiB).
+	MaxFrame int
+	// BufferSize (outgoing_clustering_buffer_size) limits the bytes of frames in memory for one
+	// node, written or not (64 MiB).
+	BufferSize int
+}
+
+const (
+	// maxHandshakes limits the connections that have not yet proven the cookie; one remote host
+	// may have half of them.
+	maxHandshakes = 64
+	// keepAlive is the time without received data after which a link is closed.
+	keepAlive = time.Second
+	// minBackoff and maxBackoff bound the pause between attempts to connect a link.
+	minBackoff, maxBackoff = 100 * time.Millisecond, 2 * time.Second
+	// receiveWindow limits the bytes of received frames of one node that the Receiver has not
+	// answered; above it the port pauses reading from that node.
+	receiveWindow = 16 << 20
+)

@@ -1,0 +1,192 @@
+package peer
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Port is the cluster port of one node. Its methods may be called from any
+// goroutine.
+type Port struct {
+	cfg      Config
+	log      *slog.Logger
+	counters counters
+	ctx      context.Context // ends with Close, which cancels it under mu
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
+
+	// Handshakes.
+	server, client *tls.Config
+	versions       versionRange
+	handshakes     *handshakeLimiter
+	// start is a random id of this process. A new start value tells receivers that the sender has
+	// restarted.
+	start uint64
+
+	callbacks     serial.Tasks // calls of Config.OnLink and OnRefused, which may be slow
+	receiver      Receiver
+	receiverReady chan struct{} // closed when receiver is set
+	// links has the link to each other member. SetMembers replaces the map, so that Send needs no lock.
+	links         atomic.Pointer[map[message.NodeID]*link]
+	formerMembers sync.Map // the addresses of AllowCalls, by node id
+
+	mu       sync.Mutex // guards the fields below
+	id       Identity
+	firstSeq uint64                     // for the next link: above all sequences of removed links
+	senders  map[message.NodeID]*sender // the frames received from each node
+	conns    map[*conn]struct{}
+	clients  map[message.NodeID]*grpc.ClientConn
+	// listeners has the accepted connections for Raft and for calls.
+	listeners map[Kind]*streamListener
+}
+
+// counters are the metrics of all links; VerneMQ's names where it has them.
+type counters struct {
+	received, sent, dropped, refused *metrics.Counter
+	spoolTimes, writeSizes           *metrics.Histogram
+}
+
+// New returns a port that neither listens nor dials yet.
+func New(c Config) (*Port, error) {
+	c.HandshakeTimeout = cmp.Or(c.HandshakeTimeout, 5*time.Second)
+	c.AckTimeout = cmp.Or(c.AckTimeout, 2*time.Second)
+	c.MaxFrame, c.BufferSize = cmp.Or(c.MaxFrame, 64<<20), cmp.Or(c.BufferSize, 64<<20)
+	server, client, err := tlsConfigs(c.TLS)
+	if err != nil {
+		return nil, err
+	}
+	if c.Secret.IsShort() {
+		c.Logger.Warn("distributed_cookie is short: whoever reaches the cluster port might guess it; use 16 bytes or more")
+	}
+	p := &Port{
+		cfg: c, log: c.Logger, server: server, client: client, versions: supportedVersions(),
+		handshakes: newHandshakeLimiter(c.Logger, c.Metrics),
+		counters: counters{
+			received:   c.Metrics.Counter("cluster_bytes_received", "Bytes received on the message links between nodes."),
+			sent:       c.Metrics.Counter("cluster_bytes_sent", "Bytes sent on the message links between nodes."),
+			dropped:    c.Metrics.Counter("cluster_bytes_dropped", "Bytes dropped because the buffer of a link was full."),
+			refused:    c.Metrics.Counter("cluster_spool_refused", "Spooled frames that the node did not accept when it was back."),
+			spoolTimes: c.Metrics.Histogram("cluster_spool_append_microseconds", "Frames for a node that cannot be reached, until they were on disk.", metrics.Latencies()),
+			writeSizes: c.Metrics.Histogram("cluster_link_write_bytes", "Bytes of one write on a link; the more, the more messages share it.", metrics.Sizes()),
+		},
+		start: rand.Uint64(), id: c.Identity, receiverReady: make(chan struct{}),
+		senders: map[message.NodeID]*sender{}, conns: map[*conn]struct{}{},
+		clients: map[message.NodeID]*grpc.ClientConn{}, listeners: map[Kind]*streamListener{},
+	}
+	p.links.Store(&map[message.NodeID]*link{})
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.callbacks.Start(func(run func()) { p.spawn(run) })
+	return p, nil
+}
+
+// spawn starts a goroutine that Close waits for; false if the port is closed.
+func (p *Port) spawn(fn func()) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ctx.Err() != nil {
+		return false
+	}
+	p.wg.Go(fn)
+	return true
+}
+
+// Close closes all links and connections and waits for every goroutine. Unanswered frames fail
+// with ErrClosed.
+func (p *Port) Close() error {
+	p.mu.Lock()
+	p.cancel()
+	clients := p.clients
+	p.clients = nil
+	p.mu.Unlock()
+	for _, c := range clients {
+		c.Close()
+	}
+	p.closeConns(func(*conn) bool { return true })
+	p.wg.Wait()
+	return nil
+}
+
+// Identity returns the identity that this node sends in handshakes.
+func (p *Port) Identity() Identity {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.id
+}
+
+// SetIdentity changes the identity, after a join (cluster, generation), or with the new incarnation
+// that a running node takes after it was declared down.
+// Connections of the previous cluster, generation or incarnation are closed; links reconnect.
+func (p *Port) SetIdentity(id Identity) {
+	p.mu.Lock()
+	old := p.id
+	p.id = id
+	p.mu.Unlock()
+	if old.Cluster != id.Cluster || old.Generation != id.Generation {
+		for _, l := range *p.links.Load() {
+			l.otherGeneration.Store(false)
+		}
+	}
+	p.closeConns(p.isStale)
+}
+
+// SetReceiver sets the receiver of incoming frames, once. Links from other nodes wait until then.
+func (p *Port) SetReceiver(r Receiver) {
+	p.receiver = r
+	close(p.receiverReady)
+}
+
+// IsUp reports whether the link to the node is connected.
+func (p *Port) IsUp(node message.NodeID) bool {
+	l := p.link(node)
+	return l != nil && l.isUp()
+}
+
+// IsSilent reports whether a node may be down: its link is down, or has received nothing recently.
+func (p *Port) IsSilent(node message.NodeID) bool {
+	l := p.link(node)
+	return l == nil || !l.isUp() || !l.lastReceived.isRecent()
+}
+
+// IsHeard reports whether the link from a node to this one works. That may be so while the link to the node is down,
+// for example because the node cannot process frames until it has caught up with the metadata.
+func (p *Port) IsHeard(node message.NodeID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.senders[node]
+	return s != nil && s.current.conn.ctx.Err() == nil && s.current.lastReceived.isRecent()
+}
+
+// Send queues a frame on the link to a member. It never blocks. Frames arrive in the order of Send.
+// done (may be nil) is called exactly once, without locks held, possibly before Send returns, and
+// must not block. With a nil error the code is the answer of the other node, or CodeAccepted after
+// the frame was spooled.
+func (p *Port) Send(to message.NodeID, f Frame, done func(Code, error)) {
+	p.sendQueued(to, f.toQueued(), replyFunc(done), nil)
+}
+
+// Forward is Send for the path that most messages take. It allocates neither a frame nor a closure.
+func (p *Port) Forward(to message.NodeID, f Publish, reply Reply) {
+	p.sendQueued(to, f.toQueued(), reply, f.Round)
+}
+
+func (p *Port) sendQueued(to message.NodeID, e queuedFrame, reply Reply, w *netio.Round) {
+	if l := p.link(to); l != nil {
+		e.reply = reply
+		l.send(e, w)
+		return
+	}
+	reply.Answer(0, ErrUnknownNode, nil)
+}

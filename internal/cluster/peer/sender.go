@@ -1,0 +1,150 @@
+package peer
+
+import (
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+)
+
+// sender is the record of the frames from one node. It outlives connections.
+type sender struct {
+	writer      currentWriter // of answers
+	windowFreed chan struct{}
+	receivedSeq uint64 // highest received; frames up to it are duplicates. Only the reader uses it
+
+	// ackTimer requests postponed acknowledgements.
+	ackTimer        *time.Timer
+	ackTimerStarted atomic.Bool
+
+	// Guarded by Port.mu.
+
+	start       uint64 // Port.start of the node's process
+	incarnation uint32
+	current     *inboundLink
+
+	mu       sync.Mutex // guards the fields below
+	ackedSeq uint64     // all frames up to it are answered
+	// pending has the frames above ackedSeq.
+	pending    fifo.Queue[*receivedFrame]
+	unanswered int // bytes of pending frames without an answer
+	// refusals are the answers other than CodeAccepted that the node has not confirmed.
+	refusals     []refusal
+	isAwaited    bool           // the node waits for one of the answers that were not yet written
+	unackedBytes int            // received since answers were last written
+	last         *receivedFrame // the latest frame
+}
+
+// receivedFrame is a frame that awaits its answer, or those to earlier frames.
+type receivedFrame struct {
+	sender     *sender
+	seq        uint64
+	size       int
+	isAwaited  bool // the node waits for the answer
+	answered   bool
+	answerFunc func(Code) // the method answer, as a value that is reused
+}
+
+// refusal is the answer to a frame that was not accepted.
+type refusal struct {
+	seq  uint64
+	code Code
+}
+
+// assignSender sets the sender of a new connection, and returns the previous connection of the
+// node. A restarted node continues above the sequences of its former process, because they begin
+// with the incarnation, and receives the refusals that the former process may have missed. If its
+// incarnation did not grow, it gets a new record.
+func (p *Port) assignSender(in *inboundLink, start uint64) (former *inboundLink) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	node := in.conn.peer
+	s := p.senders[node.Node]
+	if s != nil {
+		former = s.current
+	}
+	if s == nil || start != s.start && node.Incarnation <= s.incarnation {
+		if s != nil {
+			p.log.Warn("a node restarted without a new incarnation; frames may arrive twice", slog.Any("node", node))
+		}
+		s = newSender()
+		p.senders[node.Node] = s
+	}
+	s.start, s.incarnation, s.current = start, node.Incarnation, in
+	in.sender = s
+	return former
+}
+
+func newSender() *sender {
+	s := &sender{windowFreed: make(chan struct{}, 1)}
+	s.ackTimer = time.AfterFunc(ackDelay, func() {
+		s.ackTimerStarted.Store(false)
+		s.writer.wake(nil)
+	})
+	return s
+}
+
+// delayAck requests an acknowledgement after ackDelay, unless one is requested already.
+func (s *sender) delayAck() {
+	if !s.ackTimerStarted.Load() && s.ackTimerStarted.CompareAndSwap(false, true) {
+		s.ackTimer.Reset(ackDelay)
+	}
+}
+
+// addFrame records a received frame. It reuses the memory of the last one if that was answered
+// meanwhile, as nearly all are.
+func (s *sender) addFrame(seq uint64, size int) (at *receivedFrame, isWindowFull bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.last == nil || s.pending.Len() > 0 {
+		s.last = &receivedFrame{sender: s}
+		s.last.answerFunc = s.last.answer
+	}
+	at = s.last
+	at.seq, at.size, at.answered = seq, size, false
+	s.pending.Push(at)
+	s.unanswered += size
+	s.unackedBytes += size
+	return at, s.unanswered > receiveWindow
+}
+
+// answer records the answer of the receiver, and has it written at the end of the reader's round, if
+// there is one. Only the first call has an effect.
+func (at *receivedFrame) answer(code Code) {
+	s := at.sender
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if at.answered {
+		return
+	}
+	at.answered = true
+	if s.unanswered > receiveWindow {
+		latch.Signal(s.windowFreed)
+	}
+	s.unanswered -= at.size
+	hasAnswers := code != CodeAccepted
+	if hasAnswers {
+		s.refusals, s.isAwaited = append(s.refusals, refusal{at.seq, code}), true
+	}
+	for s.pending.Len() > 0 && s.pending.Front().answered {
+		acked := s.pending.PopFront()
+		s.ackedSeq, hasAnswers = acked.seq, true
+		s.isAwaited = s.isAwaited || acked.isAwaited
+	}
+	switch {
+	case !hasAnswers:
+	case s.isAwaited, s.unackedBytes >= ackBytes:
+		s.writer.wake(nil)
+	default:
+		s.delayAck()
+	}
+}
+
+func (s *sender) isWindowFull() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.unanswered > receiveWindow
+}

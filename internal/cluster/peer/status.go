@@ -1,0 +1,96 @@
+package peer
+
+import (
+	"cmp"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// status is the answer of the acceptor to a dialer that has proven the cookie.
+type status byte
+
+// The statuses. Numbers are on the wire.
+const (
+	statusOK         status = 0
+	statusVersion    status = 1
+	statusCluster    status = 2
+	statusGeneration status = 3
+	statusMember     status = 4
+	statusNode       status = 5
+	statusSelf       status = 6
+	statusKind       status = 7
+	statusDuplicate  status = 8
+)
+
+// refusalLabels are the labels of the refusals in metrics.
+var refusalLabels = map[status]string{
+	statusVersion: "version", statusCluster: "cluster", statusGeneration: "generation", statusMember: "member",
+	statusNode: "node", statusSelf: "self", statusKind: "kind", statusDuplicate: "duplicate",
+}
+
+// checkDialer decides on a dialer that has proven the cookie. Raft and links require membership,
+// the same cluster and the same generation; calls are also open to a node in search of a cluster.
+func checkDialer(own Identity, versions versionRange, h hello, member bool) status {
+	kind := Kind(h.kind)
+	switch {
+	case kind != KindRaft && kind != KindGRPC && kind != KindLink:
+		return statusKind
+	case h.id.Node == own.Node:
+		return statusSelf
+	case !h.versions.overlaps(versions):
+		return statusVersion
+	case h.target != 0 && h.target != own.Node:
+		return statusNode
+	case kind == KindGRPC && h.anyCluster:
+		return statusOK
+	case own.Cluster == 0 || h.id.Cluster != own.Cluster:
+		return statusCluster
+	case kind == KindGRPC:
+		return statusOK
+	case h.id.Generation != own.Generation:
+		return statusGeneration
+	case !member:
+		return statusMember
+	}
+	return statusOK
+}
+
+// describeRefusal turns a status into an error for operators, which names the cause, the nodes and
+// the remedy.
+func describeRefusal(s status, own, peer hello) error {
+	name := cmp.Or(peer.id.Name, peer.id.Node.String())
+	switch s {
+	case statusVersion:
+		return newRefusal(ErrVersion, "%s (%s) speaks %s of the cluster protocol, this node %s: upgrade the older one first",
+			name, peer.id.Version, peer.versions, own.versions)
+	case statusCluster:
+		return newRefusal(ErrCluster, "%s belongs to %s, this node to %s: `cluster join` one into the other",
+			name, describeCluster(peer.id.Cluster), describeCluster(own.id.Cluster))
+	case statusGeneration:
+		return newRefusal(ErrGeneration, "%s is of generation %d of the cluster, this node of %d, because one of them was recovered without the other: `cluster join` one into the other",
+			name, peer.id.Generation.Number, own.id.Generation.Number)
+	case statusMember:
+		return newRefusal(ErrNotMember, "%s does not know this node as a member: it was removed or has not joined yet; see `cluster show` there", name)
+	case statusNode:
+		return newRefusal(ErrWrongNode, "%s (id %s) answers there, but id %s was expected: its data directory is another one, see `cluster show`",
+			name, peer.id.Node, own.target)
+	case statusSelf:
+		if isOtherProcess(own, peer) {
+			return newRefusal(ErrDuplicate, "%s runs there with the id of this node (%s): %s", name, own.id.Node, duplicateAdvice)
+		}
+		return newRefusal(ErrSelf, "that is this node itself: name another node")
+	case statusDuplicate:
+		return newRefusal(ErrDuplicate, "%s is connected to another running node with the id of this node (%s): %s", name, own.id.Node, duplicateAdvice)
+	case statusOK: // is no refusal
+	case statusKind:
+		return newRefusal(ErrProtocol, "%s does not know streams of kind %d: upgrade it first", name, own.kind)
+	}
+	return newRefusal(ErrProtocol, "%s refused for a reason that this version does not know (%d): upgrade this node", name, s)
+}
+
+func describeCluster(c message.ClusterID) string {
+	if c == 0 {
+		return "no cluster yet"
+	}
+	return "cluster " + c.String()
+}

@@ -1,0 +1,195 @@
+package peer
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// A frame on a link is a length (four bytes, big endian, without themselves), a type, and fields.
+// Integers are uvarints; strings have their length in front.
+const headerSize = 4
+
+// Types of frame.
+const (
+	typePublish   byte = 1 // sequence, applied index, message
+	typeDirect    byte = 2 // sequence, applied index, session, options, message
+	typeHello     byte = 3 // start id of the sender, last sequence acknowledged to it
+	typePing      byte = 4 // last sequence acknowledged to the sender (0 from the receiver)
+	typeRepeat    byte = 5 // as typePublish, with Publish.Repeated
+	typeAddressed byte = 6 // sequence, applied index, options, recipients, message
+
+	typeWelcome byte = 16 // last sequence received
+	typeAck     byte = 17 // all frames up to this sequence are answered
+	typeOutcome byte = 18 // sequence, code: a frame that was not accepted
+)
+
+// beginFrame appends room for the length, and the type. It returns the position of the frame.
+func beginFrame(b []byte, typ byte) ([]byte, int) {
+	at := len(b)
+	return append(b, 0, 0, 0, 0, typ), at
+}
+
+// finishFrame writes the length of the frame at position at.
+func finishFrame(b []byte, at int) []byte {
+	binary.BigEndian.PutUint32(b[at:], uint32(len(b)-at-headerSize))
+	return b
+}
+
+// appendNumbers appends a frame that holds only integers.
+func appendNumbers(b []byte, typ byte, v ...uint64) []byte {
+	b, at := beginFrame(b, typ)
+	for _, n := range v {
+		b = binary.AppendUvarint(b, n)
+	}
+	return finishFrame(b, at)
+}
+
+func appendString(b []byte, s string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+}
+
+// fieldReader reads the fields of a frame in order. After a failure all further reads return zero
+// values.
+type fieldReader struct {
+	b   []byte
+	bad bool
+}
+
+func (r *fieldReader) uvarint() uint64 {
+	v, n := binary.Uvarint(r.b)
+	if n <= 0 {
+		r.bad, r.b = true, nil
+		return 0
+	}
+	r.b = r.b[n:]
+	return v
+}
+
+func (r *fieldReader) string() string {
+	n := r.uvarint()
+	if n > uint64(len(r.b)) {
+		r.bad, r.b = true, nil
+		return ""
+	}
+	s := string(r.b[:n])
+	r.b = r.b[n:]
+	return s
+}
+
+// count reads the length of a list whose elements have at least one byte each.
+func (r *fieldReader) count() int {
+	n := r.uvarint()
+	if n > uint64(len(r.b)) {
+		r.bad, r.b = true, nil
+		return 0
+	}
+	return int(n)
+}
+
+func (r *fieldReader) err() error {
+	if r.bad {
+		return fmt.Errorf("frame is truncated: %w", ErrProtocol)
+	}
+	return nil
+}
+
+// decodeNumbers decodes a frame of integers. Further fields belong to later versions and are
+// ignored.
+func decodeNumbers(b []byte, v ...*uint64) error {
+	r := fieldReader{b: b}
+	for _, n := range v {
+		*n = r.uvarint()
+	}
+	return r.err()
+}
+
+// lastData is the time at which data last arrived on a connection.
+type lastData struct{ monotonic.Atomic }
+
+// isRecent reports whether data arrived within 70 % of keepAlive. That is longer than a running node takes between two
+// pings, one lost segment included.
+func (t *lastData) isRecent() bool {
+	at := t.Load()
+	return at != 0 && monotonic.Now().Sub(at) <= keepAlive*7/10
+}
+
+// frameReader reads the frames of a link.
+type frameReader struct {
+	conn         net.Conn
+	buf          *bufio.Reader // reads with Read
+	limit        int
+	maxSilence   time.Duration // time without data after which the connection fails
+	lastReceived *lastData     // set before each read; may be nil
+	received     *metrics.Counter
+}
+
+const frameBufferSize = 64 << 10
+
+func newFrameReader(c net.Conn, limit int, silence time.Duration, count *metrics.Counter) *frameReader {
+	f := &frameReader{conn: c, limit: limit, maxSilence: silence, received: count}
+	f.buf = bufio.NewReaderSize(f, frameBufferSize)
+	return f
+}
+
+// next returns the type and the fields of the next frame; they are valid until the next call.
+func (f *frameReader) next() (byte, []byte, error) {
+	b, err := f.buf.Peek(headerSize)
+	if err == nil {
+		n := int64(binary.BigEndian.Uint32(b))
+		if n < 1 || n > int64(f.limit) {
+			return 0, nil, fmt.Errorf("frame of %d bytes, limit %d: %w", n, f.limit, ErrProtocol)
+		}
+		b, err = f.readFrame(headerSize + int(n))
+	}
+	if errors.Is(err, io.EOF) && f.buf.Buffered() > 0 {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil {
+		return 0, nil, err
+	}
+	return b[headerSize], b[headerSize+1:], nil
+}
+
+// readNumbers reads a frame of integers, which must have the given type.
+func (f *frameReader) readNumbers(want byte, v ...*uint64) error {
+	typ, b, err := f.next()
+	if err != nil {
+		return err
+	}
+	if typ != want {
+		return fmt.Errorf("frame of type %d instead of %d: %w", typ, want, ErrProtocol)
+	}
+	return decodeNumbers(b, v...)
+}
+
+func (f *frameReader) readFrame(size int) (b []byte, err error) {
+	if size > f.buf.Size() {
+		b = make([]byte, size)
+		_, err = io.ReadFull(f.buf, b)
+		return b, err
+	}
+	if b, err = f.buf.Peek(size); err == nil {
+		_, err = f.buf.Discard(size)
+	}
+	return b, err
+}
+
+// Read reads from the connection and fails after maxSilence without data.
+func (f *frameReader) Read(b []byte) (int, error) {
+	now := time.Now()
+	f.conn.SetReadDeadline(now.Add(f.maxSilence))
+	if f.lastReceived != nil {
+		f.lastReceived.Store(monotonic.Of(now))
+	}
+	n, err := f.conn.Read(b)
+	f.received.Add(n)
+	return n, err
+}

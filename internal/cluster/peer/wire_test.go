@@ -1,0 +1,226 @@
+package peer
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// bytesConn is a connection that delivers some bytes and ends.
+type bytesConn struct {
+	net.Conn
+	io.Reader
+}
+
+func (b bytesConn) Read(p []byte) (int, error)      { return b.Reader.Read(p) }
+func (b bytesConn) SetReadDeadline(time.Time) error { return nil }
+
+// appendFrame appends a frame as a link writes it.
+func appendFrame(b []byte, seq uint64, f Frame) []byte {
+	e := f.toQueued()
+	e.seq = seq
+	return e.appendTo(b)
+}
+
+// decodeFrame decodes the fields behind the sequence.
+func decodeFrame(typ byte, b []byte) (Frame, error) { return new(frameDecoder).decode(typ, b) }
+
+func reader(b []byte, limit int) *frameReader {
+	return newFrameReader(bytesConn{Reader: bytes.NewReader(b)}, limit, time.Second, &metrics.Counter{})
+}
+
+func TestFrameRoundTrip(t *testing.T) {
+	d := direct("a/b")
+	p := publish("a/c", 2)
+	p.Message.Payload = make([]byte, 3*frameBufferSize) // larger than the buffer
+	b := appendFrame(nil, 5, d)
+	b = appendFrame(b, 1<<40, p)
+	b = appendNumbers(b, typeAck, 9)
+	r := reader(b, 1<<20)
+	for _, want := range []struct {
+		typ byte
+		n   uint64
+		f   Frame
+	}{{typeDirect, 5, d}, {typePublish, 1 << 40, p}, {typeAck, 9, nil}} {
+		typ, b, err := r.next()
+		if err != nil || typ != want.typ {
+			t.Fatalf("type %d, %v", typ, err)
+		}
+		fs := fieldReader{b: b}
+		if n := fs.uvarint(); n != want.n {
+			t.Errorf("number %d", n)
+		}
+		if want.f == nil {
+			continue
+		}
+		f, err := decodeFrame(typ, fs.b)
+		if d := cmp.Diff(want.f, f, cmpopts.IgnoreUnexported(message.Message{})); d != "" || err != nil {
+			t.Errorf("%v %s", err, d)
+		}
+	}
+	if _, _, err := r.next(); !errors.Is(err, io.EOF) {
+		t.Errorf("at the end: %v", err)
+	}
+}
+
+func TestFrameLimits(t *testing.T) {
+	for _, n := range []uint32{0, 1001, 1<<32 - 1} {
+		b := binary.BigEndian.AppendUint32(nil, n)
+		if _, _, err := reader(append(b, make([]byte, 2000)...), 1000).next(); !errors.Is(err, ErrProtocol) {
+			t.Errorf("frame of %d bytes: %v", n, err)
+		}
+	}
+	for _, b := range [][]byte{{0}, {0, 0, 0, 9, 1, 2}} {
+		if _, _, err := reader(b, 1000).next(); !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("%v: %v", b, err)
+		}
+	}
+}
+
+func TestSizeIsAnUpperBound(t *testing.T) {
+	m := &message.Message{
+		Topic: "t", Mountpoint: "mp", Publisher: "p", Expires: 1 << 60, Payload: make([]byte, 300),
+		Properties: &message.Properties{ContentType: "x", User: []message.UserProperty{{Name: "a", Value: "b"}}, CorrelationData: make([]byte, 200)},
+	}
+	f := direct("x")
+	f.Message = m
+	if got, bound := len(appendFrame(nil, 1<<63, f)), f.toQueued().size; got > bound {
+		t.Errorf("direct of %d bytes, bound %d", got, bound)
+	}
+	p := &Publish{Applied: 1 << 63, Message: m, Addressed: true, Recipients: slices.Repeat([]Recipient{{"c", 1 << 63}}, 100)}
+	if got, bound := len(appendFrame(nil, 1<<63, p)), p.toQueued().size; got > bound {
+		t.Errorf("publish of %d bytes, bound %d", got, bound)
+	}
+}
+
+// A malformed message is refused; the link and the other messages are unaffected.
+func TestUnreadableFrame(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFabric()
+		spool := &memSpool{t: t}
+		bad := []byte{typePublish, 7, 99}
+		spool.frames = []Spooled{{1, bad}, {2, encodeSpoolRecord(queuedFrame{frameType: typePublish, applied: 7, msg: publish("good", 1).Message})}, {3, []byte{42}}}
+		one, in := pair(t, f, func(c *testConfig) { c.Spool = spool })
+		if d := cmp.Diff([]string{"good"}, in.topics()); d != "" {
+			t.Error(d)
+		}
+		if n := counted(one, "cluster_spool_refused"); n != 1 {
+			t.Errorf("%d refused", n)
+		}
+	})
+}
+
+func FuzzFrames(f *testing.F) {
+	d, p := direct("a/b"), publish("a/c", 2)
+	f.Add(appendFrame(nil, 5, d))
+	p.Repeated = true
+	f.Add(appendFrame(nil, 5, p))
+	f.Add(appendNumbers(nil, typeOutcome, 1, 2))
+	f.Add(append(appendNumbers(nil, typePing, 1), 0xff, 0xff, 0xff, 0xff))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		r := reader(b, 1<<16)
+		for {
+			typ, body, err := r.next()
+			if err != nil {
+				return
+			}
+			var n, v uint64
+			decodeNumbers(body, &n, &v) //nolint:errcheck // must not panic
+			fs := fieldReader{b: body}
+			fs.uvarint()
+			if typ != typePublish && typ != typeRepeat && typ != typeDirect {
+				continue
+			}
+			if fr, err := decodeFrame(typ, fs.b); err == nil {
+				sameFrame(t, fr, appendFrame(nil, 1, fr))
+			}
+		}
+	})
+}
+
+// sameFrame decodes an encoded frame and compares it with the original.
+func sameFrame(t *testing.T, want Frame, b []byte) {
+	t.Helper()
+	typ, body, err := reader(b, 1<<20).next()
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := decodeFrame(typ, body[1:])
+	if d := cmp.Diff(want, got, cmpopts.IgnoreUnexported(message.Message{})); d != "" || err != nil {
+		t.Fatalf("%v %s", err, d)
+	}
+}
+
+// BenchmarkLink sends frames of 200 bytes over TLS on loopback, 150 of them
+// payload, and waits until all are acknowledged.
+func BenchmarkLink(b *testing.B) {
+	in := receiverFunc(func(_ Identity, _ Frame, done func(Code)) { done(CodeAccepted) })
+	two, addr2 := tcpPort(b, 2, func(c *testConfig) { c.Receiver = in })
+	one, addr1 := tcpPort(b, 1, func(c *testConfig) { c.Receiver = in })
+	members := []Member{{1, "one", addr1}, {2, "two", addr2}}
+	two.SetMembers(members)
+	one.SetMembers(members)
+	f := publish("buildings/17/floors/3/rooms/42/temperature/now", 1)
+	f.Message.Payload = make([]byte, 150)
+	credit := make(chan struct{}, 32<<10)
+	done := func(_ Code, err error) {
+		if err != nil {
+			b.Error(err)
+		}
+		<-credit
+	}
+	ctx, cancel := context.WithTimeout(b.Context(), 10*time.Second)
+	defer cancel()
+	for !one.IsUp(2) && ctx.Err() == nil {
+		time.Sleep(time.Millisecond)
+	}
+	b.ReportAllocs()
+	b.ResetTimer()
+	for range b.N {
+		credit <- struct{}{}
+		one.Send(2, f, done)
+	}
+	for range cap(credit) {
+		credit <- struct{}{}
+	}
+	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "frames/s")
+}
+
+type receiverFunc func(Identity, Frame, func(Code))
+
+func (fn receiverFunc) Receive(_ context.Context, from Identity, f Frame, done func(Code)) {
+	fn(from, f, done)
+}
+
+// Each kind of frame keeps its type and its fields, on a link and in a spool.
+func TestEveryKindOfFrame(t *testing.T) {
+	repeated, addressed, nobody, again := publish("r", 2), publish("a", 1), publish("n", 1), direct("d")
+	repeated.Repeated, again.Repeated, nobody.Addressed = true, true, true
+	addressed.Addressed, addressed.Repeated, addressed.Recipients = true, true, []Recipient{{"a", 1 << 62}, {"b", 0}}
+	for _, f := range []Frame{
+		publish("p", 0), repeated, addressed, nobody, again, &Mark{Index: 9}, &Notes{Data: []byte{1}}, &RetainedQuery{},
+		&GroupQuery{ID: message.ID{Sequence: 3}, Mountpoint: "m", Topic: "t", Group: "g", Filter: "#", Redispatched: true},
+	} {
+		sameFrame(t, f, appendFrame(nil, 1, f))
+	}
+	records := [][]byte{EncodeSpooled(repeated), EncodeSpooled(addressed), EncodeSpooled(again), EncodeSpooled(&Mark{Index: 9})}
+	addressed.Spooled, again.Spooled = true, true
+	for i, want := range []Frame{repeated, addressed, again, &Mark{Index: 9}} {
+		got, err := DecodeSpooled(Spooled{Seq: 1, Frame: records[i]})
+		if d := cmp.Diff(want, got, cmpopts.IgnoreUnexported(message.Message{})); d != "" || err != nil {
+			t.Errorf("%v %s", err, d)
+		}
+	}
+}

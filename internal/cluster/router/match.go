@@ -1,0 +1,301 @@
+package router
+
+import (
+	"hash/maphash"
+	"slices"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/netio"
+)
+
+// matchKey says for which sessions a message is matched.
+type matchKey struct {
+	purpose matchPurpose
+	index   uint64 // for forOwnersAt
+}
+
+// matchPurpose selects the destinations of a match. All include the clean sessions of this node.
+type matchPurpose byte
+
+const (
+	// forAll: a message of a client goes to the sessions that this node owns, to other nodes, and to shared groups.
+	forAll matchPurpose = iota
+	// forAllAddressed is forAll with the recipients on each other node.
+	forAllAddressed
+	// forCleanSessions: a frame has no recipients.
+	forCleanSessions
+	// forRecipients: a frame has recipients, which are among the sessions of which this node is the owner or a source.
+	forRecipients
+	// forOwnersAt: a frame that is not addressed is for the sessions that this node owned at its index.
+	forOwnersAt
+)
+
+// isFrame reports whether the message comes from another node.
+func (k matchKey) isFrame() bool { return k.purpose >= forCleanSessions }
+
+// matchInput has all values on which the result of a match depends.
+type matchInput struct {
+	topic, publisher, mountpoint string
+	key                          matchKey
+	edition                      uint64
+}
+
+// findDestinations matches m in the memory of recent, and returns the result and the index of the tables.
+func (r *Router) findDestinations(recent *recentMatches, m *message.Message, key matchKey) (s *scratch, index uint64) {
+	s = recent.find(m.Topic, r.version.edition())
+	index = r.version.readTables(func() { r.match(s, m, key) })
+	recent.limitMemory(s)
+	return s, index
+}
+
+// match collects the destinations of m in s. Publishers repeat their topics, so s keeps the result for
+// as long as the tables do not change.
+func (r *Router) match(s *scratch, m *message.Message, key matchKey) {
+	edition := r.version.edition()
+	if s.isResultOf(m, key, edition) {
+		return
+	}
+	s.reset()
+	s.separate = r.cfg.SeparateOverlapping
+	if t := r.tables.lookup(m.Mountpoint); t != nil {
+		r.collectSessions(s, t, m, key)
+		if !key.isFrame() {
+			r.collectRemote(s, t, m)
+		}
+	}
+	if key.purpose == forRecipients {
+		sortHits(s.hits)
+	}
+	for i := range s.nodes {
+		s.nodes[i].recipients = sortRecipients(s.nodes[i].recipients)
+	}
+	s.input = matchInput{m.Topic, m.Publisher, m.Mountpoint, key, edition}
+}
+
+// collectSessions collects the sessions of this node, and the other nodes that own matching durable sessions.
+func (r *Router) collectSessions(s *scratch, t *table, m *message.Message, key matchKey) {
+	t.clean.Match(m.Topic, func(id message.SessionID, sub subOptions) { s.addUnlessOwn(m, id, sub) })
+	if key.purpose == forCleanSessions || t.durable.Len() == 0 {
+		return
+	}
+	t.durable.Match(m.Topic, func(id message.SessionID, sub subOptions) {
+		switch session := sub.session(); {
+		case r.isDeliveredHere(session, key):
+			s.addUnlessOwn(m, id, sub)
+		case key.isFrame() || s.isOwn(m, id, sub):
+		case key.purpose == forAllAddressed:
+			to := s.addNode(session.Owner)
+			to.recipients = append(to.recipients, recipientOf(session))
+		default:
+			s.addNode(session.Owner)
+		}
+	})
+}
+
+// isDeliveredHere reports whether a match includes the queue of a durable session on this node.
+func (r *Router) isDeliveredHere(s *state.Session, key matchKey) bool {
+	switch key.purpose {
+	case forRecipients:
+		return s.Owner == r.cfg.Self || s.HasSource(r.cfg.Self)
+	case forOwnersAt:
+		return isOwnerAt(r.cfg.Self, s, key.index)
+	default:
+		return s.Owner == r.cfg.Self
+	}
+}
+
+// sortHits orders hits by client id, as the recipients of a frame are.
+func sortHits(hits []hit) {
+	slices.SortStableFunc(hits, func(a, b hit) int { return strings.Compare(a.id.ClientID, b.id.ClientID) })
+}
+
+// sortRecipients orders recipients by client id, and keeps one of each session.
+func sortRecipients(list []peer.Recipient) []peer.Recipient {
+	slices.SortFunc(list, func(a, b peer.Recipient) int { return strings.Compare(a.ClientID, b.ClientID) })
+	return slices.CompactFunc(list, func(a, b peer.Recipient) bool { return a.ClientID == b.ClientID })
+}
+
+// collectRemote collects other nodes and shared groups.
+func (r *Router) collectRemote(s *scratch, t *table, m *message.Message) {
+	t.remote.Match(m.Topic, func(node message.NodeID, _ struct{}) { s.addNode(node) })
+	if t.groups.Len() == 0 {
+		return
+	}
+	t.groups.Match(m.Topic, func(_ groupKey, g *group) {
+		if r.tables.outdatedRanks.Load() > 0 {
+			if g.updateRank(g.listMembers()...); g.isEmpty() {
+				return
+			}
+		}
+		s.groups = append(s.groups, g)
+	})
+}
+
+// hit is one copy of a message for one session of this node. It merges all matching subscriptions
+// of the session, with the highest QoS and all identifiers; with Config.SeparateOverlapping each subscription
+// has its own hit. MQTT 5.0 §3.3.4 allows both.
+type hit struct {
+	id    message.SessionID
+	sub   subOptions
+	ids   []uint32
+	place queue.Place
+}
+
+// remoteNode is another node that gets a frame. The frames share recipients, so each match allocates its own.
+type remoteNode struct {
+	id         message.NodeID
+	recipients []peer.Recipient
+}
+
+// recentMatches are the last results of matches, for one goroutine at a time. A link has the messages
+// of many publishers in turns, and so has a core that runs their readers.
+type recentMatches struct {
+	byTopic [recentTopics]scratch
+	edition uint64 // of the tables for which there are results
+	// large is the only result with more than largeMatch hits and recipients that is kept, as it has much memory.
+	large *scratch
+	// delivery is the memory for each delivery of the goroutine.
+	delivery queue.Delivery
+}
+
+const (
+	recentTopics = 128
+	largeMatch   = 100
+)
+
+var topicSeed = maphash.MakeSeed()
+
+// find returns the memory for a match of topic. It may have the result of the last one. When the tables
+// have changed, find drops all results, because they refer to sessions that may have ended.
+func (m *recentMatches) find(topic string, edition uint64) *scratch {
+	if m.edition != edition {
+		m.edition = edition
+		for i := range m.byTopic {
+			if s := &m.byTopic[i]; s.input.topic != "" {
+				s.reset()
+			}
+		}
+	}
+	return &m.byTopic[maphash.String(topicSeed, topic)%recentTopics]
+}
+
+// limitMemory is called after each match, whose result is s.
+func (m *recentMatches) limitMemory(s *scratch) {
+	size := len(s.hits)
+	for i := range s.nodes {
+		size += len(s.nodes[i].recipients)
+	}
+	if size <= largeMatch || m.large == s {
+		return
+	}
+	if m.large != nil {
+		*m.large = scratch{}
+	}
+	m.large = s
+}
+
+// scratch is the reusable memory of one match.
+type scratch struct {
+	hits   []hit
+	hitOf  map[message.SessionID]int // index into hits, used from linearMerge hits on
+	nodes  []remoteNode
+	groups []*group
+	input  matchInput // for which hits, nodes and groups were collected
+	// hasNoLocal: the result depends on the publisher.
+	hasNoLocal bool
+	// separate creates one hit per subscription (Config.SeparateOverlapping).
+	separate bool
+}
+
+// isOwned reports whether only the destination of m refers to m after the reader's turn, whose round is w.
+func (s *scratch) isOwned(m *message.Message, w *netio.Round) bool {
+	return w != nil && len(s.hits)+len(s.nodes)+len(s.groups) == 1 && !m.Retain
+}
+
+// isResultOf reports whether s has the result for m in an edition of the tables.
+func (s *scratch) isResultOf(m *message.Message, key matchKey, edition uint64) bool {
+	in := &s.input
+	return in.edition == edition && in.key == key && in.topic == m.Topic && in.mountpoint == m.Mountpoint &&
+		(!s.hasNoLocal || in.publisher == m.Publisher)
+}
+
+// isOwn reports whether the session published m itself and has set No Local.
+func (s *scratch) isOwn(m *message.Message, id message.SessionID, sub subOptions) bool {
+	s.hasNoLocal = s.hasNoLocal || sub.noLocal
+	return sub.noLocal && id.ClientID == m.Publisher
+}
+
+// addUnlessOwn adds a hit, unless isOwn.
+func (s *scratch) addUnlessOwn(m *message.Message, id message.SessionID, sub subOptions) {
+	if !s.isOwn(m, id, sub) {
+		s.addHit(id, sub)
+	}
+}
+
+// addNode returns the entry of a node, which it adds if there is none.
+func (s *scratch) addNode(node message.NodeID) *remoteNode {
+	for i := range s.nodes {
+		if s.nodes[i].id == node {
+			return &s.nodes[i]
+		}
+	}
+	s.nodes = append(s.nodes, remoteNode{id: node})
+	return &s.nodes[len(s.nodes)-1]
+}
+
+func (s *scratch) addHit(id message.SessionID, sub subOptions) {
+	var h *hit
+	if !s.separate {
+		h = s.findHit(id)
+	}
+	if h == nil {
+		s.hits = append(s.hits, hit{id: id, sub: sub})
+		h = &s.hits[len(s.hits)-1]
+	}
+	h.sub.qos = max(h.sub.qos, sub.qos)
+	h.sub.retainAsPublished = h.sub.retainAsPublished || sub.retainAsPublished
+	if sub.identifier != 0 {
+		h.ids = append(h.ids, sub.identifier)
+	}
+}
+
+// linearMerge is the number of hits below which a linear search for a session is faster than a map.
+const linearMerge = 16
+
+// findHit returns the session's hit, or nil.
+func (s *scratch) findHit(id message.SessionID) *hit {
+	if len(s.hits) < linearMerge {
+		for i := range s.hits {
+			if s.hits[i].id == id {
+				return &s.hits[i]
+			}
+		}
+		return nil
+	}
+	if len(s.hitOf) == 0 {
+		if s.hitOf == nil {
+			s.hitOf = make(map[message.SessionID]int, 4*linearMerge)
+		}
+		for i := range s.hits {
+			s.hitOf[s.hits[i].id] = i
+		}
+	}
+	if i, ok := s.hitOf[id]; ok {
+		return &s.hits[i]
+	}
+	s.hitOf[id] = len(s.hits)
+	return nil
+}
+
+func (s *scratch) reset() {
+	clear(s.hits)
+	clear(s.hitOf)
+	clear(s.nodes)
+	clear(s.groups)
+	s.hits, s.nodes, s.groups = s.hits[:0], s.nodes[:0], s.groups[:0]
+	s.input, s.hasNoLocal = matchInput{}, false
+}

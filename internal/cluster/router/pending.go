@@ -1,0 +1,134 @@
+package router
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// pending tracks the destinations of one message until all have answered.
+type pending struct {
+	waiting   atomic.Int32 // destinations without an answer
+	matched   int          // destinations with a matching subscription; changed only by the caller of newPending
+	elsewhere atomic.Bool  // another node is a destination
+	err       atomic.Pointer[error]
+	done      func(session.PublishResult)
+	// reply replaces done for a frame of the node named from.
+	reply func(peer.Code)
+	from  string
+	// mustStore: the publisher may have its acknowledgement, so a failed delivery to a durable session is repeated.
+	mustStore bool
+	// router and onDeliveredFunc are set only in the Router's pool. onDeliveredFunc is the method
+	// value onDelivered, allocated once.
+	router          *Router
+	onDeliveredFunc func(error)
+}
+
+// newPending returns a pending with the caller as its first destination, so that it cannot complete
+// before the caller has added all others.
+func (r *Router) newPending() *pending {
+	p := r.pendings.Get().(*pending)
+	p.init()
+	return p
+}
+
+// newJoin returns a pending that calls done when all its destinations have answered. The caller is the first.
+func newJoin(done func(error)) *pending {
+	p := &pending{done: func(res session.PublishResult) { done(res.Err) }}
+	p.init()
+	return p
+}
+
+func (p *pending) init() {
+	p.waiting.Store(1)
+	p.matched, p.mustStore = 0, false
+	if p.elsewhere.Load() { // Store takes longer
+		p.elsewhere.Store(false)
+	}
+}
+
+func (p *pending) addDestination() { p.waiting.Add(1) }
+
+// addMatched adds n destinations with a matching subscription.
+func (p *pending) addMatched(n int) {
+	p.matched += n
+	p.waiting.Add(int32(n))
+}
+
+// finishDestination records the answer of one destination. The last answer completes the message.
+func (p *pending) finishDestination(err error) { p.finishDestinationIn(err, nil) }
+
+// finishDestinationIn is finishDestination for a goroutine that handles many answers in one round.
+func (p *pending) finishDestinationIn(err error, by *netio.Round) {
+	if err != nil {
+		first := err // the address of err would move it to the heap even without an error
+		p.err.CompareAndSwap(nil, &first)
+	}
+	if p.waiting.Add(-1) > 0 {
+		return
+	}
+	res := session.PublishResult{Matched: p.matched, Remote: p.elsewhere.Load(), Round: by}
+	if e := p.err.Load(); e != nil {
+		res.Err = *e
+		p.err.Store(nil)
+	}
+	done, reply, from, r := p.done, p.reply, p.from, p.router
+	if r != nil { // nothing refers to p any more
+		p.done, p.reply, p.from = nil, nil, ""
+		r.pendings.Put(p)
+	}
+	if reply != nil {
+		r.answerFrame(from, reply, res.Err)
+		return
+	}
+	done(res)
+}
+
+// onDelivered handles the answer of a queue. Messages dropped because of a limit or an ended
+// session do not fail the PUBLISH; the queue counts them.
+func (p *pending) onDelivered(err error) {
+	if errors.Is(err, queue.ErrFull) || errors.Is(err, queue.ErrNoSession) {
+		err = nil
+	}
+	p.finishDestination(err)
+}
+
+// atMostOnce handles the answers to QoS 0 messages. Nothing waits for them, so a refusal is only
+// counted.
+type atMostOnce struct {
+	failed *metrics.Counter
+	losses *loss.Ledger
+}
+
+func (a *atMostOnce) Answer(code peer.Code, err error, _ *netio.Round) {
+	if err != nil || code != peer.CodeAccepted {
+		a.failed.Inc()
+		a.losses.Add(loss.Loss{Reason: loss.NodeUnreachable})
+	}
+}
+
+// Fail implements peer.FailedReply. The message counts as one loss, because the number of receivers
+// on the other node is unknown.
+func (a *atMostOnce) Fail(m *message.Message, _ error) {
+	a.failed.Inc()
+	a.losses.Add(loss.Loss{Reason: loss.NodeUnreachable, Client: message.SessionID{Mountpoint: m.Mountpoint}, Topic: m.Topic})
+}
+
+// Answer implements peer.Reply for the answer of another node.
+func (p *pending) Answer(code peer.Code, err error, by *netio.Round) {
+	if err == nil && code != peer.CodeAccepted {
+		err = fmt.Errorf("another node answered %v", code)
+	}
+	if err != nil {
+		p.router.counters.remoteFailed.Inc()
+	}
+	p.finishDestinationIn(err, by)
+}

@@ -1,0 +1,118 @@
+package router
+
+import (
+	"context"
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// TestRepeatedMessageGoesToTheFormerOwner: a former owner that is still a source checks whether the
+// session received a repeated message. A message published for the first time goes to the new owner
+// directly.
+func TestRepeatedMessageGoesToTheFormerOwner(t *testing.T) {
+	w := newWorld(t, nil)
+	receive := func(repeated bool) (here, there int) {
+		w.queues.got, w.links.sent = map[string][]queue.Delivery{}, nil
+		code := peer.Code(99)
+		f := &peer.Publish{Applied: 20, Repeated: repeated, Message: &message.Message{Topic: "t", QoS: 2}}
+		w.Receive(context.Background(), peer.Identity{Node: 7}, f, func(c peer.Code) { code = c })
+		if code != peer.CodeAccepted {
+			t.Errorf("answered %v", code)
+		}
+		for _, f := range w.links.sent {
+			if f.Session != clientID("d") {
+				t.Errorf("sent %+v", f)
+			}
+		}
+		return len(w.queues.got["d"]), len(w.links.sent)
+	}
+	w.meta.subs[clientID("d")] = []message.Subscription{{Filter: "t", QoS: 2}}
+	w.changeSession(10, state.Session{Owner: other})
+	w.changeSession(20, state.Session{Owner: self, Since: 20, Sources: []state.Source{{Node: other, Until: 20}}})
+	if here, there := receive(false); here != 1 || there != 0 {
+		t.Errorf("a new message: %d here, %d to the former owner", here, there)
+	}
+	if here, there := receive(true); here != 0 || there != 1 {
+		t.Errorf("a repeated one: %d here, %d to the former owner", here, there)
+	}
+	w.changeSession(30, state.Session{Owner: self, Since: 20})
+	if here, there := receive(true); here != 1 || there != 0 {
+		t.Errorf("when that has told: %d here, %d to the former owner", here, there)
+	}
+}
+
+// TestRepeatedMessageAsksAllFormerOwners: the session may have received a repeated message on any
+// former owner that is still a source. One after the other checks it, and the last one without a
+// record delivers it.
+func TestRepeatedMessageAsksAllFormerOwners(t *testing.T) {
+	const first, last = message.NodeID(21), message.NodeID(22)
+	m := &message.Message{ID: message.ID{Origin: 9, Sequence: 1}, Topic: "t", QoS: 2}
+	for _, c := range []struct {
+		what    string
+		session state.Session
+		knows   bool
+		frame   peer.Frame
+		here    int
+		to      message.NodeID // 0: no node
+	}{
+		{"the owner", state.Session{Owner: self, Sources: sourcesAt(last, first, self, last)}, false, &peer.Publish{Applied: 20, Repeated: true}, 0, first},
+		{"an owner that knows it", state.Session{Owner: self, Sources: sourcesAt(first, self, last)}, true, &peer.Publish{Applied: 20, Repeated: true}, 0, 0},
+		{"a former owner", state.Session{Owner: other, Sources: sourcesAt(first, self, last)}, false, &peer.Direct{Applied: 19, Session: clientID("d"), QoS: 2}, 0, last},
+		{"a former owner that knows it", state.Session{Owner: other, Sources: sourcesAt(first, self, last)}, true, &peer.Direct{Applied: 19, Session: clientID("d"), QoS: 2}, 1, 0},
+		{"a former owner that the message was matched for", state.Session{Owner: other, Sources: sourcesAt(self, last)}, false, &peer.Publish{Applied: 0, Repeated: true}, 0, other},
+		{"one that knows it", state.Session{Owner: other, Sources: sourcesAt(self, last)}, true, &peer.Publish{Applied: 0, Repeated: true}, 0, 0},
+		{"the owner, told by that", state.Session{Owner: self, Sources: sourcesAt(first, self, last)}, false, &peer.Direct{Applied: 20, Session: clientID("d"), QoS: 2, Repeated: true}, 0, first},
+		{"the owner, without others", state.Session{Owner: self}, false, &peer.Direct{Applied: 20, Session: clientID("d"), QoS: 2, Repeated: true}, 1, 0},
+		{"an owner that has lost the session since", state.Session{Owner: other, Sources: sourcesAt(first, self)}, false, &peer.Direct{Applied: 15, Session: clientID("d"), QoS: 2, Repeated: true}, 0, other},
+		{"the last", state.Session{Owner: other, Sources: sourcesAt(first, last, self)}, false, &peer.Direct{Applied: 19, Session: clientID("d"), QoS: 2}, 1, 0},
+	} {
+		w := newWorld(t, nil)
+		w.meta.subs[clientID("d")] = []message.Subscription{{Filter: "t", QoS: 2}}
+		c.session.Since = 20
+		w.changeSession(20, c.session)
+		w.queues.has = map[message.ID]bool{m.ID: c.knows}
+		var to message.NodeID
+		w.links.answer = func(n message.NodeID, _ sentFrame) (peer.Code, error) {
+			to = n
+			return peer.CodeAccepted, nil
+		}
+		code := peer.Code(99)
+		switch f := c.frame.(type) {
+		case *peer.Publish:
+			f.Message = m
+		case *peer.Direct:
+			f.Message = m
+		}
+		w.Receive(context.Background(), peer.Identity{Node: 7}, c.frame, func(got peer.Code) { code = got })
+		if here := len(w.queues.got["d"]); here != c.here || to != c.to || code != peer.CodeAccepted {
+			t.Errorf("%s: %d to the queue here, sent to %v, answered %v", c.what, here, to, code)
+		}
+	}
+}
+
+// TestRepeatedMessageThatNobodyTakes: a message whose session has moved is not acknowledged while
+// the new owner is unreachable.
+func TestRepeatedMessageThatNobodyTakes(t *testing.T) {
+	w := newWorld(t, nil)
+	w.meta.subs[clientID("d")] = []message.Subscription{{Filter: "t", QoS: 2}}
+	w.changeSession(20, state.Session{Owner: other, Since: 20, Sources: sourcesAt(self)})
+	w.queues.deliver = func(message.SessionID, queue.Delivery) error { return queue.ErrNoSession }
+	w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return 0, peer.ErrBufferFull }
+	code := peer.Code(99)
+	f := &peer.Publish{Addressed: true, Recipients: []peer.Recipient{{ClientID: "d"}}, Repeated: true, Message: &message.Message{Topic: "t", QoS: 2}}
+	w.Receive(context.Background(), peer.Identity{Node: 7}, f, func(c peer.Code) { code = c })
+	if code != peer.CodeError {
+		t.Errorf("answered %v", code)
+	}
+}
+
+func sourcesAt(nodes ...message.NodeID) (list []state.Source) {
+	for i, n := range nodes {
+		list = append(list, state.Source{Node: n, Since: uint64(i), Until: uint64(i) + 1})
+	}
+	return list
+}

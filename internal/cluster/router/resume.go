@@ -1,0 +1,87 @@
+package router
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/netio"
+)
+
+// start sends the message to the member that findMember has found. If the routing was interrupted
+// before, for example by a crash of this node, a member on any node may have the message already, and
+// then no other member may get it. So this node asks all nodes with members first. If a node is
+// unreachable, the message waits in the spool for that node, which has the record.
+func (d *dispatch) start(w *netio.Round) {
+	switch {
+	case !d.mode.isResumed():
+		d.tryCurrent(w)
+	case d.mode == modeResume && d.router.groupHas(d.message.Mountpoint, d.message.ID, d.key, false):
+		d.pending.finishDestination(nil)
+	default:
+		d.queryNodes(d.router.listMemberNodes(d.group))
+	}
+}
+
+// listMemberNodes lists the other nodes that own members of g or are sources of them.
+func (r *Router) listMemberNodes(g *group) (list []message.NodeID) {
+	for _, m := range g.listMembers() {
+		list = append(list, m.owner())
+		if s, ok := r.cfg.Metadata.Session(m.session); ok {
+			for _, src := range s.Sources {
+				list = append(list, src.Node)
+			}
+		}
+	}
+	slices.Sort(list)
+	return slices.DeleteFunc(slices.Compact(list), func(n message.NodeID) bool { return n == r.cfg.Self })
+}
+
+// queryNodes asks one node after the other whether a member has the message.
+func (d *dispatch) queryNodes(nodes []message.NodeID) {
+	if len(nodes) == 0 {
+		d.tryUnreachable()
+		return
+	}
+	m := d.message
+	query := &peer.GroupQuery{ID: m.ID, Mountpoint: m.Mountpoint, Topic: m.Topic, Group: d.key.name, Filter: d.key.filter, Redispatched: d.mode.isRedispatched()}
+	d.router.cfg.Links.Send(nodes[0], query, func(code peer.Code, err error) {
+		if err == nil && code == peer.CodeAccepted {
+			d.pending.finishDestination(nil)
+			return
+		}
+		if err != nil {
+			d.unreachable = append(d.unreachable, nodes[0])
+		}
+		d.queryNodes(nodes[1:])
+	})
+}
+
+// tryUnreachable sends the message to a durable member on a node that could not be asked, if there is
+// one. That node then checks whether another of its members has the message.
+func (d *dispatch) tryUnreachable() {
+	members := d.group.listMembers()
+	if i := slices.IndexFunc(members, func(m *member) bool { return m.durable && slices.Contains(d.unreachable, m.owner()) }); i >= 0 {
+		d.current, d.pass = members[i], passLast
+	}
+	d.tryCurrent(nil)
+}
+
+// answerGroupQuery returns the answer to another node that asks whether a member here has a message.
+func (r *Router) answerGroupQuery(q *peer.GroupQuery) peer.Code {
+	if r.groupHas(q.Mountpoint, q.ID, groupKey{q.Group, q.Filter}, q.Redispatched) {
+		return peer.CodeAccepted
+	}
+	return peer.CodeNoSession
+}
+
+// groupHas reports whether a member of the group on this node received a QoS 2 message already.
+func (r *Router) groupHas(mountpoint string, id message.ID, key groupKey, handed bool) bool {
+	var members []message.SessionID // HasGroupReceived also checks the queues of members that have just moved away
+	if g := r.findGroup(mountpoint, key); g != nil {
+		for _, m := range g.listMembers() {
+			members = append(members, m.session)
+		}
+	}
+	return r.cfg.Queues.HasGroupReceived(id, key.name, key.filter, members, handed)
+}

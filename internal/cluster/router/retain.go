@@ -1,0 +1,170 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/stripe"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+// RetainedStore replicates retained messages.
+type RetainedStore interface {
+	SetRetained(ctx context.Context, m *message.Message, o meta.Options) (index uint64, err error)
+	DeleteRetained(ctx context.Context, mountpoint, topic string, o meta.Options) (index uint64, err error)
+	// HasCommittedRetainedAt reports whether no member had uncommitted retained messages at index.
+	HasCommittedRetainedAt(index uint64) bool
+}
+
+// retainTable proposes retained messages, one at a time per topic. A message that is overwritten
+// during the proposal of its predecessor is never proposed.
+type retainTable struct {
+	r  *Router
+	mu sync.Mutex
+	// next has the next message to propose for each topic with a running proposal; nil if there is none.
+	next map[routeKey]*retainedValue
+	// uncommitted has an operation for each retained message that not every member has. It ends
+	// when all have it, its proposal failed, or it was overwritten.
+	uncommitted barrier
+}
+
+// retainedValue is a message to propose. waiters get the result.
+type retainedValue struct {
+	message      *message.Message
+	phase        *stripe.Cell // in uncommitted
+	allowOverlay bool
+	waiters      []func(error)
+}
+
+// storeRetained proposes m as the retained message of its topic. With QoS 1 and 2 the PUBLISH is
+// acknowledged only when no member answers a SUBSCRIBE with the former message any more. QoS 0 does
+// not wait.
+func (r *Router) storeRetained(m *message.Message, allowOverlay bool, p *pending) {
+	if len(m.Payload) > 0 && !r.canRetain(m) {
+		r.counters.retainTooLarge.Inc()
+		r.recordLoss(loss.NotRetained, message.SessionID{ClientID: m.Publisher}, m)
+		return
+	}
+	var wait func(error)
+	if m.QoS > 0 {
+		p.addDestination()
+		wait = p.finishDestination
+	}
+	r.retain.enqueueValue(m, allowOverlay, wait)
+}
+
+// isTooLarge reports whether the payload exceeds MaxRetainedMessage, or the message with its
+// properties exceeds the limit of the metadata.
+func (r *Router) isTooLarge(m *message.Message) bool {
+	limit := r.cfg.Settings().MaxRetainedMessage
+	return len(m.Payload) > 0 && (limit > 0 && len(m.Payload) > limit || m.Size() > meta.MaxRetainedSize)
+}
+
+func (r *Router) canRetain(m *message.Message) bool {
+	if r.isTooLarge(m) {
+		return false
+	}
+	limit := r.cfg.Settings().MaxRetainedBytes
+	if limit <= 0 {
+		return true
+	}
+	used := r.tables.retainedBytes.Load()
+	if t := r.tables.lookup(m.Mountpoint); t != nil {
+		if old, ok := t.retained.Get(m.Topic); ok { // m replaces old
+			used -= int64(old.Size())
+		}
+	}
+	return used+int64(m.Size()) <= limit
+}
+
+// enqueueValue makes m the next message to propose for its topic. wait, if not nil, gets the
+// result.
+func (t *retainTable) enqueueValue(m *message.Message, allowOverlay bool, wait func(error)) {
+	key := routeKey{m.Mountpoint, m.Topic}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	v := &retainedValue{message: m, phase: t.uncommitted.enter(), allowOverlay: allowOverlay}
+	old, isRunning := t.next[key]
+	if old != nil { // it is never proposed
+		t.uncommitted.leave(old.phase)
+		v.waiters = old.waiters
+	}
+	if wait != nil {
+		v.waiters = append(v.waiters, wait)
+	}
+	if t.next[key] = v; !isRunning {
+		t.r.wg.Go(func() { t.proposeValues(key) })
+	}
+}
+
+// takeValue removes the next message of a topic. Without one the proposals of the topic end.
+func (t *retainTable) takeValue(key routeKey) *retainedValue {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	v := t.next[key]
+	if t.next[key] = nil; v == nil {
+		delete(t.next, key)
+	}
+	return v
+}
+
+// proposeValues proposes the messages of one topic until none is left.
+func (t *retainTable) proposeValues(key routeKey) {
+	for v := t.takeValue(key); v != nil; v = t.takeValue(key) {
+		err := t.proposeValue(v.message, meta.Options{WithoutQuorum: v.allowOverlay})
+		t.uncommitted.leave(v.phase)
+		for _, w := range v.waiters {
+			w(err)
+		}
+		if err != nil && !errors.Is(err, context.Canceled) {
+			t.r.counters.retainUnavailable.Inc()
+			t.r.recordLoss(loss.NotRetained, message.SessionID{ClientID: v.message.Publisher}, v.message)
+			t.r.cfg.Logger.Warn("a message was routed but not retained", "topic", key.filter, "error", err)
+		}
+	}
+}
+
+// proposeValue returns when every member has m.
+func (t *retainTable) proposeValue(m *message.Message, o meta.Options) (err error) {
+	var index uint64
+	if len(m.Payload) == 0 {
+		index, err = t.r.cfg.Retained.DeleteRetained(t.r.ctx, m.Mountpoint, m.Topic, o)
+	} else {
+		index, err = t.r.cfg.Retained.SetRetained(t.r.ctx, m, o)
+	}
+	if err == nil {
+		err = t.r.cfg.Metadata.WaitVisible(t.r.ctx, index)
+	}
+	return translate(err)
+}
+
+// Retained calls fn with each retained message that matches filter and has not expired. It first
+// waits until no member answers with an older message: a client that has seen a message must not
+// get its predecessor from another node.
+func (r *Router) Retained(mountpoint, filter string, fn func(*message.Message)) {
+	t := r.tables.lookup(mountpoint)
+	if t == nil {
+		return
+	}
+	var list []*message.Message
+	now := time.Now().UnixMilli()
+	r.version.readTables(func() {
+		list = list[:0]
+		t.retained.MatchFilter(filter, func(_ string, m *message.Message) bool {
+			if !m.Expired(now) {
+				list = append(list, m)
+			}
+			return true
+		})
+	})
+	if len(list) == 0 || r.cfg.Metadata.WaitVisible(r.ctx, r.retainedIndex.Load()) != nil {
+		return // AwaitRetained makes sure that no message is missing
+	}
+	for _, m := range list {
+		fn(m)
+	}
+}

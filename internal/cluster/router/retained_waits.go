@@ -1,0 +1,156 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/router/copies"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// retainedWaits makes new subscribers wait for retained messages that are not committed yet. A
+// message is matched before it is committed. A client that subscribes in between was not matched,
+// and would not find the message among the retained ones either. So AwaitRetained waits for all
+// retained messages that any member had matched but not committed at the time of the call.
+type retainedWaits struct {
+	ownValues, allValues coalescedWait
+
+	mu        sync.Mutex // guards the fields below
+	lastQuery uint32     // number of the last query to the other members
+	answers   chan message.NodeID
+}
+
+// linkCheckInterval is the pause between checks whether the nodes that have not answered are still
+// reachable.
+const linkCheckInterval = 100 * time.Millisecond
+
+// retainedTimeout limits the wait for a member that is reachable but cannot commit its retained messages, as during a
+// netsplit. The subscriber then gets those that this node has.
+const retainedTimeout = 5 * time.Second
+
+// AwaitRetained waits until Retained returns every message published before the call, so that a
+// subscription added before the call misses none. It does not wait for unreachable members, nor for
+// longer than retainedTimeout.
+func (r *Router) AwaitRetained(ctx context.Context) {
+	if r.HasCommittedRetained() && len(r.cfg.Links.Linked()) == 0 {
+		return
+	}
+	select {
+	case <-r.retainedWaits.allValues.join(r.awaitAllRetained):
+	case <-ctx.Done():
+	}
+}
+
+// HasCommittedRetained reports whether every member has all retained messages that this node has routed. It is
+// meta.Config.HasCommittedRetained.
+func (r *Router) HasCommittedRetained() bool { return r.retain.uncommitted.isEmpty() }
+
+// isRetainedComplete reports whether a session that subscribed with the command at index can skip
+// AwaitRetained.
+func (r *Router) isRetainedComplete(index uint64) bool {
+	return r.HasCommittedRetained() && r.cfg.Retained.HasCommittedRetainedAt(index)
+}
+
+// awaitAllRetained waits for the uncommitted retained messages of this node and of all reachable
+// nodes.
+func (r *Router) awaitAllRetained() {
+	nodes := r.cfg.Links.Linked()
+	a, answers := &r.retainedWaits, make(chan message.NodeID, len(nodes))
+	a.mu.Lock()
+	a.lastQuery++
+	number := a.lastQuery
+	a.answers = answers
+	a.mu.Unlock()
+	for _, n := range nodes {
+		r.cfg.Links.Send(n, &peer.RetainedQuery{}, func(code peer.Code, err error) {
+			if code == peer.CodeOffline || errors.Is(err, peer.ErrBufferFull) { // notes are repeated until the buffer has room
+				r.sendNote(n, copies.Note{Kind: noteAwaitRetained, Number: number})
+				return
+			}
+			a.onAnswer(number, n)
+		})
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, retainedTimeout)
+	defer cancel()
+	own := a.ownValues.join(r.awaitOwnRetained)
+	for len(nodes) > 0 || own != nil {
+		select {
+		case <-own:
+			own = nil
+		case from := <-answers:
+			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return n == from })
+		case <-time.After(linkCheckInterval):
+			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return !r.cfg.Links.IsUp(n) })
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// awaitOwnRetained returns when every member has the retained messages that were uncommitted on
+// this node.
+func (r *Router) awaitOwnRetained() { _ = r.retain.uncommitted.wait(r.ctx) } // fails only after Close
+
+// answerRetainedQuery answers at once. Only after CodeOffline does the sender wait, with noteAwaitRetained.
+func (r *Router) answerRetainedQuery() peer.Code {
+	if r.HasCommittedRetained() {
+		return peer.CodeAccepted
+	}
+	return peer.CodeOffline
+}
+
+// onRetainedNote handles noteAwaitRetained and noteRetainedCommitted.
+func (r *Router) onRetainedNote(from message.NodeID, n copies.Note) {
+	if n.Kind == noteAwaitRetained {
+		r.wg.Go(func() {
+			<-r.retainedWaits.ownValues.join(r.awaitOwnRetained)
+			r.sendNote(from, copies.Note{Kind: noteRetainedCommitted, Number: n.Number})
+		})
+		return
+	}
+	r.retainedWaits.onAnswer(n.Number, from)
+}
+
+// onAnswer records that a node has committed all retained messages that it had matched before the
+// query.
+func (a *retainedWaits) onAnswer(number uint32, from message.NodeID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if number == a.lastQuery {
+		select {
+		case a.answers <- from:
+		default: // the node answered twice
+		}
+	}
+}
+
+// coalescedWait runs one wait for many callers. Callers that arrive during a run share the next
+// run.
+type coalescedWait struct {
+	runs serial.Tasks
+	mu   sync.Mutex
+	next chan struct{} // closed at the end of the next run; nil if no caller needs one
+}
+
+// join returns a channel that is closed at the end of a run of wait that began after the call.
+func (s *coalescedWait) join(wait func()) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.next == nil {
+		done := make(chan struct{})
+		s.next = done
+		s.runs.Add(func() {
+			s.mu.Lock()
+			s.next = nil
+			s.mu.Unlock()
+			wait()
+			close(done)
+		})
+	}
+	return s.next
+}

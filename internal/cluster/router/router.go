@@ -1,0 +1,376 @@
+// Package router sends an accepted PUBLISH to all its destinations: the queues of this node, every
+// other node with a matching subscription, one member of each matching shared group, and the
+// retained message of its topic. No other package has both the subscriptions and the owners of the
+// sessions.
+//
+// Publish and Receive are the two ways in: for messages of clients, and for frames of other nodes. A
+// message of a client passes these functions:
+//
+//	match                match.go       finds its destinations in the tables, which Apply keeps up to date
+//	deliverToSessions                   queues of this node
+//	forwardToNodes                      one frame for each other node, which names its durable sessions
+//	dispatchToGroups     dispatch.go    one member of each shared group
+//	storeRetained        retain.go      the metadata
+//	pending              pending.go     calls done when all destinations have answered
+package router
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/router/copies"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Queues delivers to the sessions of this node. Implemented by queue.Manager.
+type Queues interface {
+	// Deliver adds d to the queue of session id. done is called once, when the queue has stored d:
+	// on disk for durable sessions.
+	Deliver(id message.SessionID, d queue.Delivery, done func(error))
+	// DeliverAt is Deliver without a search for the queue, which at remembers, and without a copy of d.
+	DeliverAt(at *queue.Place, id message.SessionID, d *queue.Delivery, done func(error))
+	// HasReceived reports whether this node has a record that the session received a QoS 2 message.
+	HasReceived(id message.SessionID, msg message.ID) bool
+	// HasGroupReceived reports whether a member of the shared group on this node received the message
+	// before its routing was interrupted. handed ignores deliveries made when the message was
+	// published on this node, because those members have redispatched it since.
+	HasGroupReceived(id message.ID, group, filter string, members []message.SessionID, handed bool) bool
+	// RedispatchSessions redispatches, in the background, unsent messages of shared groups from the queues
+	// of these offline sessions to members that are online. done is called once, at the end.
+	RedispatchSessions(ids []message.SessionID, done func())
+}
+
+// Links sends frames to other nodes. Implemented by peer.Port.
+type Links interface {
+	Send(to message.NodeID, f peer.Frame, done func(peer.Code, error))
+	Forward(to message.NodeID, f peer.Publish, reply peer.Reply)
+	IsUp(node message.NodeID) bool
+	// Linked lists the nodes whose link is up.
+	Linked() []message.NodeID
+	// OfferSpooled calls offer with the spooled frames for an unreachable node. written reports that the
+	// node may have the frame. It leaves the spool when done is called with true.
+	OfferSpooled(node message.NodeID, offer func(f peer.Frame, written bool, done func(taken bool)))
+}
+
+// Metadata has the index and the sessions of the replicated metadata store.
+type Metadata interface {
+	Applied() uint64
+	WaitApplied(ctx context.Context, index uint64) error
+	// Sync returns when this node has applied every command that was committed before the call.
+	Sync(ctx context.Context) error
+	WaitVisible(ctx context.Context, index uint64) error
+	Cluster() message.ClusterID
+	Session(id message.SessionID) (*state.Session, bool)
+}
+
+// Config has the dependencies and settings of a Router.
+type Config struct {
+	Self message.NodeID
+	// Incarnation of this node when the process started.
+	Incarnation uint32
+	Queues      Queues
+	Links       Links
+	// The parts of the replicated metadata store that the router uses. Implemented by meta.Store.
+	Metadata      Metadata
+	Subscriptions SubscriptionStore
+	Routes        RouteStore
+	Retained      RetainedStore
+	// Settings returns the present settings. It is called for each message that needs them.
+	Settings func() *Settings
+	// SeparateOverlapping delivers one copy for each matching subscription of a session, instead of one copy
+	// for all (overlapping_subscriptions).
+	SeparateOverlapping bool
+	// MaxCopies limits the bytes of copies kept for the clean members of shared groups on one other
+	// node; 0 means no limit.
+	MaxCopies int
+	// Losses counts the messages that no queue stores; nil counts none.
+	Losses  *loss.Ledger
+	Metrics *metrics.Registry
+	Logger  *slog.Logger
+}
+
+// Settings can change while messages are routed.
+type Settings struct {
+	// Policy orders the members of a shared group.
+	Policy Policy
+	// MaxRetainedMessage is the largest payload in bytes that may be retained;
+	// 0 means no limit.
+	MaxRetainedMessage int
+	// MaxRetainedBytes limits the total size of all retained messages; 0 means no limit.
+	MaxRetainedBytes int64
+}
+
+// Router has the routing tables. The metadata store updates them through the meta.Observer methods;
+// sessions and links call the other methods. All methods are safe for concurrent use.
+type Router struct {
+	cfg      Config
+	counters counters
+	ctx      context.Context // ends with Close
+	stop     context.CancelFunc
+	wg       sync.WaitGroup
+	closeMu  sync.Mutex // held by Close, and while starting work that no connection waits for
+
+	// Subscriptions and members, from the metadata.
+	tables    tables
+	version   version
+	ready     atomic.Bool // the tables were loaded
+	quorum    atomic.Bool // this node has a leader with a quorum
+	addresses atomic.Bool // every member can read frames that name their sessions
+	clean     cleanTable  // subscriptions that only this node has
+
+	// Messages on their way.
+	routing    barrier    // goroutines that match and send messages
+	matches    sync.Pool  // *recentMatches
+	pendings   sync.Pool  // *pending
+	atMostOnce atMostOnce // the peer.Reply of all QoS 0 messages
+	retries    retries
+	marks      marks // received behind all earlier messages of a node
+
+	// Shared groups.
+	copies            *copies.Table
+	members           map[message.NodeID]*state.Member // of the cluster; changed only by Apply and Reset
+	notes             notes
+	redispatching     barrier // messages that are being redispatched after their session ended
+	backlogRedispatch backlogRedispatch
+
+	// Retained messages.
+	retain        retainTable
+	retainedWaits retainedWaits
+	retainedIndex atomic.Uint64 // index of the last change of a retained message
+}
+
+type counters struct {
+	matchesLocal, matchesRemote       *metrics.Counter
+	sharedNoMember, sharedRedispatch  *metrics.Counter
+	sharedLost, sharedFull            *metrics.Counter
+	retainTooLarge, retainUnavailable *metrics.Counter
+	remoteFailed, retried             *metrics.Counter
+}
+
+// New returns a router with empty tables, which meta.Open fills.
+func New(cfg Config) *Router {
+	r := &Router{
+		cfg:               cfg,
+		marks:             marks{lastIndex: map[message.NodeID]uint64{}},
+		members:           map[message.NodeID]*state.Member{},
+		notes:             notes{waiting: map[message.NodeID][]copies.Note{}},
+		backlogRedispatch: backlogRedispatch{runsLeft: map[*group]int{}},
+	}
+	r.clean = cleanTable{r: r, sessions: map[message.SessionID]*cleanSession{}, routes: map[routeKey]*route{}}
+	r.retain = retainTable{r: r, next: map[routeKey]*retainedValue{}}
+	r.copies = copies.New(copies.Config{
+		Incarnation: cfg.Incarnation, MaxBytes: cfg.MaxCopies, SendNote: r.sendNote,
+		Redispatch: func(m *message.Message, group, filter string) {
+			r.redispatchUntilStored(undelivered{message: m, key: groupKey{group, filter}}, func(error) {})
+		},
+		OnLost: func(m *message.Message) {
+			r.counters.sharedLost.Inc()
+			r.recordLoss(loss.SessionEnded, message.SessionID{}, m)
+		},
+	})
+	r.ctx, r.stop = context.WithCancel(context.Background())
+	r.retainedWaits.ownValues.runs.Start(r.wg.Go)
+	r.retainedWaits.allValues.runs.Start(r.wg.Go)
+	r.tables.init(cfg.Self)
+	r.matches.New = func() any { return new(recentMatches) }
+	r.registerMetrics(cfg.Metrics)
+	r.atMostOnce = atMostOnce{r.counters.remoteFailed, cfg.Losses}
+	r.pendings.New = func() any {
+		p := &pending{router: r}
+		p.onDeliveredFunc = p.onDelivered
+		return p
+	}
+	return r
+}
+
+// Close cancels all background work and waits for its end.
+func (r *Router) Close() {
+	r.closeMu.Lock() // prevents a new Redispatch
+	r.stop()
+	r.closeMu.Unlock()
+	r.wg.Wait()
+}
+
+// startTask runs fn in the background. It returns false if the router is closed.
+func (r *Router) startTask(fn func()) bool {
+	r.closeMu.Lock()
+	defer r.closeMu.Unlock()
+	if r.ctx.Err() != nil {
+		return false
+	}
+	r.wg.Go(fn)
+	return true
+}
+
+func (r *Router) registerMetrics(m *metrics.Registry) {
+	r.counters = counters{
+		matchesLocal:      m.Counter("router_matches_local", "Subscriptions of this node that a message matched."),
+		matchesRemote:     m.Counter("router_matches_remote", "Messages forwarded to other nodes."),
+		sharedNoMember:    m.Counter("router_shared_no_member", "Messages for a shared group that had no member to take them."),
+		sharedRedispatch:  m.Counter("router_shared_redispatched", "Messages for a shared group that the first chosen member did not take."),
+		sharedLost:        m.Counter("router_shared_lost", "QoS 2 messages that another node may have written to a clean member of a shared group before it ended."),
+		sharedFull:        m.Counter("router_shared_copies_full", "Times that a clean member on another node was passed over because the copies kept for that node were at outgoing_clustering_buffer_size."),
+		retainTooLarge:    m.Counter("retain_message_too_large", "Messages that were not retained because a limit was reached. MQTT 5 clients are told at QoS 1 and 2 when it is max_retained_message_size; all others are routed."),
+		retainUnavailable: m.Counter("retain_unavailable", "Messages routed but not retained because the cluster had no quorum."),
+		retried:           m.Counter("router_deliveries_retried", "Times that a spooled message from another node could not be stored and was tried again."),
+		remoteFailed:      m.Counter("router_remote_failed", "Messages that another node with a matching subscription did not take."),
+	}
+	m.Gauge("router_subscriptions", "Subscriptions in the routing tables of this node.", func() int64 { return r.tables.countEntries() })
+	m.Gauge("router_memory", "Approximate bytes of the routing tables.", func() int64 { return r.tables.countEntries() * bytesPerEntry })
+	m.Gauge("router_shared_copies", "Messages that clean members of shared groups on other nodes have not acknowledged; this node keeps copies.", r.copies.Count)
+	m.Gauge("retain_messages", "Retained messages.", r.tables.countRetained)
+	m.Gauge("retain_memory", "Bytes of retained messages.", r.tables.retainedBytes.Load)
+}
+
+// bytesPerEntry is the mean size of one subscription in a topic.Index, measured with 100,000
+// filters.
+const bytesPerEntry = 180
+
+// IsReady reports whether the routing tables were loaded.
+func (r *Router) IsReady() bool { return r.ready.Load() }
+
+// Publish routes m. done is called exactly once, possibly before Publish returns, when every
+// destination has stored m or has dropped it because of a configured limit.
+func (r *Router) Publish(m *message.Message, o session.PublishOptions, done func(session.PublishResult)) {
+	if !o.AllowNetsplit && !r.quorum.Load() {
+		r.recordRefused(m, o)
+		done(session.PublishResult{Err: session.ErrNotReady})
+		return
+	}
+	if o.MustRetain && m.Retain && r.isTooLarge(m) {
+		r.counters.retainTooLarge.Inc()
+		r.recordRefused(m, o)
+		done(session.PublishResult{Err: session.ErrRetainTooLarge})
+		return
+	}
+	p := r.newPending()
+	p.done = done
+	if m.Retain {
+		r.storeRetained(m, o.AllowNetsplit, p)
+	}
+	r.routeMessage(m, &o, p)
+	p.finishDestination(nil)
+}
+
+// recordRefused counts a message that is not routed as lost, unless its publisher sends it again.
+func (r *Router) recordRefused(m *message.Message, o session.PublishOptions) {
+	if m.QoS == 0 || o.MustRetain {
+		r.recordLoss(loss.PublishFailed, message.SessionID{Mountpoint: m.Mountpoint, ClientID: m.Publisher}, m)
+	}
+}
+
+func (r *Router) recordLoss(reason loss.Reason, client message.SessionID, m *message.Message) {
+	client.Mountpoint = m.Mountpoint
+	r.cfg.Losses.Add(loss.Loss{Reason: reason, Client: client, Topic: m.Topic})
+}
+
+// routeMessage matches m once and sends it to all destinations.
+func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *pending) {
+	phase := r.routing.enter()
+	defer r.routing.leave(phase)
+	recent := r.matches.Get().(*recentMatches)
+	defer r.matches.Put(recent)
+	key := matchKey{purpose: forAll}
+	// With a quorum the index of a frame is enough for QoS 0, which saves the list. It does not show moves without one.
+	if r.addresses.Load() && (m.QoS > 0 || !r.quorum.Load()) {
+		key.purpose = forAllAddressed
+	}
+	s, index := r.findDestinations(recent, m, key)
+	r.deliverToSessions(s.hits, &recent.delivery, m, arrival{isRepeated: o.Resumed, isOwned: s.isOwned(m, o.Round), round: o.Round}, p)
+	r.forwardToNodes(s, m, index, o, p)
+	r.dispatchToGroups(s, m, o, p)
+}
+
+// newDelivery returns a delivery of m to a session that has subscribed with these options.
+func newDelivery(m *message.Message, sub *subOptions, ids []uint32) (d queue.Delivery) {
+	setDelivery(&d, m, sub, ids)
+	return d
+}
+
+// setDelivery is newDelivery in place.
+func setDelivery(d *queue.Delivery, m *message.Message, sub *subOptions, ids []uint32) {
+	d.Message, d.QoS, d.Retain, d.SubscriptionIDs = m, sub.qos, m.Retain && sub.retainAsPublished, ids
+}
+
+// arrival describes how a message has reached this node.
+type arrival struct {
+	// A queue may have received the message already if another node has forwarded it, because that node may send it
+	// again, and if it is repeated: its publisher has sent it again.
+	isForwarded, isRepeated bool
+	isOwned                 bool // see scratch.isOwned
+	round                   *netio.Round
+}
+
+// deliverToSessions delivers m to sessions of this node. d is empty memory for the deliveries.
+func (r *Router) deliverToSessions(hits []hit, d *queue.Delivery, m *message.Message, a arrival, p *pending) {
+	if len(hits) == 0 {
+		return
+	}
+	r.counters.matchesLocal.Add(len(hits))
+	p.addMatched(len(hits))
+	d.Round = a.round
+	d.MayRepeat = a.isRepeated || a.isForwarded && !r.cfg.SeparateOverlapping // a queue would take separate copies for duplicates
+	for i := range hits {
+		h := &hits[i]
+		s := h.sub.session()
+		setDelivery(d, m, &h.sub, h.ids)
+		d.Clean, d.Owned = s == nil, s == nil && a.isOwned && !a.isRepeated
+		done := p.onDeliveredFunc
+		if s != nil {
+			done = r.awaitDurable(s, m, a.isRepeated, p)
+			if a.isRepeated && m.QoS == 2 && r.sendViaFormerOwners(h.id, *d, done) {
+				continue
+			}
+		}
+		r.cfg.Queues.DeliverAt(&h.place, h.id, d, done)
+	}
+	*d = queue.Delivery{}
+}
+
+// awaitDurable returns the callback for the answer of the queue of a durable session.
+func (r *Router) awaitDurable(s *state.Session, m *message.Message, isRepeated bool, p *pending) func(error) {
+	return func(err error) {
+		switch {
+		case errors.Is(err, queue.ErrNoSession):
+			r.followSession(recipientOf(s), m, isRepeated, p)
+		case p.mustStore && codeOf(err) == peer.CodeError && !errors.Is(err, queue.ErrClosed):
+			r.retryLater(func() { r.followSession(recipientOf(s), m, isRepeated, p) })
+		default:
+			p.onDelivered(err)
+		}
+	}
+}
+
+// forwardToNodes sends one frame with m to every other node with a subscription that matched at index.
+func (r *Router) forwardToNodes(s *scratch, m *message.Message, index uint64, o *session.PublishOptions, p *pending) {
+	n := len(s.nodes)
+	if n == 0 {
+		return
+	}
+	r.counters.matchesRemote.Add(n)
+	p.elsewhere.Store(true)
+	var reply peer.Reply = p
+	if m.QoS == 0 {
+		reply = &r.atMostOnce
+		p.matched += n // without an answer
+	} else {
+		p.addMatched(n)
+	}
+	f := peer.Publish{
+		Applied: index, Message: m, Addressed: s.input.key.purpose == forAllAddressed, Repeated: o.Resumed, Round: o.Round, Owned: s.isOwned(m, o.Round),
+	}
+	for _, node := range s.nodes {
+		f.Recipients = node.recipients
+		r.cfg.Links.Forward(node.id, f, reply)
+	}
+}

@@ -1,0 +1,693 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"go.uber.org/goleak"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+const (
+	self  = message.NodeID(1)
+	other = message.NodeID(2)
+)
+
+func clientID(id string) message.SessionID { return message.SessionID{ClientID: id} }
+
+// fakeQueues records deliveries and answers them with the result of deliver.
+type fakeQueues struct {
+	deliver          func(id message.SessionID, d queue.Delivery) error
+	tried            func() // not nil: called by Deliver
+	groupHas         func(id message.ID, group, filter string, handed bool) bool
+	has              map[message.ID]bool
+	mu               sync.Mutex
+	got              map[string][]queue.Delivery
+	redispatchedFrom [][]message.SessionID // arguments of RedispatchSessions
+}
+
+func (f *fakeQueues) DeliverAt(_ *queue.Place, id message.SessionID, d *queue.Delivery, done func(error)) {
+	f.Deliver(id, *d, done)
+}
+
+func (f *fakeQueues) Deliver(id message.SessionID, d queue.Delivery, done func(error)) {
+	var err error
+	if f.tried != nil {
+		f.tried()
+	}
+	if f.deliver != nil {
+		err = f.deliver(id, d)
+	}
+	if err == nil {
+		f.mu.Lock()
+		f.got[id.ClientID] = append(f.got[id.ClientID], d)
+		f.mu.Unlock()
+	}
+	done(err)
+}
+
+func (f *fakeQueues) HasReceived(_ message.SessionID, id message.ID) bool { return f.has[id] }
+
+func (f *fakeQueues) HasGroupReceived(id message.ID, group, filter string, _ []message.SessionID, handed bool) bool {
+	return f.groupHas != nil && f.groupHas(id, group, filter, handed)
+}
+
+func (f *fakeQueues) RedispatchSessions(ids []message.SessionID, done func()) {
+	f.mu.Lock()
+	f.redispatchedFrom = append(f.redispatchedFrom, ids)
+	f.mu.Unlock()
+	done()
+}
+
+func (f *fakeQueues) names() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var out []string
+	for id := range f.got {
+		out = append(out, id)
+	}
+	slices.Sort(out)
+	return out
+}
+
+type fakeLinks struct {
+	answer func(to message.NodeID, f sentFrame) (peer.Code, error)
+	down   map[message.NodeID]bool
+	asked  int // number of calls of IsUp
+	linked []message.NodeID
+	mu     sync.Mutex
+	sent   []sentFrame
+	// spooled are the frames for OfferSpooled, recalled those that were accepted.
+	spooled  []peer.Frame
+	written  bool // the node may have them
+	recalled []int
+}
+
+// sentFrame is a frame of any type. Most tests look at frames for one session, whose fields it has.
+type sentFrame struct {
+	peer.Direct
+	frame peer.Frame
+}
+
+func (f sentFrame) isNotes() bool { _, ok := f.frame.(*peer.Notes); return ok }
+func (f sentFrame) isQuery() bool { _, ok := f.frame.(*peer.GroupQuery); return ok }
+
+func (f *fakeLinks) Send(to message.NodeID, frame peer.Frame, done func(peer.Code, error)) {
+	fr := sentFrame{frame: frame}
+	if d, ok := frame.(*peer.Direct); ok {
+		fr.Direct = *d
+	}
+	f.mu.Lock()
+	f.sent = append(f.sent, fr)
+	f.mu.Unlock()
+	code, err := peer.CodeAccepted, error(nil)
+	if f.answer != nil {
+		code, err = f.answer(to, fr)
+	}
+	done(code, err)
+}
+
+func (f *fakeLinks) Forward(to message.NodeID, fr peer.Publish, reply peer.Reply) {
+	f.Send(to, &fr, func(code peer.Code, err error) { reply.Answer(code, err, nil) })
+}
+
+func (f *fakeLinks) IsUp(n message.NodeID) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.asked++
+	return !f.down[n]
+}
+
+func (f *fakeLinks) Linked() []message.NodeID { return f.linked }
+
+func (f *fakeLinks) OfferSpooled(_ message.NodeID, offer func(peer.Frame, bool, func(bool))) {
+	for i, fr := range f.spooled {
+		offer(fr, f.written, func(taken bool) {
+			if taken {
+				f.recalled = append(f.recalled, i)
+			}
+		})
+	}
+}
+
+// fakeMeta is metadata in memory that applies each command at once, like a cluster of one node.
+type fakeMeta struct {
+	mu             sync.Mutex
+	index          uint64
+	sessions       map[message.SessionID]*state.Session
+	subs           map[message.SessionID][]message.Subscription
+	proposals      []string
+	batches        []int // number of routes in each command
+	observer       meta.Observer
+	fail           error
+	blockRoutes    chan struct{} // not nil: SetRoutes blocks until it is closed
+	blocked        int           // number of blocked calls
+	wait           func() error  // not nil: result of WaitApplied
+	isCurrent      bool          // Sync succeeds
+	settled        bool          // result of HasCommittedRetainedAt
+	visible        func()        // not nil: called by WaitVisible
+	awaited        uint64        // last index given to WaitVisible
+	subscribeLimit int           // not 0: Subscribe fails after so many subscriptions
+}
+
+func (f *fakeMeta) Applied() uint64 { f.mu.Lock(); defer f.mu.Unlock(); return f.index }
+
+func (f *fakeMeta) WaitApplied(ctx context.Context, index uint64) error {
+	if f.wait != nil {
+		return f.wait()
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (f *fakeMeta) Sync(context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.isCurrent {
+		return nil
+	}
+	return meta.ErrNoQuorum
+}
+
+func (f *fakeMeta) HasCommittedRetainedAt(uint64) bool { return f.settled }
+
+func (f *fakeMeta) WaitVisible(_ context.Context, index uint64) error {
+	f.mu.Lock()
+	f.awaited = index
+	f.mu.Unlock()
+	if f.visible != nil {
+		f.visible()
+	}
+	return nil
+}
+
+// Session returns a session connected to this node for each id that the test has not set.
+func (f *fakeMeta) Cluster() message.ClusterID { return 0 }
+
+func (f *fakeMeta) Session(id message.SessionID) (*state.Session, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if s, ok := f.sessions[id]; ok {
+		return s, s != nil
+	}
+	return &state.Session{ID: id, Owner: self}, true
+}
+
+func (f *fakeMeta) Subscriptions(id message.SessionID) []message.Subscription {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.subs[id]
+}
+
+func (f *fakeMeta) CountSubscriptions(id message.SessionID) int { return len(f.Subscriptions(id)) }
+
+func (f *fakeMeta) Subscription(id message.SessionID, filter string) (message.Subscription, bool) {
+	for _, s := range f.Subscriptions(id) {
+		if s.Filter == filter {
+			return s, true
+		}
+	}
+	return message.Subscription{}, false
+}
+
+func (f *fakeMeta) propose(what string, ev ...state.Event) (uint64, error) {
+	f.mu.Lock()
+	if f.fail != nil {
+		defer f.mu.Unlock()
+		return 0, f.fail
+	}
+	f.index++
+	f.proposals = append(f.proposals, what)
+	index := f.index
+	f.mu.Unlock()
+	f.observer.Apply(index, ev)
+	return index, nil
+}
+
+func (f *fakeMeta) Subscribe(_ context.Context, id message.SessionID, _ message.Epoch, subs []message.Subscription, _ meta.Options) ([]bool, uint64, error) {
+	existed := make([]bool, len(subs))
+	f.mu.Lock()
+	for i, s := range subs {
+		existed[i] = slices.ContainsFunc(f.subs[id], func(o message.Subscription) bool { return o.Filter == s.Filter })
+	}
+	if f.subscribeLimit > 0 {
+		subs = subs[:f.subscribeLimit]
+	}
+	f.subs[id] = append(f.subs[id], subs...)
+	f.mu.Unlock()
+	index, err := f.propose("subscribe", state.SubscriptionsChanged{Session: id, Added: subs})
+	if f.subscribeLimit > 0 {
+		return existed[:f.subscribeLimit], index, meta.ErrNoQuorum
+	}
+	return existed, index, err
+}
+
+func (f *fakeMeta) Unsubscribe(_ context.Context, id message.SessionID, _ message.Epoch, filters []string, _ meta.Options) ([]bool, uint64, error) {
+	index, err := f.propose("unsubscribe", state.SubscriptionsChanged{Session: id, Removed: filters})
+	return make([]bool, len(filters)), index, err
+}
+
+func (f *fakeMeta) SetRoutes(_ context.Context, _ string, filters []string, _ meta.Options) (uint64, error) {
+	if f.blockRoutes != nil {
+		f.mu.Lock()
+		f.blocked++
+		f.mu.Unlock()
+		<-f.blockRoutes
+	}
+	return f.routes("set ", filters)
+}
+
+func (f *fakeMeta) ClearRoutes(_ context.Context, _ string, filters []string, _ meta.Options) (uint64, error) {
+	return f.routes("clear ", filters)
+}
+
+func (f *fakeMeta) routes(what string, filters []string) (uint64, error) {
+	f.mu.Lock()
+	f.batches = append(f.batches, len(filters))
+	f.mu.Unlock()
+	var index uint64
+	for _, filter := range filters {
+		var err error
+		if index, err = f.propose(what + filter); err != nil {
+			return 0, err
+		}
+	}
+	return index, nil
+}
+
+func (f *fakeMeta) JoinShared(_ context.Context, id message.SessionID, _ message.Epoch, sub message.Subscription, _ meta.Options) (uint64, error) {
+	return f.propose("join "+sub.Filter, state.SharedChanged{Present: true, Member: state.SharedMember{Session: id, Node: self, Group: "g", Inner: "t", Subscription: sub}})
+}
+
+func (f *fakeMeta) LeaveShared(_ context.Context, _ message.SessionID, filter string, _ meta.Options) (uint64, error) {
+	return f.propose("leave " + filter)
+}
+
+func (f *fakeMeta) SetRetained(_ context.Context, m *message.Message, _ meta.Options) (uint64, error) {
+	if f.blockRoutes != nil {
+		<-f.blockRoutes
+	}
+	return f.propose("retain "+m.Topic, state.RetainedChanged{Topic: m.Topic, Message: m})
+}
+
+func (f *fakeMeta) DeleteRetained(_ context.Context, _, topic string, _ meta.Options) (uint64, error) {
+	return f.propose("forget "+topic, state.RetainedChanged{Topic: topic})
+}
+
+// testConfig has the settings beside the configuration, so that a test can change both.
+type testConfig struct {
+	Config
+	Settings
+}
+
+// world is a router among fakes. Its other verbs are joinGroup and countReceivers (shared_test.go).
+type world struct {
+	*Router
+	settings *Settings
+	queues   *fakeQueues
+	links    *fakeLinks
+	meta     *fakeMeta
+}
+
+func newWorld(t *testing.T, change func(*testConfig)) *world {
+	t.Helper()
+	w := &world{
+		queues: &fakeQueues{got: map[string][]queue.Delivery{}},
+		links:  &fakeLinks{down: map[message.NodeID]bool{}},
+		meta:   &fakeMeta{sessions: map[message.SessionID]*state.Session{}, subs: map[message.SessionID][]message.Subscription{}},
+	}
+	cfg := &testConfig{
+		Config:   Config{Self: self, Queues: w.queues, Links: w.links, Metadata: w.meta, Subscriptions: w.meta, Routes: w.meta, Retained: w.meta, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)},
+		Settings: Settings{Policy: Random},
+	}
+	if change != nil {
+		change(cfg)
+	}
+	w.settings = &cfg.Settings
+	cfg.Config.Settings = func() *Settings { return w.settings }
+	w.Router = New(cfg.Config)
+	w.meta.observer = w.Router
+	w.Quorum(true)
+	t.Cleanup(w.Close)
+	return w
+}
+
+// publish routes a message and returns the result, which the fakes deliver at once.
+func (w *world) publish(t *testing.T, m *message.Message) session.PublishResult {
+	t.Helper()
+	done := make(chan session.PublishResult, 1)
+	w.Publish(m, session.PublishOptions{}, func(r session.PublishResult) { done <- r })
+	select {
+	case r := <-done:
+		return r
+	case <-time.After(5 * time.Second):
+		t.Fatal("the message was never completed")
+		panic("unreachable")
+	}
+}
+
+func (w *world) subscribe(t *testing.T, id string, subs ...message.Subscription) {
+	t.Helper()
+	res, err := w.Subscribe(context.Background(), session.Subject{ID: clientID(id)}, subs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range res {
+		if r.Err != nil {
+			t.Fatal(r.Err)
+		}
+	}
+}
+
+func TestOverlappingSubscriptionsMakeOneCopy(t *testing.T) {
+	w := newWorld(t, nil)
+	w.subscribe(t, "c", message.Subscription{Filter: "a/+", QoS: 0, Identifier: 1},
+		message.Subscription{Filter: "a/#", QoS: 2, Identifier: 2, RetainAsPublished: true}, message.Subscription{Filter: "x", QoS: 1})
+	if r := w.publish(t, &message.Message{Topic: "a/b", QoS: 1}); r.Matched != 1 || r.Err != nil {
+		t.Errorf("%+v", r)
+	}
+	got := w.queues.got["c"]
+	if len(got) != 1 {
+		t.Fatalf("%d copies", len(got))
+	}
+	slices.Sort(got[0].SubscriptionIDs)
+	if got[0].QoS != 2 || !slices.Equal(got[0].SubscriptionIDs, []uint32{1, 2}) {
+		t.Errorf("QoS %d, identifiers %v", got[0].QoS, got[0].SubscriptionIDs)
+	}
+}
+
+// TestOverlappingSubscriptionsSeparate: each subscription gets its own copy, with its own QoS,
+// identifier and retain flag, of local messages and of those from other nodes.
+func TestOverlappingSubscriptionsSeparate(t *testing.T) {
+	w := newWorld(t, func(c *testConfig) { c.SeparateOverlapping = true })
+	w.subscribe(t, "c", message.Subscription{Filter: "a/+", QoS: 0, Identifier: 1},
+		message.Subscription{Filter: "a/#", QoS: 2, Identifier: 2, RetainAsPublished: true}, message.Subscription{Filter: "x", QoS: 1},
+		message.Subscription{Filter: "#", NoLocal: true})
+	durable := clientID("d")
+	w.meta.sessions[durable] = &state.Session{ID: durable, Owner: self, Durable: true}
+	if _, err := w.Subscribe(context.Background(), session.Subject{ID: durable, Durable: true}, []message.Subscription{{Filter: "a/b", QoS: 1}, {Filter: "a/+", QoS: 2}}); err != nil {
+		t.Fatal(err)
+	}
+	m := &message.Message{Topic: "a/b", QoS: 1, Retain: true, Publisher: "c"}
+	for name, send := range map[string]func(){
+		"publish": func() {
+			if r := w.publish(t, m); r.Matched != 4 || r.Err != nil {
+				t.Errorf("%+v", r)
+			}
+		},
+		"frame": func() {
+			codes := make(chan peer.Code, 1)
+			w.Receive(context.Background(), peer.Identity{}, &peer.Publish{Message: m}, func(c peer.Code) { codes <- c })
+			if c := <-codes; c != peer.CodeAccepted {
+				t.Error(c)
+			}
+		},
+	} {
+		w.queues.got = map[string][]queue.Delivery{}
+		send()
+		byQoS := func(a, b queue.Delivery) int { return int(a.QoS) - int(b.QoS) }
+		for id, want := range map[string][]queue.Delivery{
+			"c": {{QoS: 0, SubscriptionIDs: []uint32{1}, Clean: true}, {QoS: 2, SubscriptionIDs: []uint32{2}, Retain: true, Clean: true}},
+			"d": {{QoS: 1}, {QoS: 2}},
+		} {
+			got := w.queues.got[id]
+			slices.SortFunc(got, byQoS)
+			for i := range got {
+				if got[i].Message != m {
+					t.Errorf("%s: %s has another message", name, id)
+				}
+				got[i].Message = nil
+			}
+			if d := cmp.Diff(want, got); d != "" {
+				t.Errorf("%s: %s: %s", name, id, d)
+			}
+		}
+	}
+}
+
+func TestManySubscribersGetOneCopyEach(t *testing.T) {
+	w := newWorld(t, nil)
+	const n = 100
+	for i := range n {
+		id := string(rune('A' + i))
+		w.subscribe(t, id, message.Subscription{Filter: "t"}, message.Subscription{Filter: "+", QoS: 1})
+	}
+	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != n {
+		t.Errorf("matched %d", r.Matched)
+	}
+	for id, d := range w.queues.got {
+		if len(d) != 1 || d[0].QoS != 1 {
+			t.Errorf("%s: %v", id, d)
+		}
+	}
+}
+
+func TestNoLocalKeepsAMessageFromItsPublisherOnly(t *testing.T) {
+	w := newWorld(t, nil)
+	w.subscribe(t, "p", message.Subscription{Filter: "t", NoLocal: true})
+	w.subscribe(t, "q", message.Subscription{Filter: "t", NoLocal: true})
+	w.publish(t, &message.Message{Topic: "t", Publisher: "p"})
+	if got := w.queues.names(); !slices.Equal(got, []string{"q"}) {
+		t.Errorf("delivered to %v", got)
+	}
+}
+
+// No Local concerns one subscription. An overlapping subscription of the same client without it
+// still matches.
+func TestNoLocalIsOfOneSubscription(t *testing.T) {
+	w := newWorld(t, nil)
+	w.subscribe(t, "p", message.Subscription{Filter: "t/+", NoLocal: true, QoS: 2, Identifier: 1}, message.Subscription{Filter: "t/#", QoS: 1, Identifier: 2})
+	w.publish(t, &message.Message{Topic: "t/1", Publisher: "p", QoS: 2})
+	w.publish(t, &message.Message{Topic: "t/2", Publisher: "q", QoS: 2})
+	got := w.queues.got["p"]
+	for _, d := range got {
+		slices.Sort(d.SubscriptionIDs)
+	}
+	if len(got) != 2 || got[0].QoS != 1 || !slices.Equal(got[0].SubscriptionIDs, []uint32{2}) || got[1].QoS != 2 ||
+		!slices.Equal(got[1].SubscriptionIDs, []uint32{1, 2}) {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestCleanSessionsShareOneRoute(t *testing.T) {
+	w := newWorld(t, nil)
+	w.subscribe(t, "a", message.Subscription{Filter: "t"})
+	w.subscribe(t, "b", message.Subscription{Filter: "t"})
+	for _, id := range []string{"a", "b"} {
+		if ok, err := w.Unsubscribe(context.Background(), session.Subject{ID: clientID(id)}, []string{"t", "none"}); err != nil || !slices.Equal(ok, []bool{true, false}) {
+			t.Errorf("%s: %v %v", id, ok, err)
+		}
+	}
+	if d := cmp.Diff([]string{"set t", "clear t"}, w.meta.proposals); d != "" {
+		t.Error(d)
+	}
+	if w.tables.countEntries() != 0 {
+		t.Errorf("%d entries are left", w.tables.countEntries())
+	}
+}
+
+func TestARouteThatCannotBeSetIsRefusedAndTriedAgain(t *testing.T) {
+	w := newWorld(t, nil)
+	w.meta.fail = meta.ErrNoQuorum
+	res, err := w.Subscribe(context.Background(), session.Subject{ID: clientID("a")}, []message.Subscription{{Filter: "t"}})
+	if err != nil || !errors.Is(res[0].Err, session.ErrNotReady) {
+		t.Fatalf("%v %v", res, err)
+	}
+	w.meta.mu.Lock()
+	w.meta.fail = nil
+	w.meta.mu.Unlock()
+	w.subscribe(t, "a", message.Subscription{Filter: "t"})
+	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != 1 {
+		t.Errorf("matched %d", r.Matched)
+	}
+	if !slices.Contains(w.meta.proposals, "set t") {
+		t.Errorf("proposed %v", w.meta.proposals)
+	}
+}
+
+func TestDurableSubscriptionsFollowTheRegistry(t *testing.T) {
+	w := newWorld(t, nil)
+	id := clientID("d")
+	w.meta.sessions[id] = &state.Session{ID: id, Owner: self, Durable: true}
+	if _, err := w.Subscribe(context.Background(), session.Subject{ID: id, Durable: true}, []message.Subscription{{Filter: "t", QoS: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != 1 {
+		t.Fatalf("matched %d", r.Matched)
+	}
+	old := w.meta.sessions[id]
+	w.meta.sessions[id] = &state.Session{ID: id, Owner: other, Durable: true}
+	w.Apply(9, []state.Event{state.SessionChanged{Old: old, New: w.meta.sessions[id]}})
+	w.queues.got = map[string][]queue.Delivery{}
+	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != 1 || !r.Remote || len(w.queues.got) > 0 {
+		t.Errorf("a session that moved away does not get its messages on its new node: %+v", r)
+	}
+	w.Apply(10, []state.Event{state.SessionChanged{Old: w.meta.sessions[id], New: old}})
+	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != 1 {
+		t.Errorf("a session that came back does not match: %d", r.Matched)
+	}
+}
+
+func TestOneCopyGoesToEachRemoteNode(t *testing.T) {
+	w := newWorld(t, nil)
+	w.Apply(1, []state.Event{
+		state.RouteChanged{Filter: "a/+", Node: other, Present: true},
+		state.RouteChanged{Filter: "a/#", Node: other, Present: true},
+		state.RouteChanged{Filter: "a/b", Node: self, Present: true},
+	})
+	if r := w.publish(t, &message.Message{Topic: "a/b", QoS: 1}); r.Matched != 1 || len(w.links.sent) != 1 {
+		t.Errorf("%+v, %d frames", r, len(w.links.sent))
+	}
+}
+
+func TestAFailedNodeFailsQoS1AndNotQoS0(t *testing.T) {
+	w := newWorld(t, nil)
+	w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return 0, peer.ErrBufferFull }
+	w.Apply(1, []state.Event{state.RouteChanged{Filter: "t", Node: other, Present: true}})
+	if r := w.publish(t, &message.Message{Topic: "t", QoS: 1}); !errors.Is(r.Err, peer.ErrBufferFull) {
+		t.Errorf("QoS 1: %v", r.Err)
+	}
+	if r := w.publish(t, &message.Message{Topic: "t"}); r.Err != nil {
+		t.Errorf("QoS 0: %v", r.Err)
+	}
+}
+
+func TestWithoutQuorumOnlyWhoMayPublishes(t *testing.T) {
+	w := newWorld(t, nil)
+	w.Quorum(false)
+	if r := w.publish(t, &message.Message{Topic: "t"}); !errors.Is(r.Err, session.ErrNotReady) {
+		t.Errorf("%v", r.Err)
+	}
+	done := make(chan session.PublishResult, 1)
+	w.Publish(&message.Message{Topic: "t"}, session.PublishOptions{AllowNetsplit: true}, func(r session.PublishResult) { done <- r })
+	if r := <-done; r.Err != nil {
+		t.Errorf("%v", r.Err)
+	}
+}
+
+func TestRetained(t *testing.T) {
+	w := newWorld(t, func(c *testConfig) { c.MaxRetainedMessage = 4 })
+	w.publish(t, &message.Message{Topic: "a/b", Payload: []byte("one"), Retain: true, QoS: 1})
+	w.publish(t, &message.Message{Topic: "a/c", Payload: []byte("large"), Retain: true, QoS: 1})
+	w.publish(t, &message.Message{Topic: "a/d", Payload: []byte("old"), Retain: true, QoS: 1, Expires: 1})
+	var got []string
+	w.Retained("", "a/+", func(m *message.Message) { got = append(got, m.Topic) })
+	if !slices.Equal(got, []string{"a/b"}) {
+		t.Errorf("retained %v", got)
+	}
+	if n, bytes := w.tables.countRetained(), w.tables.retainedBytes.Load(); n != 2 || bytes == 0 {
+		t.Errorf("%d messages, %d bytes", n, bytes)
+	}
+	w.publish(t, &message.Message{Topic: "a/b", Retain: true, QoS: 1})
+	w.publish(t, &message.Message{Topic: "a/d", Retain: true, QoS: 1})
+	if n, bytes := w.tables.countRetained(), w.tables.retainedBytes.Load(); n != 0 || bytes != 0 {
+		t.Errorf("after the deletes: %d messages, %d bytes", n, bytes)
+	}
+}
+
+func TestMaxRetainedMessageSize(t *testing.T) {
+	for _, limit := range []int{0, 1, 1000} {
+		r := metrics.New()
+		w := newWorld(t, func(c *testConfig) { c.MaxRetainedMessage, c.Metrics = limit, r })
+		w.subscribe(t, "c", message.Subscription{Filter: "#", QoS: 1})
+		kept := 1000
+		if limit > 0 {
+			kept = limit
+		}
+		w.publish(t, &message.Message{Topic: "fits", Payload: make([]byte, kept), Retain: true, QoS: 1})
+		w.publish(t, &message.Message{Topic: "more", Payload: make([]byte, kept+1), Retain: true, QoS: 1})
+		want, refused := []string{"fits"}, int64(1)
+		if limit == 0 {
+			want, refused = []string{"fits", "more"}, 0
+		}
+		var got []string
+		w.Retained("", "#", func(m *message.Message) { got = append(got, m.Topic) })
+		slices.Sort(got)
+		if !slices.Equal(got, want) || len(w.queues.got["c"]) != 2 { // a message that is not retained is still delivered
+			t.Errorf("%d: retained %v, %d delivered", limit, got, len(w.queues.got["c"]))
+		}
+		for _, s := range r.Samples() {
+			if s.Name == "retain_message_too_large" && s.Value != refused {
+				t.Errorf("%d: counted %d", limit, s.Value)
+			}
+		}
+	}
+}
+
+func TestReceiveMatchesAgainAmongOwnSessions(t *testing.T) {
+	w := newWorld(t, nil)
+	w.subscribe(t, "c", message.Subscription{Filter: "t", QoS: 1})
+	codes := make(chan peer.Code, 1)
+	w.Receive(context.Background(), peer.Identity{}, &peer.Publish{Message: &message.Message{Topic: "t"}}, func(c peer.Code) { codes <- c })
+	if c := <-codes; c != peer.CodeAccepted || len(w.queues.got["c"]) != 1 {
+		t.Errorf("%v, %v", c, w.queues.got)
+	}
+	for want, err := range map[peer.Code]error{peer.CodeFull: queue.ErrFull, peer.CodeNoSession: queue.ErrNoSession, peer.CodeOffline: queue.ErrOffline, peer.CodeError: errors.New("disk")} {
+		w.queues.deliver = func(message.SessionID, queue.Delivery) error { return err }
+		w.Receive(context.Background(), peer.Identity{}, &peer.Direct{Session: clientID("c"), Message: &message.Message{Topic: "t"}}, func(c peer.Code) { codes <- c })
+		if c := <-codes; c != want {
+			t.Errorf("%v: %v, want %v", err, c, want)
+		}
+	}
+}
+
+// TestReceiveWhileStopping: a node with closed queues does not answer, so that the sender keeps the
+// frame.
+func TestReceiveWhileStopping(t *testing.T) {
+	w := newWorld(t, nil)
+	w.subscribe(t, "c", message.Subscription{Filter: "t", QoS: 1})
+	w.queues.deliver = func(message.SessionID, queue.Delivery) error { return queue.ErrClosed }
+	m := &message.Message{Topic: "t", QoS: 1}
+	for _, f := range []peer.Frame{&peer.Publish{Message: m}, &peer.Direct{Session: clientID("c"), Message: m}} {
+		w.Receive(t.Context(), peer.Identity{}, f, func(c peer.Code) { t.Errorf("%T: answered %v", f, c) })
+	}
+}
+
+// TestReceiveWhileStoppingBehind: a node that stops before it has applied the index of a frame does
+// not answer, because it may own a session that needs the frame.
+func TestReceiveWhileStoppingBehind(t *testing.T) {
+	w := newWorld(t, nil)
+	w.meta.wait = func() error { return context.Canceled }
+	w.Receive(context.Background(), peer.Identity{}, &peer.Publish{Applied: 99, Message: &message.Message{Topic: "t", QoS: 1}}, func(c peer.Code) { t.Errorf("answered %v", c) })
+}
+
+func TestForgetAndReassert(t *testing.T) {
+	w := newWorld(t, nil)
+	w.subscribe(t, "a", message.Subscription{Filter: "t"}, message.Subscription{Filter: "$share/g/t"})
+	w.AnnounceAgain()
+	w.RemoveClean(clientID("a"))
+	w.wg.Wait()
+	if w.tables.lookup("").clean.Entries() != 0 {
+		t.Error("the session still has subscriptions here")
+	}
+	w.meta.mu.Lock()
+	defer w.meta.mu.Unlock()
+	if last := w.meta.proposals[len(w.meta.proposals)-1]; last != "clear t" && !slices.Contains(w.meta.proposals, "clear t") {
+		t.Errorf("proposed %v", w.meta.proposals)
+	}
+}
+
+// A SUBSCRIBE with many filters is applied in parts, and later parts may fail.
+func TestSubscribeInPart(t *testing.T) {
+	w := newWorld(t, nil)
+	w.meta.subscribeLimit = 1
+	got, err := w.Subscribe(t.Context(), session.Subject{ID: clientID("d"), Durable: true}, []message.Subscription{{Filter: "a"}, {Filter: "b"}})
+	if err != nil || len(got) != 2 || got[0].Err != nil || !errors.Is(got[1].Err, session.ErrNotReady) {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

@@ -1,0 +1,88 @@
+package router
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// subOptions are the options of one subscription that matching needs.
+type subOptions struct {
+	qos                        byte
+	noLocal, retainAsPublished bool
+	identifier                 uint32
+	// registration is nil for a clean session: Subscribe added it, not the metadata.
+	registration *registration
+}
+
+// registration is the current registration of a durable session. All subscriptions of the session in
+// the index refer to it, so a move of the session changes nothing else.
+type registration struct{ atomic.Pointer[state.Session] }
+
+func subOptionsOf(s message.Subscription, reg *registration) subOptions {
+	return subOptions{qos: s.QoS, noLocal: s.NoLocal, retainAsPublished: s.RetainAsPublished, identifier: s.Identifier, registration: reg}
+}
+
+// session returns nil for a clean session, which is on this node.
+func (o *subOptions) session() *state.Session {
+	if o.registration == nil {
+		return nil
+	}
+	return o.registration.Load()
+}
+
+// isOwnerAt reports whether a node was the owner of a session at index, and still is the owner or a
+// source. It decides who gets a frame that does not name its sessions.
+func isOwnerAt(node message.NodeID, s *state.Session, index uint64) bool {
+	return s.Owner == node && s.Since <= index || slices.ContainsFunc(s.Sources, func(src state.Source) bool {
+		return src.Node == node && src.Since <= index && index < src.Until
+	})
+}
+
+// addSubscriptions adds subscriptions of a durable session.
+func (t *tables) addSubscriptions(s *state.Session, subs []message.Subscription) {
+	if len(subs) == 0 {
+		return
+	}
+	t.sessionsMu.Lock()
+	reg := t.registrations[s.ID]
+	if reg == nil {
+		reg = &registration{}
+		reg.Store(s)
+		t.registrations[s.ID] = reg
+	}
+	t.sessionsMu.Unlock()
+	for _, sub := range subs {
+		t.setSubscription(s.ID, sub, reg)
+	}
+}
+
+// setSubscription adds a subscription, unless it belongs to a shared group. reg is nil for a clean session.
+func (t *tables) setSubscription(id message.SessionID, s message.Subscription, reg *registration) {
+	if isShared(s.Filter) {
+		return
+	}
+	tb := t.getOrCreate(id.Mountpoint)
+	index := tb.durable
+	if reg == nil {
+		index = tb.clean
+	}
+	index.Set(s.Filter, id, subOptionsOf(s, reg))
+}
+
+// updateRegistration replaces the registration of a session with subscriptions in the tables.
+func (t *tables) updateRegistration(s *state.Session) {
+	t.sessionsMu.Lock()
+	defer t.sessionsMu.Unlock()
+	if reg := t.registrations[s.ID]; reg != nil {
+		reg.Store(s)
+	}
+}
+
+func (t *tables) deleteRegistration(id message.SessionID) {
+	t.sessionsMu.Lock()
+	defer t.sessionsMu.Unlock()
+	delete(t.registrations, id)
+}

@@ -1,0 +1,133 @@
+package router
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// SubscriptionStore has the subscriptions of durable sessions.
+type SubscriptionStore interface {
+	Subscriptions(id message.SessionID) []message.Subscription
+	CountSubscriptions(id message.SessionID) int
+	Subscription(id message.SessionID, filter string) (message.Subscription, bool)
+	Subscribe(ctx context.Context, id message.SessionID, e message.Epoch, subs []message.Subscription, o meta.Options) (existed []bool, index uint64, err error)
+	Unsubscribe(ctx context.Context, id message.SessionID, e message.Epoch, filters []string, o meta.Options) (existed []bool, index uint64, err error)
+}
+
+// Subscribe adds subscriptions of a session and returns when every member with a lease has applied
+// them. From then on each matching PUBLISH reaches the session. The results are in the order of
+// subs. An error concerns all of them: session.ErrNotReady without quorum, session.ErrTakenOver if
+// another node owns the session.
+func (r *Router) Subscribe(ctx context.Context, s session.Subject, subs []message.Subscription) ([]session.SubscribeResult, error) {
+	if !s.Durable {
+		return r.clean.subscribe(ctx, s, subs)
+	}
+	existed, index, refused := r.cfg.Subscriptions.Subscribe(ctx, s.ID, s.Epoch, subs, meta.Options{WithoutQuorum: s.AllowNetsplit})
+	if refused != nil && len(existed) == 0 {
+		return nil, translate(refused)
+	}
+	err := r.cfg.Metadata.WaitVisible(ctx, index)
+	settled := r.isRetainedComplete(index)
+	out := make([]session.SubscribeResult, len(subs))
+	for i := range out {
+		if i < len(existed) {
+			out[i] = session.SubscribeResult{Existed: existed[i], RetainedReady: settled}
+		} else { // a refusal does not undo the subscriptions before it
+			out[i].Err = translate(refused)
+		}
+	}
+	return out, translate(err)
+}
+
+// Unsubscribe removes filters of a session and returns for each whether the session had it. It
+// returns when no member routes messages by them any more.
+func (r *Router) Unsubscribe(ctx context.Context, s session.Subject, filters []string) ([]bool, error) {
+	if !s.Durable {
+		return r.clean.unsubscribe(ctx, s, filters)
+	}
+	existed, index, err := r.cfg.Subscriptions.Unsubscribe(ctx, s.ID, s.Epoch, filters, meta.Options{WithoutQuorum: s.AllowNetsplit})
+	if err != nil {
+		return nil, translate(err)
+	}
+	return existed, translate(r.cfg.Metadata.WaitVisible(ctx, index))
+}
+
+// translate converts errors of the metadata store into those for which a session has a reason code.
+func translate(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, meta.ErrNoQuorum):
+		return fmt.Errorf("%w: %w", session.ErrNotReady, err)
+	case errors.Is(err, state.ErrStaleEpoch), errors.Is(err, state.ErrNoSession), errors.Is(err, state.ErrSuperseded):
+		return fmt.Errorf("%w: %w", session.ErrTakenOver, err)
+	}
+	return err
+}
+
+// Receivers lists the sessions of this node with a subscription that matches the topic name,
+// members of shared groups included, ordered by client id. If name is a topic filter, the
+// subscriptions must match all of its topics.
+func (r *Router) Receivers(mountpoint, name string) []message.SessionID {
+	t := r.tables.lookup(mountpoint)
+	if t == nil {
+		return nil
+	}
+	var ids []message.SessionID
+	t.clean.Match(name, func(id message.SessionID, _ subOptions) { ids = append(ids, id) })
+	t.durable.Match(name, func(id message.SessionID, sub subOptions) {
+		if sub.session().Owner == r.cfg.Self {
+			ids = append(ids, id)
+		}
+	})
+	t.groups.Match(name, func(_ groupKey, g *group) {
+		for _, m := range g.listMembers() {
+			if m.owner() == r.cfg.Self && !m.ended.Load() {
+				ids = append(ids, m.session)
+			}
+		}
+	})
+	if topic.HasWildcard(name) { // the indexes matched wildcards in name as ordinary text
+		ids = slices.DeleteFunc(ids, func(id message.SessionID) bool {
+			return !slices.ContainsFunc(r.Subscriptions(id), func(s message.Subscription) bool {
+				_, filter, _ := topic.SplitShare(s.Filter)
+				return topic.Covers(filter, name)
+			})
+		})
+	}
+	slices.SortFunc(ids, func(a, b message.SessionID) int { return cmp.Compare(a.ClientID, b.ClientID) })
+	return slices.Compact(ids)
+}
+
+// Subscriptions lists the subscriptions of a clean session of this node or of any durable session.
+func (r *Router) Subscriptions(id message.SessionID) []message.Subscription {
+	if subs := r.clean.listSubscriptions(id); subs != nil {
+		return subs
+	}
+	return r.cfg.Subscriptions.Subscriptions(id)
+}
+
+// CountSubscriptions returns the length of Subscriptions.
+func (r *Router) CountSubscriptions(id message.SessionID) (n int) {
+	if r.clean.readSession(id, func(s *subscriptionMap) { n = s.Len() }); n > 0 {
+		return n
+	}
+	return r.cfg.Subscriptions.CountSubscriptions(id)
+}
+
+// Subscription returns the element of Subscriptions with this filter.
+func (r *Router) Subscription(id message.SessionID, filter string) (sub message.Subscription, ok bool) {
+	if r.clean.readSession(id, func(s *subscriptionMap) { sub, ok = s.Get(filter) }); ok {
+		return sub, true
+	}
+	return r.cfg.Subscriptions.Subscription(id, filter)
+}

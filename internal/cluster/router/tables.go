@@ -1,0 +1,242 @@
+package router
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/tidwall/btree"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// table has the routes of one mountpoint.
+type table struct {
+	// durable has the sessions of all nodes, clean those of this one. While a client id changes from one kind to
+	// the other, both may have it.
+	durable, clean *topic.Index[message.SessionID, subOptions]
+	remote         *topic.Index[message.NodeID, struct{}]
+	groups         *topic.Index[groupKey, *group]
+	retained       *topic.Store[*message.Message]
+}
+
+// tables has one table per mountpoint. A table is created at first use and never deleted: listeners
+// and plugins name few mountpoints.
+type tables struct {
+	self         message.NodeID
+	mu           sync.RWMutex // taken after sessionsMu
+	byMountpoint map[string]*table
+	sortedGroups *btree.BTreeG[*group] // those of all mountpoints, for lists; has its own lock
+
+	sessionsMu    sync.Mutex                      // guards the fields below
+	presences     map[message.SessionID]*presence // sessions that are members of shared groups
+	registrations map[message.SessionID]*registration
+
+	retainedBytes atomic.Int64 // size of all retained messages
+	// outdatedRanks is the number of running updates of very many members (updateRanks).
+	outdatedRanks atomic.Int32
+}
+
+func (t *tables) init(self message.NodeID) {
+	t.self = self
+	t.byMountpoint, t.sortedGroups = map[string]*table{}, btree.NewBTreeG((*group).isBefore)
+	t.presences, t.registrations = map[message.SessionID]*presence{}, map[message.SessionID]*registration{}
+}
+
+// lookup returns nil for an unused mountpoint.
+func (t *tables) lookup(mountpoint string) *table {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.byMountpoint[mountpoint]
+}
+
+func (t *tables) getOrCreate(mountpoint string) *table {
+	if tb := t.lookup(mountpoint); tb != nil {
+		return tb
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byMountpoint[mountpoint] == nil {
+		t.byMountpoint[mountpoint] = &table{
+			durable:  topic.NewIndex[message.SessionID, subOptions](),
+			clean:    topic.NewIndex[message.SessionID, subOptions](),
+			remote:   topic.NewIndex[message.NodeID, struct{}](),
+			groups:   topic.NewIndex[groupKey, *group](),
+			retained: topic.NewStore[*message.Message](),
+		}
+	}
+	return t.byMountpoint[mountpoint]
+}
+
+func (t *tables) each(fn func(mountpoint string, tb *table)) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for mp, tb := range t.byMountpoint {
+		fn(mp, tb)
+	}
+}
+
+func (t *tables) countEntries() int64 {
+	var n int
+	t.each(func(_ string, tb *table) {
+		n += tb.durable.Entries() + tb.clean.Entries() + tb.remote.Entries() + tb.groups.Entries()
+	})
+	return int64(n)
+}
+
+func (t *tables) countRetained() (count int64) {
+	t.each(func(_ string, tb *table) { count += int64(tb.retained.Len()) })
+	return count
+}
+
+func (t *tables) setRetained(mountpoint, name string, m *message.Message) {
+	store := t.getOrCreate(mountpoint).retained
+	if old, ok := store.Get(name); ok {
+		t.retainedBytes.Add(-int64(old.Size()))
+	}
+	if m == nil {
+		store.Delete(name)
+		return
+	}
+	store.Set(name, m)
+	t.retainedBytes.Add(int64(m.Size()))
+}
+
+// Apply updates the routing tables with the events of one applied batch. It implements
+// meta.Observer: the store reports index as applied only after Apply has returned.
+func (r *Router) Apply(index uint64, events []state.Event) {
+	r.version.changeTables(index, func() { r.applyEvents(index, events) })
+}
+
+func (r *Router) applyEvents(index uint64, events []state.Event) {
+	for _, e := range events {
+		switch e := e.(type) {
+		case state.SessionChanged:
+			r.onSessionChanged(e)
+		case state.SubscriptionsChanged:
+			r.onSubscriptionsChanged(e)
+		case state.RouteChanged:
+			r.tables.setRoute(e.Mountpoint, e.Filter, e.Node, e.Present)
+		case state.SharedChanged:
+			s, _ := r.cfg.Metadata.Session(e.Member.Session)
+			if m := r.tables.setMember(e.Member, s, e.Present); m != nil && m.online.Load() {
+				r.startTask(func() { r.redispatchToOnline(m) })
+			}
+		case state.GroupsLeft:
+			r.onGroupsLeft(e.Session)
+		case state.RetainedChanged:
+			r.retainedIndex.Store(index)
+			r.tables.setRetained(e.Mountpoint, e.Topic, e.Message)
+		case state.LevelChanged:
+			r.addresses.Store(e.Level >= state.LevelWills)
+		case state.MemberChanged: // package peer opens and closes the links
+			r.onMemberChanged(e.Old, e.New)
+		}
+	}
+}
+
+// onSessionChanged updates the tables when a session moves, connects or disconnects.
+func (r *Router) onSessionChanged(e state.SessionChanged) {
+	if e.New == nil { // the removal of each subscription was an event before this one
+		r.tables.deleteRegistration(e.Old.ID)
+		return
+	}
+	id := e.New.ID
+	if cameOnline := r.setOnline(id, e.New.Owner, e.New.IsConnected()); len(cameOnline) > 0 {
+		r.startTask(func() { r.redispatchToOnline(cameOnline...) })
+	}
+	r.tables.updateRegistration(e.New)
+}
+
+func (r *Router) onSubscriptionsChanged(e state.SubscriptionsChanged) {
+	for _, f := range e.Removed {
+		r.tables.getOrCreate(e.Session.Mountpoint).durable.Delete(f, e.Session)
+	}
+	if s, ok := r.cfg.Metadata.Session(e.Session); ok {
+		r.tables.addSubscriptions(s, e.Added)
+	}
+}
+
+// setRoute adds or removes a route to another node. The index of the sessions has the subscriptions of this
+// one.
+func (t *tables) setRoute(mountpoint, filter string, node message.NodeID, present bool) {
+	remote := t.getOrCreate(mountpoint).remote
+	if !present {
+		remote.Delete(filter, node)
+	} else if node != t.self {
+		remote.Set(filter, node, struct{}{})
+	}
+}
+
+// Reset rebuilds the tables from the metadata: after a restored snapshot, a join, and a change of
+// the view. Clean sessions of this node keep their subscriptions, and their routes are announced
+// again.
+func (r *Router) Reset(index uint64, v *state.View) {
+	r.addresses.Store(v.Level() >= state.LevelWills)
+	r.rebuildTables(index, v)
+	r.onMembersReset(v.Members())
+	// Members on other nodes may have come online without an event.
+	r.cfg.Queues.RedispatchSessions(r.tables.listOfflineMembers(r.cfg.Self), func() {})
+}
+
+// view is the metadata from which the tables are rebuilt. Implemented by state.View.
+type view interface {
+	Sessions(from message.SessionID, fn func(*state.Session) bool)
+	Session(id message.SessionID) (*state.Session, bool)
+	Subscriptions(id message.SessionID) []message.Subscription
+	Routes(fn func(state.Route) bool)
+	SharedMembers(fn func(*state.SharedMember) bool)
+	AllRetained(fn func(*message.Message) bool)
+}
+
+func (r *Router) rebuildTables(index uint64, v view) {
+	fresh := &tables{}
+	fresh.init(r.cfg.Self)
+	var wg sync.WaitGroup
+	wg.Go(func() { // beside the loops below, which use other indexes
+		v.Routes(func(rt state.Route) bool {
+			fresh.setRoute(rt.Mountpoint, rt.Filter, rt.Node, true)
+			return true
+		})
+	})
+	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
+		fresh.addSubscriptions(s, v.Subscriptions(s.ID))
+		return true
+	})
+	v.SharedMembers(func(m *state.SharedMember) bool {
+		s, _ := v.Session(m.Session)
+		fresh.setMember(*m, s, true)
+		return true
+	})
+	v.AllRetained(func(m *message.Message) bool {
+		fresh.setRetained(m.Mountpoint, m.Topic, m)
+		return true
+	})
+	wg.Wait()
+	r.clean.mu.Lock() // until the new tables are in place, so that no subscription of a clean session is lost
+	for id, cs := range r.clean.sessions {
+		cs.subs.Each(func(_ string, sub message.Subscription) { fresh.setSubscription(id, sub, nil) })
+	}
+	r.version.changeTables(index, func() {
+		r.retainedIndex.Store(index)
+		r.tables.replace(fresh)
+	})
+	r.clean.mu.Unlock()
+	r.ready.Store(true)
+	r.AnnounceAgain()
+}
+
+// replace moves the content of fresh into t.
+func (t *tables) replace(fresh *tables) {
+	t.sessionsMu.Lock()
+	defer t.sessionsMu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.byMountpoint, t.sortedGroups = fresh.byMountpoint, fresh.sortedGroups
+	t.presences, t.registrations = fresh.presences, fresh.registrations
+	t.retainedBytes.Store(fresh.retainedBytes.Load())
+}
+
+// Quorum implements meta.Observer: ok reports whether metadata can be written.
+func (r *Router) Quorum(ok bool) { r.quorum.Store(ok) }

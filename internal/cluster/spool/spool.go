@@ -1,0 +1,249 @@
+// Package spool keeps the messages for nodes that cannot be reached in the message store, up to a
+// limit for each node.
+package spool
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Config has the parts and limits of a Spool.
+type Config struct {
+	Store *msgstore.Store
+	Max   int64 // bytes for one node (cluster_spool_max_bytes)
+	// Drops reports whether messages that do not fit are dropped (cluster_spool_full = drop).
+	Drops func() bool
+	// Losses counts the dropped messages; nil counts none.
+	Losses  *loss.Ledger
+	Metrics *metrics.Registry
+	Logger  *slog.Logger
+}
+
+// Spool is the peer.Spool of the cluster port. It has a log for each node.
+type Spool struct {
+	Config
+
+	dropped, refused *metrics.Counter
+
+	mu sync.Mutex
+	by map[message.NodeID]*backlog
+}
+
+// backlog is how much waits for one node.
+type backlog struct {
+	bytes int64
+	steps []step // oldest first; their bytes make the sum
+	told  int    // the share of the limit that the log has spoken of, in percent
+}
+
+// step is the size of the frames that were appended up to a sequence.
+type step struct {
+	upTo  uint64
+	bytes int64
+}
+
+// stepBytes is how much one step may stand for, at least.
+const stepBytes = 64 << 10
+
+// New returns the spool with the messages that a former process has left.
+func New(c Config) *Spool {
+	m := c.Metrics
+	s := &Spool{
+		Config: c, by: map[message.NodeID]*backlog{},
+		dropped: m.Counter("cluster_spool_dropped", "Messages for a node that cannot be reached that were dropped because its spool was full (cluster_spool_full = drop)."),
+		refused: m.Counter("cluster_spool_full", "Messages for a node that cannot be reached whose publishers got no acknowledgement because its spool was full."),
+	}
+	m.Gauge("cluster_spool_bytes", "Bytes of messages that wait on disk for nodes that cannot be reached.", s.size)
+	return s
+}
+
+const logPrefix = "spool/"
+
+func logName(node message.NodeID) string { return logPrefix + node.String() }
+
+// Nodes lists the nodes for which frames are on disk.
+func (s *Spool) Nodes() ([]message.NodeID, error) {
+	names, err := s.Store.Logs()
+	var nodes []message.NodeID
+	for _, name := range names {
+		id, isSpool := strings.CutPrefix(name, logPrefix)
+		if node, err := message.ParseNodeID(id); isSpool && err == nil {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes, err
+}
+
+func (s *Spool) size() (sum int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, b := range s.by {
+		sum += b.bytes
+	}
+	return sum
+}
+
+// Size returns the bytes of the frames that wait for a node.
+func (s *Spool) Size(node message.NodeID) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.of(node).bytes
+}
+
+// of returns the backlog of a node, including that of a former process. s.mu is held.
+func (s *Spool) of(node message.NodeID) *backlog {
+	b := s.by[node]
+	if b != nil {
+		return b
+	}
+	b = &backlog{}
+	s.by[node] = b
+	_, next, err := s.Store.LogBounds(logName(node))
+	if err == nil && next > 0 {
+		b.bytes, err = s.Store.LogSize(logName(node))
+		b.steps = []step{{next - 1, b.bytes}}
+	}
+	if err != nil {
+		s.Logger.Warn("how much waits for a node is not known", "node", node.String(), "error", err)
+	}
+	return b
+}
+
+// take makes room for n bytes, if the limit has it.
+func (s *Spool) take(node message.NodeID, seq uint64, n int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.of(node)
+	if b.bytes+n > s.Max {
+		return false
+	}
+	b.bytes += n
+	if last := len(b.steps) - 1; last >= 0 && b.steps[last].bytes < stepBytes {
+		b.steps[last].upTo = seq
+		b.steps[last].bytes += n
+	} else {
+		b.steps = append(b.steps, step{seq, n})
+	}
+	s.logUse(node, b)
+	return true
+}
+
+// free subtracts n bytes that were appended with a sequence.
+func (s *Spool) free(node message.NodeID, seq uint64, n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.of(node)
+	if i := slices.IndexFunc(b.steps, func(s step) bool { return seq <= s.upTo }); i >= 0 {
+		n = min(n, b.steps[i].bytes) // the size from a former process is an estimate
+		b.steps[i].bytes -= n
+		b.bytes -= n
+	}
+}
+
+// logUse logs when a spool passes 50, 80 and 95 % of its limit.
+func (s *Spool) logUse(node message.NodeID, b *backlog) {
+	now := 0
+	for _, percent := range []int{50, 80, 95} {
+		if b.bytes/100 >= s.Max/10000*int64(percent) {
+			now = percent
+		}
+	}
+	if now > b.told {
+		s.Logger.Warn("messages wait on disk for a node that cannot be reached", "node", node.String(), "bytes", b.bytes, "percent_of_cluster_spool_max_bytes", now)
+	}
+	b.told = now
+}
+
+// errFull refuses the publisher.
+var errFull = errors.New("the spool for the node is full (cluster_spool_max_bytes)")
+
+// Append implements peer.Spool.
+func (s *Spool) Append(node message.NodeID, seq uint64, frame []byte, done func(error)) {
+	if !s.take(node, seq, int64(len(frame))) {
+		if s.Drops() {
+			s.dropped.Inc()
+			s.lose(seq, frame)
+			done(nil)
+			return
+		}
+		s.refused.Inc()
+		done(errFull)
+		return
+	}
+	s.write(node, seq, frame, done)
+}
+
+// lose reports a dropped message, once for each session that its frame names. The number of clean sessions on the
+// node is unknown here, so a frame that names no session counts as one loss.
+func (s *Spool) lose(seq uint64, record []byte) {
+	x := loss.Loss{Reason: loss.SpoolFull}
+	frame, _ := peer.DecodeSpooled(peer.Spooled{Seq: seq, Frame: record}) // a frame that cannot be read is one loss, too
+	var recipients []peer.Recipient
+	switch f := frame.(type) {
+	case *peer.Direct:
+		x.Client, x.Topic = f.Session, f.Message.Topic
+	case *peer.Publish:
+		x.Client.Mountpoint, x.Topic, recipients = f.Message.Mountpoint, f.Message.Topic, f.Recipients
+	case *peer.Mark:
+		return
+	}
+	if len(recipients) == 0 {
+		s.Losses.Add(x)
+	}
+	for _, to := range recipients {
+		x.Client.ClientID = to.ClientID
+		s.Losses.Add(x)
+	}
+}
+
+func (s *Spool) write(node message.NodeID, seq uint64, frame []byte, done func(error)) {
+	b := s.Store.NewBatch()
+	b.AppendLog(logName(node), seq, frame)
+	s.Store.Commit(b, done)
+}
+
+// Replace implements peer.Spool.
+func (s *Spool) Replace(node message.NodeID, seq uint64, frame []byte, done func(error)) {
+	if old, err := s.Store.ReadLog(logName(node), seq, 1); err == nil && len(old) > 0 && old[0].Seq == seq {
+		s.free(node, seq, int64(len(old[0].Data)-len(frame)))
+	}
+	s.write(node, seq, frame, done)
+}
+
+// Read implements peer.Spool.
+func (s *Spool) Read(node message.NodeID, from uint64, limit int) ([]peer.Spooled, error) {
+	records, err := s.Store.ReadLog(logName(node), from, limit)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]peer.Spooled, len(records))
+	for i, r := range records {
+		out[i] = peer.Spooled{Seq: r.Seq, Frame: r.Data}
+	}
+	return out, nil
+}
+
+// Truncate implements peer.Spool. It does not wait for the disk, as the receiver recognizes frames
+// that return after a crash.
+func (s *Spool) Truncate(node message.NodeID, upTo uint64) error {
+	s.mu.Lock()
+	b := s.of(node)
+	for len(b.steps) > 0 && b.steps[0].upTo <= upTo {
+		b.bytes -= b.steps[0].bytes
+		b.steps = b.steps[1:]
+	}
+	s.mu.Unlock()
+	batch := s.Store.NewBatch()
+	batch.TruncateLog(logName(node), upTo)
+	s.Store.Commit(batch, func(error) {})
+	return nil
+}

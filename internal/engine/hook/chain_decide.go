@@ -1,0 +1,262 @@
+package hook
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// The methods of Chain for hooks that decide or change something. They call the plugins in their order
+// until one answers OK or Refuse.
+
+// AuthOnRegister decides whether the client may connect. With anonymous
+// (allow_anonymous, or the listener's own value) it allows every client without
+// calling a plugin. A client that has completed an authentication method is
+// allowed unless a plugin refuses it.
+func (c *Chain) AuthOnRegister(ctx context.Context, r *Register, anonymous bool) Result {
+	if anonymous {
+		return Allow()
+	}
+	t := c.load()
+	if t == nil {
+		return exhausted("")
+	}
+	cause := ""
+	for _, s := range t.authOnRegister {
+		m, res := guard(c, s, PointAuthOnRegister, func(h AuthOnRegister) (*RegisterModifiers, Result) {
+			return h.AuthOnRegister(ctx, r)
+		})
+		if res.Verdict == OK && m != nil {
+			if err := m.check(); err != nil {
+				return c.invalid(s.plugin, PointAuthOnRegister, err)
+			}
+			m.apply(r)
+		}
+		if res.Verdict != Next {
+			return res
+		}
+		cause = cmp.Or(cause, res.Cause)
+	}
+	if r.Method != "" {
+		return Allow()
+	}
+	return c.refuseStranger(ctx, t, r, cause)
+}
+
+// refuseStranger refuses a client that no plugin knows.
+func (c *Chain) refuseStranger(ctx context.Context, t *table, r *Register, cause string) Result {
+	if !r.Client.HasUsername {
+		return exhausted(cmp.Or(cause, "no user name, and allow_anonymous is off"))
+	}
+	for _, s := range t.authOnRegister {
+		if h, ok := s.call.(AuthOnStranger); ok {
+			_, res := guard(c, s, PointAuthOnRegister, func(AuthOnRegister) (struct{}, Result) {
+				return struct{}{}, h.AuthOnStranger(ctx, r)
+			})
+			return res
+		}
+	}
+	return exhausted(cause)
+}
+
+// Renew makes the plugins that decide about topics read the rights of a client again.
+func (c *Chain) Renew(ctx context.Context, client *Client) error {
+	t := c.load()
+	if t == nil {
+		return nil
+	}
+	for _, s := range t.authOnSubscribe {
+		if h, ok := s.call.(Renewer); ok {
+			if err := h.Renew(ctx, client); err != nil {
+				return fmt.Errorf("plugin %s: %w", s.plugin.name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// AuthOnPublish decides whether a message may be published, and applies the
+// modifiers to p. It changes a copy of p.Properties. As it runs for each
+// message, it recovers from panics once, and not for each plugin as guard does.
+func (c *Chain) AuthOnPublish(ctx context.Context, p *Publish) (res Result) {
+	t := c.load()
+	if t == nil {
+		return exhausted("")
+	}
+	var asked *plugin
+	defer func() {
+		if v := recover(); v != nil {
+			res = c.refusePanicked(asked, PointAuthOnPublish, v)
+		}
+	}()
+	cause := ""
+	for i := range t.authOnPublish {
+		s := &t.authOnPublish[i]
+		asked = s.plugin
+		m, res := s.call.AuthOnPublish(ctx, p)
+		if res.Verdict == OK {
+			if m != nil {
+				if err := m.check(); err != nil {
+					return c.invalid(s.plugin, PointAuthOnPublish, err)
+				}
+				m.apply(p)
+			}
+			return Result{Verdict: OK}
+		}
+		if res.Verdict != Next {
+			return completeRefusal(res, s.plugin)
+		}
+		if cause == "" {
+			cause = res.Cause
+		}
+	}
+	return exhausted(cause)
+}
+
+// AuthOnSubscribe decides about the filters of a SUBSCRIBE, and writes changed
+// filters and single refusals into s: with OK, s.Reasons may still refuse some
+// filters. Plugins get all filters at once. If no plugin decides, they get the
+// filters one by one, as if each had a SUBSCRIBE of its own [MQTT-3.8.4-5].
+func (c *Chain) AuthOnSubscribe(ctx context.Context, s *Subscribe) Result {
+	t := c.load()
+	if t == nil {
+		return exhausted("")
+	}
+	res, decided := c.authOnSubscribe(ctx, t, s)
+	s.Cause = res.Cause
+	if decided || len(s.Subscriptions) < 2 {
+		return res
+	}
+	granted := false
+	reasons := make([]packet.Reason, len(s.Subscriptions))
+	subs := slices.Clone(s.Subscriptions)
+	for i := range s.Subscriptions {
+		one := *s
+		one.Subscriptions = s.Subscriptions[i : i+1 : i+1]
+		r, _ := c.authOnSubscribe(ctx, t, &one)
+		if !r.Allowed() {
+			reasons[i] = r.Reason
+			continue
+		}
+		if one.Reasons == nil {
+			one.Reasons = make([]packet.Reason, len(one.Subscriptions))
+		}
+		subs[i], reasons[i] = one.Subscriptions[0], one.Reasons[0]
+		subs, reasons = append(subs, one.Subscriptions[1:]...), append(reasons, one.Reasons[1:]...)
+		granted = granted || slices.Contains(one.Reasons, packet.Success)
+	}
+	if !granted {
+		return res
+	}
+	s.Subscriptions, s.Reasons = subs, reasons
+	return Allow()
+}
+
+// authOnSubscribe calls the plugins in their order. decided: one of them has decided.
+func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (res Result, decided bool) {
+	cause, undecided := "", false
+	for _, sub := range t.authOnSubscribe {
+		m, res := guard(c, sub, PointAuthOnSubscribe, func(h AuthOnSubscribe) (*SubscribeModifiers, Result) {
+			return h.AuthOnSubscribe(ctx, s)
+		})
+		if res.Verdict == OK && m != nil {
+			if err := m.check(); err != nil {
+				return c.invalid(sub.plugin, PointAuthOnSubscribe, err), true
+			}
+			m.apply(s)
+		}
+		if undecided { // an earlier plugin might have allowed it
+			res.Undecided, res.Cause = true, cause
+		}
+		if res.Verdict != Next {
+			return res, true
+		}
+		if undecided = res.Undecided; undecided || cause == "" {
+			cause = res.Cause
+		}
+	}
+	res = exhausted(cause)
+	res.Undecided = undecided
+	return res, false
+}
+
+// OnAuth makes one step of enhanced authentication and sets a.Answer. The reason
+// of the result is 0x18 if another step follows, and 0 if the client is
+// authenticated. A method that no plugin knows is refused with 0x8C
+// [MQTT-4.12.0-1].
+func (c *Chain) OnAuth(ctx context.Context, a *Auth) Result {
+	t := c.load()
+	if t == nil {
+		return Deny(packet.BadAuthenticationMethod, "").Because(unknownMethod)
+	}
+	for _, s := range t.onAuth {
+		if a.owner != nil && a.owner != s.plugin {
+			continue
+		}
+		ans, res := guard(c, s, PointOnAuth, func(h OnAuth) (AuthAnswer, Result) { return h.OnAuth(ctx, a) })
+		switch res.Verdict {
+		case Next:
+		case OK:
+			if err := ans.check(); err != nil {
+				return c.invalid(s.plugin, PointOnAuth, err)
+			}
+			a.Answer, a.State, a.owner = ans, ans.State, s.plugin
+			if ans.Continue {
+				res.Reason = packet.ContinueAuthentication
+			}
+			return res
+		default:
+			return res
+		}
+	}
+	return Deny(packet.BadAuthenticationMethod, "").Because(unknownMethod)
+}
+
+// OnDeliver lets plugins change a message before it is sent.
+func (c *Chain) OnDeliver(ctx context.Context, d *Deliver) {
+	t := c.load()
+	if t == nil {
+		return
+	}
+	for _, s := range t.onDeliver {
+		m, res := guard(c, s, PointOnDeliver, func(h OnDeliver) (*DeliverModifiers, Result) {
+			return h.OnDeliver(ctx, d)
+		})
+		if res.Verdict == OK && m != nil {
+			if err := m.check(); err != nil {
+				c.invalid(s.plugin, PointOnDeliver, err)
+				return
+			}
+			m.apply(d)
+		}
+		if res.Verdict != Next {
+			return
+		}
+	}
+}
+
+// OnUnsubscribe lets plugins replace the filters of an UNSUBSCRIBE.
+func (c *Chain) OnUnsubscribe(ctx context.Context, u *Unsubscribe) {
+	t := c.load()
+	if t == nil {
+		return
+	}
+	for _, s := range t.onUnsubscribe {
+		filters, res := guard(c, s, PointOnUnsubscribe, func(h OnUnsubscribe) ([]string, Result) {
+			return h.OnUnsubscribe(ctx, u)
+		})
+		if res.Verdict == OK && filters != nil {
+			if err := checkFilters(filters); err != nil {
+				c.invalid(s.plugin, PointOnUnsubscribe, err)
+				return
+			}
+			u.Filters = filters
+		}
+		if res.Verdict != Next {
+			return
+		}
+	}
+}

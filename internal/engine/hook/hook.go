@@ -1,0 +1,427 @@
+// Package hook calls plugins at the events of clients. Authentication, ACLs,
+// webhooks, scripts and bridges attach here, under VerneMQ's names of the hooks;
+// package session knows none of them.
+//
+// A plugin is a value that implements one or more of the interfaces named after
+// the hooks (AuthOnRegister, OnPublish, …). A Registry has the plugins in their
+// order, and a Chain calls them for the sessions of one listener. At the hooks
+// that decide or change something the plugins are called until one answers OK or
+// Refuse; at all others every plugin is called. A plugin that panics, or answers
+// with an invalid modifier, refuses that operation. The error is logged, and
+// counted under the plugin's name.
+package hook
+
+import (
+	"crypto/x509"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/netio"
+)
+
+// Point names one hook.
+type Point uint8
+
+// The hooks. VerneMQ has separate hooks with the suffix _m5 for MQTT 5; here
+// Client.Version distinguishes them.
+const (
+	PointAuthOnRegister Point = iota
+	PointAuthOnPublish
+	PointAuthOnSubscribe
+	PointOnRegister
+	PointOnPublish
+	PointOnSubscribe
+	PointOnUnsubscribe
+	PointOnDeliver
+	PointOnAuth
+	PointOnOfflineMessage
+	PointOnMessageDrop
+	PointOnClientWakeup
+	PointOnClientOffline
+	PointOnClientGone
+	PointOnSessionExpired
+	PointOnTopicUnsubscribed
+	numPoints
+)
+
+// pointNames are VerneMQ's, in the order of the constants.
+var pointNames = [numPoints]string{
+	"auth_on_register", "auth_on_publish", "auth_on_subscribe",
+	"on_register", "on_publish", "on_subscribe", "on_unsubscribe", "on_deliver", "on_auth",
+	"on_offline_message", "on_message_drop",
+	"on_client_wakeup", "on_client_offline", "on_client_gone", "on_session_expired", "on_topic_unsubscribed",
+}
+
+// String returns VerneMQ's name of the hook.
+func (p Point) String() string {
+	if p < numPoints {
+		return pointNames[p]
+	}
+	return fmt.Sprintf("hook %d", uint8(p))
+}
+
+// ParsePoint finds a hook by VerneMQ's name; the _m5 variants name the same
+// hook.
+func ParsePoint(name string) (Point, bool) {
+	for p, n := range pointNames {
+		if name == n || name == n+"_m5" {
+			return Point(p), true
+		}
+	}
+	return 0, false
+}
+
+// Verdict is the kind of a Result.
+type Verdict uint8
+
+// The verdicts. With Next, the zero value, the next plugin decides.
+const (
+	Next Verdict = iota
+	OK
+	Refuse
+)
+
+// String returns the verdict as webhooks and scripts write it.
+func (v Verdict) String() string {
+	switch v {
+	case Next:
+		return "next"
+	case OK:
+		return "ok"
+	case Refuse:
+		return "error"
+	}
+	return fmt.Sprintf("verdict %d", uint8(v))
+}
+
+// Result is the decision of a plugin or of the chain.
+type Result struct {
+	Verdict Verdict
+	// Reason is the reason code for the client, 0x80 or above for a refusal. 3.x
+	// clients get packet.ConnackV3 of it.
+	Reason packet.Reason
+	// Text is the Reason String for MQTT 5 clients; it is also logged. It must not
+	// contain a credential.
+	Text string
+	// Cause is the reason for the log, in more detail than the client may get: "unknown
+	// user", "wrong password". With Next it is used if no plugin decides. It must not
+	// contain a credential.
+	Cause string
+	// ServerReference is another server for an MQTT 5 client that is refused with
+	// 0x9C or 0x9D.
+	ServerReference string
+	// Undecided: a plugin has failed, or lacks something that it needs for a decision. A new
+	// operation is refused as usual, but an existing subscription must not be removed for it.
+	Undecided bool
+}
+
+// Allowed reports whether the operation is allowed. A Chain never returns Next,
+// so all its other results are refusals.
+func (r Result) Allowed() bool { return r.Verdict == OK }
+
+// Because returns r with its Cause.
+func (r Result) Because(cause string) Result {
+	r.Cause = cause
+	return r
+}
+
+// AsUndecided returns r with Undecided set.
+func (r Result) AsUndecided() Result {
+	r.Undecided = true
+	return r
+}
+
+// Allow allows the operation.
+func Allow() Result { return Result{Verdict: OK} }
+
+// Pass leaves the decision to the next plugin.
+func Pass() Result { return Result{} }
+
+// Deny refuses the operation. A reason below 0x80, which is not an error in MQTT,
+// becomes 0x87, not authorized.
+func Deny(reason packet.Reason, text string) Result {
+	if reason < 0x80 {
+		reason = packet.NotAuthorized
+	}
+	return Result{Verdict: Refuse, Reason: reason, Text: text}
+}
+
+// DenyCredentials refuses a CONNECT because of its user name or password, with
+// return code 4 for 3.x clients and 0x86 for MQTT 5.
+func DenyCredentials() Result { return Deny(packet.BadUserNameOrPassword, "") }
+
+// Connection describes the network connection of a client. All hook calls of a
+// connection share one value, which never changes.
+type Connection struct {
+	// Peer is the address of the client, from the PROXY protocol or
+	// X-Forwarded-For if the listener uses these. It is invalid for unix sockets.
+	Peer netip.AddrPort
+	// Endpoint is nil unless the listener has forward_connection_opts, because
+	// plugins pass it to other systems.
+	Endpoint *Endpoint
+}
+
+// Endpoint is the broker's end of a connection.
+type Endpoint struct {
+	// ListenerType is that of the setting listener.<type>.<name>.
+	ListenerType string
+	// Local is the address that accepted the connection.
+	Local netip.AddrPort
+	// Certificate is the verified client certificate, nil without one.
+	Certificate *x509.Certificate
+}
+
+// Client is the client for which a hook is called.
+type Client struct {
+	ID message.SessionID
+	// Username is empty when HasUsername is false.
+	Username    string
+	HasUsername bool
+	// Version is the protocol level: 3, 4 or 5; 0 without a connection, as for
+	// offline messages.
+	Version byte
+	// Connection is nil for a session without a connection.
+	Connection *Connection
+}
+
+// Register is a CONNECT. The chain applies the modifiers of the plugin that answered
+// OK to it.
+type Register struct {
+	Client      Client
+	Password    []byte
+	HasPassword bool
+	CleanStart  bool
+	// SessionExpiry is in seconds, as requested by an MQTT 5 client.
+	SessionExpiry    uint32
+	HasSessionExpiry bool
+	// User are the user properties of the CONNECT.
+	User []message.UserProperty
+	// Method is the authentication method that the client has completed, empty
+	// without one. The identity of the client is proved then: plugins that check
+	// passwords must Pass, and the chain allows the client if no plugin decides.
+	Method string
+	// State is that of the last AuthAnswer.
+	State any
+	// Gone reports whether the client has closed the connection, so that a plugin need not
+	// compute a hash for it. It may be nil.
+	Gone func() bool
+	// Connect is the packet, for the properties that have no field here. Connack is the
+	// answer to it; only on_register has one.
+	Connect *packet.Connect
+	Connack *packet.Connack
+	// Modifiers are those of the plugin, nil without any. The identity, clean start
+	// and session expiry have been applied to the fields above. The limits replace
+	// the settings of the session.
+	Modifiers *RegisterModifiers
+}
+
+// RegisterModifiers are the changes that auth_on_register may return. Nil fields
+// change nothing.
+type RegisterModifiers struct {
+	// SubscriberID replaces both the mountpoint and the client id.
+	SubscriberID *message.SessionID
+	Username     *string
+	CleanStart   *bool
+	// SessionExpiry in seconds (MQTT 5). CONNACK has it, too.
+	SessionExpiry *uint32
+	// User are user properties for the CONNACK (MQTT 5).
+	User []message.UserProperty
+
+	// CheckSubscriptions: the credential carries rights, which may be fewer than those of the user's
+	// last login. The subscriptions that the session has are authorized again.
+	CheckSubscriptions bool
+
+	// The four netsplit settings, for this client.
+	AllowRegister, AllowPublish, AllowSubscribe, AllowUnsubscribe *bool
+	// MaxMessageSize in bytes, 0 for no limit.
+	MaxMessageSize *int
+	// MaxConnectionLifetime closes the connection after that time. A longer one than
+	// the listener's has no effect.
+	MaxConnectionLifetime *time.Duration
+	// LifetimeCause is the reason of that end for the log; empty for the setting.
+	LifetimeCause string
+	// MaxMessageRate in PUBLISHes per second, 0 for no limit.
+	MaxMessageRate      *int
+	MaxInflightMessages *int
+	// SharedSubscriptionPolicy as the setting of that name.
+	SharedSubscriptionPolicy *string
+	RetryInterval            *time.Duration
+	UpgradeQoS               *bool
+	// MaxOnlineMessages and MaxOfflineMessages: -1 unlimited.
+	MaxOnlineMessages, MaxOfflineMessages *int
+	// QueueType is fifo or lifo.
+	QueueType           *string
+	MaxDrainTime        *time.Duration
+	MaxMsgsPerDrainStep *int
+	// AllowMultipleSessions and QueueDeliverMode (fanout or balance) are the settings of these names.
+	AllowMultipleSessions *bool
+	QueueDeliverMode      *string
+}
+
+// Publish is a PUBLISH or a will, before or after the decision about it. The chain
+// applies the modifiers to it.
+type Publish struct {
+	Client Client
+	// Mountpoint of the message: that of the client, unless a modifier replaces it.
+	Mountpoint string
+	Topic      string
+	// Payload is valid only during the call, and read-only.
+	Payload []byte
+	QoS     byte
+	Retain  bool
+	// Will: the message is the will of a CONNECT.
+	Will bool
+	// Expiry is the message expiry interval in seconds (MQTT 5).
+	Expiry    uint32
+	HasExpiry bool
+	// WillDelay is the will delay interval in seconds (MQTT 5).
+	WillDelay  uint32
+	Properties *message.Properties
+	// Throttle is the time for which the client is not read. Only modifiers set it.
+	Throttle time.Duration
+	// Round has the packets that the connection delays in order to write them together. A
+	// plugin with Waits yields it before it waits.
+	Round *netio.Round
+}
+
+// PublishModifiers are the changes that auth_on_publish may return. Nil fields
+// change nothing.
+type PublishModifiers struct {
+	Topic      *string
+	Payload    *[]byte
+	QoS        *byte
+	Retain     *bool
+	Mountpoint *string
+	Throttle   *time.Duration
+	PropertyModifiers
+	// MessageExpiry in seconds and WillDelay in seconds.
+	MessageExpiry, WillDelay *uint32
+}
+
+// PropertyModifiers are changes of the MQTT 5 properties of a message. Nil fields
+// change nothing.
+type PropertyModifiers struct {
+	// Replace removes the properties whose field is nil. Without it, User replaces only the user
+	// properties that have the same names.
+	Replace         bool
+	User            *[]message.UserProperty
+	ContentType     *string
+	PayloadFormat   *byte
+	ResponseTopic   *string
+	CorrelationData *[]byte
+}
+
+// Subscribe is a SUBSCRIBE, before or after the decision about it.
+type Subscribe struct {
+	Client Client
+	// Subscriptions are the requested ones. If a plugin changes them, the chain
+	// replaces the slice and leaves its elements. Those that a plugin adds follow the
+	// requested ones, and have no reason code in SUBACK.
+	Subscriptions []message.Subscription
+	// User are the user properties of the packet.
+	User []message.UserProperty
+	// Reasons has the reason code of each subscription for SUBACK, 0x80 or above
+	// for a refusal. It is nil if all are granted.
+	Reasons []packet.Reason
+	// Cause is the Result.Cause of the first refusal. The chain sets it.
+	Cause string
+}
+
+// SubscribeModifiers replace the filters of a SUBSCRIBE.
+type SubscribeModifiers struct {
+	// Topics replace the requested filters one by one. If their number differs, the chain
+	// assigns them, because SUBACK answers each requested filter [MQTT-3.8.4-6].
+	Topics []TopicModifier
+	// Additional are subscribed too, and have no reason code in SUBACK.
+	Additional []TopicModifier
+}
+
+// TopicModifier is one filter of SubscribeModifiers.
+type TopicModifier struct {
+	Subscription message.Subscription
+	// Refuse is the reason code of a refusal, 0x80 or above (VerneMQ's qos 128), and
+	// 0 for a granted filter.
+	Refuse packet.Reason
+}
+
+// Unsubscribe is an UNSUBSCRIBE. The chain replaces Filters if a plugin changes
+// them.
+type Unsubscribe struct {
+	Client  Client
+	Filters []string
+	User    []message.UserProperty
+}
+
+// Deliver is a message before it is sent to a client.
+type Deliver struct {
+	Client     Client
+	Topic      string
+	Payload    []byte
+	QoS        byte
+	Retain     bool
+	Properties *message.Properties
+	// Expiry is the rest of the message expiry interval in seconds (MQTT 5).
+	Expiry    uint32
+	HasExpiry bool
+	// SubscriptionIDs are the identifiers of the matching subscriptions (MQTT 5).
+	SubscriptionIDs []uint32
+}
+
+// DeliverModifiers are the changes that on_deliver may return.
+type DeliverModifiers struct {
+	Topic   *string
+	Payload *[]byte
+	PropertyModifiers
+}
+
+// Auth is one step of enhanced authentication, from CONNECT or AUTH
+// (MQTT 5.0 §4.12). All steps of an exchange use one value. The plugin that
+// answered the first step with Continue gets the following ones.
+type Auth struct {
+	Client Client
+	Method string
+	Data   []byte
+	// Reauthenticate: the exchange began with AUTH 0x19.
+	Reauthenticate bool
+	// User are the user properties of the packet.
+	User []message.UserProperty
+	// Connect is the CONNECT of a first step, for its other properties; else nil.
+	Connect *packet.Connect
+	// State is that of the previous AuthAnswer, nil in the first step.
+	State any
+	// Answer is sent to the client. The chain sets it.
+	Answer AuthAnswer
+
+	owner *plugin // the plugin that answered Continue
+}
+
+// AuthAnswer is the answer of a plugin to a step of enhanced authentication.
+type AuthAnswer struct {
+	// Continue: another step follows (0x18). Otherwise the client is authenticated.
+	Continue bool
+	Data     []byte
+	User     []message.UserProperty
+	// Username is the authenticated name, which replaces that of CONNECT; may be
+	// empty.
+	Username string
+	// State is passed to the plugin with the next step, and with Register at the end.
+	State any
+	// MaxConnectionLifetime and LifetimeCause are those of RegisterModifiers. After a
+	// re-authentication they replace the former ones, and the time starts anew; 0 is no limit.
+	MaxConnectionLifetime *time.Duration
+	LifetimeCause         string
+	// CheckSubscriptions is that of RegisterModifiers, for a re-authentication.
+	CheckSubscriptions bool
+}
+
+// Message is the argument of the notifications about single messages.
+type Message struct {
+	Session message.SessionID
+	Message *message.Message
+	QoS     byte
+	// Reason of a drop, such as "queue_full" or "expired". Offline messages have none.
+	Reason string
+}

@@ -1,0 +1,216 @@
+package listener
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"net"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+var (
+	errHandshakeLate = errors.New("too many TLS handshakes: this one waited for longer than listener.max_tls_handshake_wait")
+	errHandshakeGone = errors.New("the client closed the connection while its TLS handshake waited for others")
+)
+
+// handshakes limits the number of TLS handshakes that are computed at the same time, so that
+// thousands of connecting clients leave processors to messages. A handshake counts from the arrival
+// of ClientHello until it waits for the client's answer, so a slow client does not block others.
+type handshakes struct {
+	places          chan struct{}
+	patience        time.Duration // how long one waits for a place
+	waited, dropped *metrics.Counter
+}
+
+// DefaultHandshakePatience is the default time that a TLS handshake waits for others.
+const DefaultHandshakePatience = 30 * time.Second
+
+// newHandshakes takes the number of places; 0 is one for every two processors.
+func newHandshakes(most int, patience time.Duration, r *metrics.Registry) *handshakes {
+	if most <= 0 {
+		most = max(1, runtime.GOMAXPROCS(0)/2)
+	}
+	return &handshakes{
+		places: make(chan struct{}, most), patience: cmp.Or(patience, DefaultHandshakePatience),
+		waited:  r.Counter("listener_tls_handshakes_waited", "TLS handshakes that waited because of listener.max_tls_handshakes."),
+		dropped: r.Counter("listener_tls_handshakes_dropped", "Of those that waited, handshakes given up: after listener.max_tls_handshake_wait, or because the client had gone."),
+	}
+}
+
+// isBusy reports whether a handshake would have to wait.
+func (h *handshakes) isBusy() bool { return len(h.places) == cap(h.places) }
+
+// pacedConn is the connection below TLS. It applies the limit of handshakes.
+type pacedConn struct {
+	net.Conn
+	h       *handshakes
+	timeout time.Duration // of the handshake, without the time in which it waits for a place
+	first   []byte        // unread first bytes from the client
+	begun   bool          // the client has sent something
+	tries   bool          // Read does not wait; used by the reader
+	placed  atomic.Bool
+	raw     syscall.RawConn // of Conn; nil unless that is a plain socket
+}
+
+// helloSize is how much is read of a connection at first: ClientHello, as a rule.
+const helloSize = 4 << 10
+
+var hellos = sync.Pool{New: func() any { b := make([]byte, helloSize); return &b }}
+
+// begin waits for ClientHello, and then for its turn. It does not parse ClientHello before, as
+// thousands of others may be waiting.
+func (c *pacedConn) begin() error {
+	if err := c.readHello(); err != nil {
+		return err
+	}
+	c.begun = true
+	return c.takePlace()
+}
+
+// readHello reads the available bytes into first.
+func (c *pacedConn) readHello() error {
+	p := hellos.Get().(*[]byte)
+	defer hellos.Put(p)
+	b := (*p)[:0]
+	for !isWhole(b) {
+		n, err := c.Conn.Read(b[len(b):helloSize])
+		if n == 0 && err != nil {
+			return err
+		}
+		b = b[:len(b)+n]
+	}
+	c.first = bytes.Clone(b)
+	return nil
+}
+
+// isWhole reports whether b has all of a TLS record with a part of a handshake, or
+// something else, or as much as fits.
+func isWhole(b []byte) bool {
+	const header, handshake = 5, 22
+	switch {
+	case len(b) == 0:
+		return false
+	case b[0] != handshake || len(b) == helloSize:
+		return true
+	}
+	return len(b) >= header && len(b) >= header+int(b[3])<<8+int(b[4])
+}
+
+// takePlace waits for a place. The time in which it waited is not the client's:
+// the handshake gets its whole timeout again.
+func (c *pacedConn) takePlace() error {
+	select {
+	case c.h.places <- struct{}{}:
+		c.placed.Store(true)
+		return nil
+	default:
+	}
+	c.h.waited.Inc()
+	t := time.NewTimer(c.h.patience)
+	defer t.Stop()
+	select {
+	case c.h.places <- struct{}{}:
+	case <-t.C:
+		c.h.dropped.Inc()
+		return errHandshakeLate
+	}
+	c.placed.Store(true)
+	if netio.HasEnded(Unwrap(c.Conn)) {
+		c.end()
+		c.h.dropped.Inc()
+		return errHandshakeGone
+	}
+	netio.Yield() // or those that have waited would take a processor for themselves, one after the other
+	return c.SetDeadline(time.Now().Add(c.timeout))
+}
+
+// end gives the place back, if there is one.
+func (c *pacedConn) end() {
+	if c.placed.Load() && c.placed.CompareAndSwap(true, false) {
+		<-c.h.places
+	}
+}
+
+// Read waits for the client without a place.
+func (c *pacedConn) Read(b []byte) (int, error) {
+	if !c.begun {
+		if err := c.begin(); err != nil {
+			return 0, err
+		}
+	}
+	if len(c.first) > 0 {
+		n := copy(b, c.first)
+		if c.first = c.first[n:]; len(c.first) == 0 {
+			c.first = nil
+		}
+		return n, nil
+	}
+	c.end()
+	if c.tries {
+		return netio.TryRead(c.raw, b)
+	}
+	return c.Conn.Read(b)
+}
+
+// Close gives the place of a handshake that failed back.
+func (c *pacedConn) Close() error {
+	c.end()
+	return c.Conn.Close()
+}
+
+// NetConn returns the connection below.
+func (c *pacedConn) NetConn() net.Conn { return c.Conn }
+
+// secureListener makes TLS connections for net/http, which completes their
+// handshakes.
+type secureListener struct {
+	net.Listener
+	e *entry
+}
+
+// Accept returns a *tls.Conn.
+func (l secureListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return l.e.secure(c), nil
+}
+
+// secure puts TLS over a connection.
+func (e *entry) secure(c net.Conn) *tls.Conn {
+	return tls.Server(&pacedConn{Conn: c, h: e.shared.handshakes, timeout: e.cfg.HandshakeTimeout, raw: netio.Raw(c)}, e.secrets.server)
+}
+
+// secureConn is a TLS connection that can be read without waiting. So an idle one needs no
+// goroutine, whose stack would be half of its memory.
+type secureConn struct {
+	*tls.Conn
+	below *pacedConn
+}
+
+// withoutWaiting returns a secureConn after the handshake, or c itself if there is no plain socket below.
+func withoutWaiting(c *tls.Conn) net.Conn {
+	if p, ok := c.NetConn().(*pacedConn); ok && p.raw != nil {
+		return &secureConn{c, p}
+	}
+	return c
+}
+
+// TryRead is Read, but returns netio.ErrNoData instead of waiting.
+func (c *secureConn) TryRead(b []byte) (int, error) {
+	c.below.tries = true
+	defer func() { c.below.tries = false }()
+	return c.Conn.Read(b)
+}
+
+// Socket returns the socket, on which data arrives when a TryRead after ErrNoData will have more.
+func (c *secureConn) Socket() syscall.RawConn { return c.below.raw }

@@ -1,0 +1,99 @@
+package queue
+
+import "github.com/mqadmin/mqadmin/internal/storage/msgstore"
+
+// Puback completes a QoS 1 message. It returns ErrUnknownPacketID if no message with the
+// identifier is in flight, and ErrWrongAck if that message has another QoS.
+func (a *Attachment) Puback(pid uint16) error {
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, true)
+}
+
+// Pubcomp completes a QoS 2 message.
+func (a *Attachment) Pubcomp(pid uint16) error {
+	return a.acknowledge(pid, func(e *entry) bool { return e.state == entryReceived }, true)
+}
+
+// Pubrec answers a QoS 2 message with PUBREL; in a durable session PUBREL waits until PUBREC
+// is on disk. With failed (reason 0x80 or above) it completes the message [MQTT-4.3.3-4].
+func (a *Attachment) Pubrec(pid uint16, failed bool) error {
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 2 }, failed)
+}
+
+// acknowledge finds the message with identifier pid, checks it with fits, and completes it
+// or records its PUBREC.
+func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, complete bool) error {
+	q := a.q
+	var err error
+	change := func(b *msgstore.Batch) func(error) {
+		e := q.inflight.byID.find(pid)
+		if q.att != a {
+			err = ErrDetached
+			return nil
+		}
+		if e == nil || e.state < entrySent {
+			err = ErrUnknownPacketID
+			return nil
+		}
+		if !fits(e) {
+			err = ErrWrongAck
+			return nil
+		}
+		if complete {
+			q.completeEntry(e)
+			return nil
+		}
+		return q.recordPubrec(e, b)
+	}
+	if q.stored {
+		q.commit(change)
+	} else {
+		q.mu.Lock()
+		change(nil)
+		q.mu.Unlock()
+	}
+	if err == nil {
+		a.consumer.Wake()
+	}
+	return err
+}
+
+// completeEntry removes e, which is completely acknowledged, from the window and the disk.
+// q.mu is held.
+func (q *Queue) completeEntry(e *entry) {
+	q.inflight.removeEntry(e)
+	e.deleteCopy()
+	if e.owned {
+		e.msg.Release()
+	}
+	if e.seq != 0 {
+		q.deleteStored(e.seq)
+	}
+	q.freeEntry(e)
+}
+
+// recordPubrec records the PUBREC of e and queues PUBREL, which waits until that is on disk.
+// q.mu is held.
+func (q *Queue) recordPubrec(e *entry, b *msgstore.Batch) func(error) {
+	if e.state == entryReceived { // a repeated PUBREC: send PUBREL again
+		if e.sentAt != 0 { // else it is still queued
+			q.inflight.queuePacket(e)
+		}
+		return nil
+	}
+	e.state = entryReceived
+	q.inflight.setOrder(e)
+	q.inflight.queuePacket(e)
+	e.deleteCopy()
+	if e.seq == 0 {
+		return nil
+	}
+	e.ready = false
+	b.SetEntry(q.id, e.seq, e.record())
+	return func(err error) { q.onEntriesSaved([]*entry{e}, err) }
+}
+
+// Discard completes a message that cannot be sent: it is larger than what the
+// client accepts [MQTT-3.1.2-25].
+func (a *Attachment) Discard(pid uint16) {
+	_ = a.acknowledge(pid, func(*entry) bool { return true }, true) // an error means that the message is not in flight any more
+}

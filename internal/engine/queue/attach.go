@@ -1,0 +1,121 @@
+package queue
+
+import (
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// Attachment is the right of one connection to use a queue. After Detach, or when another
+// connection has attached, its methods do nothing.
+type Attachment struct {
+	q        *Queue
+	consumer Consumer
+	epoch    message.Epoch // guarded by q.mu
+}
+
+// wake wakes the connection. A session without one has a nil Attachment.
+func (a *Attachment) wake() {
+	if a != nil {
+		a.consumer.Wake()
+	}
+}
+
+// close tells the connection, if there is one, that it has lost the queue.
+func (a *Attachment) close(reason packet.Reason) {
+	if a != nil {
+		a.consumer.Close(reason)
+	}
+}
+
+// Epoch returns the epoch of the registration for this connection. SetEpoch changes it, a
+// later connection does not.
+func (a *Attachment) Epoch() message.Epoch {
+	a.q.mu.Lock()
+	defer a.q.mu.Unlock()
+	return a.epoch
+}
+
+// ID returns the session of the queue. For a further connection of a shared session, its
+// client id has a suffix.
+func (q *Queue) ID() message.SessionID { return q.id }
+
+// Attach gives the queue to a connection. The previous one, which its node has normally ended before, is closed with 0x8E. It ends an
+// import. Messages in flight are sent again first, in order.
+func (q *Queue) Attach(c Consumer) (*Attachment, error) {
+	a := &Attachment{q: q, consumer: c}
+	q.mu.Lock()
+	if q.closed {
+		q.mu.Unlock()
+		return nil, ErrClosed
+	}
+	old := q.detachConsumer()
+	a.epoch = q.epoch
+	q.att = a
+	q.groups.stop()
+	q.handover.stage, q.handover.hadConnection = stageNormal, true
+	imported := !q.absence.since.IsZero() // imported with the history of a former owner
+	q.absence.since, q.absence.reason = time.Time{}, ""
+	err := q.loadHead()
+	if err != nil {
+		q.att = nil
+	}
+	q.inflight.resendAll()
+	q.applyMaxOnline()
+	q.mu.Unlock()
+	old.close(packet.SessionTakenOver)
+	if err != nil {
+		q.shared.Load().removeQueue(q)
+		return nil, err
+	}
+	if imported {
+		q.saveRecord()
+	}
+	c.Wake()
+	return a, nil
+}
+
+// Trim releases the memory that an empty queue keeps for a burst. The connection calls it when the
+// client has been silent for a while.
+func (a *Attachment) Trim() {
+	a.q.mu.Lock()
+	defer a.q.mu.Unlock()
+	a.q.trim()
+}
+
+// trim implements Trim. q.mu is held.
+func (q *Queue) trim() {
+	q.backlog.memory.Trim()
+	q.inbound.byID.trim()
+	q.inflight.trim()
+}
+
+// shareOptions returns a pointer to o, the one of the last call if the options are the same: most
+// clients have those of the configuration.
+func (m *Manager) shareOptions(o Options) *Options {
+	if last := m.lastOptions.Load(); last != nil && *last == o {
+		return last
+	}
+	own := new(o)
+	m.lastOptions.Store(own)
+	return own
+}
+
+// setOptions applies the options of a registration. q.mu is held, and no message
+// that is on disk waits in memory.
+func (q *Queue) setOptions(o Options) {
+	if adjust := q.m.cfg.BridgeOptions; adjust != nil && q.id.IsBridge() {
+		o = adjust(q.id, o)
+	}
+	q.opts = q.m.shareOptions(o)
+	q.inflight.setLimits(o, q.stored)
+	var order order = oldestFirst{}
+	if o.LIFO {
+		order = newestFirst{}
+	}
+	if order != q.backlog.order {
+		q.backlog.order = order
+		q.backlog.rewind(q.sequence.next)
+	}
+}

@@ -1,0 +1,126 @@
+package queue
+
+import "github.com/mqadmin/mqadmin/internal/storage/msgstore"
+
+// backlog has the messages that wait to be sent. Those that are sent next are in memory. The
+// queue of a durable session has all of them on disk as well, and the rest only there:
+//
+//	oldestFirst  (backlog_fifo.go)   next ▶ memory │ position … disk
+//	newestFirst  (backlog_lifo.go)   disk … position │ memory ◀ next
+//
+// Guarded by Queue.mu.
+type backlog struct {
+	order  order
+	memory entryList // in the order of their sequence numbers
+	onDisk int       // number of messages that are only on disk
+	// position is the place (see order) of the last message that was read from disk, or never left the
+	// memory: the next page begins behind it.
+	position uint64
+	// unorderedEnd: up to this place, the disk may also have messages that are in flight, or
+	// whose deletion or change is not on disk yet. A reader has to skip them.
+	unorderedEnd  uint64
+	layoutVersion int // changes when messages are deleted or inserted that a connection may just have read: its page is stale
+	// unsyncedDeletes are the messages whose deletion is not on disk yet.
+	unsyncedDeletes map[uint64]struct{}
+	searchFrom      uint64 // sequence number at which findOldest begins; 0 until a lifo queue has dropped a message
+	surplus         surplus
+	diskBytes       int64 // size of the messages on disk while the session is offline; 0 if not known
+}
+
+// order is the order in which the messages of a queue are sent (queue_type).
+type order interface {
+	// place returns the position of a message among all messages in this order.
+	place(seq uint64) uint64
+	// readPage reads the messages behind a place, in this order.
+	readPage(q *Queue, behind uint64) ([]Stored, error)
+	// next returns the message of a list that is sent next. popNext removes it, popLast the one that is
+	// sent last.
+	next(*entryList) *entry
+	popNext(*entryList) *entry
+	popLast(*entryList) *entry
+	// addNewest adds a new message of an online session, which is also on disk. q.mu is held.
+	addNewest(q *Queue, e *entry)
+	// dropOldest drops a message of a full queue for a new one. It returns false if the new one has to
+	// be dropped. q.mu is held.
+	dropOldest(q *Queue) bool
+}
+
+// len returns the number of waiting messages.
+func (b *backlog) len() int { return b.memory.Len() + b.onDisk }
+
+// hasUnread reports whether the disk has to be read for further messages.
+func (b *backlog) hasUnread() bool { return b.onDisk > 0 || b.surplus.count > 0 }
+
+// isMemoryFull reports whether further messages have to stay on disk.
+func (b *backlog) isMemoryFull(pageSize int) bool {
+	return b.memory.Len() >= pageSize || b.memory.bytes >= msgstore.PageBytes
+}
+
+// addStored adds a message that waits on disk only. Since the start, each way there leads through it.
+func (b *backlog) addStored(seq uint64) {
+	b.onDisk++
+	if seq < b.surplus.end { // it was within the limit, and will be read again
+		b.surplus.keep++
+	}
+	b.position, b.searchFrom = min(b.position, b.order.place(seq)-1), min(b.searchFrom, seq)
+}
+
+// unloadMemory removes stored messages from memory; they stay on disk.
+func (b *backlog) unloadMemory() {
+	b.memory.Filter(func(e *entry) bool {
+		if e.seq != 0 {
+			b.addStored(e.seq)
+		}
+		return e.seq == 0
+	})
+}
+
+// insertStored adds a message on disk that may precede others that have been read. These are read again.
+func (b *backlog) insertStored(seq uint64) {
+	if b.order.place(seq) <= b.position {
+		b.unorderedEnd = max(b.unorderedEnd, b.position)
+		b.unloadMemory()
+	}
+	b.addStored(seq)
+	b.layoutVersion++
+}
+
+// rewind makes readers begin again, although messages in flight lie among the waiting ones up to end.
+func (b *backlog) rewind(end uint64) {
+	b.position, b.unorderedEnd = 0, max(b.order.place(0), b.order.place(end)) // all places of a lifo queue
+}
+
+// skipUntilSynced makes readers skip the message at seq until its deletion or change is on disk.
+func (b *backlog) skipUntilSynced(seq uint64) {
+	b.unorderedEnd = max(b.unorderedEnd, b.order.place(seq))
+}
+
+// uncountStored removes a message on disk from the counts.
+func (b *backlog) uncountStored() { b.onDisk = max(b.onDisk-1, 0) }
+
+// isDeleted reports whether a message on disk was acknowledged, dropped or moved.
+func (b *backlog) isDeleted(seq uint64) bool {
+	_, deleted := b.unsyncedDeletes[seq]
+	return deleted
+}
+
+// surplus are the messages on disk that exceeded max_online_messages when the client connected.
+// They are dropped when they are read.
+type surplus struct {
+	count int    // number of messages to drop
+	keep  int    // number of messages below end that are read first and stay
+	end   uint64 // sequence number of the first message that arrived later
+}
+
+// excludeNext counts the message that is read next, and returns true if it exceeds the limit.
+func (s *surplus) excludeNext(seq uint64) bool {
+	switch {
+	case s.count == 0 || seq >= s.end:
+		return false
+	case s.keep > 0:
+		s.keep--
+		return false
+	}
+	s.count--
+	return true
+}

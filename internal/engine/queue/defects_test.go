@@ -1,0 +1,186 @@
+package queue
+
+import (
+	"sync"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// A clean start must not see what the store has not yet deleted.
+func TestCleanStartSeesNothingOfTheFormerQueue(t *testing.T) {
+	for range 20 {
+		r := newRig(t, true)
+		o := Options{MaxOnline: -1, MaxOffline: -1, MaxInflight: 5}
+		a, c := r.attach(o)
+		for range 20 {
+			_, err := r.deliver(1)
+			r.must(err)
+		}
+		pullNext(a, c) // in flight
+		q, err := r.m.Open(OpenRequest{
+			ID: sid, Epoch: message.Epoch{Cluster: 1, Index: 99}, Durable: true, Clean: true, Expiry: message.NeverExpires, Options: o,
+		})
+		r.must(err)
+		b, err := q.Attach(newConsumer())
+		r.must(err)
+		if out := b.Pull(nil, 100); len(out) > 0 {
+			t.Fatalf("a clean start brought %d old packets, the first %v", len(out), out[0])
+		}
+		if i := q.Info(); i.Pending+i.Inflight > 0 {
+			t.Fatalf("a clean start counts %d waiting and %d in flight", i.Pending, i.Inflight)
+		}
+		r.stop()
+	}
+}
+
+// Messages within max_online_messages stay, however often the client disconnects before it
+// has received all of them.
+func TestOnlineLimitKeepsItsMessagesOverReconnects(t *testing.T) {
+	r := newRig(t, true)
+	defer r.stop()
+	o := Options{MaxOnline: 20, MaxOffline: -1, MaxInflight: 1}
+	r.open(o, false)
+	for range 30 {
+		_, err := r.deliver(1)
+		r.must(err)
+	}
+	for range 3 {
+		a, c := r.attach(o)
+		pullNext(a, c)
+		a.Detach(DetachOptions{Expiry: message.NeverExpires})
+	}
+	a, c := r.attach(o)
+	if diff := cmp.Diff(numberRange(1, 20), r.drain(a, c, 20)); diff != "" {
+		t.Error(diff)
+	}
+	if i := a.q.Info(); i.Pending != 0 {
+		t.Errorf("%d messages are said to wait", i.Pending)
+	}
+	_, err := r.deliver(1)
+	r.must(err)
+	if got := r.drain(a, c, 1); got[0] != "31" {
+		t.Errorf("got %v", got)
+	}
+}
+
+// A client that repeats PUBREC and reads nothing costs no memory.
+func TestRepeatedPubrecIsAnsweredOnce(t *testing.T) {
+	r := newRig(t, false)
+	defer r.stop()
+	a, c := r.attach(Options{MaxOnline: -1})
+	_, err := r.deliver(2)
+	r.must(err)
+	o := pullNext(a, c)
+	for range 1000 {
+		r.must(a.Pubrec(o.PacketID, false))
+	}
+	if out := a.Pull(nil, 2000); len(out) != 1 || !out[0].Pubrel {
+		t.Fatalf("%d packets wait for the client, want one PUBREL", len(out))
+	}
+	r.must(a.Pubrec(o.PacketID, false))
+	if out := a.Pull(nil, 2000); len(out) != 1 {
+		t.Fatalf("%d packets answer a PUBREC after the PUBREL, want one", len(out))
+	}
+}
+
+// Parts imported before a restart stay when the import continues after it.
+func TestImportGoesOnAfterRestart(t *testing.T) {
+	src := newRig(t, true)
+	defer src.stop()
+	o := Options{MaxOnline: -1, MaxOffline: -1}
+	src.open(o, false)
+	for range 6 {
+		_, err := src.deliver(1)
+		src.must(err)
+	}
+	dst := newRig(t, true)
+	defer func() { dst.stop() }()
+	dst.open(o, true)
+	from := uint64(0)
+	for part := range 2 {
+		h, err := src.m.HandOverPart(t.Context(), sid, from, 3, alwaysTheirs)
+		src.must(err)
+		dst.must(dst.m.Import(t.Context(), sid, h, ImportPart{Source: 2, From: from, Next: h.Next}))
+		from = h.Next
+		if part == 0 {
+			dst.stop()
+			dst.start()
+			dst.open(o, true)
+		}
+	}
+	dst.m.EndImport(sid)
+	a, c := dst.attach(o)
+	if diff := cmp.Diff(numberRange(1, 6), dst.drain(a, c, 6)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// A timer that has fired must not end a session that was resumed meanwhile.
+func TestExpiryLosesAgainstAConnection(t *testing.T) {
+	r := newRig(t, false)
+	defer r.stop()
+	o := Options{MaxOnline: -1, MaxOffline: -1}
+	a, _ := r.attach(o)
+	q := a.q
+	a.Detach(DetachOptions{Expiry: 100})
+	q.mu.Lock()
+	timer := q.absence.expiryTimer
+	q.mu.Unlock()
+	c := newConsumer()
+	b, err := q.Attach(c)
+	r.must(err)
+	if q.onExpiry(&timer) {
+		t.Fatal("the session ended under its connection")
+	}
+	if !b.Detach(DetachOptions{Expiry: 100}) {
+		t.Fatal("the connection had lost its queue")
+	}
+	if r.m.Get(sid) == nil {
+		t.Fatal("the session is gone")
+	}
+	select {
+	case reason := <-c.closed:
+		t.Fatalf("connection was closed: %v", reason)
+	default:
+	}
+}
+
+// upgrade_outgoing_qos may change while a message of QoS 0 is delivered: the message is
+// either stored completely or not at all.
+func TestUpgradeBeginsDuringADelivery(t *testing.T) {
+	r := newRig(t, true)
+	q := r.open(unlimited(), false)
+	_, err := q.Attach(newConsumer())
+	r.must(err)
+	var wg sync.WaitGroup
+	for range 4 {
+		wg.Go(func() {
+			for range 20000 {
+				q.Deliver(Delivery{Message: r.message(0), QoS: 1}, func(error) {})
+				q.mu.Lock()
+				o := *q.opts
+				o.UpgradeQoS = !o.UpgradeQoS
+				q.opts = &o
+				q.mu.Unlock()
+			}
+		})
+	}
+	wg.Wait()
+	r.stop()
+}
+
+// A client may publish while its session ends: the destination list of that message ends
+// too.
+func TestPublishToAnEndedSession(t *testing.T) {
+	r := newRig(t, true)
+	defer r.stop()
+	a, _ := r.attach(unlimited())
+	r.m.Delete(sid)
+	inboundState(a, 7)
+	if n := r.m.destinations.openCount.Load(); n != 0 {
+		t.Errorf("the destinations of %d messages are remembered", n)
+	}
+}

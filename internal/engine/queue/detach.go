@@ -1,0 +1,201 @@
+package queue
+
+import (
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// absence is the time in which a session has no connection. It ends with a connection, or ends
+// the session. Guarded by Queue.mu.
+type absence struct {
+	since       time.Time // zero while a client is connected or connecting
+	reason      string    // why the last connection ended
+	will        *Will     // published after its delay; nil if there is none
+	willTimer   *time.Timer
+	expiryTimer *time.Timer
+	// hasDefaultExpiry says that the expiry comes from the broker's setting and not from the client.
+	hasDefaultExpiry bool
+}
+
+// DetachOptions describe the end of a connection.
+type DetachOptions struct {
+	// Expiry is the current session expiry interval in seconds (DISCONNECT may have changed
+	// it). With 0 the session ends.
+	Expiry uint32
+	// HasDefaultExpiry says that Expiry comes from the broker's setting, so that SetDefaultExpiry may shorten it.
+	HasDefaultExpiry bool
+	// Will is published at once or after its delay; nil if there is none or the client has
+	// withdrawn it.
+	Will *Will
+	// Reason is the reason shown to operators.
+	Reason string
+}
+
+// Detach releases the queue of the connection. It returns false if the queue already
+// belonged to another connection or had ended; then only the will is published.
+func (a *Attachment) Detach(o DetachOptions) bool {
+	q := a.q
+	q.mu.Lock()
+	switch {
+	case q.shared.Load() != nil:
+		q.mu.Unlock()
+		return q.shared.Load().detachConnection(a, o)
+	case q.att != a:
+		ended := q.closed
+		q.mu.Unlock()
+		q.m.publishLateWill(q, o.Will, ended)
+		return false
+	case o.Expiry > 0:
+		q.detachConsumer()
+	}
+	q.att = nil
+	q.endConnection(o)
+	return true
+}
+
+// endConnection ends the session after its last connection, or starts its expiry and the delay of the
+// will. q.mu is held, and released.
+func (q *Queue) endConnection(o DetachOptions) {
+	if q.closed {
+		q.mu.Unlock()
+		q.m.publishLateWill(q, o.Will, true)
+		return
+	}
+	if q.expiry = o.Expiry; q.expiry == 0 {
+		q.absence.will = o.Will
+		q.deleteSession(packet.NormalDisconnection, endDeleted)
+		return
+	}
+	q.trim()
+	q.absence.since, q.absence.reason = time.Now(), o.Reason
+	q.absence.hasDefaultExpiry = o.HasDefaultExpiry
+	q.applyDefaultExpiry()
+	q.startExpiryTimer()
+	var delayed *Will
+	if o.Will != nil && o.Will.Delay > 0 {
+		delayed = new(*o.Will)
+		delayed.Due = time.Now().Add(delayed.Delay).UnixMilli()
+		q.absence.will = delayed
+		q.startWillTimer(delayed.Delay)
+	}
+	q.mu.Unlock()
+	switch {
+	case delayed != nil:
+		q.m.storeWill(q.id, o.Will, delayed, q.m.logCommit)
+	case o.Will != nil:
+		q.m.publishWill(q.id, o.Will)
+	}
+	q.saveRecord()
+	q.redispatchOffline()
+}
+
+// detachConsumer removes the connection from the queue and returns it, nil if there was
+// none. Waiting messages leave the memory and stay on disk; QoS 0 is discarded. q.mu is
+// held.
+func (q *Queue) detachConsumer() *Attachment {
+	a := q.att
+	if a == nil {
+		return nil
+	}
+	q.att = nil
+	q.stopTimers()
+	q.backlog.diskBytes = 0
+	q.inflight.toSend.Clear()
+	memory := &q.backlog.memory
+	q.backlog.unloadMemory()
+	memory.Filter(func(e *entry) bool {
+		if e.qos == 0 {
+			q.m.unhandled.Inc()
+			q.reportLoss(loss.Offline, e.msg)
+		}
+		return e.qos > 0
+	})
+	if memory.Len() == 0 {
+		memory.Clear()
+	}
+	q.revokePreassigned()
+	return a
+}
+
+// revokePreassigned removes the packet identifiers of messages that were never sent: they
+// wait on disk again. q.mu is held.
+func (q *Queue) revokePreassigned() {
+	early := q.inflight.removePreassigned()
+	if len(early) == 0 {
+		return
+	}
+	for _, e := range early {
+		q.backlog.addStored(e.seq)
+		q.backlog.skipUntilSynced(e.seq)
+	}
+	q.pendingCorrections = append(q.pendingCorrections, func(b *msgstore.Batch) {
+		for _, e := range early {
+			if !q.closed {
+				b.SetEntry(q.id, e.seq, e.record())
+			}
+		}
+	})
+}
+
+// SetWill stores the will, which is published if the connection ends without DISCONNECT.
+// done is called once it is on disk.
+func (a *Attachment) SetWill(w *Will, done func(error)) { a.q.m.storeWill(a.q.id, nil, w, done) }
+
+// ClearWill deletes the stored will if it is w, because the client has withdrawn it. With
+// nil it deletes the will of a previous connection.
+func (a *Attachment) ClearWill(w *Will) { a.q.m.deleteWill(a.q.id, w) }
+
+// stopTimers stops the timers of expiry, will and retry. q.mu is held.
+func (q *Queue) stopTimers() {
+	for _, t := range []**time.Timer{&q.absence.expiryTimer, &q.absence.willTimer, &q.retryTimer} {
+		if *t != nil {
+			(*t).Stop()
+			*t = nil
+		}
+	}
+}
+
+// startExpiryTimer starts the timer that ends the session after its expiry interval. q.mu is
+// held.
+func (q *Queue) startExpiryTimer() {
+	if q.expiry >= message.MaxOwnExpiry {
+		return
+	}
+	remaining := time.Until(q.absence.since.Add(time.Duration(q.expiry) * time.Second))
+	var timer *time.Timer
+	timer = time.AfterFunc(max(remaining, 0), func() {
+		if q.m.cfg.MayExpire == nil || q.m.cfg.MayExpire(q.id) {
+			q.onExpiry(&timer)
+			return
+		}
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if q.absence.expiryTimer == timer {
+			timer.Reset(expiryRetry)
+		}
+	})
+	q.absence.expiryTimer = timer
+}
+
+// expiryRetry is the pause before Config.MayExpire is asked again.
+const expiryRetry = 2 * time.Second
+
+// onExpiry ends the session, unless *timer, which q.mu guards, has been replaced meanwhile.
+func (q *Queue) onExpiry(timer **time.Timer) bool {
+	var epoch message.Epoch
+	due := func() bool {
+		epoch = q.epoch
+		return q.absence.expiryTimer == *timer && q.att == nil
+	}
+	if !q.endSessionIf(due, packet.NormalDisconnection, endDeleted) {
+		return false
+	}
+	if q.m.cfg.OnExpired != nil {
+		q.m.cfg.OnExpired(q.id, epoch)
+	}
+	return true
+}

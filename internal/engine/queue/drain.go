@@ -1,0 +1,202 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Part is a part of a queue that its new owner fetches.
+type Part struct {
+	Entries []Stored
+	// Inbound are the QoS 2 messages for which the client has not sent PUBREL; in the first
+	// part only.
+	Inbound map[uint16]msgstore.Inbound
+	// Unconfirmed are the sequence numbers of messages of which a former owner may have a copy.
+	Unconfirmed []uint64
+	// DedupKeys are the dedup keys of QoS 2 messages that the session has received; in the first
+	// and the last part.
+	DedupKeys []msgstore.DedupKey
+	// Next is the first sequence number of the following part. More reports whether there is
+	// one at present.
+	Next uint64
+	More bool
+	// History is that of the session until now.
+	History History
+}
+
+// PartSize is the number of messages handed over at once. Each part costs both nodes a wait for
+// the disk.
+const PartSize = 2000
+
+// partBytes bounds the size of one part, except for a single larger message.
+const partBytes = 2 << 20
+
+// HandOverPart deletes the messages before the sequence number confirmed, which the new owner has
+// stored, and reads the next part of up to limit messages. The queue enters state Drain: its
+// connection is closed with 0x8E, and new messages are still accepted. isTheirs is called
+// under the queue's lock and reports whether the session still belongs to that owner. If
+// this node owns the session again, the queue stays as it is (ErrNotOwner).
+func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confirmed uint64, limit int, isTheirs func() bool) (Part, error) {
+	q := m.Get(id)
+	if q == nil {
+		return Part{}, ErrNoSession
+	}
+	if !q.stored {
+		return Part{Next: confirmed}, nil // the messages of a clean session are not handed over
+	}
+	if q.shared.Load() != nil && isTheirs() {
+		if err := q.shared.Load().closeConnections(packet.SessionTakenOver); err != nil {
+			return Part{}, err
+		}
+	}
+	q.mu.Lock()
+	if q.closed || !isTheirs() {
+		q.mu.Unlock()
+		return Part{}, ErrNotOwner
+	}
+	q.handover.stage = stageDraining
+	a := q.detachConsumer()
+	q.stopTimers()
+	q.mu.Unlock()
+	a.close(packet.SessionTakenOver)
+	keys, err := q.deleteConfirmed(ctx, confirmed, isTheirs)
+	if err != nil {
+		return Part{}, err
+	}
+	h, err := q.readPart(confirmed, limit)
+	if confirmed == 0 || !h.More && h.Next != confirmed {
+		h.DedupKeys = keys
+	}
+	return h, err
+}
+
+// readPart reads the next part.
+func (q *Queue) readPart(from uint64, limit int) (h Part, err error) {
+	h.Next = from
+	if from == 0 {
+		if h.Inbound, err = q.m.cfg.Store.Inbound(q.id); err != nil {
+			return h, fmt.Errorf("reading inbound packet identifiers of %s: %w", q.id, err)
+		}
+	}
+	size := 0
+	err = q.eachStored(from, func(s Stored) bool {
+		size += s.Message.Size()
+		if h.More = len(h.Entries) == limit || len(h.Entries) > 0 && size > partBytes; h.More {
+			return false
+		}
+		h.Entries = append(h.Entries, s)
+		h.Next = s.Seq + 1
+		return true
+	})
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	h.History = q.history()
+	for pid, stored := range h.Inbound {
+		if q.inbound.isRouted(pid, stored.ID) {
+			h.Inbound[pid] = msgstore.Inbound{ID: stored.ID, Routed: true}
+		}
+	}
+	for _, s := range h.Entries {
+		if q.unconfirmedAt(s.Seq) != nil {
+			h.Unconfirmed = append(h.Unconfirmed, s.Seq)
+		}
+	}
+	return h, err
+}
+
+// deleteConfirmed deletes the messages before upTo, which the new owner has stored. It
+// returns the dedup keys at that time; when it returns, the messages behind them are on
+// disk. See HandOverPart for isTheirs.
+func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func() bool) (keys []msgstore.DedupKey, err error) {
+	err = q.commitAndWait(ctx, func(b *msgstore.Batch) error {
+		err := q.loadExtent() // otherwise the deleted messages would be counted later
+		switch {
+		case err != nil:
+			return err
+		case upTo > 0 && (q.closed || !isTheirs()):
+			return ErrNotOwner
+		case upTo > 0:
+			err = q.eachStored(0, func(s Stored) bool {
+				if s.Seq < upTo && !q.backlog.isDeleted(s.Seq) {
+					q.deleteStored(s.Seq)
+					q.forgetHandedOver(b, s)
+				}
+				return s.Seq < upTo
+			})
+			if len(q.handover.unconfirmed) > 0 {
+				q.saveUnconfirmed(b)
+			}
+		}
+		keys = q.dedupRecords()
+		return err
+	})
+	return keys, err
+}
+
+// forgetHandedOver removes a message that the new owner has stored from memory and counts.
+// q.mu is held.
+func (q *Queue) forgetHandedOver(b *msgstore.Batch, s Stored) {
+	q.recordElsewhere(b, s)
+	if e := q.inflight.byID.find(s.Entry.PacketID); e != nil && e.seq == s.Seq {
+		q.inflight.removeEntry(e)
+		return
+	}
+	if u := q.unconfirmedAt(s.Seq); u != nil {
+		u.Seqs = slices.DeleteFunc(u.Seqs, func(seq uint64) bool { return seq == s.Seq })
+		return
+	}
+	q.backlog.uncountStored()
+}
+
+// DeleteMoved deletes the queue of a session that has another owner, which does not fetch it: the client has begun a
+// new session there. The messages end as after a clean start here. See HandOverPart for isTheirs.
+func (m *Manager) DeleteMoved(id message.SessionID, isTheirs func() bool) bool {
+	q := m.Get(id)
+	return q != nil && q.endSessionIf(isTheirs, packet.SessionTakenOver, endReplaced)
+}
+
+// DeleteDrained deletes the queue of a session whose messages the new owner has fetched. It returns false if
+// messages have arrived since, for example repeated publishes.
+func (m *Manager) DeleteDrained(id message.SessionID, isTheirs func() bool) bool {
+	q := m.Get(id)
+	if q == nil {
+		return true
+	}
+	remaining, cause := false, endMoved
+	if !q.stored { // its messages were not fetched and are lost
+		cause = endReplaced
+	}
+	q.endSessionIf(func() bool {
+		remaining = q.stored && q.countMessages() > 0
+		return !remaining && isTheirs()
+	}, packet.SessionTakenOver, cause)
+	return !remaining
+}
+
+// EndImport ends the import for a client that is offline: every source has handed over its messages, or
+// is not waited for any longer. Messages of its shared groups go to other members.
+func (m *Manager) EndImport(id message.SessionID) {
+	q := m.Get(id)
+	if q == nil {
+		return
+	}
+	q.mu.Lock()
+	if q.handover.stage == stageImporting {
+		q.handover.stage = stageNormal
+	}
+	q.mu.Unlock()
+	q.redispatchOffline()
+}
+
+// wakeConsumer wakes the connection of the queue, if there is one.
+func (q *Queue) wakeConsumer() {
+	q.mu.Lock()
+	a := q.att
+	q.mu.Unlock()
+	a.wake()
+}

@@ -1,0 +1,94 @@
+package queue
+
+import (
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// entry is one message in the memory of one queue. It fits into a cache line: with many subscribers
+// their entries are in the cache of another processor.
+type entry struct {
+	msg *message.Message
+	*entryOrigin
+	seq      uint64            // sequence number in the store; 0 for messages in memory only
+	order    uint64            // position among the messages in flight, from PUBREC on among the PUBRECs
+	sentAt   monotonic.Instant // when its last packet was sent, repetitions and PUBREL included; 0 while one is queued
+	size     int               // of msg, which another processor may have in its cache
+	queued   uint32            // at least the number of its packets in inflight.toSend
+	pid      uint16            // packet identifier; 0 outside the window
+	qos      byte
+	state    entryState
+	retain   bool
+	ready    bool // the next packet may be sent: the state that has to precede it is on disk
+	sentHere bool // its PUBLISH was written on this connection, or counts as such
+	owned    bool // see Delivery.Owned
+}
+
+// entryState is the progress of a message towards the client.
+type entryState byte
+
+const (
+	// entryUnsent: the message is in the backlog, or in the window and was not sent yet.
+	entryUnsent entryState = iota
+	// entryPreassigned is entryUnsent for a message that has its packet identifier while it still counts
+	// as waiting.
+	entryPreassigned
+	// entrySent: PUBLISH was written to the client, perhaps by a former connection. After a restart, it may not have been.
+	entrySent
+	// entryReceived: the client has sent PUBREC.
+	entryReceived
+	// entryRemoved: the message was acknowledged, dropped or moved, or has returned to the disk.
+	entryRemoved
+)
+
+// entryOrigin says why the session gets a message.
+type entryOrigin struct {
+	ids           []uint32 // subscription identifiers
+	group, filter string   // the shared subscription; empty for other subscriptions
+	copy          Copy     // nil unless another node keeps a copy
+}
+
+// plainOrigin is that of all messages without identifiers and shared subscription. It never changes.
+var plainOrigin entryOrigin
+
+func originOf(ids []uint32, group, filter string, c Copy) *entryOrigin {
+	if ids == nil && group == "" && c == nil {
+		return &plainOrigin
+	}
+	return &entryOrigin{ids, group, filter, c}
+}
+
+// record returns the store's form of the entry.
+func (e *entry) record() msgstore.Entry {
+	r := msgstore.Entry{QoS: e.qos, Retain: e.retain, PacketID: e.pid, SubscriptionIDs: e.ids, Group: e.group, Filter: e.filter}
+	switch {
+	case e.state == entryReceived:
+		r.State, r.Order = msgstore.Released, e.order
+	case e.pid != 0:
+		r.State = msgstore.Sent
+	}
+	return r
+}
+
+// entryOf returns the entry of a stored message. If it may have been sent before, it is sent
+// with DUP [MQTT-3.3.1-1].
+func entryOf(s Stored) *entry {
+	e := &entry{msg: s.Message, size: s.Message.Size(), seq: s.Seq, qos: s.Entry.QoS, retain: s.Entry.Retain, pid: s.Entry.PacketID, order: s.Entry.Order, ready: true}
+	switch s.Entry.State {
+	case msgstore.Queued:
+	case msgstore.Sent:
+		e.state = entrySent
+	case msgstore.Released:
+		e.state = entryReceived
+	}
+	e.entryOrigin = originOf(s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, nil)
+	return e
+}
+
+// deliveryOf returns the delivery of a message to another queue.
+func deliveryOf(s Stored) Delivery {
+	return Delivery{
+		Message: s.Message, QoS: s.Entry.QoS, Retain: s.Entry.Retain, SubscriptionIDs: s.Entry.SubscriptionIDs, Group: s.Entry.Group, Filter: s.Entry.Filter,
+	}
+}

@@ -1,0 +1,35 @@
+package queue
+
+import "github.com/mqadmin/mqadmin/internal/base/fifo"
+
+// entryList is a fifo of messages, with their size.
+type entryList struct {
+	fifo.Queue[*entry]
+	bytes int
+}
+
+func (l *entryList) Push(e *entry) {
+	l.bytes += e.size
+	l.Queue.Push(e)
+}
+
+func (l *entryList) PopFront() *entry { return l.subtractSize(l.Queue.PopFront()) }
+
+func (l *entryList) PopBack() *entry { return l.subtractSize(l.Queue.PopBack()) }
+
+func (l *entryList) subtractSize(e *entry) *entry {
+	l.bytes -= e.size
+	return e
+}
+
+func (l *entryList) Clear() { *l = entryList{} }
+
+func (l *entryList) Filter(ok func(*entry) bool) {
+	l.Queue.Filter(func(e *entry) bool {
+		if ok(e) {
+			return true
+		}
+		l.subtractSize(e)
+		return false
+	})
+}

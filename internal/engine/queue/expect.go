@@ -1,0 +1,201 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+// expectedSession has the deliveries for a durable session that has just moved to this node
+// and whose queue is not open yet.
+type expectedSession struct {
+	deliveries []waitingDelivery
+	// formerQueue has the messages of the session's previous stay on this node. They become
+	// part of the queue that Open returns.
+	formerQueue *Queue
+}
+
+type waitingDelivery struct {
+	d    Delivery
+	done func(error)
+}
+
+// Expect announces that this node owns a durable session from now on and that Open will
+// follow. Messages delivered before Open wait for it, in order. Expect does not block, so
+// that metadata can be applied. The number of waiting messages is bounded by the publishers,
+// whose acknowledgements wait as well; QoS 0 is dropped, unless upgrade_outgoing_qos makes more of it.
+func (m *Manager) Expect(id message.SessionID) {
+	s := m.shardOf(id)
+	s.Lock()
+	defer s.Unlock()
+	if s.expected[id] != nil {
+		return
+	}
+	if s.expected == nil {
+		s.expected = map[message.SessionID]*expectedSession{}
+	}
+	s.expected[id] = &expectedSession{formerQueue: s.queues[id]}
+	delete(s.queues, id)
+	m.removals.Add(1)
+}
+
+// CancelExpect revokes Expect: another node became the owner before the queue was opened.
+// Waiting deliveries fail with ErrNoSession.
+func (m *Manager) CancelExpect(id message.SessionID) { m.cancelExpected(id, ErrNoSession) }
+
+func (m *Manager) cancelExpected(id message.SessionID, reason error) {
+	s := m.shardOf(id)
+	s.Lock()
+	e := s.expected[id]
+	delete(s.expected, id)
+	if e != nil && e.formerQueue != nil {
+		s.queues[id] = e.formerQueue
+	}
+	s.Unlock()
+	if e == nil {
+		return
+	}
+	for _, w := range e.deliveries {
+		w.done(reason)
+	}
+}
+
+// cancelAllExpected makes all waiting deliveries fail, as the manager closes.
+func (m *Manager) cancelAllExpected() {
+	for i := range m.shard {
+		m.shard[i].RLock()
+		ids := slices.Collect(maps.Keys(m.shard[i].expected))
+		m.shard[i].RUnlock()
+		for _, id := range ids {
+			m.cancelExpected(id, ErrClosed)
+		}
+	}
+}
+
+// IsExpected reports whether Expect was called and Open has not followed.
+func (m *Manager) IsExpected(id message.SessionID) bool {
+	s := m.shardOf(id)
+	s.RLock()
+	defer s.RUnlock()
+	return s.expected[id] != nil
+}
+
+// HasQueue reports whether this node has a queue of the session.
+func (m *Manager) HasQueue(id message.SessionID) bool { return m.Get(id) != nil }
+
+// findQueue returns the queue of a session, also the former one of an expected session.
+func (m *Manager) findQueue(id message.SessionID) *Queue {
+	s := m.shardOf(id)
+	s.RLock()
+	defer s.RUnlock()
+	if e := s.expected[id]; e != nil && e.formerQueue != nil {
+		return e.formerQueue
+	}
+	return s.queues[id]
+}
+
+// deliverWithoutQueue handles a delivery for a session that has no queue: it waits if the
+// session is expected.
+func (m *Manager) deliverWithoutQueue(id message.SessionID, d Delivery, done func(error)) {
+	s := m.shardOf(id)
+	s.Lock()
+	q, e := s.queues[id], s.expected[id]
+	kept := q == nil && e != nil && d.outgoingQoS(m.cfg.Defaults().UpgradeQoS) > 0
+	if kept {
+		d.Round = nil // valid only until Deliver returns
+		e.deliveries = append(e.deliveries, waitingDelivery{d, done})
+	}
+	s.Unlock()
+	switch {
+	case kept:
+	case q != nil:
+		q.deliverToSession(&d, done)
+	case e != nil:
+		m.unhandled.Inc()
+		m.cfg.Losses.Add(loss.Loss{Reason: loss.Offline, Client: id, Topic: d.Message.Topic})
+		done(nil)
+	default:
+		done(m.refuseDelivery(id, &d))
+	}
+}
+
+// refuseDelivery returns the error for a session without a queue. While the node shuts down
+// that is ErrClosed, not ErrNoSession: a durable session is still on disk.
+func (m *Manager) refuseDelivery(id message.SessionID, d *Delivery) error {
+	if m.closed.Load() {
+		return ErrClosed
+	}
+	if d.Clean {
+		m.cfg.Losses.Add(loss.Loss{Reason: loss.SessionEnded, Client: id, Topic: d.Message.Topic})
+	}
+	return ErrNoSession
+}
+
+// closeFormerQueue closes the queue that an expected session had on this node and returns
+// the numbers of its messages and of those that it has dropped. The messages stay on disk for the queue that Open makes. Inbound
+// packet identifiers are deleted: the client has used other nodes since.
+func (m *Manager) closeFormerQueue(id message.SessionID) (messages int, dropped uint64, err error) {
+	s := m.shardOf(id)
+	s.Lock()
+	var q *Queue
+	if e := s.expected[id]; e != nil {
+		q, e.formerQueue = e.formerQueue, nil
+	}
+	s.Unlock()
+	if q == nil {
+		return 0, 0, nil
+	}
+	err = q.shared.Load().closeConnections(packet.SessionTakenOver)
+	if q.stored {
+		_, failed := q.deleteInbound()
+		err = errors.Join(err, failed)
+	}
+	q.saveChanges()
+	a, first := q.close()
+	if !first {
+		<-q.unregistered.Done() // another goroutine closes it; its writes precede those of the next queue
+		return 0, 0, err
+	}
+	// Messages being enqueued have their sequence numbers and must be on disk before the
+	// next queue reads where to continue.
+	if q.stored {
+		err = errors.Join(err, q.flush(context.Background()))
+		q.mu.Lock()
+		messages, dropped = q.countMessages(), q.drops.total()
+		q.mu.Unlock()
+	}
+	q.unregistered.Close()
+	a.close(packet.SessionTakenOver)
+	return messages, dropped, err
+}
+
+// registerQueue enters q into the table, after the deliveries that waited for it. It returns
+// false if the session has another queue already.
+func (m *Manager) registerQueue(q *Queue) bool {
+	s := m.shardOf(q.id)
+	for {
+		s.Lock()
+		if _, raced := s.queues[q.id]; raced {
+			s.Unlock()
+			return false
+		}
+		e := s.expected[q.id]
+		if e == nil || len(e.deliveries) == 0 {
+			delete(s.expected, q.id)
+			s.queues[q.id] = q
+			s.Unlock()
+			return true
+		}
+		waiting := e.deliveries
+		e.deliveries = nil
+		s.Unlock()
+		for _, w := range waiting {
+			q.Deliver(w.d, w.done)
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package queue
+
+import (
+	"context"
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// ResetInFlight prepares a queue, before a connection attaches, for a client that has lost its
+// session state. Messages that had a packet identifier wait as if they were never sent, and
+// inbound identifiers are deleted, so that each message of the client is a new one.
+func (q *Queue) ResetInFlight() error {
+	if !q.stored {
+		return nil
+	}
+	q.mu.Lock()
+	q.unloadWindow()
+	q.mu.Unlock()
+	_, err := q.deleteInbound()
+	return errors.Join(err, q.eachPage(func(page []Stored) error {
+		return q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
+			for _, s := range page {
+				if s.Entry.PacketID != 0 && !q.closed {
+					b.SetEntry(q.id, s.Seq, resetDelivery(s.Entry))
+				}
+			}
+			return nil
+		})
+	}))
+}
+
+// SetUpperHalf selects the half of the packet identifiers for new messages, before a connection attaches.
+func (q *Queue) SetUpperHalf(upper bool) {
+	q.mu.Lock()
+	q.inflight.upperHalf = upper
+	q.mu.Unlock()
+	q.saveRecord()
+}
+
+// unloadWindow removes the messages in flight from memory, as the session may have had an
+// earlier connection on this node. They stay on disk. q.mu is held.
+func (q *Queue) unloadWindow() {
+	if q.inflight.len() == 0 {
+		return
+	}
+	for _, e := range q.inflight.byID.all() {
+		q.inflight.removeEntry(e)
+		q.backlog.addStored(e.seq)
+	}
+	q.backlog.rewind(q.sequence.next)
+}
+
+// resetDelivery returns e as if its message had never been sent to the client.
+func resetDelivery(e msgstore.Entry) msgstore.Entry {
+	e.PacketID, e.State, e.Order = 0, msgstore.Queued, 0
+	return e
+}

@@ -1,0 +1,89 @@
+package queue
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// History has facts about a session for operators. It moves with the queue from node to
+// node. No logic depends on it.
+type History struct {
+	// Dropped is the number of messages that limits of the queue have dropped, on all nodes.
+	Dropped uint64
+	// OfflineSince is the end of the last connection, zero while there is one. OfflineReason
+	// is why it ended.
+	OfflineSince  time.Time
+	OfflineReason string
+}
+
+// brokerEnded is the offline reason of sessions whose connection ended with the process.
+const brokerEnded = "the broker ended without closing the connection"
+
+// dropCounter counts the messages that limits have dropped.
+type dropCounter struct {
+	sinceMove atomic.Uint64 // dropped since the last Open
+	// beforeMove is the count at that time, on all nodes, saved the count in the
+	// record on disk. Both are guarded by Queue.mu.
+	beforeMove, saved uint64
+}
+
+func (l *dropCounter) total() uint64 { return l.beforeMove + l.sinceMove.Load() }
+
+// countDrop counts a message that a limit drops. The connections of a shared session have
+// one counter.
+func (q *Queue) countDrop() {
+	q.m.dropped.Inc()
+	q.sessionQueue().drops.sinceMove.Add(1)
+}
+
+// reportLoss reports a message that the session does not get.
+func (q *Queue) reportLoss(why loss.Reason, m *message.Message) {
+	q.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: q.sessionID(), Topic: m.Topic})
+}
+
+// reportDrop reports a message that a limit, its expiry or an operator has dropped.
+func (q *Queue) reportDrop(why loss.Reason, m *message.Message) {
+	q.reportLoss(why, m)
+	if q.m.cfg.OnDropped != nil {
+		q.m.cfg.OnDropped(q.sessionID(), m, m.QoS, why.String())
+	}
+}
+
+// saveDropCount adds the session's record to b if the count has doubled. So it costs next to
+// nothing per message, and after a crash at least half of the count remains. q.mu is held.
+func (q *Queue) saveDropCount(b *msgstore.Batch) {
+	if b != nil && !q.closed && q.drops.total() > 2*q.drops.saved {
+		q.putRecord(b)
+	}
+}
+
+// history returns the facts that the next owner of the session gets. q.mu is held.
+func (q *Queue) history() History {
+	return History{Dropped: q.drops.total(), OfflineSince: q.absence.since, OfflineReason: q.absence.reason}
+}
+
+// MergeHistory merges the history from a former owner of the session. The count is a total, so the
+// same history may be merged again.
+func (m *Manager) MergeHistory(id message.SessionID, h History) {
+	q := m.Get(id)
+	if q == nil {
+		return
+	}
+	q.mu.Lock()
+	before := q.history()
+	q.drops.beforeMove = max(q.drops.beforeMove, h.Dropped)
+	if q.att == nil {
+		q.absence.reason = cmp.Or(q.absence.reason, h.OfflineReason)
+		q.absence.since = cmp.Or(q.absence.since, h.OfflineSince)
+	}
+	changed := q.history() != before
+	q.mu.Unlock()
+	if changed {
+		q.saveRecord()
+	}
+}

@@ -1,0 +1,254 @@
+package queue
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// inflight is the window of the session: the messages that have a packet identifier and are not
+// completely acknowledged (MQTT 5.0 §4.4, §4.6). Some of them have not been sent yet: see entryState
+// and the fields ready and sentHere of entry. Guarded by Queue.mu.
+type inflight struct {
+	byID idTable[entry]
+	// toSend has the packets that are sent before any QoS 1 or 2 message of the backlog.
+	toSend    fifo.Queue[packetOut]
+	lastOrder uint64 // the highest entry.order
+	lastID    uint16 // last assigned packet identifier
+	idOffset  uint16 // offset of the first identifier in its half
+	upperHalf bool   // identifiers are drawn from 32768…65535
+	// reservedIDs are the identifiers of messages on disk that are not loaded. The client
+	// may have them in flight, and would take a new message with such an identifier for a
+	// repetition.
+	reservedIDs map[uint16]struct{}
+	bytes       int   // size of all messages
+	sentHere    tally // of the messages that count against the receive maximum of this connection
+	preassigned tally // of the messages that count as waiting
+	timesHeavy  int   // how often bytes has reached maxBytes, until the metrics have it
+
+	maxMessages    int   // Options.MaxInflight; 0 means no limit
+	maxPreassigned int   // bounds preassigned
+	maxBytes       int64 // from this size on, further messages wait; 0 means no limit
+}
+
+// tally is a number of messages and their size.
+type tally struct{ messages, bytes int }
+
+func (t *tally) add(e *entry) {
+	t.messages++
+	t.bytes += e.size
+}
+
+func (t *tally) subtract(e *entry) {
+	t.messages--
+	t.bytes -= e.size
+}
+
+// packetOut is the next packet of an entry. It is stale, and skipped, once the entry has
+// moved on to another packet.
+type packetOut struct {
+	e      *entry
+	pubrel bool
+}
+
+func (p packetOut) isStale() bool {
+	return p.e.state == entryRemoved || p.pubrel != (p.e.state == entryReceived)
+}
+
+// pull collects the packets that one call of Attachment.Pull returns.
+type pull struct {
+	packets   []Out
+	limit     int               // bounds packets
+	now       int64             // Unix milliseconds, for the expiry of messages
+	instant   monotonic.Instant // the same time, for retries
+	bytes     int               // size of the payloads
+	publishes int               // number of PUBLISHes that are not counted yet
+}
+
+// pullBytes is the approximate size of the packets that one Pull returns, whatever its
+// limit. The connection encodes them into one buffer.
+const pullBytes = 256 << 10
+
+func (p *pull) isFull() bool { return len(p.packets) >= p.limit || p.bytes >= pullBytes }
+
+// addPacket appends an empty packet and returns it.
+func (p *pull) addPacket() *Out {
+	p.packets = append(p.packets, Out{})
+	return &p.packets[len(p.packets)-1]
+}
+
+// idsPerHalf is the number of packet identifiers that a queue draws from; the upper half has
+// one more.
+const idsPerHalf = 32767
+
+// firstIDOffset returns where the identifiers of a session that has moved begin in their
+// half. If two of its former owners are unreachable, both halves may have identifiers in
+// flight. With one common start, a client that has kept its state would take a new message
+// for one of those. Different starts make that unlikely, not impossible.
+func firstIDOffset(e message.Epoch) uint16 { return uint16(e.Index % idsPerHalf * 1021 % idsPerHalf) }
+
+// setLimits applies the options of a connection. MaxOnlineBytes bounds the window of a stored
+// session only: the others' messages cannot wait on disk, and are dropped beyond it.
+func (w *inflight) setLimits(o Options, stored bool) {
+	w.maxMessages, w.maxPreassigned, w.maxBytes = o.MaxInflight, o.MaxInflight, o.MaxInflightBytes
+	if o.LIFO { // a newer message may take the turn of each waiting one
+		w.maxPreassigned = 0
+	}
+	if stored && o.MaxOnlineBytes > 0 && (w.maxBytes == 0 || o.MaxOnlineBytes < w.maxBytes) {
+		w.maxBytes = o.MaxOnlineBytes
+	}
+}
+
+func (w *inflight) len() int { return w.byID.len() }
+
+// hasRoom reports whether one more message may be in flight. exceedsWindow decides what the present connection
+// may be sent.
+func (w *inflight) hasRoom() bool {
+	n := w.byID.len()
+	return n < idsPerHalf && (w.maxMessages == 0 || n < w.maxMessages) && !w.isHeavy()
+}
+
+// isHeavy reports whether the messages have reached the limit in bytes.
+func (w *inflight) isHeavy() bool { return w.maxBytes > 0 && int64(w.bytes) >= w.maxBytes }
+
+// canPreassign reports whether one more waiting message may get its packet identifier early.
+func (w *inflight) canPreassign() bool {
+	return w.byID.len() < idsPerHalf && w.preassigned.messages < w.maxPreassigned && !w.isHeavy()
+}
+
+// reserveSlot reserves a place in the window for e and reports whether there was one. Up to
+// maxPreassigned waiting messages get a place early, so that their packet identifiers are on
+// disk before it is their turn. Messages that may expire or be redispatched are excluded.
+func (w *inflight) reserveSlot(e *entry) bool {
+	if w.hasRoom() {
+		return true
+	}
+	if e.seq == 0 || e.group != "" || e.msg.Expires != 0 || !w.canPreassign() {
+		return false
+	}
+	e.state = entryPreassigned
+	w.preassigned.add(e)
+	return true
+}
+
+// entriesBySeq returns the entries by sequence number in the store.
+func (w *inflight) entriesBySeq() map[uint64]*entry {
+	m := make(map[uint64]*entry, w.byID.len())
+	for _, e := range w.byID.all() {
+		m[e.seq] = e
+	}
+	return m
+}
+
+// assignID gives e a packet identifier and appends it to the window. The window must have
+// room.
+func (w *inflight) assignID(e *entry) {
+	first, last := uint16(1), uint16(idsPerHalf)
+	if w.upperHalf {
+		first, last = idsPerHalf+1, 65535
+	}
+	if w.byID.len()+len(w.reservedIDs) >= idsPerHalf { // too many are reserved: some of their messages were dropped for a limit
+		w.reservedIDs = nil
+	}
+	id := w.lastID
+	for {
+		switch {
+		case id < first || id > last:
+			id = first + w.idOffset
+		case id == last:
+			id = first
+		default:
+			id++
+		}
+		if _, reserved := w.reservedIDs[id]; !reserved && w.byID.find(id) == nil {
+			break
+		}
+	}
+	w.lastID, e.pid = id, id
+	w.addEntry(e)
+}
+
+// reserveID excludes the identifier of a message on disk from assignment.
+func (w *inflight) reserveID(pid uint16) {
+	if w.reservedIDs == nil {
+		w.reservedIDs = map[uint16]struct{}{}
+	}
+	w.reservedIDs[pid] = struct{}{}
+}
+
+// addEntry appends e, which has its identifier, to the window.
+func (w *inflight) addEntry(e *entry) {
+	delete(w.reservedIDs, e.pid)
+	w.byID.set(e.pid, e)
+	wasHeavy := w.isHeavy()
+	w.bytes += e.size
+	if !wasHeavy && w.isHeavy() {
+		w.timesHeavy++
+	}
+	if e.state == entryReceived {
+		w.lastOrder = max(w.lastOrder, e.order)
+	} else {
+		w.setOrder(e)
+	}
+}
+
+// setOrder puts e behind all others.
+func (w *inflight) setOrder(e *entry) {
+	w.lastOrder++
+	e.order = w.lastOrder
+}
+
+// entries returns the messages in the order in which their packets have to be repeated: PUBLISHes in their
+// original order [MQTT-4.6.0-1], then PUBRELs in the order of the PUBRECs [MQTT-4.6.0-4].
+func (w *inflight) entries() []*entry {
+	list := w.byID.all()
+	slices.SortFunc(list, func(a, b *entry) int {
+		if (a.state == entryReceived) != (b.state == entryReceived) {
+			return cmp.Compare(a.state, b.state)
+		}
+		return cmp.Compare(a.order, b.order)
+	})
+	return list
+}
+
+// removeEntry removes e, which is acknowledged, dropped or moved.
+func (w *inflight) removeEntry(e *entry) {
+	if e.state == entryRemoved {
+		return
+	}
+	w.byID.remove(e.pid)
+	w.bytes -= e.size
+	if e.sentHere {
+		w.sentHere.subtract(e)
+	}
+	if e.state == entryPreassigned {
+		w.preassigned.subtract(e)
+	}
+	e.state = entryRemoved
+}
+
+// removePreassigned removes the messages that have their packet identifiers early and were not
+// sent, with all unsent ones behind them, which must not overtake them. It returns them in their
+// order, without packet identifiers.
+func (w *inflight) removePreassigned() (early []*entry) {
+	if w.preassigned.messages == 0 {
+		return nil
+	}
+	for _, e := range w.entries() {
+		if e.state == entryPreassigned || len(early) > 0 && e.state == entryUnsent {
+			w.removeEntry(e)
+			e.pid = 0
+			early = append(early, e)
+		}
+	}
+	return early
+}
+
+// trim implements Queue.trim.
+func (w *inflight) trim() {
+	w.byID.trim()
+	w.toSend.Trim()
+}

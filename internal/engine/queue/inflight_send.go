@@ -1,0 +1,124 @@
+package queue
+
+import "github.com/mqadmin/mqadmin/internal/base/monotonic"
+
+// sendQueued adds the packets of toSend to p. They precede all QoS 1 and 2 messages of the backlog.
+func (w *inflight) sendQueued(p *pull) {
+	for w.toSend.Len() > 0 && !p.isFull() {
+		next := w.toSend.Front()
+		if !next.isStale() {
+			if !next.e.ready {
+				return
+			}
+			if w.exceedsWindow(next) {
+				w.sendPubrels(p)
+				return
+			}
+			w.sendPacket(next, p)
+		}
+		w.toSend.PopFront()
+		next.e.queued--
+	}
+}
+
+// exceedsWindow reports whether a packet has to wait for acknowledgements: the limits of this
+// connection may be smaller than those of the previous one [MQTT-3.3.4-9].
+func (w *inflight) exceedsWindow(o packetOut) bool {
+	if o.pubrel || o.e.qos == 0 || o.e.sentHere {
+		return false
+	}
+	return w.maxMessages > 0 && w.sentHere.messages >= w.maxMessages || w.maxBytes > 0 && int64(w.sentHere.bytes) >= w.maxBytes
+}
+
+// sendPubrels adds the PUBRELs behind a PUBLISH that exceeds the window: they do not count
+// against the receive maximum [MQTT-3.3.4-10].
+func (w *inflight) sendPubrels(p *pull) {
+	w.toSend.Filter(func(o packetOut) bool {
+		switch {
+		case o.isStale():
+			return false
+		case !o.pubrel || !o.e.ready || len(p.packets) >= p.limit:
+			return true
+		}
+		w.sendPacket(o, p)
+		return false
+	})
+}
+
+// sendPublish adds the PUBLISH of e to p, or queues it if packets are before it or it has to
+// wait.
+func (w *inflight) sendPublish(e *entry, p *pull) {
+	o := packetOut{e: e}
+	if e.ready && w.toSend.Len() == 0 && !w.exceedsWindow(o) {
+		w.sendPacket(o, p)
+	} else {
+		w.queuePacket(e)
+	}
+}
+
+// sendPacket adds a packet to p and marks it as sent.
+func (w *inflight) sendPacket(o packetOut, p *pull) {
+	e := o.e
+	e.sentAt = p.instant
+	out := p.addPacket()
+	out.Pubrel, out.PacketID, out.QoS = o.pubrel, e.pid, e.qos
+	if o.pubrel {
+		return
+	}
+	out.Dup, out.Retain, out.Message, out.SubscriptionIDs, out.owned = e.state == entrySent, e.retain, e.msg, e.ids, e.owned
+	p.bytes += len(e.msg.Payload)
+	p.publishes++
+	if e.qos == 0 {
+		return
+	}
+	if e.owned { // the entry stays until the client has acknowledged the message
+		e.msg.Hold()
+	}
+	if e.state == entryPreassigned {
+		w.preassigned.subtract(e)
+	}
+	e.state = entrySent
+	if !e.sentHere {
+		e.sentHere = true
+		w.sentHere.add(e)
+	}
+}
+
+// queuePacket queues the next packet of e: PUBREL after PUBREC, otherwise PUBLISH.
+func (w *inflight) queuePacket(e *entry) {
+	e.sentAt = 0
+	e.queued++
+	w.toSend.Push(packetOut{e: e, pubrel: e.state == entryReceived})
+}
+
+// resendAll queues every packet of the window for a new connection [MQTT-4.4.0-1].
+func (w *inflight) resendAll() {
+	w.toSend.Clear()
+	w.sentHere = tally{}
+	for _, e := range w.entries() {
+		if e.sentHere = e.state == entryReceived; e.sentHere { // the client has seen its PUBLISH
+			w.sentHere.add(e)
+		}
+		w.queuePacket(e)
+	}
+}
+
+// resendOlder queues the packets again that were sent at the given time
+// or before. They go before messages that wait because the window is full.
+func (w *inflight) resendOlder(than monotonic.Instant) {
+	if w.toSend.Len() > 0 && !w.exceedsWindow(w.toSend.Front()) { // the connection is too slow even for the first attempt
+		return
+	}
+	waiting := w.toSend.All()
+	w.toSend.Clear()
+	defer func() {
+		for _, o := range waiting {
+			w.toSend.Push(o)
+		}
+	}()
+	for _, e := range w.entries() {
+		if e.state >= entrySent && e.sentAt <= than {
+			w.queuePacket(e)
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package queue
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+// admitMessage reports whether the limits of the queue admit m. A full lifo queue drops its oldest
+// messages for it. q.mu is held.
+func (q *Queue) admitMessage(m *message.Message, qos byte) (bool, error) {
+	limit := q.opts.MaxOffline
+	if q.att != nil {
+		limit = q.opts.MaxOnline
+	}
+	full := limit >= 0 && q.countWaiting() >= limit
+	if full && !q.windowLoaded && q.backlog.onDisk > 0 { // messages in flight before a restart do not count, so load them
+		if err := q.loadHead(); err != nil {
+			return false, err
+		}
+		full = q.countWaiting() >= limit
+	}
+	if full && (limit == 0 || !q.backlog.order.dropOldest(q)) {
+		return false, nil
+	}
+	return q.admitBytes(m, qos), nil
+}
+
+// admitBytes drops the oldest messages of a lifo queue until the limits in bytes admit m, and
+// reports whether they do. q.mu is held.
+func (q *Queue) admitBytes(m *message.Message, qos byte) bool {
+	setting, checkFull := "max_online_bytes", q.isMemoryFull
+	switch {
+	case q.att == nil && q.stored && q.opts.MaxOfflineBytes > 0:
+		setting, checkFull = "max_offline_bytes", q.checkDiskLimit
+	case q.att == nil || q.stored && qos > 0:
+		return true
+	}
+	for checkFull() {
+		q.m.reportByteLimit(q.sessionID(), setting)
+		if q.stored && q.att != nil || !q.backlog.order.dropOldest(q) {
+			return false
+		}
+	}
+	if q.att == nil {
+		q.backlog.diskBytes += int64(m.Size())
+	}
+	return true
+}
+
+// isMemoryFull reports whether the messages in memory have reached MaxOnlineBytes. q.mu is held.
+func (q *Queue) isMemoryFull() bool {
+	return q.opts.MaxOnlineBytes > 0 && int64(q.backlog.memory.bytes+q.inflight.bytes) >= q.opts.MaxOnlineBytes
+}
+
+// checkDiskLimit reports whether the messages on disk have reached MaxOfflineBytes. It reads their
+// size from the store if that is not known. q.mu is held.
+func (q *Queue) checkDiskLimit() bool {
+	if q.backlog.diskBytes == 0 {
+		on, err := q.m.cfg.Store.Queue(q.id)
+		if err != nil {
+			q.m.logCommit(err)
+		}
+		q.backlog.diskBytes = on.Bytes
+	}
+	return q.backlog.diskBytes >= q.opts.MaxOfflineBytes
+}
+
+// reportByteLimit counts a message that is dropped for a limit in bytes, and logs one such
+// message per minute.
+func (m *Manager) reportByteLimit(id message.SessionID, setting string) {
+	m.droppedBytes.Inc()
+	now := time.Now().Unix()
+	if last := m.lastByteWarning.Load(); now-last >= 60 && m.lastByteWarning.CompareAndSwap(last, now) {
+		m.log.Warn("messages are dropped because too many bytes wait for a client", slog.Any("client", id), slog.String("setting", setting))
+	}
+}
+
+// HasRoom reports whether the queue of an online client accepts all messages of list without
+// dropping any. It is for callers that can wait with them; admitMessage decides when they come.
+func (q *Queue) HasRoom(list ...*message.Message) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if limit := q.opts.MaxOnline; limit >= 0 && q.countWaiting()+len(list) > limit {
+		return false
+	}
+	if q.opts.MaxOnlineBytes <= 0 {
+		return true
+	}
+	size := q.backlog.memory.bytes + q.inflight.bytes
+	for _, m := range list[:max(len(list)-1, 0)] { // the last one may exceed the limit
+		size += m.Size()
+	}
+	return int64(size) < q.opts.MaxOnlineBytes
+}
+
+// isOnlineWithRoom reports whether the queue has a connection, and admits d without dropping a message.
+func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	waitsOnDisk := q.stored && d.outgoingQoS(q.opts.UpgradeQoS) > 0
+	return q.att != nil && (q.opts.MaxOnline < 0 || q.countWaiting() < q.opts.MaxOnline) && (waitsOnDisk || !q.isMemoryFull())
+}
+
+// applyMaxOnline applies max_online_messages to the messages that arrived while the session
+// was offline: a fifo queue keeps the oldest, a lifo queue the newest. q.mu is held.
+func (q *Queue) applyMaxOnline() {
+	b := &q.backlog
+	over := b.len() - q.opts.MaxOnline
+	if q.opts.OverrideMaxOnline || q.opts.MaxOnline < 0 || over <= 0 {
+		return
+	}
+	if !q.stored {
+		for range over {
+			q.dropEntry(b.order.popLast(&b.memory))
+		}
+		return
+	}
+	b.onDisk -= over
+	b.surplus = surplus{count: b.surplus.count + over, keep: b.onDisk, end: q.sequence.next}
+}
+
+// dropEntry drops a waiting message that exceeds a limit. q.mu is held.
+func (q *Queue) dropEntry(e *entry) {
+	q.countDrop()
+	q.discardEntry(e, loss.QueueFull)
+}
+
+// discardEntry deletes a message that is not in the backlog any more, and reports it. q.mu is held.
+func (q *Queue) discardEntry(e *entry, why loss.Reason) {
+	e.state = entryRemoved
+	e.deleteCopy()
+	if e.seq != 0 {
+		q.deleteStored(e.seq)
+	}
+	q.reportDrop(why, e.msg)
+}

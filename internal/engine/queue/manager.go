@@ -1,0 +1,275 @@
+package queue
+
+import (
+	"cmp"
+	"fmt"
+	"hash/maphash"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unique"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Config has the settings and dependencies of a Manager.
+type Config struct {
+	// Store stores durable sessions; with nil they are in memory only.
+	Store Store
+	// MayExpire reports whether this node can be sure that the client of an offline session has not resumed it on
+	// another node. The session is kept until it can. nil is always sure.
+	MayExpire func(id message.SessionID) bool
+	// OnExpired is called after a durable session has been deleted because its
+	// expiry passed, from a goroutine of its own.
+	OnExpired func(id message.SessionID, epoch message.Epoch)
+	// PublishWill publishes a will that is due. done is called once, when every destination
+	// has the message or it was refused.
+	PublishWill func(id message.SessionID, w Will, done func(error))
+	// OnDropped is called for each message that a limit or an expiry dropped ("queue_full",
+	// "expired"), or an operator deleted ("purged"). OnStored is called for each message that
+	// was queued for an offline session.
+	//
+	// Redispatch sends a message of a shared group to another member than the ended session,
+	// or to any member if no session is named. done is called once: when a member has the
+	// message, or no member can get it. It gets an error only if the message is stored; the
+	// message is then offered again. HasOnlineMember reports whether a member other than the
+	// given session is online.
+	//
+	// Each may be nil. None may block or call back into the queue.
+	OnDropped       func(id message.SessionID, m *message.Message, qos byte, reason string)
+	OnStored        func(id message.SessionID, m *message.Message, qos byte)
+	Redispatch      func(ended message.SessionID, d Delivery, stored bool, done func(error))
+	HasOnlineMember func(but message.SessionID, group, filter string) bool
+	// Defaults are the options of sessions that have not connected since the
+	// start; nil means no limits.
+	Defaults func() Options
+	// BridgeOptions replaces the options of a bridge's session whenever its queue is opened, also at the start
+	// and when the session moves here. It must not block or call back into the queue; may be nil.
+	BridgeOptions func(id message.SessionID, o Options) Options
+	// OnlineOnlyTopic reports whether messages of a topic are not kept for sessions that are
+	// offline. It is asked for each message for such a session; nil means for none.
+	OnlineOnlyTopic func(name string) bool
+	Dedup           DedupLimits
+	// Losses counts every message that a client does not get; may be nil.
+	Losses  *loss.Ledger
+	Metrics *metrics.Registry
+	Logger  *slog.Logger
+}
+
+const (
+	defaultPageSize      = 256
+	defaultDedupTime     = 30 * time.Second
+	defaultDedupMessages = 256
+	defaultDedupNodes    = 8
+)
+
+// Manager has the queues of a node. Its methods may be called from any goroutine.
+type Manager struct {
+	cfg       Config
+	pageSize  int           // bounds the messages that a durable queue has in memory behind the window
+	dedupTime time.Duration // see DedupLimits.Messages
+	log       *slog.Logger
+	counters
+
+	// The table of the queues, by a hash of the session.
+	seed     maphash.Seed
+	shard    [shards]shard
+	removals atomic.Uint64 // queues that were removed from shard
+
+	mu       sync.Mutex // orders closed, and the goroutines that wg counts
+	closed   atomic.Bool
+	wg       sync.WaitGroup
+	dueWills atomic.Int32 // number of wills that are being published and deleted
+
+	destinations destinationLists
+	waitingCache waitingCache
+
+	// Shared groups.
+	redispatcher redispatcher
+	redispatchMu sync.Mutex  // held by redispatchFrom
+	groupsKnown  atomic.Bool // the members of all groups are known: RedispatchOffline was called
+
+	subscriptionsEdition atomic.Uint64           // incremented by OutdateSubscriptions
+	lastOptions          atomic.Pointer[Options] // see shareOptions
+
+	willMu sync.Mutex                  // guards wills, and keeps their batches in order
+	wills  map[message.SessionID]*Will // the stored wills; a connection deletes only its own
+
+	defaultExpiry atomic.Uint32 // see SetDefaultExpiry; 0 before its first call
+
+	lastByteWarning atomic.Int64 // when a limit in bytes was last logged, Unix seconds
+}
+
+// New returns a Manager with the durable sessions of the store. Their queues are read when
+// they are needed. Start begins their timers.
+func New(cfg Config) (*Manager, error) {
+	m := &Manager{cfg: cfg, pageSize: defaultPageSize, dedupTime: defaultDedupTime, seed: maphash.MakeSeed(), wills: map[message.SessionID]*Will{}}
+	m.log = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	m.cfg.Dedup.Messages = cmp.Or(cfg.Dedup.Messages, defaultDedupMessages)
+	m.cfg.Dedup.Nodes = cmp.Or(cfg.Dedup.Nodes, defaultDedupNodes)
+	if m.cfg.Defaults == nil {
+		m.cfg.Defaults = func() Options { return Options{MaxOnline: -1, MaxOffline: -1} }
+	}
+	for i := range m.shard {
+		m.shard[i].queues = map[message.SessionID]*Queue{}
+	}
+	m.registerMetrics(cfg.Metrics)
+	if cfg.Store == nil {
+		return m, nil
+	}
+	m.subscriptionsEdition.Store(1)
+	return m, m.restore()
+}
+
+// restore reads sessions, queue lengths, wills and destination lists from the store, but no
+// messages.
+func (m *Manager) restore() error {
+	var branches []message.SessionID
+	err := m.cfg.Store.Sessions(func(r *message.SessionRecord) bool {
+		if isRedispatchQueue(r.ID) {
+			m.restoreQueue(r.ID)
+			return true
+		}
+		if _, branch := splitQueueID(r.ID); branch {
+			branches = append(branches, r.ID)
+			return true
+		}
+		q := m.newQueue(OpenRequest{
+			ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, UpperHalf: r.UpperHalf,
+			Options: m.cfg.Defaults(),
+		})
+		q.absence.since, q.absence.reason, q.handover.hadConnection = time.Now(), brokerEnded, true
+		if r.OfflineSince != 0 {
+			q.absence.since, q.absence.reason = time.UnixMilli(r.OfflineSince), unique.Make(r.OfflineReason).Value()
+		}
+		q.absence.hasDefaultExpiry = r.HasDefaultExpiry
+		q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
+		q.subs.inGroups, q.subs.inRecord = r.InGroups || slices.ContainsFunc(r.Subscriptions, isInGroup), r.Subscriptions
+		q.groups.unread = q.subs.inGroups
+		m.shardOf(r.ID).queues[r.ID] = q
+		m.setup.Inc()
+		m.initialized.Inc()
+		return true
+	})
+	if err != nil {
+		return fmt.Errorf("reading the sessions of this node: %w", err)
+	}
+	err = m.cfg.Store.Queues(func(id message.SessionID, on msgstore.QueueInfo) bool {
+		if q := m.Get(id); q != nil {
+			q.backlog.onDisk = on.Messages
+		}
+		return true
+	})
+	if err != nil {
+		return fmt.Errorf("reading how long the queues of this node are: %w", err)
+	}
+	if err := m.mergeConnQueues(branches); err != nil {
+		return err
+	}
+	err = m.cfg.Store.Wills(func(id message.SessionID, b []byte) bool {
+		w, err := DecodeWill(b)
+		if err != nil {
+			m.log.Error("will is not readable and is lost", "client", id, "error", err)
+			return true
+		}
+		m.wills[id] = &w
+		return true
+	})
+	if err != nil {
+		return fmt.Errorf("reading the wills of this node: %w", err)
+	}
+	if err = m.restoreDestinations(); err != nil {
+		return fmt.Errorf("reading which messages were being published: %w", err)
+	}
+	return nil
+}
+
+// Start begins the timers of the restored sessions and wills, and the redispatch that the
+// previous process did not finish. Call it once the functions in Config are ready.
+func (m *Manager) Start() {
+	m.willMu.Lock()
+	wills := maps.Clone(m.wills)
+	m.willMu.Unlock()
+	for id, w := range wills {
+		m.resumeWill(id, w)
+	}
+	m.redispatcher.tasks.Start(m.spawn)
+	for _, q := range m.allQueues() {
+		q.mu.Lock()
+		if q.att == nil {
+			q.startExpiryTimer()
+		}
+		q.mu.Unlock()
+	}
+}
+
+// Close stops the timers, closes the connections and removes all queues from memory. Durable
+// ones stay on disk.
+func (m *Manager) Close() {
+	m.mu.Lock()
+	m.closed.Store(true)
+	m.mu.Unlock()
+	m.cancelAllExpected()
+	for _, own := range m.allQueues() {
+		for _, q := range own.queues() {
+			q.saveChanges()
+			a, first := q.close()
+			if first {
+				m.removeQueue(q)
+				q.unregistered.Close()
+			}
+			a.close(packet.ServerShuttingDown)
+		}
+	}
+	m.awaitWills()
+	m.wg.Wait()
+}
+
+// close closes a queue that stays on disk. It returns the connection, and false if the queue was closed
+// already.
+func (q *Queue) close() (a *Attachment, first bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	a, first = q.att, !q.closed
+	q.att, q.closed = nil, true
+	q.stopTimers()
+	return a, first
+}
+
+// spawn runs fn in a goroutine that Close waits for. Functions spawned after Close has
+// begun run as well but are not waited for; they end with the store at the latest.
+func (m *Manager) spawn(fn func()) {
+	m.mu.Lock()
+	owned := !m.closed.Load()
+	if owned {
+		m.wg.Add(1)
+	}
+	m.mu.Unlock()
+	go func() {
+		if owned {
+			defer m.wg.Done()
+		}
+		fn()
+	}()
+}
+
+// Delete ends a session on this node: its queue, inbound identifiers and record are deleted,
+// its connection is closed with reason 0x98, and a delayed will is published. It reports
+// whether there was one.
+func (m *Manager) Delete(id message.SessionID) bool {
+	q := m.Get(id)
+	return q != nil && q.endSession(packet.AdministrativeAction, endDeleted)
+}
+
+// DeleteIf is Delete on the condition that accepted returns true for the session's epoch.
+func (m *Manager) DeleteIf(id message.SessionID, accepted func(message.Epoch) bool) bool {
+	q := m.Get(id)
+	return q != nil && q.endSessionIf(func() bool { return accepted(q.epoch) }, packet.AdministrativeAction, endDeleted)
+}

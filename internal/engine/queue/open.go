@@ -1,0 +1,159 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+func (m *Manager) newQueue(r OpenRequest) *Queue {
+	q := &Queue{m: m, id: r.ID, stored: r.Durable && m.cfg.Store != nil, startedAt: time.Now().UnixNano()}
+	q.applyRequest(r)
+	return q
+}
+
+// applyRequest assigns the queue to a registration. q.mu is held.
+func (q *Queue) applyRequest(r OpenRequest) {
+	q.setOptions(r.Options)
+	q.epoch, q.expiry, q.inflight.upperHalf, q.handover.stage = r.Epoch, r.Expiry, r.UpperHalf, stageNormal
+	q.absence.hasDefaultExpiry = false
+	if r.Importing {
+		q.inflight.idOffset, q.handover.stage = firstIDOffset(r.Epoch), stageImporting
+	}
+}
+
+// Open returns the queue of a session and creates or empties it as r requires. A new durable
+// session is on disk when Open returns. Its connection, if still attached, is closed with 0x8E.
+// Attach or SetOfflineSince has to follow.
+func (m *Manager) Open(r OpenRequest) (*Queue, error) {
+	messages, dropped := 0, uint64(0) // on disk from a previous stay on this node, and until then
+	if r.Clean {
+		m.CancelExpect(r.ID) // waiting deliveries were for the session that ends here
+	} else {
+		if r.Returning { // a replaced view of the metadata does not announce it
+			m.Expect(r.ID)
+		}
+		var err error
+		if messages, dropped, err = m.closeFormerQueue(r.ID); err != nil {
+			return nil, fmt.Errorf("opening the queue of %s: %w", r.ID, err)
+		}
+	}
+	for {
+		q := m.Get(r.ID)
+		if q != nil {
+			if b, err := m.joinSession(q, r); b != nil || err != nil {
+				return b, err
+			}
+		}
+		if q != nil && (r.Clean || r.Durable && !q.stored && m.cfg.Store != nil) {
+			q.endSession(packet.SessionTakenOver, endReplaced)
+			<-q.unregistered.Done()
+			q = nil
+		}
+		if q != nil {
+			if err := q.reopen(r); err != nil {
+				<-q.unregistered.Done() // the session has ended
+				continue
+			}
+			q.updateSubscriptions(r.Subscriptions)
+			return q, nil
+		}
+		q = m.newQueue(r)
+		q.drops.beforeMove = dropped
+		if q.stored {
+			q.backlog.onDisk, q.groups.unread = messages, messages > 0
+		}
+		if err := q.createRecord(); err != nil {
+			return nil, err
+		}
+		if err := q.reserveBetween(); err != nil {
+			return nil, err
+		}
+		if !m.registerQueue(q) {
+			continue
+		}
+		m.setup.Inc()
+		q.updateSubscriptions(r.Subscriptions)
+		return q, nil
+	}
+}
+
+// createRecord stores the record of a new session and waits for it. The deletion of a former
+// session with this id was committed before, so it is then on disk as well, and nothing of
+// that session can be read.
+func (q *Queue) createRecord() error {
+	if !q.stored {
+		return nil
+	}
+	err := q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
+		q.putRecord(b)
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("storing the session %s: %w", q.id, err)
+	}
+	return nil
+}
+
+// reopen assigns the queue to a new registration on this node. A session that returns from another node gets a
+// new queue, see closeFormerQueue.
+func (q *Queue) reopen(r OpenRequest) error {
+	q.mu.Lock()
+	if q.closed {
+		q.mu.Unlock()
+		return ErrClosed
+	}
+	old := q.detachConsumer()
+	q.applyRequest(r)
+	q.absence.since, q.absence.reason = time.Time{}, ""
+	q.drops.beforeMove += q.drops.sinceMove.Swap(0) // owners since then have included this count
+	q.stopTimers()
+	w := q.absence.will
+	q.absence.will = nil // resumed in time [MQTT-3.1.3-9]
+	q.mu.Unlock()
+	old.close(packet.SessionTakenOver)
+	if w != nil {
+		q.m.deleteWill(q.id, w)
+	}
+	q.saveRecord()
+	return nil
+}
+
+// SetEpoch sets the epoch of a session that was registered again without a new connection.
+func (m *Manager) SetEpoch(id message.SessionID, e message.Epoch) {
+	q := m.Get(id)
+	if q == nil {
+		return
+	}
+	for _, q := range q.queues() {
+		q.mu.Lock()
+		q.epoch = e
+		if q.att != nil {
+			q.att.epoch = e
+		}
+		q.mu.Unlock()
+		q.saveRecord()
+	}
+}
+
+// SetOfflineSince sets the time since which a session without a connection has been offline, and starts
+// its expiry. It is for queues to which no connection attaches after Open.
+func (q *Queue) SetOfflineSince(since time.Time) {
+	isAlone := len(q.queues()) == 1
+	q.mu.Lock()
+	idle := q.att == nil && !q.closed && isAlone
+	if idle {
+		q.stopTimers()
+		q.absence.since = since
+		q.applyDefaultExpiry()
+		q.startExpiryTimer()
+	}
+	q.mu.Unlock()
+	if idle {
+		q.saveRecord()
+	}
+}

@@ -1,0 +1,182 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// ReceivePublish records a QoS 2 PUBLISH of the client and returns its message id and progress.
+// wait is called once, and only with InboundRouting.
+func (a *Attachment) ReceivePublish(pid uint16, newID func() message.ID, wait func(error)) (message.ID, InboundState) {
+	q := a.q
+	q.mu.Lock()
+	id, state := q.inbound.receivePublish(pid, newID, q.stored, wait)
+	if state == InboundNew && q.stored && !q.closed { // a closed queue has closed its destination lists
+		q.m.destinations.openList(id)
+	}
+	q.mu.Unlock()
+	if state == InboundResumed {
+		q.m.rememberDelivered(id)
+	}
+	return id, state
+}
+
+// StoreInbound stores the packet identifier and calls done. After that the message may leave the
+// node. Clean sessions need no disk.
+func (q *Queue) StoreInbound(pid uint16, id message.ID, done func(error)) {
+	if !q.stored {
+		done(nil)
+		return
+	}
+	closed := false
+	q.commit(func(b *msgstore.Batch) func(error) {
+		// A new session with this id would inherit the identifier. The next owner of a draining queue would lack it,
+		// and route the message a second time when the client repeats it there.
+		if closed = q.closed || q.handover.stage == stageDraining; closed {
+			return nil
+		}
+		b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, HasDestinationList: true})
+		return func(err error) {
+			q.mu.Lock()
+			if m := q.inbound.findMessage(pid, id); m != nil && err == nil {
+				m.stored = true
+			}
+			q.mu.Unlock()
+			done(err)
+		}
+	})
+	if closed {
+		done(ErrClosed)
+	}
+}
+
+// IsStored reports whether the queue is kept on disk.
+func (q *Queue) IsStored() bool { return q.stored }
+
+// RoutingResult is the result of routing a QoS 2 message.
+type RoutingResult struct {
+	// Err: not every destination has the message. With DeleteID, the client got an error and
+	// the identifier is deleted; otherwise the message may be routed again.
+	Err      error
+	DeleteID bool
+	// Remote: a destination is on another node, so the destination list does not have it.
+	// The result is then stored, but nothing waits for it: the client repeats PUBLISH until
+	// it has seen PUBREC, stored or not.
+	Remote bool
+}
+
+// FinishRouting reports the result of routing a QoS 2 message.
+func (q *Queue) FinishRouting(pid uint16, id message.ID, r RoutingResult) {
+	q.mu.Lock()
+	waiters, found := q.inbound.finishRouting(pid, id, r)
+	q.mu.Unlock()
+	switch {
+	case !found:
+		return
+	case !q.stored:
+	case r.Err == nil && r.Remote:
+		q.saveRouted(pid, id)
+	case r.Err != nil && r.DeleteID:
+		// In another goroutine: the caller may be inside a commit of this queue.
+		q.m.spawn(func() { q.deleteRefusedInbound(pid, id) })
+	}
+	for _, w := range waiters {
+		w(r.Err)
+	}
+}
+
+// saveRouted stores that the message must not be routed again after a restart.
+func (q *Queue) saveRouted(pid uint16, id message.ID) {
+	q.commit(func(b *msgstore.Batch) func(error) {
+		if q.inbound.isRouted(pid, id) && !q.closed {
+			b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, Routed: true, HasDestinationList: true})
+		}
+		return nil
+	})
+}
+
+// deleteRefusedInbound deletes the packet identifier of a message that was answered with an
+// error, unless the client has used it again.
+func (q *Queue) deleteRefusedInbound(pid uint16, id message.ID) {
+	q.commit(func(b *msgstore.Batch) func(error) {
+		q.m.destinations.closeList(id, b)
+		if q.inbound.byID.find(pid) == nil && !q.closed {
+			b.DeleteInbound(q.id, pid)
+		}
+		return nil
+	})
+}
+
+// Pubrel deletes a packet identifier. done is called once, when PUBCOMP may be sent; known
+// is false if the identifier was not in use.
+func (a *Attachment) Pubrel(pid uint16, done func(known bool, err error)) {
+	q := a.q
+	if !q.stored {
+		q.mu.Lock()
+		_, known := q.inbound.removeID(pid)
+		q.mu.Unlock()
+		done(known, nil)
+		return
+	}
+	known := false
+	q.commit(func(b *msgstore.Batch) func(error) {
+		if q.closed {
+			return nil
+		}
+		var id message.ID
+		if id, known = q.inbound.removeID(pid); !known {
+			return nil
+		}
+		q.m.destinations.closeList(id, b)
+		b.DeleteInbound(q.id, pid)
+		return func(err error) { done(true, err) }
+	})
+	if !known {
+		done(false, nil)
+	}
+}
+
+// CountInbound returns the number of QoS 2 messages for which the client has not sent PUBREL.
+func (q *Queue) CountInbound() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.inbound.len()
+}
+
+// allInbound returns the client's QoS 2 messages that await PUBREL, in memory or on disk. q.mu is held.
+func (q *Queue) allInbound() (all map[uint16]msgstore.Inbound, err error) {
+	if !q.windowLoaded {
+		if all, err = q.m.cfg.Store.Inbound(q.id); err != nil {
+			return nil, fmt.Errorf("reading inbound packet identifiers: %w", err)
+		}
+	}
+	for _, m := range q.inbound.byID.all() {
+		if all == nil {
+			all = map[uint16]msgstore.Inbound{}
+		}
+		all[m.pid] = msgstore.Inbound{ID: m.id}
+	}
+	return all, nil
+}
+
+// deleteInbound deletes all inbound packet identifiers and returns their number: the next client
+// has published elsewhere since, has lost its state, or is another one.
+func (q *Queue) deleteInbound() (n int, err error) {
+	q.mu.Lock()
+	all, err := q.allInbound()
+	q.mu.Unlock()
+	if len(all) == 0 {
+		return 0, err
+	}
+	return len(all), q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
+		for pid, in := range all {
+			q.m.destinations.closeList(in.ID, b)
+			b.DeleteInbound(q.id, pid)
+		}
+		q.inbound = inbound{}
+		return nil
+	})
+}

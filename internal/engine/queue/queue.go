@@ -1,0 +1,193 @@
+// Package queue stores and sends the messages of a session. Each session has one Queue: the
+// backlog, the in-flight window with its packet identifiers, and the identifiers of QoS 2
+// messages that the client is publishing. The queue of a durable session lives in the
+// message store and keeps only its head in memory; that of a clean session never touches the
+// disk.
+//
+// The package knows neither connections nor Raft. A connection attaches as a Consumer and
+// pulls packets; expired sessions and due wills are reported to the functions in Config.
+package queue
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Errors of this package. Deliver answers with the first four.
+var (
+	// ErrNoSession: this node has no queue of the session. For a message of a shared group also: the session is
+	// offline and would not keep the message, so another member has to be tried.
+	ErrNoSession = errors.New("no such session on this node")
+	// ErrFull: a limit of the queue refused the message, and the queue has counted that. It is final for the session's
+	// own subscription. A message of a shared group is offered to other members, and while it is redispatched, to
+	// this one again.
+	ErrFull = errors.New("queue is full")
+	// ErrOffline: the message is for online sessions only, and the session is offline.
+	ErrOffline = errors.New("session is offline")
+	// ErrClosed: the queue has been deleted or its manager closed.
+	ErrClosed = errors.New("queue is closed")
+	// ErrDetached: the queue belongs to another connection, or to none.
+	ErrDetached = errors.New("connection is not attached to the queue any more")
+	// ErrNotOwner: the session does not belong to the node that asks for its queue.
+	ErrNotOwner = errors.New("queue is not for this node any more")
+	// ErrUnknownPacketID: the client acknowledged a packet identifier that is not in flight.
+	ErrUnknownPacketID = errors.New("packet identifier is not in use")
+	// ErrWrongAck: the client acknowledged a message with a packet that belongs to
+	// another QoS, or to another step of the flow.
+	ErrWrongAck = errors.New("acknowledgement does not belong to the message")
+)
+
+// Queue has the messages of one session. It has three parts: the backlog waits to be sent,
+// inflight is sent and not acknowledged, inbound comes from the client. The methods of Queue take
+// the locks, move messages between the parts, and order what is written to disk. They may be
+// called from any goroutine.
+//
+// While mu is free, each accepted message is in one place: in the window, in the memory of the backlog, or only on
+// disk. In a stored queue every message of QoS 1 or 2 has a sequence number, and is on disk or in a batch for the store.
+type Queue struct {
+	m      *Manager
+	id     message.SessionID
+	stored bool // kept in the message store
+	// shared is the door to allow_multiple_sessions: the rest of the package reads as if a session had
+	// one connection. It is set once, under mu, and stays nil for a session that never had a second one.
+	shared atomic.Pointer[sharedSession]
+
+	// The locks are taken in this order.
+	subscriptionsMu sync.Mutex // orders changes of the stored subscriptions
+	commitMu        sync.Mutex // orders batches
+	mu              sync.Mutex // guards the fields below
+
+	// Messages.
+	backlog  backlog
+	inflight inflight
+	inbound  inbound
+	sequence sequence // places on disk
+	dedup    dedup    // QoS 2 messages that the session has received
+
+	// The session.
+	epoch        message.Epoch       // of its registration
+	expiry       uint32              // seconds; 0: the session ends with its connection
+	closed       bool                // the session has ended here
+	extentLoaded bool                // sequence, dedup and unconfirmed have been read from the store
+	windowLoaded bool                // inflight and inbound have been read from the store
+	unregistered latch.Latch         // closed once the queue has left the manager's table
+	subs         storedSubscriptions // copy of its subscriptions in the message store
+	groups       groups              // shared subscriptions whose messages other members may get
+	handover     handover            // from and to other nodes
+	startedAt    int64               // Unix nanoseconds
+	drops        dropCounter
+
+	// The connection.
+	att        *Attachment // nil while the session is offline
+	opts       *Options    // never changed, as other queues may have the same
+	absence    absence     // time without a connection
+	retryTimer *time.Timer // sends unacknowledged packets again
+
+	// The next batch for the store.
+	pendingDeletes []uint64 // sequence numbers to delete
+	// pendingCorrections are added first. They restore records that differ from memory, for example
+	// after a refused batch.
+	pendingCorrections []func(*msgstore.Batch)
+}
+
+// Consumer is the connection that a queue delivers to. Neither method may
+// block or call back into the queue.
+type Consumer interface {
+	// Wake reports that Pull may return something. It may be called more often than needed
+	// and from any goroutine.
+	Wake()
+	// Close reports that the connection has lost the queue, for the given reason.
+	Close(reason packet.Reason)
+}
+
+// Options are the settings of one session's queue, fixed when it is opened.
+type Options struct {
+	// Mode says whether the session may have several connections, and how they share its
+	// messages. Only durable sessions may.
+	Mode DeliverMode
+	// MaxInflight bounds the unacknowledged PUBLISHes of QoS 1 and 2 to the
+	// client: max_inflight_messages, or the receive maximum of an MQTT 5 client. 0
+	// means no limit but the packet identifiers.
+	MaxInflight int
+	// MaxInflightBytes bounds their size; 0 means no limit. Below it, one more message of any
+	// size is sent, so that each message can be.
+	MaxInflightBytes int64
+	// MaxOnline and MaxOffline bound the messages behind the window while the
+	// session is online or offline; -1 no limit, 0 keeps none.
+	MaxOnline, MaxOffline int
+	// MaxOnlineBytes bounds the memory of the queue while the session is online: stored
+	// messages stay on disk, all others are dropped. MaxOfflineBytes bounds the bytes on
+	// disk while the session is offline. 0 means no limit. A queue below its limit accepts
+	// one more message of any size.
+	MaxOnlineBytes, MaxOfflineBytes int64
+	// LIFO delivers the newest first and drops the oldest (queue_type).
+	LIFO bool
+	// UpgradeQoS delivers with the granted QoS even if the message has a lower
+	// one (upgrade_outgoing_qos).
+	UpgradeQoS bool
+	// OverrideMaxOnline keeps all offline messages when the session comes
+	// online, whatever MaxOnline says (override_max_online_messages).
+	OverrideMaxOnline bool
+	// RetryInterval is the time after which an unacknowledged packet is sent again on the
+	// open connection; 0 never does (MQTT 5 forbids it [MQTT-4.4.0-1]).
+	RetryInterval time.Duration
+}
+
+// OpenRequest describes a registration of a session, for which Open returns the queue.
+type OpenRequest struct {
+	ID    message.SessionID
+	Epoch message.Epoch
+	// Durable: the session outlives its connection and is kept on disk.
+	Durable bool
+	// Clean deletes the existing session: a clean start.
+	Clean bool
+	// Expiry is the session expiry interval in seconds.
+	Expiry uint32
+	// UpperHalf draws packet identifiers from 32768…65535.
+	UpperHalf bool
+	// Subscriptions lists the subscriptions of a durable session. It is called only if the message
+	// store may have others. nil keeps those.
+	Subscriptions func() []message.Subscription
+	// Importing: messages that are delivered on this node have to wait until Manager.EndImport or
+	// Queue.Attach, so that older messages from the sources of the session are sent first.
+	Importing bool
+	// Returning: another node has owned the session since this one did.
+	Returning bool
+	Options   Options
+}
+
+// State of a queue, as session show prints it.
+type State string
+
+// The states.
+const (
+	Online  State = "online"
+	Offline State = "offline"
+	// Drain: the new owner of the session is fetching the queue.
+	Drain State = "drain"
+)
+
+// Info describes a queue.
+type Info struct {
+	ID      message.SessionID
+	Epoch   message.Epoch
+	State   State
+	Durable bool
+	// Pending is the number of waiting messages, on disk and in memory.
+	Pending int
+	// Inflight is the number of messages in the window: sent and not acknowledged, or about to be sent.
+	Inflight int
+	// InflightBytes is their size.
+	InflightBytes int
+	// Inbound is the number of QoS 2 messages for which the client has not sent PUBREL.
+	Inbound   int
+	StartedAt time.Time
+	History
+}

@@ -1,0 +1,288 @@
+package queue
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// DeliverMode says how the connections of one session share its messages.
+type DeliverMode byte
+
+// The modes.
+const (
+	// Exclusive: a session has one connection; a new one replaces it.
+	Exclusive DeliverMode = iota
+	// Fanout: every connection gets each message.
+	Fanout
+	// Balance: one connection gets each message, in rotation.
+	Balance
+)
+
+// sharedSession joins the connections of one session (allow_multiple_sessions). The first
+// connection uses the session's own queue. Each further one has a connection queue, with its
+// own window and packet identifiers, stored under the client id and a suffix that no client
+// id can have. When a connection ends, messages that only its queue has go to the others;
+// the last connection merges its queue into the session's own. So connection queues exist
+// only while there are connections, and after a crash. All are on one node, as the metadata has one
+// owner per session: a connection to another node takes the session over.
+//
+// A session that never had a second connection has none: then connQueues, closeConnections,
+// endConnQueues and removeQueue, which accept nil, do nothing.
+type sharedSession struct {
+	sessionQueue *Queue
+	mode         DeliverMode
+	// membershipMu orders joining, leaving, and the transfer of messages that follows. It is
+	// taken before mu.
+	membershipMu sync.Mutex
+
+	mu         sync.Mutex // guards the fields below; taken before Queue.commitMu
+	queues     []*Queue   // of the connections, in the order of joining: the session's own, and further ones
+	nextTurn   int        // index of the next queue in balance mode
+	lastNumber int        // number of the last connection queue
+	// sharedFrom has, for each queue and each older one, the first sequence number in the older one whose
+	// message both got.
+	sharedFrom map[*Queue]map[*Queue]uint64
+}
+
+// connQueueSeparator separates the client id from the number of a connection queue. A client
+// id has no NUL [MQTT-1.5.4-2].
+const connQueueSeparator = "\x00"
+
+func connQueueID(id message.SessionID, n int) message.SessionID {
+	id.ClientID += connQueueSeparator + strconv.Itoa(n)
+	return id
+}
+
+// splitQueueID returns the session to which a stored queue belongs, and whether the queue is
+// another than the session's own.
+func splitQueueID(id message.SessionID) (message.SessionID, bool) {
+	base, _, branch := strings.Cut(id.ClientID, connQueueSeparator)
+	id.ClientID = base
+	return id, branch
+}
+
+// sessionQueue returns the session's own queue.
+func (q *Queue) sessionQueue() *Queue {
+	if shared := q.shared.Load(); shared != nil {
+		return shared.sessionQueue
+	}
+	return q
+}
+
+// queues returns all queues of the session: q, its own, and those of further connections.
+func (q *Queue) queues() []*Queue {
+	return append([]*Queue{q}, q.shared.Load().connQueues()...)
+}
+
+// sessionID returns the session to which the queue belongs.
+func (q *Queue) sessionID() message.SessionID { return q.sessionQueue().id }
+
+// Join returns a queue for a further connection of the session: a connection queue, or the session's
+// own if the other connections have ended meanwhile.
+func (q *Queue) Join(expiry uint32, o Options) (*Queue, error) {
+	own := q.sessionQueue()
+	own.mu.Lock()
+	r := OpenRequest{ID: own.id, Epoch: own.epoch, Durable: true, Expiry: expiry, UpperHalf: own.inflight.upperHalf, Options: o}
+	own.mu.Unlock()
+	return q.m.Open(r)
+}
+
+// joinSession opens a connection queue if r may share the session and another connection
+// uses q. It returns nil if the request is to get q itself.
+func (m *Manager) joinSession(q *Queue, r OpenRequest) (*Queue, error) {
+	if r.Options.Mode == Exclusive || !q.stored {
+		return nil, q.shared.Load().closeConnections(packet.SessionTakenOver)
+	}
+	if b, err := m.openConnQueue(q, r); b != nil || err != nil {
+		return b, err
+	}
+	// The connection may be another client, which uses packet identifiers for other messages. The publisher of
+	// the former ones may send these messages twice.
+	n, err := q.deleteInbound()
+	m.inboundForgotten.Add(n)
+	return nil, err
+}
+
+// openConnQueue opens a queue for a further connection of a session. It returns nil if the
+// session's own queue is free.
+func (m *Manager) openConnQueue(q *Queue, r OpenRequest) (*Queue, error) {
+	q.mu.Lock()
+	shared := q.shared.Load()
+	if shared == nil && q.att != nil {
+		shared = &sharedSession{sessionQueue: q, mode: r.Options.Mode, queues: []*Queue{q}, sharedFrom: map[*Queue]map[*Queue]uint64{}}
+		q.shared.Store(shared)
+	}
+	q.mu.Unlock()
+	if shared == nil {
+		return nil, nil
+	}
+	shared.membershipMu.Lock()
+	defer shared.membershipMu.Unlock()
+	shared.mu.Lock()
+	free := len(shared.queues) == 0
+	if free {
+		shared.queues = []*Queue{q}
+	}
+	shared.mu.Unlock()
+	if free {
+		return nil, nil
+	}
+	shared.lastNumber++
+	r.ID = connQueueID(r.ID, shared.lastNumber)
+	b := m.newQueue(r)
+	b.shared.Store(shared)
+	if err := b.createRecord(); err != nil {
+		return nil, err
+	}
+	m.setup.Inc()
+	return b, shared.addQueue(b)
+}
+
+// addQueue adds b to the session: it gets all messages from here on.
+func (ss *sharedSession) addQueue(b *Queue) error {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	sharedFrom := map[*Queue]uint64{}
+	for _, older := range ss.queues {
+		older.mu.Lock()
+		err := older.loadExtent()
+		sharedFrom[older] = older.sequence.next
+		older.mu.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	ss.queues, ss.sharedFrom[b] = append(ss.queues, b), sharedFrom
+	return nil
+}
+
+// answerCollector combines the answers of several queues into one.
+type answerCollector struct {
+	mu      sync.Mutex // guards the fields below
+	missing int
+	answer  error // the one that counts most so far
+	done    func(error)
+}
+
+// rankAnswer returns how much an answer counts: a failure more than an acceptance, and a refusal least.
+func rankAnswer(err error) int {
+	switch {
+	case err == nil:
+		return 2
+	case errors.Is(err, ErrNoSession):
+		return 0
+	case errors.Is(err, ErrFull), errors.Is(err, ErrOffline):
+		return 1
+	}
+	return 3
+}
+
+// addAnswer records the answer of one queue. The last one calls done.
+func (c *answerCollector) addAnswer(err error) {
+	c.mu.Lock()
+	if rankAnswer(err) > rankAnswer(c.answer) {
+		c.answer = err
+	}
+	c.missing--
+	last := c.missing == 0
+	c.mu.Unlock()
+	if last {
+		c.done(c.answer)
+	}
+}
+
+// deliverMessage delivers d to all queues, or to one in balance mode. The lock is held
+// meanwhile, so that all queues have the same order.
+func (ss *sharedSession) deliverMessage(d Delivery, done func(error)) {
+	ss.mu.Lock()
+	to := ss.queues
+	switch {
+	case len(ss.queues) == 0:
+		to = []*Queue{ss.sessionQueue}
+	case ss.mode == Balance:
+		to = []*Queue{ss.chooseQueue(&d)}
+	}
+	d.Owned = d.Owned && len(to) == 1
+	c := &answerCollector{missing: len(to) + 1, answer: ErrNoSession, done: done}
+	for _, q := range to {
+		q.Deliver(d, c.addAnswer)
+	}
+	ss.mu.Unlock()
+	c.addAnswer(ErrNoSession) // ends the collection, without the lock
+}
+
+// chooseQueue returns the next queue in rotation that has a connection and room for d. ss.mu is
+// held.
+func (ss *sharedSession) chooseQueue(d *Delivery) *Queue {
+	n := len(ss.queues)
+	at := ss.nextTurn % n
+	for i := range n {
+		if k := (ss.nextTurn + i) % n; ss.queues[k].isOnlineWithRoom(d) {
+			at = k
+			break
+		}
+	}
+	ss.nextTurn = (at + 1) % n
+	return ss.queues[at]
+}
+
+func (q *Queue) isClosed() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.closed
+}
+
+// closeConnections detaches all connections, closes them with reason, and merges their queues into the
+// session's own.
+func (ss *sharedSession) closeConnections(reason packet.Reason) error {
+	if ss == nil {
+		return nil
+	}
+	ss.membershipMu.Lock()
+	defer ss.membershipMu.Unlock()
+	further := ss.removeQueues()
+	for _, q := range append(further, ss.sessionQueue) {
+		q.mu.Lock()
+		a := q.detachConsumer()
+		q.mu.Unlock()
+		a.close(reason)
+	}
+	return ss.sessionQueue.mergeQueues(further...)
+}
+
+// endConnQueues deletes the queues of further connections when ended, the session's own queue, has
+// ended.
+func (ss *sharedSession) endConnQueues(ended *Queue, reason packet.Reason, cause int) {
+	if ss == nil || ss.sessionQueue != ended {
+		return
+	}
+	for _, b := range ss.removeQueues() {
+		b.endSession(reason, cause)
+	}
+}
+
+// removeQueues removes all queues from the session and returns those other than its own.
+func (ss *sharedSession) removeQueues() []*Queue {
+	list := ss.connQueues()
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	ss.queues = nil
+	clear(ss.sharedFrom)
+	return list
+}
+
+// connQueues returns the queues other than the session's own.
+func (ss *sharedSession) connQueues() []*Queue {
+	if ss == nil {
+		return nil
+	}
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(ss.queues), func(q *Queue) bool { return q == ss.sessionQueue })
+}

@@ -1,0 +1,141 @@
+package queue
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// detachConnection is Attachment.Detach for a shared session.
+func (ss *sharedSession) detachConnection(a *Attachment, o DetachOptions) bool {
+	q, main := a.q, ss.sessionQueue
+	ss.membershipMu.Lock()
+	defer ss.membershipMu.Unlock()
+	ss.mu.Lock()
+	q.mu.Lock()
+	mine := q.att == a
+	if mine {
+		q.detachConsumer()
+	}
+	q.mu.Unlock()
+	if !mine {
+		ss.mu.Unlock()
+		q.m.publishLateWill(q, o.Will, main.isClosed())
+		return false
+	}
+	if isLast := ss.endQueue(q); !isLast {
+		if o.Will != nil { // the session stays online, so the delay does not apply
+			q.m.publishWill(q.id, o.Will)
+		}
+		return true
+	}
+	if q != main && o.Will != nil {
+		main.m.storeWill(main.id, nil, o.Will, main.m.logCommit)
+		main.m.deleteWill(q.id, o.Will)
+	}
+	main.mu.Lock()
+	main.endConnection(o)
+	return true
+}
+
+// endQueue removes q from the session, and gives the messages that only q has to the other queues. The
+// last one is merged into the session's own. It reports whether q was the last one. ss.mu is held, and
+// released.
+func (ss *sharedSession) endQueue(q *Queue) (isLast bool) {
+	end, main := ss.findExclusive(q), ss.sessionQueue
+	ss.queues = slices.DeleteFunc(ss.queues, func(other *Queue) bool { return other == q })
+	delete(ss.sharedFrom, q)
+	isLast = len(ss.queues) == 0
+	ss.mu.Unlock()
+	var err error
+	switch {
+	case !isLast:
+		if err = ss.redeliverBelow(q, end); err == nil || main.isClosed() {
+			err = q.endRedelivered()
+		}
+	case q != main:
+		err = main.mergeQueues(q)
+	}
+	if err != nil { // the queue is merged at the next start
+		q.m.logCommit(fmt.Errorf("taking the messages of an ended connection of %s: %w", main.id, err))
+	}
+	return isLast
+}
+
+// findExclusive returns the end of the messages that only q has: those below that sequence number.
+// ss.mu is held.
+func (ss *sharedSession) findExclusive(q *Queue) (end uint64) {
+	end = math.MaxUint64
+	if ss.mode == Balance {
+		return end
+	}
+	for _, other := range ss.queues {
+		if other != q {
+			end = min(end, ss.sharedFrom[other][q]) // 0 for an older queue, which got all messages of q
+		}
+	}
+	return end
+}
+
+// redeliverBelow delivers the messages of q below end to the remaining queues, and waits until they have
+// them.
+func (ss *sharedSession) redeliverBelow(q *Queue, end uint64) error {
+	if end == 0 {
+		return nil
+	}
+	return q.eachPage(func(page []Stored) error {
+		answers := make(chan error, len(page))
+		for _, s := range page {
+			if s.Seq >= end || s.Entry.State == msgstore.Released {
+				answers <- nil
+				continue
+			}
+			ss.deliverMessage(deliveryOf(s), func(err error) {
+				if errors.Is(err, ErrFull) { // the queues have counted the message
+					if s.Entry.Group != "" { // and have not reported its loss
+						ss.sessionQueue.reportLoss(loss.QueueFull, s.Message)
+					}
+					err = nil
+				}
+				answers <- err
+			})
+		}
+		return awaitAnswers(answers)
+	})
+}
+
+// awaitAnswers receives as many answers as the channel has room for, and returns the last error.
+func awaitAnswers(answers <-chan error) (failed error) {
+	for range cap(answers) {
+		if err := <-answers; err != nil {
+			failed = err
+		}
+	}
+	return failed
+}
+
+// endRedelivered ends the queue of a connection after other queues have got its messages. The session's
+// own queue remains, without messages.
+func (q *Queue) endRedelivered() error {
+	if q.sessionQueue() != q {
+		q.endSession(packet.NormalDisconnection, endMoved)
+		return nil
+	}
+	return q.deleteMessages()
+}
+
+// removeQueue removes a queue from the session after a connection failed to attach.
+func (ss *sharedSession) removeQueue(q *Queue) {
+	if ss == nil {
+		return
+	}
+	ss.membershipMu.Lock()
+	defer ss.membershipMu.Unlock()
+	ss.mu.Lock()
+	ss.endQueue(q)
+}

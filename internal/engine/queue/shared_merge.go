@@ -1,0 +1,111 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// mergeQueues appends the messages of connection queues to q, each once, and deletes those queues. If the
+// messages of one connection are all that the session has, those in flight keep their packet identifiers.
+func (q *Queue) mergeQueues(list ...*Queue) error {
+	if len(list) == 0 {
+		return nil
+	}
+	known := map[message.ID]struct{}{}
+	err := q.eachPage(func(page []Stored) error {
+		for _, s := range page {
+			known[s.Message.ID] = struct{}{}
+		}
+		return nil
+	})
+	if len(list) == 1 && len(known) == 0 {
+		known = nil
+	}
+	for _, further := range list {
+		if err == nil {
+			err = further.eachPage(func(page []Stored) error {
+				return q.commitAndWait(context.Background(), func(b *msgstore.Batch) error { return q.mergePage(b, page, known) })
+			})
+		}
+		if err != nil {
+			return err
+		}
+		further.endSession(packet.NormalDisconnection, endMoved)
+	}
+	q.wakeConsumer()
+	return nil
+}
+
+// mergePage appends messages of a connection queue to q, except for those in known, which it extends. If that
+// is nil, the messages keep their packet identifiers. q.mu is held.
+func (q *Queue) mergePage(b *msgstore.Batch, page []Stored, known map[message.ID]struct{}) error {
+	if q.closed {
+		return ErrClosed
+	}
+	if err := q.loadExtent(); err != nil {
+		return err
+	}
+	for _, s := range page {
+		if _, has := known[s.Message.ID]; has {
+			continue
+		}
+		if known != nil { // several clients may have used the same packet identifiers
+			known[s.Message.ID] = struct{}{}
+			if s.Entry.State == msgstore.Released {
+				continue // the client has received it
+			}
+			s.Entry = resetDelivery(s.Entry)
+		}
+		q.groups.addWaiting(s.Entry.Group, s.Entry.Filter)
+		seq := q.sequence.assignNext()
+		b.Enqueue(q.id, seq, s.Message, s.Entry)
+		q.backlog.addStored(seq)
+	}
+	return nil
+}
+
+// deleteMessages deletes all messages of the queue, after other queues have got them.
+func (q *Queue) deleteMessages() error {
+	err := q.eachPage(func(page []Stored) error {
+		return q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
+			for _, s := range page {
+				b.Dequeue(q.id, s.Seq)
+			}
+			return nil
+		})
+	})
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, e := range q.inflight.byID.all() {
+		q.inflight.removeEntry(e)
+	}
+	q.backlog.memory.Clear()
+	q.backlog.onDisk, q.backlog.surplus = 0, surplus{}
+	return err
+}
+
+// mergeConnQueues merges the connection queues that a previous process has left into the
+// queues of their sessions.
+func (m *Manager) mergeConnQueues(ids []message.SessionID) error {
+	further := map[*Queue][]*Queue{}
+	for _, id := range ids {
+		session, _ := splitQueueID(id)
+		b := m.newQueue(OpenRequest{ID: id, Durable: true, Options: m.cfg.Defaults()})
+		m.setup.Inc()
+		if q := m.Get(session); q != nil {
+			further[q] = append(further[q], b)
+		} else {
+			b.endSession(packet.NormalDisconnection, endDeleted)
+		}
+	}
+	for q, list := range further {
+		if err := q.mergeQueues(list...); err != nil {
+			return fmt.Errorf("merging the connections of %s: %w", q.id, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package queue
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// storedSubscriptions is the state of the copy that the message store has of the subscriptions of a
+// durable session. If the metadata is lost, the session is registered again with that copy. Each
+// subscription has a record, so a change writes as much as it changes.
+type storedSubscriptions struct {
+	// edition is the Manager.subscriptionsEdition at which the copy was complete, 0 if it may not be.
+	edition uint64
+	// inGroups: a subscription may belong to a shared group.
+	inGroups bool
+	// inRecord has the subscriptions of a session record that an older version has written. The next
+	// record is without them, so they are stored one by one with it.
+	inRecord []message.Subscription
+}
+
+// SetSubscriptions updates the stored copy of a session's subscriptions after a change of these
+// filters. find returns a current subscription. Concurrent calls find and write one after the other,
+// so the newest state remains. It waits for the disk if there are more than maxUnawaited filters.
+func (m *Manager) SetSubscriptions(id message.SessionID, filters []string, find func(message.SessionID, string) (message.Subscription, bool)) {
+	q := m.Get(id)
+	if q == nil || !q.stored || len(filters) == 0 {
+		return
+	}
+	q.subscriptionsMu.Lock()
+	defer q.subscriptionsMu.Unlock()
+	var changed []message.Subscription
+	var removed []string
+	for _, f := range filters {
+		if sub, ok := find(id, f); ok {
+			changed = append(changed, sub)
+		} else {
+			removed = append(removed, f)
+		}
+	}
+	q.storeSubscriptions(changed, removed)
+	if len(filters) > maxUnawaited {
+		q.m.logCommit(q.flush(context.Background()))
+	}
+}
+
+// maxUnawaited is the largest change of subscriptions for whose writing nobody waits.
+const maxUnawaited = 1024
+
+// OutdateSubscriptions makes the next Open of each session compare the stored subscriptions with the
+// current ones. It is called after the metadata was replaced.
+func (m *Manager) OutdateSubscriptions() { m.subscriptionsEdition.Add(1) }
+
+// updateSubscriptions makes the stored copy equal to the current subscriptions if it may differ:
+// after the start of this process, after a stay of the session on another node, and after
+// OutdateSubscriptions.
+func (q *Queue) updateSubscriptions(list func() []message.Subscription) {
+	if !q.stored || list == nil {
+		return
+	}
+	q.subscriptionsMu.Lock()
+	defer q.subscriptionsMu.Unlock()
+	edition := q.m.subscriptionsEdition.Load()
+	q.mu.Lock()
+	isComplete, inGroups := q.subs.edition == edition, q.subs.inGroups
+	q.mu.Unlock()
+	if isComplete {
+		return
+	}
+	stored, err := q.m.cfg.Store.Subscriptions(q.id)
+	if err != nil {
+		q.m.logCommit(err)
+		return
+	}
+	old := make(map[string]message.Subscription, len(stored))
+	for _, sub := range stored {
+		old[sub.Filter] = sub
+	}
+	var changed []message.Subscription
+	for _, sub := range list() {
+		if was, ok := old[sub.Filter]; !ok || was != sub || isInGroup(sub) && !inGroups { // the record has to say that it is in a group
+			changed = append(changed, sub)
+		}
+		delete(old, sub.Filter)
+	}
+	q.storeSubscriptions(changed, slices.Collect(maps.Keys(old)))
+	q.mu.Lock()
+	q.subs.edition = edition
+	q.mu.Unlock()
+}
+
+// storeSubscriptions commits changes of the stored subscriptions. The caller holds subscriptionsMu.
+func (q *Queue) storeSubscriptions(changed []message.Subscription, removed []string) {
+	q.commit(func(b *msgstore.Batch) func(error) {
+		if q.closed || len(changed)+len(removed) == 0 {
+			return nil
+		}
+		joins := !q.subs.inGroups && slices.ContainsFunc(changed, isInGroup)
+		if q.subs.inGroups = q.subs.inGroups || joins; joins || len(q.subs.inRecord) > 0 {
+			q.putRecord(b)
+		}
+		b.PutSubscriptions(q.id, changed)
+		b.DeleteSubscriptions(q.id, removed)
+		return func(err error) {
+			q.m.logCommit(err)
+			if err != nil { // the next Open repairs the copy
+				q.mu.Lock()
+				q.subs.edition = 0
+				q.mu.Unlock()
+			}
+		}
+	})
+}
+
+// putRecord adds the session's record to b. q.mu is held.
+func (q *Queue) putRecord(b *msgstore.Batch) {
+	b.PutSubscriptions(q.id, q.subs.inRecord)
+	q.subs.inRecord = nil
+	b.PutSession(q.sessionRecord())
+}

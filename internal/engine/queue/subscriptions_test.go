@@ -1,0 +1,170 @@
+package queue
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// batchCounter counts the bytes of all batches.
+type batchCounter struct {
+	Store
+	operations int
+	bytes      int64
+}
+
+func (s *batchCounter) Commit(b *msgstore.Batch, done func(error)) {
+	s.operations += b.Len()
+	s.bytes += b.Bytes()
+	s.Store.Commit(b, done)
+}
+
+// subscriber is a session with subscriptions in the metadata.
+type subscriber struct {
+	*rig
+	now    map[string]message.Subscription
+	listed int // number of calls of list
+}
+
+func (s *subscriber) list() (all []message.Subscription) {
+	s.listed++
+	for _, sub := range s.now {
+		all = append(all, sub)
+	}
+	slices.SortFunc(all, func(a, b message.Subscription) int { return cmp.Compare(a.Filter, b.Filter) })
+	return all
+}
+
+func (s *subscriber) connect(returning bool) *Queue {
+	s.index++
+	q, err := s.m.Open(OpenRequest{
+		ID: sid, Epoch: message.Epoch{Cluster: 1, Index: s.index}, Durable: true, Expiry: message.NeverExpires, Options: unlimited(),
+		Subscriptions: s.list, Returning: returning,
+	})
+	s.must(err)
+	return q
+}
+
+func (s *subscriber) subscribe(filters ...string) {
+	for _, f := range filters {
+		s.now[f] = message.Subscription{Filter: f, QoS: 1}
+	}
+	s.changed(filters...)
+}
+
+func (s *subscriber) changed(filters ...string) {
+	s.m.SetSubscriptions(sid, filters, func(_ message.SessionID, f string) (message.Subscription, bool) {
+		sub, ok := s.now[f]
+		return sub, ok
+	})
+}
+
+// check compares the copy on disk with the metadata.
+func (s *subscriber) check(t *testing.T, when string) {
+	t.Helper()
+	s.must(s.m.Get(sid).flush(t.Context()))
+	r, err := s.store.Session(sid)
+	s.must(err)
+	listed := s.listed
+	if want := s.list(); !slices.Equal(r.Subscriptions, want) {
+		t.Errorf("%s: stored %+v, the session has %+v", when, r.Subscriptions, want)
+	}
+	s.listed = listed
+}
+
+// The copy of the subscriptions follows each change, and is checked when it may have missed one.
+func TestStoredSubscriptions(t *testing.T) {
+	s := &subscriber{rig: newRig(t, true), now: map[string]message.Subscription{"old": {Filter: "old"}}}
+	s.connect(false)
+	s.check(t, "a session from another node")
+	s.subscribe("a", "b", "$share/g/c")
+	delete(s.now, "a")
+	s.changed("a", "unknown")
+	s.check(t, "after changes")
+	s.connect(false)
+	if s.listed != 1 {
+		t.Errorf("all subscriptions were listed %d times", s.listed)
+	}
+	s.now["missed"] = message.Subscription{Filter: "missed"}
+	delete(s.now, "old")
+	s.connect(true)
+	s.check(t, "after a stay on another node")
+	s.now["merged"] = message.Subscription{Filter: "merged"}
+	s.m.OutdateSubscriptions()
+	s.connect(false)
+	s.check(t, "after the metadata was replaced")
+	s.stop()
+	delete(s.now, "merged")
+	s.start()
+	defer s.stop()
+	if !s.m.Get(sid).subs.inGroups {
+		t.Error("after a restart nobody knows that the session is in a group")
+	}
+	s.connect(false)
+	s.check(t, "after a restart")
+}
+
+// The record of an older version has all subscriptions. They are kept when a newer one replaces it.
+func TestSubscriptionsOfAnOlderVersion(t *testing.T) {
+	for _, first := range []string{"connects", "subscribes", "is registered again"} {
+		s := &subscriber{rig: &rig{t: t, headPage: 8}, now: map[string]message.Subscription{}}
+		s.disk()
+		store, err := msgstore.Open(msgstore.Config{Dir: "s", FS: s.fs, MinFreeBytes: -1})
+		s.must(err)
+		for _, f := range []string{"$share/g/t", "x"} {
+			s.now[f] = message.Subscription{Filter: f, QoS: 2}
+		}
+		b, done := store.NewBatch(), make(chan error, 1)
+		b.PutSession(&message.SessionRecord{ID: sid, Expiry: message.NeverExpires, Subscriptions: s.list()})
+		store.Commit(b, func(err error) { done <- err })
+		s.must(<-done)
+		s.must(store.Close())
+		s.start()
+		if !s.m.Get(sid).subs.inGroups {
+			t.Error("nobody knows that the session is in a group")
+		}
+		switch first {
+		case "connects":
+			s.connect(false)
+		case "subscribes":
+			s.subscribe("new")
+		default:
+			s.m.SetEpoch(sid, message.Epoch{Cluster: 2})
+		}
+		s.check(t, first)
+		s.stop()
+	}
+}
+
+// A SUBSCRIBE, a CONNECT and the end of a connection write the same whether the session has ten
+// subscriptions or thousands.
+func TestWritesOfLargeSession(t *testing.T) {
+	var cost [2]batchCounter
+	for i, n := range []int{10, 5000} {
+		s := &subscriber{rig: &rig{t: t, headPage: 8, fs: vfs.NewMem()}, now: map[string]message.Subscription{}}
+		s.start()
+		s.connect(false)
+		for f := range n {
+			s.now[fmt.Sprint("f/", f)] = message.Subscription{Filter: fmt.Sprint("f/", f)}
+		}
+		s.m.OutdateSubscriptions()
+		s.connect(false)
+		cost[i].Store = s.store
+		s.m.cfg.Store = &cost[i]
+		s.subscribe("one")
+		a, err := s.connect(false).Attach(newConsumer())
+		s.must(err)
+		detachOffline(a)
+		s.check(t, "at the end")
+		s.stop()
+	}
+	if cost[0].bytes == 0 || cost[0].bytes != cost[1].bytes || cost[0].operations != cost[1].operations {
+		t.Errorf("%d bytes in %d operations with 10 subscriptions, %d in %d with 5,000", cost[0].bytes, cost[0].operations, cost[1].bytes, cost[1].operations)
+	}
+}

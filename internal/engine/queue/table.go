@@ -1,0 +1,134 @@
+package queue
+
+import (
+	"hash/maphash"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// shards is the number of parts of the table with a lock each, to reduce contention between cores.
+const shards = 64
+
+type shard struct {
+	sync.RWMutex
+	queues   map[message.SessionID]*Queue
+	expected map[message.SessionID]*expectedSession
+}
+
+func (m *Manager) shardOf(id message.SessionID) *shard {
+	return &m.shard[maphash.Comparable(m.seed, id)%shards]
+}
+
+// Get returns the queue of a session, or nil if this node has none, or has not opened it yet (see Expect).
+func (m *Manager) Get(id message.SessionID) *Queue {
+	s := m.shardOf(id)
+	s.RLock()
+	defer s.RUnlock()
+	return s.queues[id]
+}
+
+// Place remembers the queue of a session, so that the next delivery need not search for it. It
+// belongs to one goroutine.
+type Place struct {
+	queue    *Queue
+	removals uint64 // of the manager, when the queue was found
+}
+
+// find returns the queue of a session, or nil. at is the session's Place.
+func (m *Manager) find(id message.SessionID, at *Place) *Queue {
+	if n := m.removals.Load(); at.queue == nil || at.removals != n {
+		at.queue, at.removals = m.Get(id), n
+	}
+	return at.queue
+}
+
+// Len returns the number of queues.
+func (m *Manager) Len() int {
+	n := 0
+	for i := range m.shard {
+		m.shard[i].RLock()
+		n += len(m.shard[i].queues)
+		m.shard[i].RUnlock()
+	}
+	return n
+}
+
+func (m *Manager) allQueues() []*Queue {
+	out := make([]*Queue, 0, m.Len())
+	for i := range m.shard {
+		m.shard[i].RLock()
+		for _, q := range m.shard[i].queues {
+			out = append(out, q)
+		}
+		m.shard[i].RUnlock()
+	}
+	return out
+}
+
+// removeQueue removes q from the table. If q is the former queue of an expected session, it
+// is removed there, too: CancelExpect would restore a session that has ended.
+func (m *Manager) removeQueue(q *Queue) {
+	s := m.shardOf(q.id)
+	s.Lock()
+	defer s.Unlock()
+	if s.queues[q.id] == q {
+		delete(s.queues, q.id)
+		m.removals.Add(1)
+	}
+	if e := s.expected[q.id]; e != nil && e.formerQueue == q {
+		e.formerQueue = nil
+	}
+}
+
+// Each calls fn with every queue until it returns false.
+func (m *Manager) Each(fn func(Info) bool) {
+	for _, q := range m.allQueues() {
+		if !fn(q.Info()) {
+			return
+		}
+	}
+}
+
+// Info describes the queue of a session.
+func (m *Manager) Info(id message.SessionID) (Info, bool) {
+	q := m.Get(id)
+	if q == nil {
+		return Info{}, false
+	}
+	return q.Info(), true
+}
+
+// Info describes the queue together with those of further connections. It reads nothing from
+// disk, so it is cheap enough for a list of all sessions.
+func (q *Queue) Info() Info {
+	i := q.ownInfo()
+	for _, further := range q.queues()[1:] {
+		b := further.ownInfo()
+		i.Pending, i.Inflight, i.Inbound = i.Pending+b.Pending, i.Inflight+b.Inflight, i.Inbound+b.Inbound
+		i.InflightBytes += b.InflightBytes
+		if b.State == Online && i.State == Offline {
+			i.State, i.OfflineSince, i.OfflineReason = Online, time.Time{}, ""
+		}
+	}
+	return i
+}
+
+// ownInfo describes the queue without those of further connections.
+func (q *Queue) ownInfo() Info {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	i := Info{
+		ID: q.id, Epoch: q.epoch, State: Online, Durable: q.expiry > 0,
+		Pending: q.countWaiting() + q.countWithheld(), Inflight: q.inflight.len() - q.inflight.preassigned.messages, Inbound: q.inbound.len(), StartedAt: time.Unix(0, q.startedAt),
+		InflightBytes: q.inflight.bytes - q.inflight.preassigned.bytes, History: q.history(),
+	}
+	switch {
+	case q.handover.stage == stageDraining:
+		i.State = Drain
+	case q.att == nil:
+		i.State = Offline
+	}
+	return i
+}

@@ -1,0 +1,287 @@
+package session
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+// ackSlot is the acknowledgement of one packet. All of them are written in the order of the packets
+// [MQTT-4.6.0-2], [MQTT-4.6.0-3]:
+//
+//	ackOpen ── result ──▶ ackDone ── queueAck ──▶ encoded at once
+//	   └───── queueAck ──▶ ackWaiting ── result ──▶ ackDone, written behind the earlier ones
+type ackSlot struct {
+	c     *conn
+	queue *queue.Queue
+	// routedFn, formerRoutedFn and releasedFn are the methods onRouted, onFormerRouted and onReleased,
+	// bound once because binding allocates.
+	routedFn       func(PublishResult)
+	formerRoutedFn func(error)
+	releasedFn     func(known bool, err error)
+
+	kind     packet.Type
+	pid      uint16
+	reason   packet.Reason
+	text     string
+	id       message.ID
+	state    atomic.Uint32
+	silent   bool // write no acknowledgement
+	repeated bool // the PUBLISH has the DUP flag
+}
+
+// States of an ackSlot.
+const (
+	ackOpen    = iota // the reader is handling the packet
+	ackWaiting        // in output.acks, without a result
+	ackDone           // the result is known
+)
+
+// exceedsReceiveMaximum reports whether an MQTT 5 client has more unacknowledged messages than it may
+// have [MQTT-3.3.4-9]. MQTT 3 has no such limit, so its clients wait.
+func (c *conn) exceedsReceiveMaximum(p *packet.Publish) bool {
+	limit := c.settings.ReceiveMaxBroker
+	if c.version != packet.V5 || limit <= 0 || limit >= 65535 {
+		return false
+	}
+	n := 0
+	if !p.Dup {
+		n = c.queue.CountInbound()
+	}
+	o := &c.out
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return n+o.pubacks+o.encodedAcks.pubacks >= limit
+}
+
+// maxAcks limits the waiting acknowledgements, so that a client that sends and never reads cannot
+// fill the memory.
+func (c *conn) maxAcks() int {
+	if c.version == packet.V5 && c.settings.ReceiveMaxBroker > 0 {
+		return 2 * c.settings.ReceiveMaxBroker // one for each PUBLISH and one for each PUBREL
+	}
+	if c.version != packet.V5 && c.settings.MaxPendingAcks > 0 {
+		return c.settings.MaxPendingAcks
+	}
+	return 2 * 65535
+}
+
+// openAck returns the acknowledgement of the packet that the reader is handling. The reader passes it
+// to queueAck when it has handled the packet.
+func (c *conn) openAck(kind packet.Type, pid uint16) *ackSlot {
+	b := c.currentBatch()
+	if b.ack == nil {
+		b.ack = c.m.ackSlots.Get().(*ackSlot)
+	}
+	s := b.ack
+	s.c, s.queue, s.kind, s.pid = c, c.queue, kind, pid
+	return s
+}
+
+// queueAck puts an acknowledgement behind those of the earlier packets, after waiting for room. One
+// that is complete and has no others before it, as nearly all, is encoded at once.
+func (c *conn) queueAck(s *ackSlot) {
+	o := &c.out
+	o.mu.Lock()
+	for limit := c.maxAcks(); len(o.acks)+o.encodedAcks.all >= limit && o.closeReason == nil; {
+		c.round.Yield()
+		o.space.Wait()
+	}
+	done := s.state.Load() == ackDone || !s.state.CompareAndSwap(ackOpen, ackWaiting)
+	if done && len(o.acks) == 0 {
+		o.answers = c.encodeAck(o.answers, s)
+		o.encodedAcks.add(s.kind)
+		o.mu.Unlock()
+		s.reset()
+		c.round.Wake(c)
+		return
+	}
+	c.batch.ack = nil
+	o.acks = append(o.acks, s)
+	if s.kind == packet.TypePuback {
+		o.pubacks++
+	}
+	o.mu.Unlock()
+}
+
+// reset prepares the slot for another packet.
+func (s *ackSlot) reset() {
+	s.c, s.queue, s.reason, s.text, s.id, s.silent, s.repeated = nil, nil, 0, "", message.ID{}, false, false
+	s.state.Store(ackOpen)
+}
+
+// ackCount counts acknowledgements.
+type ackCount struct{ all, pubacks int }
+
+func (n *ackCount) add(kind packet.Type) {
+	n.all++
+	if kind == packet.TypePuback {
+		n.pubacks++
+	}
+}
+
+// complete sets the reason code and lets the acknowledgement be written.
+func (s *ackSlot) complete(r packet.Reason, text string) { s.setResult(r, text, false, nil) }
+
+// skip removes the acknowledgement. The connection must end, so that the client repeats its packet
+// on the next one.
+func (s *ackSlot) skip() { s.setResult(packet.Success, "", true, nil) }
+
+// setResult completes the slot. It ignores a nil slot, which belongs to a PUBLISH of QoS 0. by is the
+// round of the caller, which may be nil.
+func (s *ackSlot) setResult(r packet.Reason, text string, silent bool, by *netio.Round) {
+	if s == nil {
+		return
+	}
+	s.reason, s.text, s.silent = r, text, silent
+	if s.state.CompareAndSwap(ackOpen, ackDone) { // queueAck follows
+		return
+	}
+	c := s.c
+	c.out.mu.Lock()
+	s.state.Store(ackDone)
+	first := len(c.out.acks) > 0 && c.out.acks[0] == s
+	c.out.mu.Unlock()
+	if first {
+		by.Wake(c)
+	}
+}
+
+// onRouted completes the slot with the router's result for its message.
+func (s *ackSlot) onRouted(res PublishResult) {
+	c := s.c
+	reason, silent := c.chooseAckReason(res, s.kind)
+	if res.Err != nil && c.closed.Load() {
+		silent = true // the client cannot receive a refusal and will repeat the message, whose id must still be known then
+	}
+	if s.kind == packet.TypePubrec {
+		s.queue.FinishRouting(s.pid, s.id, queue.RoutingResult{Err: res.Err, DeleteID: !silent, Remote: res.Remote})
+	}
+	s.setResult(reason, "", silent, res.Round)
+	c.closeIfUnanswered(silent)
+}
+
+// onFormerRouted completes the slot of a repeated PUBLISH whose message a former connection was
+// already routing.
+func (s *ackSlot) onFormerRouted(err error) {
+	c := s.c
+	reason, silent := c.chooseAckReason(PublishResult{Err: err, Matched: 1}, s.kind)
+	s.setResult(reason, "", silent, nil)
+	c.closeIfUnanswered(silent)
+}
+
+// closeIfUnanswered ends the connection of an MQTT 3 client whose packet failed and gets no
+// acknowledgement [MQTT-4.8.0-2]: clients repeat packets only after a reconnect. MQTT 5 clients get
+// a reason code, and during shutdown all connections end anyway.
+func (c *conn) closeIfUnanswered(silent bool) {
+	if silent && c.version != packet.V5 && !c.m.shuttingDown.Load() {
+		c.fail(packet.ServerBusy, "the broker cannot take a packet over for now")
+	}
+}
+
+// chooseAckReason returns the reason code for the result of a PUBLISH. silent: send no
+// acknowledgement, because the version of the client has no code for the error or the node is
+// shutting down. The client then repeats the message on its next connection.
+func (c *conn) chooseAckReason(res PublishResult, kind packet.Type) (r packet.Reason, silent bool) {
+	err := res.Err
+	if err == nil {
+		if c.version == packet.V5 && res.Matched == 0 {
+			return packet.NoMatchingSubscribers, false
+		}
+		return packet.Success, false
+	}
+	if errors.Is(err, ErrNotReady) {
+		c.m.count.publishError[c.versionIndex()].Inc()
+	}
+	switch {
+	case c.version != packet.V5, errors.Is(err, ErrTakenOver), c.m.shuttingDown.Load():
+		return packet.Success, true
+	case errors.Is(err, ErrNotReady) && kind == packet.TypePuback:
+		return packet.ImplementationSpecificError, false
+	case errors.Is(err, ErrNotReady):
+		return packet.UnspecifiedError, false
+	case errors.Is(err, ErrRetainTooLarge):
+		return packet.QuotaExceeded, false
+	}
+	c.m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: c.client.ID})
+	c.m.log.Warn("message was not routed", "client", c.client.ID.String(), "error", err)
+	return packet.QuotaExceeded, false
+}
+
+// onAck handles PUBACK, PUBREC, PUBREL and PUBCOMP.
+func (c *conn) onAck(p *packet.Ack) bool {
+	c.m.count.received[p.Kind].inc(c.version, p.Reason)
+	att := c.attachment
+	if c.queue.IsStored() {
+		c.round.Yield()
+	}
+	var err error
+	switch p.Kind {
+	case packet.TypePuback:
+		err = att.Puback(p.PacketID)
+	case packet.TypePubrec:
+		err = att.Pubrec(p.PacketID, p.Reason.Failed())
+	case packet.TypePubcomp:
+		err = att.Pubcomp(p.PacketID)
+	default:
+		c.onPubrel(p.PacketID)
+	}
+	switch {
+	case err == nil:
+	case errors.Is(err, queue.ErrWrongAck): // [MQTT-4.8.0-1] of 3.1.1, [MQTT-4.13.1-1] of 5.0
+		c.m.count.invalidAcks[p.Kind][c.versionIndex()].Inc()
+		return c.fail(packet.ProtocolError, p.Kind.String()+" for a PUBLISH that another packet acknowledges")
+	case errors.Is(err, queue.ErrUnknownPacketID):
+		c.m.count.invalidAcks[p.Kind][c.versionIndex()].Inc()
+		if p.Kind == packet.TypePubrec {
+			return c.onUnknownPubrec(p)
+		}
+		// Clients that retry may send two PUBCOMPs for one message.
+	}
+	return true
+}
+
+// onUnknownPubrec answers a PUBREC without a matching message in flight.
+func (c *conn) onUnknownPubrec(p *packet.Ack) bool {
+	if c.version != packet.V5 {
+		return c.fail(packet.ProtocolError, "PUBREC for an unknown packet identifier")
+	}
+	if !p.Reason.Failed() {
+		c.m.count.sent[packet.TypePubrel].inc(c.version, packet.PacketIdentifierNotFound)
+		return c.send(&c.round, &packet.Ack{Kind: packet.TypePubrel, PacketID: p.PacketID, Reason: packet.PacketIdentifierNotFound})
+	}
+	return true
+}
+
+// onPubrel releases the packet identifier of a QoS 2 message and answers PUBCOMP once that is on
+// disk. An unknown identifier was released before: the client repeats PUBREL if it lost the
+// connection before PUBCOMP. It gets success, because libraries report 0x92 to their users as a
+// message that was not published.
+func (c *conn) onPubrel(pid uint16) {
+	s := c.openAck(packet.TypePubcomp, pid)
+	c.attachment.Pubrel(pid, s.releasedFn)
+	c.queueAck(s)
+}
+
+// onReleased completes the slot of a PUBREL.
+func (s *ackSlot) onReleased(_ bool, err error) {
+	if err != nil {
+		c := s.c // the writer may reuse the slot as soon as it is complete
+		s.skip()
+		c.fail(packet.ImplementationSpecificError, "the release of a message could not be stored")
+		return
+	}
+	s.complete(packet.Success, "")
+}
+
+// newAckSlot is for the pool of the Manager.
+func newAckSlot() any {
+	s := &ackSlot{}
+	s.routedFn, s.formerRoutedFn, s.releasedFn = s.onRouted, s.onFormerRouted, s.onReleased
+	return s
+}

@@ -1,0 +1,210 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file changes sessions of this node on behalf of an administrator, whether the client is
+// connected or not. CONNECTs of the session wait meanwhile.
+
+// lockSubject locks a session of this node, and returns the Subject for changing its subscriptions.
+func (m *Manager) lockSubject(ctx context.Context, id message.SessionID, allowNetsplit bool) (s Subject, unlock func(), err error) {
+	if unlock, err = m.lockSession(ctx, id, nil); err != nil {
+		return s, nil, err
+	}
+	if s, err = m.subjectOf(id, allowNetsplit); err != nil {
+		unlock()
+	}
+	return s, unlock, err
+}
+
+// Subscribe adds a subscription without authorization and delivers the retained messages. existed:
+// it replaced a subscription with the same filter. The error is queue.ErrNoSession if this node
+// does not have the session.
+func (m *Manager) Subscribe(ctx context.Context, id message.SessionID, sub message.Subscription) (existed bool, err error) {
+	s, unlock, err := m.lockSubject(ctx, id, m.cfg.Settings().AllowSubscribe)
+	if err != nil {
+		return false, err
+	}
+	defer unlock()
+	results, err := m.subscribe(ctx, s, sub)
+	return err == nil && results[0].Existed, err
+}
+
+// subscribe adds subscriptions without authorization and limits, for an administrator or after they were authorized
+// again, and delivers the retained messages that their retain handling asks for.
+func (m *Manager) subscribe(ctx context.Context, s Subject, subs ...message.Subscription) ([]SubscribeResult, error) {
+	results, err := m.addSubscriptions(ctx, s, subs)
+	if err != nil {
+		return nil, err
+	}
+	for i, sub := range subs {
+		if !wantsRetained(sub, results[i].Existed) {
+			continue
+		}
+		if !results[i].RetainedReady {
+			m.cfg.Router.AwaitRetained(ctx)
+		}
+		for _, msg := range m.readRetained(s.ID, sub) {
+			m.cfg.Queues.Deliver(s.ID, retainedDeliveryOf(sub, msg), func(error) {}) // the queue counts messages beyond its limits
+		}
+	}
+	return results, nil
+}
+
+// addSubscriptions adds subscriptions without authorization. The error is that of the first one that
+// could not be added.
+func (m *Manager) addSubscriptions(ctx context.Context, s Subject, subs []message.Subscription) ([]SubscribeResult, error) {
+	if len(subs) == 0 {
+		return nil, nil
+	}
+	results, err := m.cfg.Router.Subscribe(ctx, s, subs)
+	for i := range results {
+		if err == nil && results[i].Err != nil {
+			err = fmt.Errorf("%q: %w", subs[i].Filter, results[i].Err)
+		}
+	}
+	m.storeSubscriptions(s.ID, hook.Filters(subs)...)
+	if err != nil {
+		return nil, fmt.Errorf("subscribing %s: %w", s.ID, err)
+	}
+	return results, nil
+}
+
+// Unsubscribe removes a subscription and reports whether it existed. With notify, plugins are
+// notified.
+func (m *Manager) Unsubscribe(ctx context.Context, id message.SessionID, filter string, notify bool) (existed bool, err error) {
+	s, unlock, err := m.lockSubject(ctx, id, m.cfg.Settings().AllowUnsubscribe)
+	if err != nil {
+		return false, err
+	}
+	defer unlock()
+	results, err := m.unsubscribe(ctx, s, filter)
+	if existed = slices.Contains(results, true); existed && notify {
+		m.chainOf(id).OnTopicUnsubscribed(id, []string{filter})
+	}
+	return existed, err
+}
+
+// unsubscribe removes subscriptions and reports for each whether it existed.
+func (m *Manager) unsubscribe(ctx context.Context, s Subject, filters ...string) ([]bool, error) {
+	existed, err := m.cfg.Router.Unsubscribe(ctx, s, filters)
+	if err != nil {
+		return nil, fmt.Errorf("unsubscribing %s from %d filters: %w", s.ID, len(filters), err)
+	}
+	m.storeSubscriptions(s.ID, filters...)
+	return existed, nil
+}
+
+// Purge deletes the backlog of a session and returns the number of deleted messages.
+func (m *Manager) Purge(ctx context.Context, id message.SessionID) (int, error) {
+	unlock, err := m.lockSession(ctx, id, nil)
+	if err != nil {
+		return 0, err
+	}
+	defer unlock()
+	return m.cfg.Queues.Purge(ctx, id)
+}
+
+// Reauthorize authorizes all subscriptions of a session again, for the user username. It removes
+// those that plugins refuse, with their queued messages, and replaces those that plugins change. It
+// returns the former filters of both.
+func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, username string) (removed, replaced []string, err error) {
+	if id.IsBridge() { // its subscriptions come from its rules
+		return nil, nil, nil
+	}
+	s, unlock, err := m.lockSubject(ctx, id, m.cfg.Settings().AllowSubscribe)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer unlock()
+	chain, client := m.chainOf(id), hook.Client{ID: id}
+	if c := m.newestConn(id); c != nil {
+		client = c.client
+	}
+	client.Username, client.HasUsername = username, true
+	ctx, cancel := context.WithCancel(ctx) // releases the data that plugins have loaded for this call
+	defer cancel()
+	if err = chain.Renew(ctx, &client); err != nil {
+		err = fmt.Errorf("reading what %s may do: %w", id, err)
+	} else {
+		removed, replaced, err = m.reauthorizeSubscriptions(ctx, s, chain, client, true)
+	}
+	if errors.Is(err, hook.ErrUndecided) && client.Connection == nil {
+		if failed := m.postponeAuthorization(ctx, s); failed != nil {
+			return nil, nil, fmt.Errorf("postponing the authorization of %s: %w", id, failed)
+		}
+		err = fmt.Errorf("%w; the subscriptions stay, and are authorized when the client connects", err)
+	}
+	if err != nil {
+		return removed, replaced, err
+	}
+	if len(removed) > 0 {
+		for _, c := range m.connsOf(id) {
+			c.sendFilter.enable()
+		}
+		chain.OnTopicUnsubscribed(id, slices.Clone(removed))
+	}
+	return removed, replaced, nil
+}
+
+// decision is the answer of the plugins about an existing subscription.
+type decision struct {
+	subscription message.Subscription   // as the plugins have changed it
+	further      []message.Subscription // also granted, if plugins replace one filter by several
+	isGranted    bool
+	err          error // wraps hook.ErrUndecided
+}
+
+// authorizeSubscription asks the plugins about an existing subscription.
+func authorizeSubscription(ctx context.Context, chain *hook.Chain, client hook.Client, sub message.Subscription) decision {
+	h := &hook.Subscribe{Client: client, Subscriptions: []message.Subscription{sub}}
+	res := chain.AuthOnSubscribe(ctx, h)
+	d := decision{subscription: sub}
+	if res.Allowed() && (len(h.Reasons) == 0 || !h.Reasons[0].Failed()) {
+		d.subscription, d.isGranted = h.Subscriptions[0], true
+		for i := 1; i < len(h.Subscriptions); i++ {
+			if len(h.Reasons) == 0 || !h.Reasons[i].Failed() {
+				d.further = append(d.further, h.Subscriptions[i])
+			}
+		}
+	}
+	if res.Undecided && (!d.isGranted || d.subscription != sub) {
+		d.err = fmt.Errorf("%w: filter %q: %s", hook.ErrUndecided, sub.Filter, res.Cause)
+	}
+	return d
+}
+
+// subjectOf returns the Subject for changing the subscriptions of a session.
+func (m *Manager) subjectOf(id message.SessionID, allowNetsplit bool) (Subject, error) {
+	if c := m.newestConn(id); c != nil {
+		return c.subject(allowNetsplit), nil
+	}
+	q, ok := m.cfg.Queues.Info(id)
+	if !ok {
+		return Subject{}, queue.ErrNoSession
+	}
+	return Subject{ID: id, Epoch: q.Epoch, Durable: q.Durable, AllowNetsplit: allowNetsplit}, nil
+}
+
+// chainOf returns the plugins for a session: those of its listener or, without a connection, the
+// default ones.
+func (m *Manager) chainOf(id message.SessionID) *hook.Chain {
+	if c := m.newestConn(id); c != nil {
+		return c.listener.Chain
+	}
+	return m.cfg.Chain
+}
+
+// storeSubscriptions updates the copy of the subscriptions that the queue of a durable session has,
+// after a change of these filters.
+func (m *Manager) storeSubscriptions(id message.SessionID, filters ...string) {
+	m.cfg.Queues.SetSubscriptions(id, filters, m.cfg.Router.Subscription)
+}

@@ -1,0 +1,222 @@
+// Package session implements one client connection from CONNECT to its end, for MQTT 3.1, 3.1.1 and
+// 5.0. It answers packets, and keeps the order and the delivery guarantees of the protocol.
+// Registrar and Router are its interfaces to the cluster; package queue stores the messages for a
+// client.
+//
+// Manager (manager.go) has the connections of a node, and Serve runs one. conn (conn.go) handles each
+// packet in the file of its kind:
+//
+//	CONNECT                  connect.go, auth.go, register.go    until CONNACK, with the session and its queue
+//	PUBLISH                  publish.go, ack.go                  to Router; acknowledged in order
+//	SUBSCRIBE, UNSUBSCRIBE   deferred.go, subscribe.go, retained.go
+//	to the client            output.go                           answers, and messages from the queue
+//	the end                  end.go
+//
+// A packet that has to wait for the cluster is deferred, and the reader continues.
+package session
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/netio"
+)
+
+// Errors of Router and Registrar, which a connection translates into reason codes.
+var (
+	// ErrNotReady: the node has no quorum, and the settings of the client do not allow the
+	// operation during a netsplit.
+	ErrNotReady = errors.New("cluster is not ready")
+	// ErrRetainTooLarge: the message has the retain flag and is larger than
+	// max_retained_message_size.
+	ErrRetainTooLarge = errors.New("the message is too large to be retained")
+	// ErrRetainFull: another retained message would exceed max_retained_bytes.
+	ErrRetainFull = errors.New("the retained messages have max_retained_bytes")
+	// ErrTakenOver: a registration with a later epoch owns the session.
+	ErrTakenOver = errors.New("session is taken over")
+	// ErrOldMember: a member runs an older version, which cannot store the note.
+	ErrOldMember = errors.New("not every member knows this yet")
+)
+
+// Router routes messages and stores subscriptions. router.Router implements it.
+type Router interface {
+	// Publish calls done once, when every destination has stored the message.
+	Publish(m *message.Message, o PublishOptions, done func(PublishResult))
+	// Subscribe returns when a PUBLISH on any reachable member reaches the session. The results are
+	// in the order of subs.
+	Subscribe(ctx context.Context, s Subject, subs []message.Subscription) ([]SubscribeResult, error)
+	// Unsubscribe reports for each filter whether it existed.
+	Unsubscribe(ctx context.Context, s Subject, filters []string) ([]bool, error)
+	// AwaitRetained returns when Retained finds every message that was published before the call.
+	AwaitRetained(ctx context.Context)
+	// Retained calls fn with the retained messages that match filter.
+	Retained(mountpoint, filter string, fn func(*message.Message))
+	// Subscriptions returns the subscriptions of a session.
+	Subscriptions(id message.SessionID) []message.Subscription
+	// CountSubscriptions is their number, without a copy of them.
+	CountSubscriptions(id message.SessionID) int
+	// Subscription returns the subscription of a session with this filter.
+	Subscription(id message.SessionID, filter string) (message.Subscription, bool)
+}
+
+// PublishOptions are the options of the publisher for routing a message.
+type PublishOptions struct {
+	AllowNetsplit bool   // accepts the message without quorum
+	SharePolicy   string // overrides shared_subscription_policy when not empty
+	// Resumed: routing of the message was interrupted, so destinations may already have its id
+	// (queue.Delivery.MayRepeat).
+	Resumed bool
+	// MustRetain refuses a message that is too large to be retained with ErrRetainTooLarge. Without it
+	// the message is routed and not retained.
+	MustRetain bool
+	// Round, if not nil, delays the wakes of consumers to the end of the publisher's round. It is
+	// not used after Publish has returned.
+	Round *netio.Round
+}
+
+// PublishResult is the result of routing a message.
+type PublishResult struct {
+	Matched int  // number of destinations
+	Remote  bool // another node is among the destinations
+	Err     error
+	Round   *netio.Round // belongs to the goroutine that calls done; nil if that has none
+}
+
+// Subject identifies the session, and its registration, for which subscriptions change.
+type Subject struct {
+	ID            message.SessionID
+	Epoch         message.Epoch
+	Durable       bool // the cluster stores the subscriptions of the session
+	AllowNetsplit bool // accepts the operation without quorum
+}
+
+// SubscribeResult is the result for one filter.
+type SubscribeResult struct {
+	// RetainedReady: Retained finds every message that was published before, without AwaitRetained.
+	RetainedReady bool
+	Existed       bool // the session already had the filter (retain handling 1)
+	Err           error
+}
+
+// Registrar makes this node the owner of a session. cluster.Cluster implements it.
+type Registrar interface {
+	// Register opens the queue of the session too, with the messages of former owners.
+	Register(ctx context.Context, r RegisterRequest) (Registration, error)
+	// CheckQuorum checks whether a client may join a session that is connected to this node: ErrNotReady
+	// without quorum, unless allowNetsplit.
+	CheckQuorum(allowNetsplit bool) error
+	// Find reports whether the session exists, and whether it was imported and no client has
+	// connected to it since.
+	Find(id message.SessionID) (present, imported bool)
+	// NoteUser records the user for whom the subscriptions of a session were authorized, unless u
+	// is nil. narrowed records that some subscriptions were removed.
+	NoteUser(ctx context.Context, s Subject, u *message.User, narrowed bool) error
+	// OnConnectionEnded reports that the last connection of a session has ended. It must not block.
+	OnConnectionEnded(ctx context.Context, e ConnectionEnd)
+}
+
+// RegisterRequest describes an authenticated client.
+type RegisterRequest struct {
+	ID            message.SessionID
+	CleanStart    bool
+	Expiry        uint32 // session expiry interval in seconds; Durable is Expiry > 0
+	Durable       bool
+	Will          *queue.Will // nil for none. Register sets its Token if the metadata keeps a copy
+	AllowNetsplit bool        // accepts the client without quorum
+	User          message.User
+	Options       queue.Options // those of the session's queue
+	// OnOwned, if not nil, is called when this node owns the session, before the queue is opened. It
+	// ends the session's former connection on this node.
+	OnOwned  func()
+	Imported bool // no client has connected yet, see Manager.Import
+}
+
+// Registration is the result of Register.
+type Registration struct {
+	Present bool // the session existed (CONNACK session present)
+	Epoch   message.Epoch
+	Queue   *queue.Queue // open, and no connection has attached to it
+	// PreviousIncomplete: the previous owner has not handed over everything in time, so its record of routed QoS 2
+	// messages of the client may be missing.
+	PreviousIncomplete bool
+	// ReportAsNew: CONNACK has session present = 0, so that the client discards its messages in
+	// flight. The session itself continues.
+	ReportAsNew  bool
+	HandoverWait *HandoverWait // nil if the session has not moved
+	OtherUser    bool          // the subscriptions were authorized for another or an unknown user
+	// SubscriptionsRemoved: subscriptions were removed, and the queue may still have messages for them.
+	SubscriptionsRemoved bool
+}
+
+// ConnectionEnd describes the end of a connection.
+type ConnectionEnd struct {
+	ID      message.SessionID
+	Epoch   message.Epoch
+	Durable bool
+	Expiry  uint32 // session expiry interval at the end of the connection, in seconds
+	At      time.Time
+}
+
+// ListenerInfo describes the listener of a connection, and the addresses of both sides.
+type ListenerInfo struct {
+	*Listener
+	// Connection has the addresses and the certificate that hooks get.
+	hook.Connection
+	// Chain authorizes clients and packets. A nil Chain accepts only anonymous clients, where those
+	// are allowed, and authorizes nothing.
+	Chain *hook.Chain
+	// Identity replaces the user name of CONNECT unless it is empty (use_identity_as_username).
+	Identity string
+	isFull   bool // the listener has no room for the connection, see RefuseConnect
+}
+
+// Listener has the settings of a listener. All of its connections share them.
+type Listener struct {
+	Name, Type string // from the setting listener.<type>.<name>
+	Mountpoint string
+	// AllowedVersions are the accepted protocol levels (3, 4, 5, 131, 132). Empty means 3 and 4
+	// with their bridge variants.
+	AllowedVersions []byte
+	Anonymous       bool // the setting allow_anonymous_override
+	// MaxConnectionLifetime is the time after which the connection is closed; 0 means never.
+	MaxConnectionLifetime time.Duration
+	WebSocket             bool      // counts the connection in active_mqttws_connections
+	Internal              *Internal // nil except for the connection of a bridge
+}
+
+// DisconnectOptions select the connections to end, and the reason for their clients.
+type DisconnectOptions struct {
+	Reason          packet.Reason
+	Text            string                   // explains the reason to operators and MQTT 5 clients; may be empty
+	ServerReference string                   // another server for MQTT 5 clients (0x9C, 0x9D)
+	Only            func(message.Epoch) bool // selects connections by epoch; nil selects all
+}
+
+// Info describes a session of this node, as session show does.
+type Info struct {
+	queue.Info
+	Connections []Connection // the newest first; none while the session is offline
+	DeliverMode string       // fanout or balance
+}
+
+// Connection describes one of several connections of a session.
+type Connection struct {
+	User         string
+	Peer         netip.AddrPort
+	Protocol     int // 3, 4, 5, 131, 132
+	StartedAt    time.Time
+	Listener     string        // its type and name, such as tcp.default
+	HandoverWait *HandoverWait // see Registration
+}
+
+// HandoverWait is how long a connecting client waited for other nodes to hand its session over.
+type HandoverWait struct {
+	Duration time.Duration
+	Node     string // name of the node that took longest
+}

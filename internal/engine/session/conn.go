@@ -1,0 +1,262 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+// conn is one client connection. Most connections are idle, so its size decides how many fit into
+// memory: fields that few connections need are behind pointers. Only the reader uses the fields before
+// out, or they are constant after CONNACK.
+type conn struct {
+	// The socket.
+	m        *Manager
+	nc       net.Conn
+	listener *ListenerInfo
+	in       netio.Reader
+	dec      packet.Decoder
+	onClosed func() // called after the end of the connection
+	ctx      context.Context
+	cancel   context.CancelFunc
+
+	// The client.
+	protocol
+	sessionData
+	settings *Settings // those at the begin of the connection, with the modifiers of plugins
+	client   hook.Client
+	auth     *authExchange // enhanced authentication; nil without
+	batch    *publishBatch // nil unless PUBLISHes are being handled
+	rate     *rateLimit    // nil until a limit applies
+
+	// Writing, and work that must not block the reader.
+	netio.Writer  // of out
+	out           output
+	round         netio.Round
+	publishTasks  *serial.Tasks    // QoS 2 PUBLISHes whose packet identifier is on disk; nil before the first
+	retainedTasks *retainedTasks   // nil until the client subscribes
+	deferred      *deferredPackets // packets that wait for the cluster; usually nil
+	wg            sync.WaitGroup
+	received      atomic.Uint64 // number of messages, for Manager.Measure
+	sent          atomic.Uint64
+	busy          atomic.Bool // the reader is handling packets, so the keep-alive does not run
+	closed        atomic.Bool
+	finished      latch.Latch            // closed when the connection has left its queue
+	timers        [numTimers]*time.Timer // guarded by out.mu
+}
+
+// protocol is what CONNECT and CONNACK have determined for the packets of a connection.
+type protocol struct {
+	version         byte
+	bridge          bool
+	problemInfo     bool   // the client accepts reason strings and user properties in all packets
+	maxPacket       uint32 // largest packet that the client accepts; 0: any
+	keepAlive       time.Duration
+	inboundAliases  map[uint16]string // topic aliases chosen by the client
+	outboundAliases *outboundAliases  // topic aliases chosen by the broker
+}
+
+// sessionData is the part of a connection that belongs to its session. acceptClient and openSession set it.
+type sessionData struct {
+	mode               queue.DeliverMode // unless Exclusive, several connections may share the session
+	durable            bool
+	previousIncomplete bool                          // see Registration.PreviousIncomplete
+	expiry             uint32                        // session expiry interval in seconds
+	startedAt          int64                         // Unix nanoseconds
+	epoch              atomic.Pointer[message.Epoch] // of the registration; SetEpoch changes it
+	queue              *queue.Queue                  // nil before the connection is attached
+	attachment         *queue.Attachment
+	will               *queue.Will
+	handoverWait       *HandoverWait // see Registration.HandoverWait
+	sendFilter         sendFilter
+}
+
+// closeReason describes why and how a connection is closed.
+type closeReason struct {
+	code            packet.Reason
+	notify          bool // before closing, send CONNACK if it is due, else DISCONNECT (MQTT 5)
+	text            string
+	cause           string // for the log only, never for the client
+	serverReference string
+}
+
+// isTakeover reports whether another connection or node has the session, or its registration is gone.
+func (e *closeReason) isTakeover() bool { return e.notify && e.code == packet.SessionTakenOver }
+
+// isNormal reports whether the client has disconnected without requesting its will.
+func (e *closeReason) isNormal() bool { return !e.notify && e.code == packet.NormalDisconnection }
+
+func newConn(m *Manager, nc net.Conn, l *ListenerInfo, onClosed func()) *conn {
+	c := &conn{m: m, nc: nc, listener: l, onClosed: onClosed}
+	c.problemInfo = true
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.Init(c, nc)
+	c.in.Init(c, &c.Writer, &m.group)
+	c.settings = l.Internal.adjustSettings(m.cfg.Settings())
+	c.dec = packet.Decoder{Reuse: true, MaxLevels: c.settings.TopicMaxDepth, MaxSize: packetLimit(c.settings.MaxMessageSize)}
+	if n := packetLimit(c.settings.MaxConnectSize); n > 0 && (c.dec.MaxSize == 0 || n < c.dec.MaxSize) {
+		c.dec.MaxSize = n // until onConnect sets the limit for other packets
+	}
+	c.out.space.L = &c.out.mu
+	return c
+}
+
+// packetLimit converts max_message_size, a remaining length, to the size of a packet with its fixed
+// header.
+func packetLimit(remaining int) uint32 {
+	if remaining <= 0 || remaining >= packet.MaxRemaining {
+		return 0
+	}
+	header := 2
+	for n := remaining; n >= 128; n >>= 7 {
+		header++
+	}
+	return uint32(remaining + header)
+}
+
+// isAttached reports whether CONNECT was accepted, so that the connection has the queue of its session.
+func (c *conn) isAttached() bool { return c.queue != nil }
+
+// protocolLevel returns the protocol level as session show prints it, with the bridge bit.
+func (c *conn) protocolLevel() int {
+	if c.bridge {
+		return int(c.version) | 0x80
+	}
+	return int(c.version)
+}
+
+// versionIndex returns the index of the counters for the protocol version.
+func (c *conn) versionIndex() int {
+	if c.version == packet.V5 {
+		return v5
+	}
+	return v4
+}
+
+// onReadError ends the connection after an error or the end of the input.
+func (c *conn) onReadError(err error) {
+	if c.closed.Load() {
+		return
+	}
+	switch {
+	case !c.isAttached() && errors.Is(err, os.ErrDeadlineExceeded):
+		c.m.count.socketCloseTimeout.Inc()
+		c.fail(packet.NotAuthorized, "authentication took too long") // the client gets this only if it has sent CONNECT
+	case !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, io.ErrClosedPipe):
+		c.m.count.socketError.Inc()
+	}
+	c.terminate(closeReason{code: packet.UnspecifiedError, cause: connectionLost})
+}
+
+// handlePackets handles all complete packets in b and returns their size. open reports whether the
+// connection stays open.
+func (c *conn) handlePackets(b []byte) (size int, open bool) {
+	c.lockPackets()
+	defer c.unlockPackets()
+	for handled := 0; ; {
+		if c.closed.Load() {
+			return size, false
+		}
+		p, n, err := c.dec.Decode(b[size:])
+		if err != nil {
+			c.refuseInvalidPacket(err)
+			return size, false
+		}
+		if p == nil {
+			return size, true
+		}
+		if t := c.m.tracer.Load(); t != nil {
+			c.traceReceived(*t, p)
+		}
+		ok := c.hasToWait(p) && c.deferPacket(p, b[size:size+n]) || c.handlePacket(p)
+		size += n
+		if !ok {
+			return size, false
+		}
+		if handled++; c.round.IsFull(handled) {
+			c.round.Restart(&c.Writer, &c.in.Share)
+			handled = 0
+		}
+	}
+}
+
+// refuseInvalidPacket ends the connection after a packet that cannot be decoded.
+func (c *conn) refuseInvalidPacket(err error) {
+	var pe *packet.Error
+	if !errors.As(err, &pe) {
+		pe = &packet.Error{Reason: packet.UnspecifiedError}
+	}
+	c.m.log.Debug("connection sent an invalid packet", "peer", c.listener.Peer, "client", c.client.ID.String(), "error", err)
+	if pe.Reason == packet.PacketTooLarge {
+		c.m.count.invalidSize[c.versionIndex()].Inc()
+		if pe.Type == packet.TypePublish {
+			c.m.cfg.Losses.Add(loss.Loss{Reason: loss.TooLarge, Client: c.client.ID})
+		}
+	}
+	if pe.Reason == packet.TopicNameInvalid || pe.Reason == packet.TopicFilterInvalid {
+		c.m.count.invalidTopic[c.versionIndex()].Inc()
+	}
+	if !c.isAttached() && pe.Version != 0 {
+		c.version = pe.Version
+		c.out.setConnackDue()
+	}
+	c.fail(pe.Reason, pe.Msg)
+}
+
+// fail ends the connection and sends the reason to the client, as far as its protocol version
+// allows. It returns false, for handlers of packets.
+func (c *conn) fail(r packet.Reason, text string) bool {
+	c.terminate(closeReason{code: r, notify: true, text: text})
+	return false
+}
+
+// handlePacket dispatches one packet to its handler; SUBSCRIBE and UNSUBSCRIBE are always deferred. It reports
+// whether the connection stays open.
+func (c *conn) handlePacket(p packet.Packet) bool {
+	if !c.isAttached() {
+		switch p.(type) {
+		case *packet.Connect, *packet.Auth, *packet.Disconnect:
+		default:
+			return c.fail(packet.ProtocolError, "only AUTH may precede CONNACK") // [MQTT-3.1.2-30]
+		}
+	}
+	switch p := p.(type) {
+	case *packet.Publish:
+		return c.onPublish(p)
+	case *packet.Ack:
+		return c.onAck(p)
+	case *packet.Pingreq:
+		c.m.count.pingreqReceived[c.versionIndex()].Inc()
+		c.m.count.pingrespSent[c.versionIndex()].Inc()
+		return c.send(&c.round, &packet.Pingresp{})
+	case *packet.Disconnect:
+		return c.onDisconnect(p)
+	case *packet.Auth:
+		c.round.Yield() // the plugin may take long
+		return c.onAuth(p)
+	case *packet.Connect: // the decoder accepts only one
+		return c.onConnect(p)
+	}
+	return c.fail(packet.ProtocolError, "unexpected packet")
+}
+
+// yieldBeforeHook ends the round if a hook of the PUBLISH path may wait.
+func (c *conn) yieldBeforeHook(p hook.Point) {
+	if c.listener.Chain.MayWait(p) {
+		c.round.Yield()
+	}
+}

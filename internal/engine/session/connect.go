@@ -1,0 +1,319 @@
+package session
+
+import (
+	"cmp"
+	"crypto/rand"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/netio"
+)
+
+// onConnect handles CONNECT, the first packet. A refused client does not affect an existing
+// session.
+func (c *conn) onConnect(p *packet.Connect) bool {
+	c.version, c.bridge = p.Version, p.Bridge
+	c.m.count.connectReceived[c.versionIndex()].Inc()
+	c.dec.MaxSize = packetLimit(c.settings.MaxMessageSize)
+	c.maxPacket, c.problemInfo = p.MaximumPacketSize, p.RequestProblem
+	c.out.setConnackDue()
+	c.client.ID = message.SessionID{Mountpoint: c.listener.Mountpoint, ClientID: p.ClientID}
+	c.client.Username = cmp.Or(c.listener.Identity, p.Username)
+	if c.listener.isFull {
+		c.m.journal.write(c.newIncident(clientRefused, noRoom))
+		return c.refuse(deny(packet.ConnectionRateExceeded, noRoom))
+	}
+	assigned, res := c.identifyClient(p)
+	switch {
+	case !res.Allowed():
+		return c.refuse(res)
+	case !c.pauseFrequentClient():
+		return false
+	}
+	if res := c.checkBan(); !res.Allowed() { // before any plugin is asked
+		return c.refuse(res)
+	}
+	if p.HasAuthMethod {
+		return c.authenticate(p, assigned)
+	}
+	return c.acceptClient(p, assigned)
+}
+
+// acceptClient handles CONNECT after enhanced authentication, if there is any: it asks the plugins,
+// registers the session, opens the queue and sends CONNACK.
+func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
+	c.in.SetTimeout(0)
+	r := c.newRegisterHook(p)
+	c.client = r.Client
+	anonymous := c.settings.AllowAnonymous || c.listener.Anonymous
+	if res := c.listener.Chain.AuthOnRegister(c.ctx, r, anonymous); !res.Allowed() {
+		return c.refuse(res)
+	}
+	c.client = r.Client
+	if res := checkReservedID(c.client.ID); !res.Allowed() && c.listener.Internal == nil { // after the plugins, which may change the id
+		return c.refuse(res)
+	}
+	if assigned != "" { // [MQTT-3.2.2-16]
+		assigned = c.client.ID.ClientID
+	}
+	c.applyModifiers(r.Modifiers)
+	if res := c.authorizeWill(p.Will); !res.Allowed() {
+		return c.refuse(res.Because("will on " + p.Will.Topic + ": " + cmp.Or(res.Cause, res.Reason.String())))
+	}
+	keep := p.KeepAlive
+	if limit := c.settings.ServerKeepAlive; c.version == packet.V5 && limit > 0 && (keep == 0 || keep > limit) {
+		keep = limit // finishConnect informs the client, which MQTT 3 has no field for
+	}
+	c.keepAlive = time.Duration(keep) * time.Second
+	if p.ClientID != "" { // an assigned client id cannot be shared
+		c.mode = c.settings.DeliverMode
+	}
+	c.expiry = c.chooseSessionExpiry(r)
+	c.durable = c.expiry > 0
+	present, ok := c.openSession(r, p)
+	if !ok {
+		return false
+	}
+	if c.settings.MaxUserMessageRate > 0 && c.client.Username != "" {
+		c.rate = &rateLimit{user: c.m.users.acquire(c.client.ID.Mountpoint, c.client.Username)}
+	}
+	c.finishConnect(p, r, assigned, present)
+	return true
+}
+
+// refuse ends the connection with the reason of a plugin or of the broker. The cause appears in the log
+// only.
+func (c *conn) refuse(r hook.Result) bool {
+	kind := packet.TypeDisconnect
+	if c.out.isConnackDue() {
+		kind = packet.TypeConnack
+	}
+	reason := packet.ServerReason(kind, r.Reason, packet.NotAuthorized) // [MQTT-3.2.2-8] [MQTT-3.14.2-1]
+	c.terminate(closeReason{code: reason, notify: true, text: r.Text, cause: r.Cause, serverReference: r.ServerReference})
+	return false
+}
+
+// identifyClient checks protocol level and client id. It assigns an id if CONNECT has none and the
+// version allows that.
+func (c *conn) identifyClient(p *packet.Connect) (assigned string, r hook.Result) {
+	allowed := c.listener.AllowedVersions
+	level := byte(c.protocolLevel())
+	if len(allowed) == 0 {
+		allowed = []byte{packet.V31, packet.V311, packet.V31 | 0x80, packet.V311 | 0x80}
+	}
+	if !slices.Contains(allowed, level) {
+		return "", deny(packet.UnsupportedProtocolVersion, "protocol level %d is not in allowed_protocol_versions of the listener", level)
+	}
+	if p.HasAuthMethod && !slices.Contains(c.settings.AuthMethods, p.AuthMethod) { // [MQTT-4.12.0-1]
+		return "", deny(packet.BadAuthenticationMethod, "authentication method %q is not in authentication_methods", p.AuthMethod)
+	}
+	name := p.ClientID
+	if name == "" {
+		if p.Version == packet.V31 || p.Version == packet.V311 && !p.CleanStart { // [MQTT-3.1.3-8]
+			return "", deny(packet.ClientIdentifierNotValid, "no client id, which MQTT 3 wants without a clean session")
+		}
+		name = "anon-" + rand.Text()
+		if p.Version == packet.V5 { // [MQTT-3.1.3-7]
+			assigned = name
+		}
+	} else if res := c.settings.checkClientIDSize(name); !res.Allowed() {
+		return "", res
+	}
+	c.client.ID.ClientID = name
+	return assigned, hook.Allow()
+}
+
+func (c *conn) newRegisterHook(p *packet.Connect) *hook.Register {
+	r := &hook.Register{
+		Client: hook.Client{
+			ID: c.client.ID, Username: p.Username, HasUsername: p.HasUsername, Version: p.Version,
+			Connection: &c.listener.Connection,
+		},
+		Password: p.Password, HasPassword: p.HasPassword, CleanStart: p.CleanStart,
+		SessionExpiry: p.SessionExpiry, HasSessionExpiry: p.HasSessionExpiry, User: p.User,
+		Gone: func() bool { return netio.HasGone(c.nc) }, Connect: p,
+	}
+	if c.listener.Identity != "" {
+		r.Client.Username, r.Client.HasUsername = c.listener.Identity, true
+	}
+	if x := c.auth; x != nil {
+		r.Method = x.method
+		if x.step != nil {
+			r.State = x.step.State
+		}
+		if x.provedUser != "" {
+			r.Client.Username, r.Client.HasUsername = x.provedUser, true
+		}
+	}
+	return r
+}
+
+// setIfPresent copies *v to *dst unless v is nil.
+func setIfPresent[T any](dst, v *T) {
+	if v != nil {
+		*dst = *v
+	}
+}
+
+// withModifiers returns the settings with the changes that plugins have made for one client. m may be nil.
+func (s *Settings) withModifiers(m *hook.RegisterModifiers) *Settings {
+	if m == nil {
+		return s
+	}
+	own := *s
+	setIfPresent(&own.AllowRegister, m.AllowRegister)
+	setIfPresent(&own.AllowPublish, m.AllowPublish)
+	setIfPresent(&own.AllowSubscribe, m.AllowSubscribe)
+	setIfPresent(&own.AllowUnsubscribe, m.AllowUnsubscribe)
+	setIfPresent(&own.MaxMessageSize, m.MaxMessageSize)
+	setIfPresent(&own.MaxMessageRate, m.MaxMessageRate)
+	setIfPresent(&own.MaxInflight, m.MaxInflightMessages)
+	setIfPresent(&own.RetryInterval, m.RetryInterval)
+	setIfPresent(&own.UpgradeQoS, m.UpgradeQoS)
+	setIfPresent(&own.MaxOnline, m.MaxOnlineMessages)
+	setIfPresent(&own.MaxOffline, m.MaxOfflineMessages)
+	setIfPresent(&own.SharePolicy, m.SharedSubscriptionPolicy)
+	if m.QueueType != nil {
+		own.LIFO = *m.QueueType == "lifo"
+	}
+	own.DeliverMode = modifyDeliverMode(own.DeliverMode, m)
+	return &own
+}
+
+// applyModifiers applies the limits that plugins have set for this client.
+func (c *conn) applyModifiers(m *hook.RegisterModifiers) {
+	if m != nil {
+		if d := m.MaxConnectionLifetime; d != nil {
+			c.limitLifetime(lifetimeTimer, *d, m.LifetimeCause)
+		}
+		c.settings = c.settings.withModifiers(m)
+		c.dec.MaxSize = packetLimit(c.settings.MaxMessageSize)
+	}
+	c.limitLifetime(listenerLifetimeTimer, c.listener.MaxConnectionLifetime, "")
+}
+
+// limitLifetime ends the connection after d. It replaces the limit of an earlier call with this timer;
+// 0 removes it.
+func (c *conn) limitLifetime(k timerKind, d time.Duration, cause string) {
+	c.setTimer(k, d, func() {
+		c.m.count.lifetimeExpired[c.versionIndex()].Inc()
+		c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: cmp.Or(cause, "max_connection_lifetime has passed")})
+	})
+}
+
+// authorizeWill authorizes the will and sets c.will.
+func (c *conn) authorizeWill(w *packet.Will) hook.Result {
+	if w == nil {
+		return hook.Allow()
+	}
+	p := &hook.Publish{
+		Client: c.client, Mountpoint: c.client.ID.Mountpoint, Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain,
+		Will: true, Expiry: w.Expiry, HasExpiry: w.HasExpiry, WillDelay: w.Delay, Properties: w.Properties,
+	}
+	if res := c.listener.Chain.AuthOnPublish(c.ctx, p); !res.Allowed() {
+		c.m.count.publishAuthError[c.versionIndex()].Inc()
+		return res
+	}
+	if isReserved(w.Topic) { // as with PUBLISH, the topic is not routed and the client stays connected
+		c.reportDeniedPublish(w.Topic, "will: "+reservedTopic)
+		return hook.Allow()
+	}
+	delay := time.Duration(p.WillDelay) * time.Second
+	if c.settings.MaxLastWillDelay >= 0 {
+		delay = min(delay, c.settings.MaxLastWillDelay)
+	}
+	c.will = &queue.Will{
+		Message: &message.Message{
+			Mountpoint: p.Mountpoint, Topic: p.Topic, Payload: slices.Clone(p.Payload), QoS: p.QoS, Retain: p.Retain,
+			Publisher: c.client.ID.ClientID, Properties: p.Properties,
+		},
+		Delay: delay, Expiry: p.Expiry, HasExpiry: p.HasExpiry, AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy,
+	}
+	return hook.Allow()
+}
+
+// chooseSessionExpiry returns the session expiry interval in seconds. It clears CleanStart if
+// connections may share the session.
+func (c *conn) chooseSessionExpiry(r *hook.Register) uint32 {
+	if c.mode != queue.Exclusive { // a connection must not end the session of the others
+		r.CleanStart = false
+	}
+	switch {
+	case c.mode != queue.Exclusive && r.SessionExpiry == 0:
+		return c.settings.PersistentExpiry
+	case r.HasSessionExpiry:
+		return min(r.SessionExpiry, message.MaxOwnExpiry)
+	case c.version == packet.V5 || r.CleanStart:
+		return 0
+	}
+	return c.settings.PersistentExpiry
+}
+
+// expandResponseInfo returns response_information for this client. The levels %c, %u and %m are
+// replaced by client id, user name and mountpoint. The result is empty if one of these cannot be a
+// topic level.
+func (c *conn) expandResponseInfo() string {
+	values := map[string]string{"%c": c.client.ID.ClientID, "%u": c.client.Username, "%m": c.client.ID.Mountpoint}
+	levels := strings.Split(c.settings.ResponseInformation, "/")
+	for i, level := range levels {
+		if value, ok := values[level]; ok {
+			if value == "" || strings.ContainsAny(value, "/+#") {
+				return ""
+			}
+			levels[i] = value
+		}
+	}
+	return strings.Join(levels, "/")
+}
+
+// finishConnect sends CONNACK and starts the keep-alive timer.
+func (c *conn) finishConnect(p *packet.Connect, r *hook.Register, assigned string, present bool) {
+	ack := &packet.Connack{SessionPresent: present, Reason: packet.Success}
+	if c.version == packet.V5 {
+		if keep := uint16(c.keepAlive / time.Second); keep != p.KeepAlive {
+			ack.ServerKeepAlive, ack.HasServerKeepAlive = keep, true
+		}
+		ack.AssignedClientID = assigned
+		if (r.HasSessionExpiry || c.mode != queue.Exclusive) && c.expiry != min(p.SessionExpiry, message.MaxOwnExpiry) {
+			ack.SessionExpiry, ack.HasSessionExpiry = c.expiry, true
+		}
+		if n := c.settings.ReceiveMaxBroker; n > 0 && n < 65535 {
+			ack.ReceiveMaximum = uint16(n)
+		}
+		ack.MaximumPacketSize = c.dec.MaxSize
+		ack.TopicAliasMaximum = uint16(c.settings.TopicAliasMaxClient)
+		c.outboundAliases = newOutboundAliases(p.TopicAliasMaximum, c.settings.TopicAliasMaxBroker)
+		if r.Modifiers != nil {
+			ack.User = r.Modifiers.User
+		}
+		if len(p.User) > 0 && c.m.cfg.ConnackProperties != nil {
+			ack.User = slices.Concat(ack.User, c.m.cfg.ConnackProperties(r))
+		}
+		if p.RequestResponse { // [MQTT-3.1.2-28]
+			ack.ResponseInfo = c.expandResponseInfo()
+		}
+		if x := c.auth; x != nil { // [MQTT-4.12.0-5]
+			ack.AuthMethod, ack.AuthData = x.method, x.step.Answer.Data
+			ack.User = slices.Concat(ack.User, x.step.Answer.User)
+		}
+	}
+	if !c.sendConnack(ack) {
+		return
+	}
+	c.round.Flush() // the hooks below may take long
+	if c.keepAlive > 0 {
+		c.setTimer(keepAliveTimer, c.silenceLimit(), c.checkKeepAlive)
+	}
+	i := c.newIncident(clientConnected, "")
+	i.routine, i.detail = true, slog.Int("protocol", c.protocolLevel())
+	c.m.journal.write(i)
+	r.Connack = ack
+	c.listener.Chain.OnRegister(r)
+	c.listener.Chain.OnClientWakeup(c.client.ID)
+}

@@ -1,0 +1,229 @@
+package session
+
+import (
+	"context"
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/netio"
+)
+
+// maxDeferred limits the deferred packets of a connection, in bytes. Beyond it the client is not
+// read.
+const maxDeferred = 256 << 10
+
+// deferredPackets are packets that wait for the cluster, in the order of their arrival: SUBSCRIBE and UNSUBSCRIBE,
+// and all packets behind them whose order matters, because many clients publish without waiting for SUBACK.
+// PINGREQ and acknowledgements are handled at once. A goroutine handles the deferred packets, in turns with the
+// reader, and ends with the last one.
+type deferredPackets struct {
+	done latch.Latch // closed when no packet is left, or the connection has ended
+	// hasOthers: not all packets have been SUBSCRIBE or UNSUBSCRIBE. Only the reader uses it.
+	hasOthers bool
+
+	packetsMu sync.Mutex     // held by the goroutine that handles packets; guards the fields below
+	closed    bool           // done is closed or will be at once
+	data      []byte         // the encoded packets
+	pubrels   map[uint16]int // number of QoS 2 PUBLISHes in data by packet identifier; a PUBREL must stay behind them
+}
+
+// lockPackets begins a round of the reader, when the goroutine for deferred packets does not handle any.
+func (c *conn) lockPackets() {
+	if d := c.deferred; d != nil {
+		if d.packetsMu.Lock(); d.closed {
+			d.packetsMu.Unlock()
+			c.deferred = nil
+		}
+	}
+	c.round.Begin(&c.Writer)
+}
+
+func (c *conn) unlockPackets() {
+	c.round.Flush()
+	c.releaseBatch()
+	if c.deferred != nil {
+		c.deferred.packetsMu.Unlock()
+	}
+}
+
+// hasToWait reports whether the reader must defer a packet.
+func (c *conn) hasToWait(p packet.Packet) bool {
+	d := c.deferred
+	switch p := p.(type) {
+	case *packet.Publish:
+		return d != nil || c.m.publishHold.Load().appliesTo(c.settings)
+	case *packet.Subscribe, *packet.Unsubscribe:
+		return c.isAttached()
+	case *packet.Ack:
+		return d != nil && p.Kind == packet.TypePubrel && d.pubrels[p.PacketID] > 0
+	case *packet.Pingreq:
+		return false
+	case *packet.Disconnect: // the subscriptions of a clean session end with it
+		return d != nil && (d.hasOthers || c.expiry > 0)
+	}
+	return d != nil
+}
+
+// deferPacket stores a packet that has to wait. It returns false if the packet can be handled, after a wait for all
+// deferred ones: there was no room, or it is DISCONNECT, the last packet.
+func (c *conn) deferPacket(p packet.Packet, raw []byte) bool {
+	if d := c.deferred; d != nil {
+		if _, isLast := p.(*packet.Disconnect); isLast || len(d.data) > 0 && len(d.data)+len(raw) > maxDeferred {
+			c.round.Yield()
+			d.packetsMu.Unlock()
+			c.awaitDeferred()
+			if c.closed.Load() || !c.hasToWait(p) {
+				return c.closed.Load()
+			}
+		}
+	}
+	if c.deferred == nil {
+		d, dec := &deferredPackets{}, c.dec.Clone()
+		d.packetsMu.Lock() // until the reader's round ends
+		c.deferred = d
+		c.spawn(func() { c.handleDeferred(d, &dec) })
+	}
+	c.deferred.add(p, raw)
+	return true
+}
+
+func (d *deferredPackets) add(p packet.Packet, raw []byte) {
+	d.data = append(d.data, raw...)
+	switch p := p.(type) {
+	case *packet.Subscribe, *packet.Unsubscribe:
+		return
+	case *packet.Publish:
+		if p.QoS == 2 {
+			if d.pubrels == nil {
+				d.pubrels = map[uint16]int{}
+			}
+			d.pubrels[p.PacketID]++
+		}
+	}
+	d.hasOthers = true
+}
+
+// awaitDeferred returns when all deferred packets are handled, or the connection has ended. The
+// reader calls it between its rounds.
+func (c *conn) awaitDeferred() {
+	if d := c.deferred; d != nil {
+		c.busy.Store(true) // the keep-alive must not run while the client is not read
+		<-d.done.Done()
+		c.deferred = nil
+	}
+}
+
+// handleDeferred handles the deferred packets as soon as the cluster allows it.
+func (c *conn) handleDeferred(d *deferredPackets, dec *packet.Decoder) {
+	defer d.done.Close()
+	for {
+		changes, finished := c.handleReady(d, dec)
+		switch {
+		case finished:
+			return
+		case len(changes) == 0:
+			c.m.awaitPublishHold(c.ctx, c.settings)
+		default:
+			if p, ok := changes[0].(*packet.Unsubscribe); ok {
+				c.processUnsubscribe(p)
+			} else {
+				c.processSubscribes(changes)
+			}
+		}
+	}
+}
+
+// handleReady handles deferred packets up to the next one that has to wait. It returns an UNSUBSCRIBE or consecutive
+// SUBSCRIBEs, which share one command of the cluster; the caller applies them without the lock. Without any, a
+// PUBLISH is held. finished: no packet is left, or the connection has ended.
+func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []packet.Packet, finished bool) {
+	d.packetsMu.Lock()
+	defer d.packetsMu.Unlock()
+	defer func() {
+		if d.closed = finished; finished {
+			d.data = nil // d stays until the next packet
+		}
+	}()
+	c.round.Begin(&c.Writer)
+	defer c.releaseBatch()
+	defer c.round.Flush()
+	var share netio.Share
+	for handled := 0; len(d.data) > 0 && !c.closed.Load(); {
+		p, n, err := dec.Decode(d.data)
+		if err != nil || p == nil { // impossible, since the reader could decode it
+			c.fail(packet.UnspecifiedError, "")
+			break
+		}
+		switch p.(type) {
+		case *packet.Subscribe:
+			changes, d.data = append(changes, p), d.data[n:]
+			continue
+		case *packet.Unsubscribe:
+			if len(changes) == 0 {
+				changes, d.data = append(changes, p), d.data[n:]
+			}
+		}
+		if len(changes) > 0 {
+			return changes, false
+		}
+		if p, ok := p.(*packet.Publish); ok {
+			if c.m.publishHold.Load().appliesTo(c.settings) {
+				return nil, false
+			}
+			if p.QoS == 2 {
+				if d.pubrels[p.PacketID]--; d.pubrels[p.PacketID] == 0 {
+					delete(d.pubrels, p.PacketID)
+				}
+			}
+		}
+		if !c.handlePacket(p) {
+			break
+		}
+		if d.data, handled = d.data[n:], handled+1; c.round.IsFull(handled) {
+			c.round.Restart(&c.Writer, &share)
+			handled = 0
+		}
+	}
+	return changes, len(changes) == 0 || c.closed.Load()
+}
+
+// publishHold delays the PUBLISHes of clients; they wait as deferredPackets.
+type publishHold struct {
+	ended chan struct{}
+	all   bool // includes clients that may publish without quorum
+}
+
+// HoldPublishes delays the PUBLISHes of clients, or ends the delay. The cluster calls it while this node may
+// lack subscriptions that other nodes have acknowledged. Without all, clients that may publish
+// without quorum are exempt.
+func (m *Manager) HoldPublishes(on, all bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	old := m.publishHold.Load()
+	if on && old != nil && (old.all || !all) {
+		return
+	}
+	var hold *publishHold
+	if on {
+		hold = &publishHold{make(chan struct{}), all}
+	}
+	m.publishHold.Store(hold)
+	if old != nil {
+		close(old.ended)
+	}
+}
+
+// appliesTo reports whether the PUBLISHes of a client with these settings are delayed. h may be nil.
+func (h *publishHold) appliesTo(s *Settings) bool { return h != nil && (h.all || !s.AllowPublish) }
+
+// awaitPublishHold returns when a client with these settings may publish, or ctx has ended.
+func (m *Manager) awaitPublishHold(ctx context.Context, s *Settings) {
+	for h := m.publishHold.Load(); h.appliesTo(s); h = m.publishHold.Load() {
+		select {
+		case <-h.ended:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

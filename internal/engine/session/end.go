@@ -1,0 +1,164 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// closeTimeout limits the time for writing the last packet.
+const closeTimeout = time.Second
+
+// Close ends the connection because another connection or node has the queue. It implements
+// queue.Consumer.
+func (c *conn) Close(reason packet.Reason) { c.terminate(closeReason{code: reason, notify: true}) }
+
+// onDisconnect handles DISCONNECT from the client (MQTT 5.0 §3.14).
+func (c *conn) onDisconnect(p *packet.Disconnect) bool {
+	c.m.count.received[packet.TypeDisconnect].inc(c.version, p.Reason)
+	if p.HasSessionExpiry && p.SessionExpiry != c.expiry && c.isAttached() {
+		if c.expiry == 0 { // the rule is in [MQTT-3.14.2-2], the reason code in §3.14.2.2.2
+			return c.fail(packet.ProtocolError, "session expiry of 0 cannot be changed at the end")
+		}
+		c.expiry = min(p.SessionExpiry, message.MaxOwnExpiry)
+	}
+	c.terminate(closeReason{code: p.Reason})
+	return false
+}
+
+// terminate begins the end of the connection and does not wait: the writer sends the remaining data
+// and the reason, and closes the socket. Only the first call has an effect.
+func (c *conn) terminate(e closeReason) {
+	o := &c.out
+	o.mu.Lock()
+	if o.closeReason != nil {
+		o.mu.Unlock()
+		return
+	}
+	o.closeReason = &e
+	o.space.Broadcast()
+	for _, t := range c.timers {
+		if t != nil {
+			t.Stop()
+		}
+	}
+	c.closed.Store(true)
+	o.mu.Unlock()
+	c.nc.SetWriteDeadline(time.Now().Add(closeTimeout))
+	c.Wake()
+	c.cancel() // after closed is set, since goroutines that see the end of ctx check it
+	c.in.Stop()
+}
+
+// finish completes the end of the connection after the reader has returned: it detaches from the session,
+// releases all resources and closes the socket.
+func (c *conn) finish() {
+	c.terminate(closeReason{code: packet.UnspecifiedError, cause: connectionLost})
+	e := c.out.closeReason // does not change any more
+	c.reportClose(e)
+	c.wg.Wait()                // a SUBSCRIBE in progress must not outlive the session
+	if c.epoch.Load() != nil { // registered
+		c.detachSession(e)
+	}
+	if c.rate != nil && c.rate.user != nil {
+		c.m.users.release(c.rate.user)
+	}
+	c.finished.Close()
+	<-c.Finished()
+	c.nc.Close()
+}
+
+// detachSession detaches from the queue, which publishes the will. For the last connection of the
+// session it also reports the end to the Registrar and to plugins.
+func (c *conn) detachSession(e *closeReason) {
+	isRefused := c.out.isConnackDue()
+	var filters []string
+	if c.expiry == 0 && c.listener.Chain.Has(hook.PointOnTopicUnsubscribed) {
+		filters = hook.Filters(c.m.cfg.Router.Subscriptions(c.client.ID))
+	}
+	// Without CONNACK the client has no will (MQTT 5.0 §3.1.2.5).
+	if c.will != nil && (isRefused || e.isNormal() || e.isTakeover() && c.settings.SuppressWillOnTakeover) {
+		c.withdrawWill()
+	}
+	if c.attachment != nil {
+		c.attachment.Detach(queue.DetachOptions{
+			Expiry: c.expiry, HasDefaultExpiry: c.version != packet.V5 && c.expiry == c.settings.PersistentExpiry,
+			Will: c.will, Reason: shorten(e.describe(c.keepAlive)),
+		})
+	}
+	if !c.m.removeUnlessLast(c) {
+		return
+	}
+	c.m.cfg.Registrar.OnConnectionEnded(context.Background(), ConnectionEnd{
+		ID: c.client.ID, Epoch: *c.epoch.Load(), Durable: c.durable, Expiry: c.expiry, At: time.Now(),
+	})
+	c.m.removeLast(c)
+	if len(filters) > 0 {
+		c.listener.Chain.OnTopicUnsubscribed(c.client.ID, filters)
+	}
+	switch {
+	case isRefused, e.isTakeover():
+	case c.expiry > 0:
+		c.listener.Chain.OnClientOffline(c.client.ID)
+	default:
+		c.listener.Chain.OnClientGone(c.client.ID)
+	}
+}
+
+// withdrawWill deletes the will of the connection wherever it is stored.
+func (c *conn) withdrawWill() {
+	if c.attachment != nil {
+		c.attachment.ClearWill(c.will)
+	}
+	if c.will.Token != 0 {
+		c.m.cfg.WithdrawWill(c.client.ID, c.will)
+	}
+	c.will = nil
+}
+
+// timerKind is the index of a timer in conn.timers.
+type timerKind int
+
+const (
+	keepAliveTimer        timerKind = iota
+	reauthTimer                     // limits a re-authentication
+	lifetimeTimer                   // ends the connection at the time that a plugin has set
+	listenerLifetimeTimer           // the same for max_connection_lifetime of the listener
+	numTimers
+)
+
+// setTimer calls fn after d, unless the connection ends before. It replaces the timer of this kind;
+// if d is 0, there is none afterwards.
+func (c *conn) setTimer(k timerKind, d time.Duration, fn func()) {
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	if t := c.timers[k]; t != nil {
+		t.Stop()
+		c.timers[k] = nil
+	}
+	if d > 0 && c.out.closeReason == nil {
+		c.timers[k] = time.AfterFunc(d, fn)
+	}
+}
+
+// silenceLimit is the time without a packet after which the connection is closed [MQTT-3.1.2-22].
+func (c *conn) silenceLimit() time.Duration { return c.keepAlive * 3 / 2 }
+
+// checkKeepAlive closes the connection if no packet has come for silenceLimit. Otherwise it restarts
+// the timer for the remaining time, so that packets cost no timer operation.
+func (c *conn) checkKeepAlive() {
+	left := c.silenceLimit() - time.Since(c.in.LastPacket().Time())
+	if c.busy.Load() {
+		left = c.silenceLimit()
+	}
+	if left > 0 {
+		c.setTimer(keepAliveTimer, left, c.checkKeepAlive)
+		return
+	}
+	c.m.count.keepaliveExpired[c.versionIndex()].Inc()
+	c.terminate(closeReason{code: packet.KeepAliveTimeout, notify: true})
+}

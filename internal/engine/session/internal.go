@@ -1,0 +1,50 @@
+package session
+
+import (
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// ErrReservedID is returned for a client id that only a bridge may use.
+var ErrReservedID = errors.New("client ids that begin with " + message.BridgePrefix + " are reserved for bridges")
+
+// Internal describes the connection of a bridge to its own broker. A bridge is not a client: no plugin
+// authenticates it, and bans and the limits for clients do not apply. Its PUBLISH has a message expiry
+// interval of 0 if the message has expired in the window, so that the bridge can drop it.
+type Internal struct {
+	// Offline keeps the session on this node while its queue behaves as if there were no connection. So
+	// no message is in flight while the bridge cannot forward it.
+	Offline bool
+	// ResetInFlight discards the state of QoS 2 in both directions first, see queue.Queue.ResetInFlight.
+	ResetInFlight bool
+}
+
+// adjustSettings returns the settings for a connection. It returns s itself for a client, whose
+// Internal is nil.
+func (i *Internal) adjustSettings(s *Settings) *Settings {
+	if i == nil {
+		return s
+	}
+	own := *s
+	own.AllowAnonymous, own.DeliverMode = true, queue.Exclusive
+	own.MaxClientIDSize, own.MaxConnectSize, own.MaxConnectRate, own.ServerKeepAlive = 0, 0, 0, 0
+	own.MaxMessageSize, own.MaxMessageRate, own.MaxUserMessageRate, own.MaxSubscriptions = 0, 0, 0, 0
+	own.ReceiveMaxBroker, own.ReceiveMaxClient = 0, 0
+	return &own
+}
+
+// attach attaches c to its queue. For a client, whose Internal is nil, it does nothing else.
+func (i *Internal) attach(c *conn, q *queue.Queue) (*queue.Attachment, error) {
+	if i != nil && i.ResetInFlight {
+		if err := q.ResetInFlight(); err != nil {
+			return nil, err
+		}
+	}
+	att, err := q.Attach(c)
+	if err == nil && i != nil && i.Offline {
+		att.Detach(queue.DetachOptions{Expiry: c.expiry, Reason: "the bridge is not connected to its remote broker"})
+	}
+	return att, err
+}

@@ -1,0 +1,243 @@
+package session
+
+import (
+	"context"
+	"hash/maphash"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/event"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Events of the journal, which are also the texts of its log lines.
+const (
+	clientConnected    = "client connected"
+	clientDisconnected = "client disconnected"
+	clientRefused      = "client refused"
+	clientClosed       = "client disconnected by the broker"
+	publishDenied      = "publish denied"
+	subscribeDenied    = "subscribe denied"
+	messagesDropped    = "messages dropped"
+	clientSlowed       = "client slowed down"
+)
+
+// eventTypes are the types of the incidents in the event list.
+var eventTypes = map[string]event.Type{
+	clientConnected: event.ClientConnected, clientDisconnected: event.ClientDisconnected, clientClosed: event.ClientDisconnected,
+	clientRefused: event.ClientRefused, clientSlowed: event.ClientSlowed, messagesDropped: event.MessagesDropped,
+	publishDenied: event.PublishDenied, subscribeDenied: event.SubscribeDenied,
+}
+
+const (
+	// journalPeriod is the time in which repeated lines are counted instead of logged.
+	journalPeriod = time.Minute
+	// maxRepeats limits the lines of a client about the same event and reason in a period, which
+	// may differ in their topic.
+	maxRepeats = 8
+	// maxLogged limits texts from the client, in bytes.
+	maxLogged = 256
+)
+
+// incident is an event of one client, for the log and the event list.
+type incident struct {
+	event string
+	level slog.Level
+	// routine incidents are logged only with log.clients.connections.
+	routine bool
+	id      message.SessionID
+	user    string
+	peer    netip.AddrPort
+	// takeover: the session was taken over by another connection.
+	takeover bool
+	reason   string    // empty only for clientConnected
+	detail   slog.Attr // for example the topic; may be empty
+}
+
+// incidentKey is equal for incidents that repeat each other.
+type incidentKey struct {
+	id            message.SessionID
+	address       netip.Addr // only for clients without a known id
+	event, reason string
+}
+
+// loggedLines are the lines about one incident in this period.
+type loggedLines struct {
+	count      int
+	details    []string  // of the lines; nil for routine incidents
+	omitted    int       // number of repetitions that were not logged
+	repetition *incident // the first one of these
+}
+
+// journal logs why clients were refused, disconnected or denied something. All lines have the same
+// keys, so that a search for the client id finds them. Repetitions are counted, and the count is
+// logged at the end of the period. log.clients.limit limits the lines of all clients together.
+type journal struct {
+	log      *slog.Logger
+	events   *event.Log
+	settings func() *Settings
+	omitted  *metrics.Counter
+
+	seed maphash.Seed
+
+	mu    sync.Mutex              // guards the fields below
+	lines map[uint64]*loggedLines // by the hash of the incident's key: there may be one for each client
+	// count has the lines of this period, excess those beyond the limit. Index 1 is for routine
+	// lines, which must not displace the others.
+	count, excess [2]int
+	timer         *time.Timer // ends the period; nil until the first line
+}
+
+func newJournal(log *slog.Logger, events *event.Log, settings func() *Settings, r *metrics.Registry) *journal {
+	return &journal{
+		log: log, events: events, settings: settings, seed: maphash.MakeSeed(), lines: map[uint64]*loggedLines{},
+		omitted: r.Counter("client_log_omitted", "Log lines about clients that were left out: repetitions within a minute, and those beyond log.clients.limit."),
+	}
+}
+
+// write adds an incident to the events, and logs it unless it is a repetition or exceeds the limit.
+func (j *journal) write(i incident) {
+	id := i.id
+	s := j.settings()
+	logged := j.log.Enabled(context.Background(), i.level) && (!i.routine || s.LogConnections)
+	i.id.ClientID, i.user, i.reason = shorten(i.id.ClientID), shorten(i.user), shorten(i.reason)
+	if i.detail.Value.Kind() == slog.KindString {
+		i.detail.Value = slog.StringValue(shorten(i.detail.Value.String()))
+	}
+	if i.event == clientRefused { // the id of a refused client was not checked and may be as long as a packet
+		id = i.id
+	}
+	isDenial := i.event == publishDenied || i.event == subscribeDenied // possible with each packet, so an event only if countLine accepts it
+	isCounted := (logged || isDenial) && j.countLine(&i, s.LogClientsLimit)
+	if isCounted || !isDenial {
+		j.addEvent(id, &i)
+	}
+	if isCounted && logged {
+		j.log.LogAttrs(context.Background(), i.level, i.event, i.attrs()...)
+	}
+}
+
+// addEvent adds an incident to the events.
+func (j *journal) addEvent(id message.SessionID, i *incident) {
+	e := event.Event{Type: eventTypes[i.event], Client: id, User: i.user, Peer: i.peer, Reason: i.reason}
+	if i.takeover && e.Type == event.ClientDisconnected {
+		e.Type = event.SessionTakenOver
+	}
+	if i.event == publishDenied || i.event == subscribeDenied {
+		e.Topic = i.detail.Value.String()
+	}
+	j.events.Add(e)
+}
+
+// countLine reports whether to log an incident. It counts the incident as logged or as omitted.
+func (j *journal) countLine(i *incident, limit int) bool {
+	class := 0
+	if i.routine {
+		class = 1
+	}
+	detail := i.detail.Value.String()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.timer == nil {
+		j.timer = time.AfterFunc(journalPeriod, j.flush)
+	}
+	key := j.hash(i)
+	w := j.lines[key]
+	switch {
+	case w != nil && (w.count >= maxRepeats || !i.routine && slices.Contains(w.details, detail)):
+		j.omit(w, i)
+		return false
+	case limit > 0 && j.count[class] >= limit:
+		j.excess[class]++
+		j.omitted.Inc()
+		return false
+	case w == nil:
+		w = &loggedLines{}
+		j.lines[key] = w
+	}
+	w.count++
+	if !i.routine {
+		w.details = append(w.details, detail)
+	}
+	j.count[class]++
+	return true
+}
+
+// countRepeat reports whether an incident was already logged in this period, and then counts the
+// repetition. It is a quick test for incidents that may come with each message.
+func (j *journal) countRepeat(i *incident) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	w := j.lines[j.hash(i)]
+	if w == nil {
+		return false
+	}
+	j.omit(w, i)
+	return true
+}
+
+// omit counts a repetition that is not logged. j.mu must be held.
+func (j *journal) omit(w *loggedLines, i *incident) {
+	w.omitted++
+	j.omitted.Inc()
+	if w.repetition == nil {
+		w.repetition = new(*i)
+	}
+}
+
+// flush ends the period and logs the number of omitted lines.
+func (j *journal) flush() {
+	j.mu.Lock()
+	lines, excess := j.lines, j.excess
+	if j.timer != nil {
+		j.timer.Stop()
+	}
+	j.lines, j.count, j.excess, j.timer = map[uint64]*loggedLines{}, [2]int{}, [2]int{}, nil
+	j.mu.Unlock()
+	for _, w := range lines {
+		if i := w.repetition; i != nil {
+			i.detail = slog.Int("left_out", w.omitted)
+			j.log.LogAttrs(context.Background(), i.level, i.event, i.attrs()...)
+		}
+	}
+	if n := excess[0] + excess[1]; n > 0 {
+		j.log.Warn("lines about clients were left out, as there are more than log.clients.limit in a minute", "left_out", n)
+	}
+}
+
+func (j *journal) hash(i *incident) uint64 {
+	k := incidentKey{id: i.id, event: i.event, reason: i.reason}
+	if i.id.ClientID == "" {
+		k.address = i.peer.Addr()
+	}
+	return maphash.Comparable(j.seed, k)
+}
+
+func (i *incident) attrs() []slog.Attr {
+	a := make([]slog.Attr, 0, 6)
+	a = append(a, slog.String("client_id", i.id.ClientID))
+	if i.id.Mountpoint != "" {
+		a = append(a, slog.String("mountpoint", i.id.Mountpoint))
+	}
+	a = append(a, slog.String("user", i.user), slog.String("address", peerName(i.peer)))
+	if i.reason != "" {
+		a = append(a, slog.String("reason", i.reason))
+	}
+	if i.detail.Key != "" {
+		a = append(a, i.detail)
+	}
+	return a
+}
+
+// shorten truncates a text to maxLogged bytes.
+func shorten(s string) string {
+	if len(s) <= maxLogged {
+		return s
+	}
+	return strings.ToValidUTF8(s[:maxLogged], "") + "…"
+}

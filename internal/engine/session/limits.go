@@ -1,0 +1,193 @@
+package session
+
+import (
+	"hash/maphash"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// checkClientIDSize denies a client id that exceeds max_client_id_size.
+func (s *Settings) checkClientIDSize(id string) hook.Result {
+	if s.MaxClientIDSize > 0 && len(id) > s.MaxClientIDSize {
+		return deny(packet.ClientIdentifierNotValid, "client id has %d bytes, more than max_client_id_size, %d", len(id), s.MaxClientIDSize)
+	}
+	return hook.Allow()
+}
+
+// checkReservedID denies the client id of a bridge.
+func checkReservedID(id message.SessionID) hook.Result {
+	if id.IsBridge() {
+		return deny(packet.ClientIdentifierNotValid, "%v", ErrReservedID)
+	}
+	return hook.Allow()
+}
+
+// checkBan denies a banned client.
+func (m *Manager) checkBan(id message.SessionID, user string, address netip.Addr) hook.Result {
+	if m.cfg.Banned != nil {
+		if cause := m.cfg.Banned(id, user, address); cause != "" {
+			return hook.Deny(packet.Banned, "").Because(cause)
+		}
+	}
+	return hook.Allow()
+}
+
+func (c *conn) checkBan() hook.Result {
+	if c.listener.Internal != nil {
+		return hook.Allow()
+	}
+	return c.m.checkBan(c.client.ID, c.client.Username, c.listener.Peer.Addr())
+}
+
+// CloseBanned ends the connections of banned clients, after a new ban. Their DISCONNECT has reason
+// AdministrativeAction, as Banned is defined for CONNACK only.
+func (m *Manager) CloseBanned() {
+	var list []*conn
+	m.mu.Lock()
+	for _, s := range m.slots {
+		list = append(list, s.conns...)
+	}
+	m.mu.Unlock()
+	for _, c := range list {
+		if res := c.checkBan(); !res.Allowed() {
+			c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: res.Cause})
+		}
+	}
+}
+
+// maxCountedClients limits the clients whose CONNECTs are counted.
+const maxCountedClients = 1 << 16
+
+// connectCounter counts the CONNECTs of each client in the current minute. With too many clients it does not count
+// further ones: a client that connects again and again is among the first of the next minute.
+type connectCounter struct {
+	seed maphash.Seed
+
+	mu     sync.Mutex // guards the fields below
+	minute int64
+	counts map[uint64]int // by the hash of the session id
+}
+
+// add counts a CONNECT and returns the number of this minute.
+func (k *connectCounter) add(id message.SessionID) int {
+	key := maphash.Comparable(k.seed, id)
+	now := time.Now().Unix() / 60
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if now != k.minute {
+		k.minute = now
+		clear(k.counts)
+	}
+	n := k.counts[key] + 1
+	if n > 1 || len(k.counts) < maxCountedClients {
+		k.counts[key] = n
+	}
+	return n
+}
+
+// pauseFrequentClient delays a client that exceeds max_connect_rate: two devices with one id that
+// take over the session from each other, or a refused client that retries at once. It returns false
+// if the connection has ended.
+func (c *conn) pauseFrequentClient() bool {
+	limit := c.settings.MaxConnectRate
+	if limit <= 0 || c.m.connects.add(c.client.ID) <= limit {
+		return true
+	}
+	c.m.count.slowed.Inc()
+	c.m.journal.write(c.newIncident(clientSlowed, "it connects again and again, more than max_connect_rate times in a minute"))
+	return cadence.Pause(c.ctx, c.settings.ConnectPause)
+}
+
+// rateLimit counts the PUBLISHes of the current second, and has the limit of the user.
+type rateLimit struct {
+	since time.Time
+	n     int
+	user  *userRate // nil without max_message_rate_per_user
+}
+
+// throttleReader delays the next read. The reason is max_message_rate, max_message_rate_per_user,
+// or a plugin that requested the delay d.
+func (c *conn) throttleReader(d time.Duration) {
+	if limit := c.settings.MaxMessageRate; limit > 0 {
+		if c.rate == nil {
+			c.rate = &rateLimit{}
+		}
+		now := time.Now()
+		if now.Sub(c.rate.since) >= time.Second {
+			c.rate.since, c.rate.n = now, 0
+		}
+		if c.rate.n++; c.rate.n >= limit {
+			d = max(d, time.Second-now.Sub(c.rate.since))
+			c.m.count.throttled[c.versionIndex()].Inc()
+		}
+	}
+	if c.rate != nil && c.rate.user != nil {
+		if wait := c.rate.user.add(c.settings.MaxUserMessageRate); wait > 0 {
+			d = max(d, wait)
+			c.m.count.userThrottled.Inc()
+		}
+	}
+	if d <= 0 {
+		return
+	}
+	c.round.Yield()
+	cadence.Pause(c.ctx, d)
+}
+
+// userRates limit the PUBLISHes of all clients of a user on this node.
+type userRates struct {
+	mu sync.Mutex // guards by and userRate.clients
+	by map[message.SessionID]*userRate
+}
+
+// userRate is the limit of one user.
+type userRate struct {
+	key     message.SessionID // mountpoint and user
+	clients int               // number of connections that use it
+
+	mu   sync.Mutex // guards next
+	next time.Time  // time from which the next PUBLISH is within the limit
+}
+
+// acquire returns the rate of a user for one more connection. release must follow.
+func (r *userRates) acquire(mountpoint, user string) *userRate {
+	key := message.SessionID{Mountpoint: mountpoint, ClientID: user}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	u := r.by[key]
+	if u == nil {
+		u = &userRate{key: key}
+		r.by[key] = u
+	}
+	u.clients++
+	return u
+}
+
+func (r *userRates) release(u *userRate) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if u.clients--; u.clients == 0 {
+		delete(r.by, u.key)
+	}
+}
+
+// add counts a PUBLISH and returns the delay for its client, so that the user publishes at most
+// limit messages per second. Bursts of one second's messages are not delayed.
+func (u *userRate) add(limit int) time.Duration {
+	now := time.Now()
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.next = u.nextAfter(now, limit)
+	return max(u.next.Sub(now)-time.Second, 0)
+}
+
+// nextAfter returns the value of next after one more PUBLISH. The caller holds mu.
+func (u *userRate) nextAfter(now time.Time, limit int) time.Time {
+	return now.Add(max(u.next.Sub(now), 0) + time.Second/time.Duration(limit))
+}

@@ -1,0 +1,347 @@
+package session
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+	"log/slog"
+	"net"
+	"net/netip"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/observe/event"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Settings can be changed while the broker runs. Each connection copies them at CONNECT. The names
+// in comments are those of VerneMQ's settings.
+type Settings struct {
+	// CONNECT.
+	AllowAnonymous      bool          // allow_anonymous
+	ConnectTimeout      time.Duration // mqtt_connect_timeout
+	MaxClientIDSize     int           // max_client_id_size
+	MaxConnectSize      int           // max_connect_size, limit for the remaining length of CONNECT; 0: as MaxMessageSize
+	MaxConnectRate      int           // max_connect_rate, CONNECTs of a client per minute; 0: no limit
+	ConnectPause        time.Duration // max_connect_rate_pause, delay of each CONNECT beyond that rate
+	PersistentExpiry    uint32        // persistent_client_expiration in seconds; message.NeverExpires
+	ServerKeepAlive     uint16        // max_keepalive, for MQTT 5 clients; 0: no limit
+	ResponseInformation string        // response_information, with the placeholders %c, %u and %m
+	AuthMethods         []string      // authentication_methods; others are refused with 0x8C
+	AuthMaxRounds       int           // authentication_max_rounds
+
+	// Packets from the client.
+	MaxMessageSize           int  // max_message_size, limit for the remaining length of all packets; 0: only the protocol's limit
+	MaxMessageRate           int  // max_message_rate, PUBLISHes per second; 0: no limit
+	MaxUserMessageRate       int  // max_message_rate_per_user, for all clients of a user together; 0: no limit
+	MaxPendingAcks           int  // max_incoming_inflight, waiting acknowledgements to an MQTT 3 client
+	ReceiveMaxBroker         int  // receive_max_broker, the same for MQTT 5
+	TopicAliasMaxBroker      int  // topic_alias_max_broker
+	TopicMaxDepth            int  // topic_max_depth
+	MaxSubscriptions         int  // max_subscriptions_per_client; 0: no limit
+	DisconnectUnauthorizedV3 bool // disconnect_on_unauthorized_publish_v3
+
+	// Messages to the client.
+	queue.Options                         // for MQTT 3; conn.openQueue changes some of them for MQTT 5. Their Mode is not used
+	ReceiveMaxClient    int               // receive_max_client, limits Options.MaxInflight for MQTT 5
+	TopicAliasMaxClient int               // topic_alias_max_client
+	DeliverMode         queue.DeliverMode // allow_multiple_sessions, queue_deliver_mode
+	SharePolicy         string            // replaces shared_subscription_policy if a plugin has set it
+
+	// Wills.
+	MaxLastWillDelay       time.Duration // max_last_will_delay; negative: no limit
+	SuppressWillOnTakeover bool          // suppress_lwt_on_session_takeover
+
+	// Operations without a quorum: allow_…_during_netsplit.
+	AllowRegister, AllowPublish, AllowSubscribe, AllowUnsubscribe bool
+
+	// Log.
+	LogConnections     bool // log.clients.connections
+	LogClientsLimit    int  // log.clients.limit, lines per minute; 0: no limit
+	KeepAliveAsWarning bool // logging.keepalive_as_warning
+}
+
+// Config has the settings and the collaborators of a Manager.
+type Config struct {
+	// Settings returns the current settings. A connection copies them when it begins; limits that also apply to
+	// open connections are read at each use.
+	Settings  func() *Settings
+	Queues    *queue.Manager
+	Router    Router
+	Registrar Registrar
+	// AcceptDelay is the time for which the operating system withholds a TCP connection without
+	// data from the listener; 0 if it does not.
+	AcceptDelay time.Duration
+	// Banned returns the reason of a ban, for the log, or "" if the client is not banned. The address is invalid for
+	// clients on a unix socket. A nil Banned bans no client.
+	Banned func(id message.SessionID, user string, address netip.Addr) string
+	// Events records connects, disconnects and refusals; may be nil.
+	Events *event.Log
+	// NextIDs returns the first of n new message ids of this node's incarnation. The sequences of the
+	// others follow it.
+	NextIDs func(n int) message.ID
+	// Chain has the plugins for sessions without a connection.
+	Chain *hook.Chain
+	// ConnackProperties returns user properties for CONNACK, if CONNECT had any; may be nil.
+	ConnackProperties func(*hook.Register) []message.UserProperty
+	// WithdrawWill deletes the copy of a will to which the Registrar has given a token.
+	WithdrawWill func(id message.SessionID, w *queue.Will)
+	// News notifies plugins of published wills; may be nil.
+	News *hook.News
+	// OnPanic receives a panic of a connection. That connection is closed.
+	OnPanic func(value any, stack []byte)
+	// Losses counts messages that are refused or cannot be sent; may be nil.
+	Losses  *loss.Ledger
+	Metrics *metrics.Registry
+	Logger  *slog.Logger
+}
+
+// Manager runs the client connections of a node. Its methods may be called from any goroutine.
+type Manager struct {
+	cfg     Config
+	log     *slog.Logger
+	journal *journal
+	count   counters
+	nextID  func() message.ID
+	wg      sync.WaitGroup // connections
+
+	webSockets atomic.Int64 // number of the connections over WebSocket
+
+	// Goroutines and memory that connections share.
+	group        netio.Group
+	ackSlots     sync.Pool // *ackSlot
+	batches      sync.Pool // *publishBatch
+	onRoutedQoS0 [numVersions]func(PublishResult)
+
+	// Limits that apply to several connections together.
+	connects     connectCounter
+	users        userRates
+	requestRates userRates // max_message_rate of clients without a connection
+
+	publishHold atomic.Pointer[publishHold] // nil while clients may publish, see HoldPublishes; mu serializes changes
+
+	// Observation by operators.
+	tracer        atomic.Pointer[Tracer]
+	topicCounters atomic.Pointer[topicCounter] // list with one counter for each running Measure
+
+	mu           sync.Mutex // guards the fields below
+	conns        map[*conn]struct{}
+	slots        map[message.SessionID]*slot // client ids with a connection, a CONNECT or an administrative change
+	shuttingDown atomic.Bool                 // changes are guarded by mu: no connection is added afterwards
+}
+
+// New returns a Manager without connections.
+func New(cfg Config) *Manager {
+	m := &Manager{
+		cfg: cfg, log: cfg.Logger, conns: map[*conn]struct{}{}, slots: map[message.SessionID]*slot{},
+	}
+	m.journal = newJournal(m.log, cfg.Events, cfg.Settings, cfg.Metrics)
+	m.users.by, m.requestRates.by = map[message.SessionID]*userRate{}, map[message.SessionID]*userRate{}
+	m.connects.seed, m.connects.counts = maphash.MakeSeed(), map[uint64]int{}
+	m.ackSlots.New = newAckSlot
+	m.batches.New = func() any { return &publishBatch{} }
+	for v := range m.onRoutedQoS0 {
+		m.onRoutedQoS0[v] = m.countNotReady(v)
+	}
+	m.nextID = func() message.ID { return cfg.NextIDs(1) }
+	m.count.register(cfg.Metrics)
+	cfg.Metrics.Gauge("active_mqtt_connections", "Open connections over TCP, TLS and unix sockets.", func() int64 {
+		return int64(m.Connections()) - m.webSockets.Load()
+	})
+	cfg.Metrics.Gauge("active_mqttws_connections", "Open connections over WebSocket.", m.webSockets.Load)
+	cfg.Metrics.Gauge("total_active_connections", "Open connections of all kinds.", func() int64 { return int64(m.Connections()) })
+	return m
+}
+
+// Serve runs a connection until its end, closes it and calls onClosed. It returns at once
+// for sockets, when the connection is idle for TLS, and at its end for others
+// (WebSocket).
+func (m *Manager) Serve(nc net.Conn, l *ListenerInfo, onClosed func()) {
+	if c := m.addConn(nc, l, onClosed); c != nil {
+		c.in.Start()
+	}
+}
+
+// addConn creates the conn and counts it. During shutdown it closes nc and returns nil.
+func (m *Manager) addConn(nc net.Conn, l *ListenerInfo, onClosed func()) *conn {
+	m.count.socketOpen.Inc()
+	c := newConn(m, nc, l, onClosed)
+	m.mu.Lock()
+	down := m.shuttingDown.Load()
+	if !down {
+		m.conns[c] = struct{}{}
+		m.wg.Add(1)
+	}
+	m.mu.Unlock()
+	if down {
+		c.cancel()
+		nc.Close()
+		m.count.socketClose.Inc()
+		onClosed()
+		return nil
+	}
+	if l.WebSocket {
+		m.webSockets.Add(1)
+	}
+	c.in.SetTimeout(c.connectTimeout())
+	return c
+}
+
+// removeConn forgets a connection that has ended.
+func (m *Manager) removeConn(c *conn) {
+	m.mu.Lock()
+	delete(m.conns, c)
+	m.mu.Unlock()
+	if c.listener.WebSocket {
+		m.webSockets.Add(-1)
+	}
+	m.count.socketClose.Inc()
+	c.onClosed()
+	m.wg.Done()
+}
+
+// runGuarded runs fn. A panic in fn closes c and no other connection.
+func (m *Manager) runGuarded(c *conn, fn func()) {
+	defer func() {
+		if v := recover(); v != nil {
+			m.cfg.OnPanic(v, debug.Stack())
+			c.terminate(closeReason{code: packet.UnspecifiedError, notify: true})
+		}
+	}()
+	fn()
+}
+
+// Disconnect ends the connections of a session. It reports whether there was one. The will is
+// published, as after every end that the client did not request. When Disconnect returns, the
+// connections handle no more packets; unless the reason is 0x8E they have also detached from the queue.
+func (m *Manager) Disconnect(id message.SessionID, o DisconnectOptions) bool {
+	if o.Reason == packet.SessionTakenOver && o.Only != nil {
+		m.mu.Lock()
+		if s := m.slots[id]; s != nil && s.lock != nil {
+			s.lock.isOutdated = o.Only // for a connection that is being registered
+		}
+		m.mu.Unlock()
+	}
+	list := m.connsOf(id)
+	if o.Only != nil {
+		list = slices.DeleteFunc(list, func(c *conn) bool { return !o.Only(*c.epoch.Load()) })
+	}
+	for _, c := range list {
+		c.terminate(closeReason{code: o.Reason, text: o.Text, notify: true, serverReference: o.ServerReference})
+	}
+	for _, c := range list {
+		if o.Reason != packet.SessionTakenOver {
+			<-c.finished.Done() // so that the session is offline for the administrator's next command
+		} // the metadata store reports takeovers and must not wait
+	}
+	return len(list) > 0
+}
+
+// SetEpoch sets a new epoch for a session that the cluster registered again for this node: after a
+// join, or when it commits a registration made without quorum.
+func (m *Manager) SetEpoch(id message.SessionID, e message.Epoch) {
+	for _, c := range m.connsOf(id) {
+		c.epoch.Store(&e)
+	}
+	m.cfg.Queues.SetEpoch(id, e)
+}
+
+// Traffic returns how many bytes clients have sent and received.
+func (m *Manager) Traffic() uint64 { return m.count.bytesReceived.Value() + m.count.bytesSent.Value() }
+
+// Connections returns the number of open connections.
+func (m *Manager) Connections() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.conns)
+}
+
+// Publish routes a message of a plugin or of the broker without authorization. done is called once, when every
+// destination has stored the message. With always, a node without quorum routes it regardless of
+// allow_publish_during_netsplit.
+func (m *Manager) Publish(msg *message.Message, always bool, done func(error)) {
+	own := *msg
+	o := PublishOptions{AllowNetsplit: always || m.cfg.Settings().AllowPublish}
+	m.publishFor(message.SessionID{Mountpoint: msg.Mountpoint, ClientID: msg.Publisher}, &own, o, done)
+}
+
+// PublishWill routes a will. After an error the caller may call it again: the message keeps its id, so that no
+// session gets it twice at QoS 2.
+func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(error)) {
+	isRepeated := !w.Message.ID.IsZero()
+	if !isRepeated {
+		w.Message.ID = m.nextID()
+	}
+	msg := *w.Message
+	if w.HasExpiry {
+		msg.Expires = expiryTime(w.Expiry)
+	}
+	if !isRepeated {
+		m.cfg.News.WillPublished(id, &msg)
+	}
+	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Resumed: isRepeated}
+	m.cfg.Router.Publish(&msg, o, func(r PublishResult) { done(r.Err) })
+}
+
+// publishFor gives a message an id and routes it. No client repeats the message, so the loss is
+// counted if it cannot be routed; the router counts those of QoS 0. id is the session that the loss
+// belongs to.
+func (m *Manager) publishFor(id message.SessionID, msg *message.Message, o PublishOptions, done func(error)) {
+	msg.ID = m.nextID()
+	m.cfg.Router.Publish(msg, o, func(r PublishResult) {
+		if r.Err != nil && msg.QoS > 0 {
+			m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: id, Topic: msg.Topic})
+		}
+		done(r.Err)
+	})
+}
+
+// expiryTime returns the time, in Unix milliseconds, at which a message expiry interval ends.
+func expiryTime(seconds uint32) int64 {
+	return time.Now().Add(time.Duration(seconds) * time.Second).UnixMilli()
+}
+
+// Shutdown refuses new connections, ends all others with reason, and waits for their end or for the
+// end of ctx. serverReference, if not empty, names another server to MQTT 5 clients.
+func (m *Manager) Shutdown(ctx context.Context, reason packet.Reason, serverReference string) error {
+	m.mu.Lock()
+	m.shuttingDown.Store(true)
+	m.mu.Unlock()
+	defer m.journal.flush()
+	defer m.group.Close()
+	return m.CloseAll(ctx, reason, serverReference)
+}
+
+// CloseAll ends all connections like Shutdown, but the manager accepts new ones afterwards. Meanwhile
+// the listeners must be closed.
+func (m *Manager) CloseAll(ctx context.Context, reason packet.Reason, serverReference string) error {
+	m.mu.Lock()
+	conns := make([]*conn, 0, len(m.conns))
+	for c := range m.conns {
+		conns = append(conns, c)
+	}
+	m.mu.Unlock()
+	for _, c := range conns {
+		c.terminate(closeReason{code: reason, notify: true, serverReference: serverReference})
+	}
+	done := make(chan struct{})
+	go func() {
+		m.wg.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("closing %d connections: %w", m.Connections(), ctx.Err())
+	}
+}

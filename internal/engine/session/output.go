@@ -1,0 +1,319 @@
+package session
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+// maxAnswers limits the encoded answers that wait for a slow client, in bytes. Beyond it the reader
+// waits.
+const maxAnswers = 64 << 10
+
+// output is the data for the client: answers to its packets, acknowledgements in the order of its
+// PUBLISHes, and messages of its queue.
+type output struct {
+	pulled atomic.Pointer[chan struct{}] // signals each pull from the queue to feedRetained; nil without
+
+	mu          sync.Mutex // guards the fields below
+	space       sync.Cond  // signals room in answers and acks
+	answers     []byte
+	acks        []*ackSlot        // in the order of the packets; not those in answers
+	pubacks     int               // number of PUBACKs in acks
+	encodedAcks ackCount          // acknowledgements in answers
+	attachment  *queue.Attachment // that of conn, from CONNACK on, for other goroutines than the reader
+	connackDue  bool              // a CONNECT has no CONNACK yet
+	closeReason *closeReason      // set when the connection ends: the writer sends the rest, then DISCONNECT, and closes
+}
+
+// setConnackDue records that CONNECT has come, so that it is answered before the connection closes.
+func (o *output) setConnackDue() {
+	o.mu.Lock()
+	o.connackDue = true
+	o.mu.Unlock()
+}
+
+// isConnackDue reports whether a CONNECT has no CONNACK. The result is final once the connection
+// ends.
+func (o *output) isConnackDue() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.connackDue
+}
+
+// sendConnack accepts the client: from then on the writer sends the messages of the queue. It
+// returns false if the connection has ended; then the reason of the end is the answer.
+func (c *conn) sendConnack(ack *packet.Connack) bool {
+	o := &c.out
+	o.mu.Lock()
+	fits, over := true, o.closeReason != nil
+	if !over {
+		if o.answers, fits = packet.AppendLimit(o.answers, c.version, ack, c.maxPacket, true); fits {
+			o.connackDue, o.attachment = false, c.attachment
+			c.m.count.sent[packet.TypeConnack].inc(c.version, packet.Success)
+		}
+	}
+	o.mu.Unlock()
+	if !fits {
+		return c.fail(packet.PacketTooLarge, "")
+	}
+	c.Wake()
+	return !over
+}
+
+// send encodes answers, which are written together. It waits while a slow client has too many
+// unread answers, and before ends the round by, which is that of the reader or nil. The connection
+// ends if an answer exceeds the client's maximum packet size even without its optional properties,
+// since the client would wait for it forever.
+func (c *conn) send(by *netio.Round, packets ...packet.Packet) bool {
+	o := &c.out
+	o.mu.Lock()
+	for len(o.answers) > maxAnswers && o.closeReason == nil {
+		by.Yield()
+		o.space.Wait()
+	}
+	ok := true
+	for _, p := range packets {
+		var fits bool
+		o.answers, fits = packet.AppendLimit(o.answers, c.version, p, c.maxPacket, c.problemInfo)
+		ok = ok && fits
+	}
+	o.mu.Unlock()
+	if !ok {
+		return c.fail(packet.PacketTooLarge, "the answer exceeds the maximum packet size")
+	}
+	c.Flush()
+	return true
+}
+
+// writeSize is the number of bytes at which the writer stops collecting and writes.
+const writeSize = 32 << 10
+
+// pullSize is the number of packets pulled from the queue at a time.
+const pullSize = 64
+
+// scratch is the reusable memory for encoding.
+type scratch struct {
+	buf  []byte
+	outs []queue.Out
+	pub  packet.Publish
+	sent int // number of PUBLISHes in buf
+}
+
+var scratchPool = sync.Pool{New: func() any { return &scratch{outs: make([]queue.Out, 0, pullSize)} }}
+
+// AppendData implements netio.Source. A panic ends the connection at once.
+func (c *conn) AppendData(b []byte, mayWait bool) (data []byte, next netio.Next) {
+	next = netio.End
+	c.m.runGuarded(c, func() { data, next = c.appendOutput(b, mayWait) })
+	return data, next
+}
+
+// OnWritten implements netio.Source.
+func (c *conn) OnWritten(n int, err error) {
+	c.m.count.bytesSent.Add(n)
+	if err != nil {
+		c.terminate(closeReason{code: packet.UnspecifiedError, cause: connectionLost})
+	}
+}
+
+// appendOutput encodes the answers, and messages of the queue until the write is large enough.
+func (c *conn) appendOutput(b []byte, mayWait bool) ([]byte, netio.Next) {
+	if !mayWait && c.hasToWaitForOutput() {
+		return b, netio.More
+	}
+	s := scratchPool.Get().(*scratch)
+	s.buf, s.sent = b, 0
+	used := 0 // of s.outs
+	defer func() {
+		clear(s.outs[:used])
+		s.buf, s.pub = nil, packet.Publish{}
+		scratchPool.Put(s)
+	}()
+	att, reason := c.gatherAnswers(s)
+	for att != nil && reason == nil && len(s.buf) < writeSize {
+		s.outs = att.Pull(s.outs[:0], pullSize)
+		used = max(used, len(s.outs))
+		for i := range s.outs {
+			c.encodeMessage(s, &s.outs[i], att)
+		}
+		if len(s.outs) < pullSize {
+			break
+		}
+	}
+	if s.sent > 0 {
+		c.m.count.publishSent[c.versionIndex()].Add(s.sent)
+		c.sent.Add(uint64(s.sent))
+	}
+	if f := c.out.pulled.Load(); f != nil {
+		latch.Signal(*f)
+	}
+	if reason != nil {
+		c.encodeEnd(s, reason, att != nil)
+		return s.buf, netio.End
+	}
+	if t := c.m.tracer.Load(); t != nil {
+		c.traceSent(*t, s.buf)
+	}
+	if len(s.buf) >= writeSize {
+		return s.buf, netio.More
+	}
+	return s.buf, netio.Done
+}
+
+// hasToWaitForOutput reports whether writing may have to wait: for the last packet to be written, for
+// the disk that has the queue, or for a plugin.
+func (c *conn) hasToWaitForOutput() bool {
+	o := &c.out
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.closeReason != nil || o.attachment != nil && (c.queue.IsStored() || c.listener.Chain.MayWait(hook.PointOnDeliver))
+}
+
+// gatherAnswers moves the waiting answers and the completed acknowledgements to s.buf.
+func (c *conn) gatherAnswers(s *scratch) (*queue.Attachment, *closeReason) {
+	o := &c.out
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	s.buf = append(s.buf, o.answers...)
+	if o.answers = o.answers[:0]; cap(o.answers) > 512 {
+		o.answers = nil
+	}
+	o.encodedAcks = ackCount{}
+	n := 0
+	for n < len(o.acks) && o.acks[n].state.Load() == ackDone {
+		a := o.acks[n]
+		s.buf = c.encodeAck(s.buf, a)
+		if a.kind == packet.TypePuback {
+			o.pubacks--
+		}
+		o.acks[n] = nil
+		n++
+		a.reset()
+		c.m.ackSlots.Put(a)
+	}
+	if o.acks = o.acks[n:]; len(o.acks) == 0 {
+		o.acks = nil
+	}
+	o.space.Broadcast()
+	return o.attachment, o.closeReason
+}
+
+func (c *conn) encodeAck(b []byte, a *ackSlot) []byte {
+	if a.silent {
+		return b
+	}
+	c.m.count.sent[a.kind].inc(c.version, a.reason)
+	if a.text == "" {
+		return packet.AppendAck(b, c.version, a.kind, a.pid, a.reason)
+	}
+	b, _ = packet.AppendLimit(b, c.version, &packet.Ack{Kind: a.kind, PacketID: a.pid, Reason: a.reason, ReasonString: a.text},
+		c.maxPacket, c.problemInfo)
+	return b
+}
+
+// encodeEnd appends the last packet, with the reason of the end, if the client should get it.
+// connected: CONNACK was sent.
+func (c *conn) encodeEnd(s *scratch, e *closeReason, connected bool) {
+	switch {
+	case !e.notify:
+	case c.out.isConnackDue():
+		r := packet.ServerReason(packet.TypeConnack, e.code, packet.ServerUnavailable)
+		s.buf, _ = packet.AppendLimit(s.buf, c.version, &packet.Connack{
+			Reason: r, ReasonString: e.text, ServerReference: e.serverReference,
+		}, c.maxPacket, c.problemInfo)
+		c.m.count.sent[packet.TypeConnack].inc(c.version, r)
+	case connected && c.version == packet.V5:
+		r := packet.ServerReason(packet.TypeDisconnect, e.code, packet.UnspecifiedError)
+		s.buf, _ = packet.AppendLimit(s.buf, c.version, &packet.Disconnect{
+			Reason: r, ReasonString: e.text, ServerReference: e.serverReference,
+		}, c.maxPacket, c.problemInfo)
+		c.m.count.sent[packet.TypeDisconnect].inc(c.version, r)
+	}
+	if t := c.m.tracer.Load(); t != nil {
+		c.traceSent(*t, s.buf)
+		c.traceClose(*t, e)
+	}
+}
+
+// encodeMessage appends one packet from the queue to s.buf.
+func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment) {
+	if o.Pubrel {
+		c.m.count.sent[packet.TypePubrel].inc(c.version, packet.Success)
+		s.buf = packet.AppendAck(s.buf, c.version, packet.TypePubrel, o.PacketID, packet.Success)
+		return
+	}
+	m := o.Message
+	if !c.sendFilter.checkTopic(c.m, c.client.ID, m.Topic) {
+		c.m.count.withheld.Inc()
+		c.dropMessage(o, att, loss.NotAuthorized, "not_authorized")
+		return
+	}
+	p := &s.pub
+	*p = packet.Publish{}
+	p.Dup, p.Retain, p.QoS, p.PacketID, p.SubscriptionIDs = o.Dup, o.Retain, o.QoS, o.PacketID, o.SubscriptionIDs
+	p.Topic, p.Payload, p.Properties = m.Topic, m.Payload, m.Properties
+	if m.Expires != 0 { // the remaining time [MQTT-3.3.2-6]
+		left := m.Expires - time.Now().UnixMilli()
+		p.Expiry, p.HasExpiry = uint32(max(left+999, 1000)/1000), true
+		if left <= 0 && c.listener.Internal != nil {
+			p.Expiry = 0
+		}
+	}
+	hooked := c.listener.Chain.Has(hook.PointOnDeliver)
+	if hooked {
+		c.applyDeliverHooks(p, m)
+	}
+	start := len(s.buf)
+	fresh := c.outboundAliases.assign(p)
+	s.buf = packet.AppendPublish(s.buf, c.version, p)
+	if fresh && c.isTooLarge(len(s.buf)-start) { // perhaps it fits without the new alias
+		p.TopicAlias, fresh = 0, false
+		s.buf = packet.AppendPublish(s.buf[:start], c.version, p)
+	}
+	if c.isTooLarge(len(s.buf) - start) {
+		s.buf = s.buf[:start]
+		c.m.count.tooLargeForClient.Inc()
+		c.dropMessage(o, att, loss.TooLarge, "max_packet_size_exceeded")
+		return
+	}
+	if fresh {
+		c.outboundAliases.confirm(p)
+	}
+	s.sent++
+	if !hooked {
+		o.Release()
+	}
+}
+
+// dropMessage discards a message that must not or cannot be sent to the client.
+func (c *conn) dropMessage(o *queue.Out, att *queue.Attachment, lossReason loss.Reason, hookReason string) {
+	c.m.cfg.Losses.Add(loss.Loss{Reason: lossReason, Client: c.client.ID, Topic: o.Message.Topic})
+	if c.listener.Chain.Has(hook.PointOnMessageDrop) {
+		c.listener.Chain.OnMessageDrop(&hook.Message{Session: c.client.ID, Message: o.Message, QoS: o.QoS, Reason: hookReason})
+	}
+	if o.PacketID != 0 {
+		att.Discard(o.PacketID)
+	}
+}
+
+// isTooLarge reports whether a packet exceeds the client's maximum packet size [MQTT-3.1.2-24].
+func (c *conn) isTooLarge(size int) bool { return c.maxPacket > 0 && size > int(c.maxPacket) }
+
+// applyDeliverHooks lets plugins change the message before it is sent.
+func (c *conn) applyDeliverHooks(p *packet.Publish, m *message.Message) {
+	d := &hook.Deliver{
+		Client: c.client, Topic: m.Topic, Payload: m.Payload, QoS: p.QoS, Retain: p.Retain, Properties: m.Properties,
+		Expiry: p.Expiry, HasExpiry: p.HasExpiry, SubscriptionIDs: p.SubscriptionIDs,
+	}
+	c.listener.Chain.OnDeliver(c.ctx, d)
+	p.Topic, p.Payload, p.Properties = d.Topic, d.Payload, d.Properties
+}

@@ -1,0 +1,199 @@
+package session
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// bridgeStatePrefix is the prefix of topics on which bridges publish whether they are connected.
+// Mosquitto's bridges do so by default.
+const bridgeStatePrefix = "$SYS/broker/connection/"
+
+// reservedTopic is the cause of refusing a topic for which isReserved is true.
+const reservedTopic = "topics that begin with $ are the broker's own"
+
+// isReserved reports whether clients cannot publish to a topic, because it belongs to the broker.
+func isReserved(topic string) bool {
+	return strings.HasPrefix(topic, "$") && !strings.HasPrefix(topic, bridgeStatePrefix)
+}
+
+// onPublish handles a PUBLISH from the client (MQTT 5.0 §3.3.4, §4.3).
+func (c *conn) onPublish(p *packet.Publish) bool {
+	c.m.count.publishReceived[c.versionIndex()].Inc()
+	if !c.resolveAlias(p) {
+		return false
+	}
+	c.countReceived(p.Topic)
+	var slot *ackSlot
+	if p.QoS > 0 {
+		if c.exceedsReceiveMaximum(p) {
+			return c.fail(packet.ReceiveMaximumExceeded, "")
+		}
+		kind := packet.TypePuback
+		if p.QoS == 2 {
+			kind = packet.TypePubrec
+		}
+		slot = c.openAck(kind, p.PacketID)
+		slot.repeated = p.Dup
+	}
+	throttle, ok := c.authorizeMessage(p, slot)
+	if slot != nil {
+		c.queueAck(slot)
+	}
+	c.throttleReader(throttle)
+	return ok
+}
+
+// authorizeMessage routes the message of p if the client may publish it. throttle is the delay that a
+// plugin requests. ok: the connection stays open.
+func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time.Duration, ok bool) {
+	if isReserved(p.Topic) { // the client still needs its acknowledgement
+		slot.complete(c.refusalReason(packet.NotAuthorized), "")
+		c.reportDeniedPublish(p.Topic, reservedTopic)
+		return 0, true
+	}
+	h := c.currentBatch().hookOf(p)
+	c.yieldBeforeHook(hook.PointAuthOnPublish)
+	if res := c.listener.Chain.AuthOnPublish(c.ctx, h); res.Verdict != hook.OK {
+		c.reportDeniedPublish(h.Topic, res.Cause)
+		return h.Throttle, c.refusePublish(slot, res)
+	}
+	c.routeMessage(h, slot)
+	return h.Throttle, true
+}
+
+// resolveAlias replaces a topic alias by its topic [MQTT-3.3.2-12]. An invalid alias ends the
+// connection with a reason of MQTT 5.0 §3.3.4.
+func (c *conn) resolveAlias(p *packet.Publish) bool {
+	if p.TopicAlias == 0 {
+		return true
+	}
+	if int(p.TopicAlias) > c.settings.TopicAliasMaxClient {
+		return c.fail(packet.TopicAliasInvalid, "topic alias is larger than the maximum")
+	}
+	if p.Topic != "" {
+		if c.inboundAliases == nil {
+			c.inboundAliases = map[uint16]string{}
+		}
+		c.inboundAliases[p.TopicAlias] = p.Topic
+		return true
+	}
+	if p.Topic = c.inboundAliases[p.TopicAlias]; p.Topic == "" {
+		return c.fail(packet.ProtocolError, "topic alias stands for no topic")
+	}
+	return true
+}
+
+// refusalReason returns the reason code for acknowledging a message that is not routed. MQTT 3 has
+// no codes for errors.
+func (c *conn) refusalReason(r packet.Reason) packet.Reason {
+	if c.version != packet.V5 {
+		return packet.Success
+	}
+	return r
+}
+
+// refusePublish answers a PUBLISH that plugins have refused. MQTT 5 gets a reason code, 3.1.1 can
+// only close the connection, and 3.1 acknowledges without routing.
+func (c *conn) refusePublish(slot *ackSlot, res hook.Result) bool {
+	c.m.count.publishAuthError[c.versionIndex()].Inc()
+	if c.version == packet.V311 || c.version == packet.V31 && c.settings.DisconnectUnauthorizedV3 {
+		slot.skip()
+		return c.refuse(res)
+	}
+	if slot != nil { // [MQTT-3.4.2-1] [MQTT-3.5.2-1]
+		slot.complete(c.refusalReason(packet.ServerReason(slot.kind, res.Reason, packet.NotAuthorized)), res.Text)
+	}
+	return true
+}
+
+// routeMessage routes an authorized message, the current one of the batch.
+func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot) {
+	m := c.batch.newMessage(c.client.ID.ClientID)
+	if h.HasExpiry {
+		m.Expires = expiryTime(h.Expiry)
+	}
+	mustRetain := c.version == packet.V5 && h.QoS > 0 && c.listener.Internal == nil // a bridge cannot pass a refusal on to the publisher
+	o := PublishOptions{AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Round: &c.round}
+	if slot != nil && slot.kind == packet.TypePubrec {
+		c.routeQoS2(m, o, slot)
+	} else {
+		m.ID = c.batch.reserveID(c.m)
+		done := c.m.onRoutedQoS0[c.versionIndex()]
+		if slot != nil {
+			done = slot.routedFn
+		}
+		c.m.cfg.Router.Publish(m, o, done)
+	}
+	if c.listener.Chain.Has(hook.PointOnPublish) {
+		c.yieldBeforeHook(hook.PointOnPublish)
+		c.listener.Chain.OnPublish(h)
+	}
+}
+
+// countNotReady returns a callback for messages of QoS 0, whose results are only counted.
+func (m *Manager) countNotReady(version int) func(PublishResult) {
+	return func(r PublishResult) {
+		if errors.Is(r.Err, ErrNotReady) {
+			m.count.publishError[version].Inc()
+		}
+	}
+}
+
+// routeQoS2 routes a message once, even if its PUBLISH is repeated (MQTT 5.0 §4.3.3). For a durable
+// session the packet identifier must be on disk before the message is routed, so that a repetition
+// after a crash is recognized.
+func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
+	att := c.attachment
+	if c.queue.IsStored() {
+		c.round.Yield()
+	}
+	id, state := att.ReceivePublish(slot.pid, c.m.nextID, slot.formerRoutedFn)
+	if state == queue.InboundRouting { // onFormerRouted completes the slot, perhaps already has
+		return
+	}
+	m.ID, slot.id = id, id
+	if state == queue.InboundRouted {
+		slot.complete(packet.Success, "")
+		return
+	}
+	if state == queue.InboundResumed {
+		c.m.count.inboundInterrupted.Inc()
+		o.Resumed = true
+		c.m.cfg.Router.Publish(m, o, slot.routedFn)
+		return
+	}
+	if slot.repeated && c.previousIncomplete { // the former owner may have routed it, so it may arrive twice
+		c.m.count.inboundUnasked.Inc()
+	}
+	if !c.queue.IsStored() {
+		c.m.cfg.Router.Publish(m, o, slot.routedFn)
+		return
+	}
+	c.storeAndRoute(m, o, slot)
+}
+
+// storeAndRoute routes a message when its packet identifier is on disk.
+func (c *conn) storeAndRoute(m *message.Message, o PublishOptions, slot *ackSlot) {
+	if c.publishTasks == nil {
+		c.publishTasks = &serial.Tasks{}
+		c.publishTasks.Start(func(run func()) { go c.m.runGuarded(c, run) })
+	}
+	c.queue.StoreInbound(slot.pid, m.ID, func(err error) {
+		if err != nil {
+			slot.routedFn(PublishResult{Err: err})
+			return
+		}
+		// The callback runs in the goroutine of the store, which must not route. publishTasks keeps
+		// the order.
+		o.Round = nil
+		c.publishTasks.Add(func() { c.m.cfg.Router.Publish(m, o, slot.routedFn) })
+	})
+}

@@ -1,0 +1,140 @@
+package session
+
+import (
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// openSession makes this node the owner of the session and attaches c to the queue. present is the
+// value for CONNACK. If the client is refused, ok is false; finish then ends what was begun.
+func (c *conn) openSession(r *hook.Register, p *packet.Connect) (present, ok bool) {
+	unlock, err := c.m.lockSession(c.ctx, c.client.ID, c)
+	if err != nil {
+		return false, c.refuse(deny(packet.ServerUnavailable, "%v", err))
+	}
+	defer unlock()
+	present, res := c.registerSession(r, p)
+	if res.Allowed() {
+		res = c.checkBan() // plugins may have changed the client's id or user, and a ban may be new
+	}
+	if !res.Allowed() {
+		return false, c.refuse(res) // before another CONNECT can share the session with c
+	}
+	return present, true
+}
+
+// registerSession is openSession for a client that has locked its slot.
+func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present bool, res hook.Result) {
+	c.startedAt = time.Now().UnixNano()
+	check := r.Modifiers != nil && r.Modifiers.CheckSubscriptions
+	other, ok := c.joinSession()
+	switch {
+	case !ok:
+		return false, deny(packet.ServerUnavailable, "the client has gone")
+	case other != nil && !c.canShareWith(other, check):
+		return false, deny(packet.NotAuthorized, "other connections share the session, and this one may not have their subscriptions")
+	}
+	var dropped []string // filters deleted by a clean start
+	if r.CleanStart && c.listener.Chain.Has(hook.PointOnTopicUnsubscribed) {
+		dropped = hook.Filters(c.m.cfg.Router.Subscriptions(c.client.ID))
+	}
+	var former []*conn
+	registration, err := c.openQueue(r, p, other, func() { former = append(former, c.endFormer()...) })
+	if err != nil {
+		return false, deny(packet.ServerUnavailable, "the session could not be registered: %v", err)
+	}
+	present = registration.Present && !registration.ReportAsNew && !r.CleanStart
+	if len(former) > 0 {
+		// The former connection may have ended a durable session with its DISCONNECT. A clean
+		// session may have been followed by another one, perhaps on another node, so the registry
+		// decides.
+		present = present && (former[0].expiry > 0 || !former[0].durable)
+		if former[0].expiry == 0 {
+			dropped = nil // reported at the end of the former connection
+		}
+	}
+	isNew, res := c.attachToQueue(&registration, check)
+	if len(dropped) > 0 { // in another goroutine, so that the session is not locked meanwhile
+		c.spawn(func() { c.listener.Chain.OnTopicUnsubscribed(c.client.ID, dropped) })
+	}
+	return present && !isNew, res
+}
+
+// endFormer ends the connections that the session has on this node, and returns them, the newest first. Their end
+// must not delete the subscriptions of c, nor messages in its queue.
+func (c *conn) endFormer() []*conn {
+	list := c.m.connsOf(c.client.ID)
+	for _, former := range list {
+		former.Close(packet.SessionTakenOver)
+	}
+	for _, former := range list {
+		<-former.finished.Done()
+	}
+	return list
+}
+
+// openQueue registers the session and opens its queue. If c shares the session with other, the registration of
+// other applies.
+func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwned func()) (Registration, error) {
+	o := c.settings.Options
+	o.Mode = c.mode
+	if c.version == packet.V5 {
+		o.MaxInflight, o.RetryInterval = int(p.ReceiveMaximum), 0
+		if n := c.settings.ReceiveMaxClient; n > 0 {
+			o.MaxInflight = min(o.MaxInflight, n)
+		}
+	}
+	if other != nil {
+		return c.shareSession(other, o)
+	}
+	registration, err := c.m.cfg.Registrar.Register(c.ctx, RegisterRequest{
+		ID: c.client.ID, CleanStart: r.CleanStart, Expiry: c.expiry, Durable: c.durable, Will: c.will, AllowNetsplit: c.settings.AllowRegister,
+		User: c.user(), Options: o, OnOwned: onOwned,
+	})
+	if err == nil {
+		c.previousIncomplete, c.handoverWait = registration.PreviousIncomplete, registration.HandoverWait
+		c.m.addRegistered(c, registration.Epoch)
+	}
+	return registration, err
+}
+
+// attachToQueue attaches c to the queue of its session, and returns when the will is on disk. isNew: CONNACK must
+// have session present = 0.
+func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool) (isNew bool, res hook.Result) {
+	if registration.Present {
+		if isNew, res = c.authorizeResumed(registration, checkSubscriptions); !res.Allowed() {
+			registration.Queue.SetOfflineSince(time.Now())
+			c.m.cfg.Queues.EndImport(c.client.ID)
+			return false, res
+		}
+	}
+	c.FitRoundsToQueue(c.settings.MaxOnline)
+	att, err := c.listener.Internal.attach(c, registration.Queue)
+	if err == nil {
+		c.attachment, c.queue = att, registration.Queue
+		err = c.storeWill(registration.Epoch)
+	}
+	if err != nil {
+		if !c.closed.Load() {
+			c.m.log.Error("a client could not be attached to its queue", "client", c.client.ID.String(), "error", err)
+		}
+		return false, deny(packet.ServerUnavailable, "the queue of the session could not be opened: %v", err)
+	}
+	return isNew, hook.Allow()
+}
+
+// storeWill returns when the will is on disk. Without a will it only requests the deletion of a
+// former one.
+func (c *conn) storeWill(epoch message.Epoch) error {
+	if c.will == nil {
+		c.attachment.ClearWill(nil)
+		return nil
+	}
+	c.will.Epoch = epoch
+	stored := make(chan error, 1)
+	c.attachment.SetWill(c.will, func(err error) { stored <- err })
+	return <-stored
+}

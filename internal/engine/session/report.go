@@ -1,0 +1,121 @@
+package session
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+// This file creates the journal's incidents for connections.
+
+// Reasons that several functions use.
+const (
+	connectionLost = "connection closed without DISCONNECT"
+	noRoom         = "the listener has as many connections as max_connections allows"
+)
+
+// newIncident returns an incident of this connection.
+func (c *conn) newIncident(event, reason string) incident {
+	return incident{event: event, level: slog.LevelInfo, id: c.client.ID, user: c.client.Username, peer: c.listener.Peer, reason: reason}
+}
+
+// reportClose reports the end of the connection. Only the reader may call it, because it reads the
+// client's id and user.
+func (c *conn) reportClose(e *closeReason) {
+	i := c.newIncident(clientDisconnected, e.describe(c.keepAlive))
+	i.takeover = e.isTakeover()
+	connackDue := c.out.isConnackDue()
+	switch {
+	case !c.isAttached() && !connackDue: // the client has not sent CONNECT
+		if e.text == "" { // probably a port check
+			return
+		}
+		i.event = clientRefused
+		if e.code == packet.NotAuthorized {
+			i.reason = "no CONNECT came within mqtt_connect_timeout"
+		}
+	case connackDue && e.notify:
+		i.event = clientRefused
+	case connackDue:
+		i.reason = "the client left before it had an answer to its CONNECT"
+	case e.notify:
+		i.event = clientClosed
+		i.routine = e.code == packet.ServerShuttingDown || e.code == packet.UseAnotherServer // the operator ended all connections, not this one
+	default:
+		i.routine = true
+	}
+	if e.code == packet.KeepAliveTimeout && c.settings.KeepAliveAsWarning {
+		i.level = slog.LevelWarn
+	}
+	c.m.journal.write(i)
+}
+
+// describe returns the reason in words for an operator.
+func (e *closeReason) describe(keepAlive time.Duration) string {
+	switch {
+	case e.cause != "":
+		return e.cause
+	case e.isTakeover():
+		return "session taken over: a client with the same id has connected"
+	case e.notify && e.code == packet.KeepAliveTimeout:
+		return fmt.Sprintf("keep-alive timeout: nothing came for 1.5 times %v", keepAlive)
+	case e.notify && e.text != "":
+		return e.code.String() + ": " + e.text
+	case e.notify:
+		return e.code.String()
+	case e.isNormal():
+		return "the client sent DISCONNECT"
+	}
+	return "the client sent DISCONNECT: " + e.code.String()
+}
+
+// deny returns a refusal whose cause appears in the log only.
+func deny(r packet.Reason, format string, args ...any) hook.Result {
+	return hook.Deny(r, "").Because(fmt.Sprintf(format, args...))
+}
+
+// reportDeniedPublish reports a PUBLISH that is not routed.
+func (c *conn) reportDeniedPublish(topic, cause string) {
+	c.m.reportDeniedPublish(c.newIncident(publishDenied, cause), topic)
+}
+
+func (m *Manager) reportDeniedPublish(i incident, topic string) {
+	m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishDenied, Client: i.id, Topic: topic})
+	i.detail = slog.String("topic", topic)
+	m.journal.write(i)
+}
+
+// reportDeniedFilters reports the refused filters of SUBSCRIBEs.
+func (c *conn) reportDeniedFilters(filters []requestedFilter) {
+	for _, f := range filters {
+		if f.reason.Failed() {
+			i := c.newIncident(subscribeDenied, cmp.Or(f.cause, f.reason.String()))
+			i.detail = slog.String("filter", f.Filter)
+			c.m.journal.write(i)
+		}
+	}
+}
+
+// OnMessageDropped reports that a queue drops messages. Queues call it for each dropped message,
+// perhaps under their locks.
+func (m *Manager) OnMessageDropped(id message.SessionID, reason string) {
+	if reason != "queue_full" {
+		return
+	}
+	i := incident{event: messagesDropped, level: slog.LevelWarn, id: id, reason: "queue is full"}
+	if m.journal.countRepeat(&i) {
+		return
+	}
+	i.detail = slog.String("setting", "max_offline_messages, max_offline_bytes")
+	if c := m.newestConn(id); c != nil {
+		i.user, i.peer = c.client.Username, c.listener.Peer
+		i.detail = slog.String("setting", "max_online_messages, max_online_bytes")
+	}
+	m.journal.write(i)
+}

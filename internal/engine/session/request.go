@@ -1,0 +1,156 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// Request is a login and one message from a client without a connection, such as a publish over HTTP.
+type Request struct {
+	// Register describes the client. Its Connection must not be nil.
+	Register *hook.Register
+	// LoginChain authenticates the client. Config.Chain authorizes the message.
+	LoginChain *hook.Chain
+	Publish    *packet.Publish
+}
+
+// Errors of PublishRequest, beside those of routing and topic.ErrLevels.
+var (
+	ErrLoginRefused    = errors.New("the client is refused")
+	ErrPublishRefused  = errors.New("the client may not publish to this topic")
+	ErrMessageTooLarge = errors.New("topic, properties and payload exceed max_message_size")
+	ErrRateExceeded    = errors.New("the rate limit is reached")
+)
+
+// PublishRequest applies the rules of a CONNECT and a PUBLISH, and returns when every destination has the
+// message. It opens no session, so a connected client with the same id is not disturbed. Where a connection
+// would be slowed down, a request is refused, because its sender can simply make more requests at once.
+func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
+	client, settings := &r.Register.Client, m.cfg.Settings()
+	if res := m.admitRequestClient(ctx, r, settings); !res.Allowed() {
+		m.journal.write(newRequestIncident(clientRefused, client, cmp.Or(res.Cause, res.Reason.String())))
+		return ErrLoginRefused
+	}
+	settings = settings.withModifiers(r.Register.Modifiers)
+	if err := checkRequestMessage(r.Publish, settings); err != nil {
+		return err
+	}
+	if err := m.countRequest(client, settings); err != nil {
+		return err
+	}
+	if m.awaitPublishHold(ctx, settings); ctx.Err() != nil {
+		return ctx.Err()
+	}
+	p := r.Publish
+	h := &hook.Publish{Client: *client, Mountpoint: client.ID.Mountpoint, Topic: p.Topic, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Properties: p.Properties}
+	res := deny(packet.NotAuthorized, reservedTopic)
+	if !isReserved(p.Topic) {
+		res = m.cfg.Chain.AuthOnPublish(ctx, h)
+	}
+	if h.Throttle > 0 {
+		defer cadence.Pause(ctx, h.Throttle)
+	}
+	if res.Verdict != hook.OK {
+		m.reportDeniedPublish(newRequestIncident(publishDenied, client, res.Cause), h.Topic)
+		return ErrPublishRefused
+	}
+	return m.routeRequest(ctx, h, settings)
+}
+
+func newRequestIncident(event string, c *hook.Client, reason string) incident {
+	return incident{event: event, level: slog.LevelInfo, id: c.ID, user: c.Username, peer: c.Connection.Peer, reason: reason}
+}
+
+// admitRequestClient has the steps of onConnect that decide whether a client may connect.
+func (m *Manager) admitRequestClient(ctx context.Context, r Request, s *Settings) hook.Result {
+	c := &r.Register.Client
+	checkBan := func() hook.Result { return m.checkBan(c.ID, c.Username, c.Connection.Peer.Addr()) }
+	for _, step := range []func() hook.Result{
+		func() hook.Result { return s.checkClientIDSize(c.ID.ClientID) },
+		checkBan,
+		func() hook.Result { return r.LoginChain.AuthOnRegister(ctx, r.Register, s.AllowAnonymous) },
+		func() hook.Result { return checkReservedID(c.ID) },
+		checkBan, // plugins may have changed the client's id or user
+	} {
+		if res := step(); !res.Allowed() {
+			return res
+		}
+	}
+	return hook.Allow()
+}
+
+// checkRequestMessage applies the limits that the decoder of a connection has.
+func checkRequestMessage(p *packet.Publish, s *Settings) error {
+	if err := topic.ValidateName(p.Topic, s.TopicMaxDepth); err != nil {
+		return err
+	}
+	if limit := packetLimit(s.MaxMessageSize); limit > 0 {
+		if _, fits := packet.AppendLimit(nil, packet.V5, p, limit, true); !fits {
+			return ErrMessageTooLarge
+		}
+	}
+	return nil
+}
+
+// countRequest counts a message against max_message_rate and max_message_rate_per_user. The rate of a user
+// is shared with the user's connections.
+func (m *Manager) countRequest(c *hook.Client, s *Settings) error {
+	// With the user in the key, nobody can use up the rate of another user's client.
+	if s.MaxMessageRate > 0 && !m.requestRates.tryAdd(c.ID.Mountpoint, c.Username+"\x00"+c.ID.ClientID, s.MaxMessageRate) {
+		return fmt.Errorf("%w: max_message_rate is %d per second", ErrRateExceeded, s.MaxMessageRate)
+	}
+	if s.MaxUserMessageRate > 0 && c.Username != "" && !m.users.tryAdd(c.ID.Mountpoint, c.Username, s.MaxUserMessageRate) {
+		m.count.userThrottled.Inc()
+		return fmt.Errorf("%w: max_message_rate_per_user is %d per second", ErrRateExceeded, s.MaxUserMessageRate)
+	}
+	return nil
+}
+
+// tryAdd counts a message unless userRate.add would delay it, and reports whether it did.
+func (r *userRates) tryAdd(mountpoint, name string, limit int) bool {
+	u := r.acquire(mountpoint, name)
+	u.mu.Lock()
+	next := u.nextAfter(time.Now(), limit)
+	isAllowed := time.Until(next) <= time.Second
+	if isAllowed {
+		u.next = next
+	}
+	u.mu.Unlock()
+	if isAllowed {
+		time.AfterFunc(time.Until(next), func() { r.release(u) }) // the count must outlive the request
+	} else {
+		r.release(u)
+	}
+	return isAllowed
+}
+
+// routeRequest routes an authorized message and waits for the result.
+func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, s *Settings) error {
+	msg := &message.Message{
+		Mountpoint: h.Mountpoint, Topic: h.Topic, Payload: h.Payload, QoS: h.QoS, Retain: h.Retain,
+		Publisher: h.Client.ID.ClientID, Properties: h.Properties,
+	}
+	if h.HasExpiry {
+		msg.Expires = expiryTime(h.Expiry)
+	}
+	done := make(chan error, 1)
+	o := PublishOptions{AllowNetsplit: s.AllowPublish, SharePolicy: s.SharePolicy, MustRetain: h.QoS > 0}
+	m.publishFor(h.Client.ID, msg, o, func(err error) { done <- err })
+	m.cfg.Chain.OnPublish(h)
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

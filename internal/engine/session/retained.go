@@ -1,0 +1,163 @@
+package session
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// wantsRetained reports whether a new subscription gets retained messages, which depends on its
+// retain handling [MQTT-3.3.1-9]. Shared subscriptions get none.
+func wantsRetained(sub message.Subscription, existed bool) bool {
+	_, _, shared := topic.SplitShare(sub.Filter)
+	return !shared && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !existed)
+}
+
+// maxRetainedTasks limits the subscriptions whose retained messages wait for room in the queue.
+// Those of further subscriptions are delivered at once, and may be dropped.
+const maxRetainedTasks = 256
+
+// retainedWait limits how long a SUBACK waits for retained messages that are not yet in the
+// metadata. Unless a leader is being elected, that takes milliseconds.
+const retainedWait = 100 * time.Millisecond
+
+// maxReadAhead limits the retained messages that are read before SUBACK. Those of further
+// subscriptions are read when they are delivered, because many wildcards may each match all
+// retained messages.
+const maxReadAhead = 10_000
+
+// retainedTasks deliver retained messages that do not follow their SUBACK at once.
+type retainedTasks struct {
+	late  sync.WaitGroup // messages that were not available before SUBACK; an UNSUBSCRIBE must not overtake them
+	feeds serial.Tasks   // messages that wait for room in the queue
+}
+
+// retainedDelivery has the retained messages for new subscriptions. They are read before SUBACK, so
+// that a message published after SUBACK is delivered only once, as a live message.
+type retainedDelivery struct {
+	c       *conn
+	subs    []message.Subscription
+	lists   [][]*message.Message // by subscription; shorter than subs after maxReadAhead
+	isReady bool                 // all messages published before the subscriptions are in the metadata
+}
+
+// selectRetained returns a retainedDelivery for the granted subscriptions that want retained
+// messages.
+func (c *conn) selectRetained(filters []requestedFilter) *retainedDelivery {
+	if c.retainedTasks == nil {
+		c.retainedTasks = &retainedTasks{}
+		c.retainedTasks.feeds.Start(c.spawn)
+	}
+	r := &retainedDelivery{c: c, isReady: true}
+	for _, f := range filters {
+		if !f.reason.Failed() && wantsRetained(f.Subscription, f.Existed) {
+			r.subs, r.isReady = append(r.subs, f.Subscription), r.isReady && f.RetainedReady
+		}
+	}
+	return r
+}
+
+// read reads the messages, unless they are not available within retainedWait.
+func (r *retainedDelivery) read() {
+	if !r.isReady {
+		ctx, cancel := context.WithTimeout(r.c.ctx, retainedWait)
+		defer cancel()
+		r.c.m.cfg.Router.AwaitRetained(ctx)
+		r.isReady = ctx.Err() == nil
+	}
+	for n := 0; r.isReady && len(r.lists) < len(r.subs) && n < maxReadAhead; {
+		list := r.c.readRetained(r.subs[len(r.lists)])
+		r.lists, n = append(r.lists, list), n+len(list)
+	}
+}
+
+// deliver puts the messages into the queue. It does not wait for messages that are not available yet.
+func (r *retainedDelivery) deliver() {
+	if r.isReady {
+		r.deliverAvailable()
+		return
+	}
+	late := &r.c.retainedTasks.late
+	late.Add(1)
+	r.c.spawn(func() {
+		defer late.Done()
+		if r.c.m.cfg.Router.AwaitRetained(r.c.ctx); r.c.ctx.Err() == nil {
+			r.deliverAvailable()
+		}
+	})
+}
+
+// deliverAvailable puts the messages into the queue. If they exceed its room, feedRetained delivers them as
+// the client takes them, so that acknowledgements and further SUBSCRIBEs are handled meanwhile.
+func (r *retainedDelivery) deliverAvailable() {
+	c, feeds := r.c, &r.c.retainedTasks.feeds
+	for i, sub := range r.subs {
+		var list []*message.Message
+		if i < len(r.lists) {
+			list, r.lists[i] = r.lists[i], nil
+		} else {
+			list = c.readRetained(sub)
+		}
+		if len(list) == 0 {
+			continue
+		}
+		waiting := feeds.Len()
+		if c.settings.MaxOnline != 0 && waiting < maxRetainedTasks && (waiting > 0 || !c.queue.HasRoom(list...)) {
+			feeds.Add(func() { c.feedRetained(sub) })
+			continue
+		}
+		for _, m := range list { // the queue drops and counts messages beyond its limit
+			c.queue.Deliver(retainedDeliveryOf(sub, m), func(error) {})
+		}
+	}
+}
+
+// readRetained returns the retained messages for a subscription. When the connection has ended there are none:
+// it waits for its tasks, and thousands of wildcards may each match all messages.
+func (c *conn) readRetained(sub message.Subscription) []*message.Message {
+	if c.ctx.Err() != nil {
+		return nil
+	}
+	return c.m.readRetained(c.client.ID, sub)
+}
+
+// readRetained returns the retained messages for a subscription of a session.
+func (m *Manager) readRetained(id message.SessionID, sub message.Subscription) (list []*message.Message) {
+	m.cfg.Router.Retained(id.Mountpoint, sub.Filter, func(msg *message.Message) {
+		if !sub.NoLocal || msg.Publisher != id.ClientID {
+			list = append(list, msg)
+		}
+	})
+	return list
+}
+
+func retainedDeliveryOf(sub message.Subscription, m *message.Message) queue.Delivery {
+	d := queue.Delivery{Message: m, QoS: sub.QoS, Retain: true}
+	if sub.Identifier != 0 {
+		d.SubscriptionIDs = []uint32{sub.Identifier}
+	}
+	return d
+}
+
+// feedRetained delivers the retained messages of a subscription one by one, and waits for room in
+// the queue.
+func (c *conn) feedRetained(sub message.Subscription) {
+	pulled := make(chan struct{}, 1)
+	c.out.pulled.Store(&pulled)
+	defer c.out.pulled.Store(nil)
+	for _, m := range c.readRetained(sub) {
+		for !c.queue.HasRoom(m) {
+			select {
+			case <-pulled:
+			case <-c.ctx.Done():
+				return
+			}
+		}
+		c.queue.Deliver(retainedDeliveryOf(sub, m), func(error) {})
+	}
+}

@@ -1,0 +1,193 @@
+package session
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// requestedFilter is one filter of a SUBSCRIBE with its result.
+type requestedFilter struct {
+	message.Subscription
+	SubscribeResult
+	reason packet.Reason // for SUBACK
+	cause  string        // of a refusal, for the log; empty if the reason has no more to it
+}
+
+// processSubscribes authorizes and adds the subscriptions of several SUBSCRIBEs, answers each packet, and then
+// delivers the retained messages.
+func (c *conn) processSubscribes(batch []packet.Packet) {
+	c.m.count.subscribeReceived[c.versionIndex()].Add(len(batch))
+	hooks, answers := make([]*hook.Subscribe, len(batch)), make([]packet.Packet, len(batch))
+	var filters []requestedFilter
+	for i, p := range batch {
+		p := p.(*packet.Subscribe)
+		hooks[i] = &hook.Subscribe{Client: c.client, Subscriptions: p.Subscriptions, User: p.User}
+		answer := &packet.Suback{PacketID: p.PacketID, Reasons: make([]packet.Reason, len(p.Subscriptions))}
+		filters, answer.ReasonString = c.authorizeSubscribe(filters, hooks[i])
+		answers[i] = answer
+	}
+	c.limitSubscriptions(filters)
+	granted := c.enterSubscriptions(filters)
+	c.reportDeniedFilters(filters)
+	retained := c.selectRetained(filters)
+	retained.read()
+	if c.ctx.Err() != nil {
+		return
+	}
+	c.m.storeSubscriptions(c.client.ID, hook.Filters(granted)...)
+	for n, answer := range answers {
+		reasons := answer.(*packet.Suback).Reasons
+		for i := range reasons {
+			reasons[i] = filters[i].reason
+		}
+		filters = filters[len(hooks[n].Subscriptions):] // plugins may have added some
+	}
+	c.m.count.subackSent[c.versionIndex()].Add(len(answers))
+	c.send(nil, answers...)
+	for _, h := range hooks {
+		c.listener.Chain.OnSubscribe(h)
+	}
+	retained.deliver()
+}
+
+// authorizeSubscribe asks the plugins for permission and appends the filters of a SUBSCRIBE to list. text is for the
+// client if they are refused.
+func (c *conn) authorizeSubscribe(list []requestedFilter, h *hook.Subscribe) (_ []requestedFilter, text string) {
+	res := c.listener.Chain.AuthOnSubscribe(c.ctx, h)
+	if !res.Allowed() {
+		c.m.count.subscribeAuthError[c.versionIndex()].Inc()
+		text = res.Text
+	}
+	for i, sub := range h.Subscriptions {
+		f := requestedFilter{Subscription: sub}
+		switch {
+		case !res.Allowed():
+			f.reason = res.Reason
+		case len(h.Reasons) > 0:
+			f.reason = h.Reasons[i]
+		}
+		if f.reason.Failed() { // [MQTT-3.9.3-2]
+			f.reason, f.cause = packet.ServerReason(packet.TypeSuback, f.reason, packet.NotAuthorized), h.Cause
+		} else if errors.Is(topic.ValidateFilter(sub.Filter, c.settings.TopicMaxDepth), topic.ErrLevels) {
+			// The connection stays open, because the client would reconnect with the same filters again and again.
+			f.reason = packet.TopicFilterInvalid
+			c.m.count.invalidTopic[c.versionIndex()].Inc()
+		}
+		list = append(list, f)
+	}
+	return list, text
+}
+
+// limitSubscriptions refuses filters beyond max_subscriptions_per_client. Replacing a subscription
+// is always possible.
+func (c *conn) limitSubscriptions(filters []requestedFilter) {
+	limit := c.settings.MaxSubscriptions
+	if limit <= 0 {
+		return
+	}
+	count, added := c.m.cfg.Router.CountSubscriptions(c.client.ID), map[string]bool{}
+	for i := range filters {
+		f := &filters[i]
+		if f.reason.Failed() || added[f.Filter] {
+			continue
+		}
+		if _, existed := c.m.cfg.Router.Subscription(c.client.ID, f.Filter); existed {
+			continue
+		}
+		if count+len(added) < limit {
+			added[f.Filter] = true
+			continue
+		}
+		f.reason, f.cause = packet.QuotaExceeded, fmt.Sprintf("more than max_subscriptions_per_client, %d", limit)
+		c.m.count.subscriptionsRefused[c.versionIndex()].Inc()
+	}
+}
+
+// enterSubscriptions adds the granted subscriptions to the router and sets their results.
+func (c *conn) enterSubscriptions(filters []requestedFilter) (granted []message.Subscription) {
+	for i := range filters {
+		if !filters[i].reason.Failed() {
+			granted = append(granted, filters[i].Subscription)
+		}
+	}
+	if len(granted) == 0 {
+		return nil
+	}
+	results, err := c.m.cfg.Router.Subscribe(c.ctx, c.subject(c.settings.AllowSubscribe), granted)
+	var refused error
+	for i := range filters {
+		f := &filters[i]
+		if f.reason.Failed() {
+			continue
+		}
+		if err == nil {
+			f.SubscribeResult, results = results[0], results[1:]
+		}
+		e := cmp.Or(err, f.Err)
+		switch {
+		case e == nil:
+			f.reason = packet.Reason(min(f.QoS, 2))
+			continue
+		case errors.Is(e, ErrNotReady):
+			f.reason = packet.NotAuthorized // as in VerneMQ; MQTT 3 clients get 0x80
+		default:
+			f.reason = packet.UnspecifiedError
+		}
+		refused = e
+	}
+	if refused != nil && c.ctx.Err() == nil {
+		c.m.count.subscribeError[c.versionIndex()].Inc()
+		c.m.log.Warn("subscription was refused", "client", c.client.ID.String(), "error", refused)
+	}
+	return granted
+}
+
+func (c *conn) subject(allow bool) Subject {
+	return Subject{ID: c.client.ID, Epoch: *c.epoch.Load(), Durable: c.durable, AllowNetsplit: allow}
+}
+
+// processUnsubscribe removes subscriptions and answers.
+func (c *conn) processUnsubscribe(p *packet.Unsubscribe) {
+	c.m.count.unsubscribeReceived[c.versionIndex()].Inc()
+	if c.retainedTasks != nil {
+		c.retainedTasks.late.Wait()
+	}
+	h := &hook.Unsubscribe{Client: c.client, Filters: p.Filters, User: p.User}
+	c.listener.Chain.OnUnsubscribe(c.ctx, h)
+	existed, err := c.m.cfg.Router.Unsubscribe(c.ctx, c.subject(c.settings.AllowUnsubscribe), h.Filters)
+	if c.ctx.Err() != nil {
+		return
+	}
+	if err != nil {
+		c.m.count.unsubscribeError[c.versionIndex()].Inc()
+		c.m.log.Warn("unsubscribe failed", "client", c.client.ID.String(), "error", err)
+		if c.version != packet.V5 { // an UNSUBACK of MQTT 3 would mean success
+			c.closeIfUnanswered(true)
+			return
+		}
+	}
+	reasons := make([]packet.Reason, len(p.Filters))
+	for i := range reasons { // [MQTT-3.10.4-5]
+		switch {
+		case errors.Is(err, ErrNotReady):
+			reasons[i] = packet.ImplementationSpecificError
+		case err != nil:
+			reasons[i] = packet.UnspecifiedError
+		case i < len(existed) && !existed[i]:
+			reasons[i] = packet.NoSubscriptionExisted
+		}
+	}
+	c.m.count.unsubackSent[c.versionIndex()].Inc()
+	c.send(nil, &packet.Unsuback{PacketID: p.PacketID, Reasons: reasons})
+	if err == nil {
+		c.m.storeSubscriptions(c.client.ID, h.Filters...)
+		c.listener.Chain.OnTopicUnsubscribed(c.client.ID, slices.Clone(h.Filters))
+	}
+}

@@ -1,0 +1,187 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// This file protects the messages of a session from a client with fewer rights: another user, or the same
+// user with a narrower token. Subscriptions are authorized again, and messages for refused ones are not sent.
+
+func (c *conn) user() message.User {
+	return message.User{Name: c.client.Username, Named: c.client.HasUsername}
+}
+
+// authorizeResumed authorizes the subscriptions of an existing session again if another user
+// resumes it, or if a plugin asks for that (check). isNew: CONNACK must have session present = 0,
+// because the client may rely on subscriptions that were removed.
+func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew bool, res hook.Result) {
+	if registration.SubscriptionsRemoved {
+		c.sendFilter.enable()
+	}
+	if !registration.OtherUser && !check {
+		return false, hook.Allow()
+	}
+	hasRemoved, res := c.removeRefusedSubscriptions(registration.OtherUser)
+	if !res.Allowed() {
+		return false, res
+	}
+	if isNew = hasRemoved || registration.OtherUser && registration.SubscriptionsRemoved; isNew {
+		if err := registration.Queue.ResetInFlight(); err != nil {
+			c.m.log.Error("messages in flight could not be prepared for a client with other rights", "client", c.client.ID.String(), "error", err)
+			return false, deny(packet.ServerUnavailable, "the client has other rights than before, and its messages in flight could not be prepared")
+		}
+	}
+	if !registration.OtherUser {
+		return isNew, hook.Allow()
+	}
+	s, user := c.subject(true), c.user()
+	c.spawn(func() { // until this is stored, each CONNECT authorizes the subscriptions again
+		if err := c.m.cfg.Registrar.NoteUser(c.ctx, s, &user, false); err != nil && c.ctx.Err() == nil {
+			c.m.log.Debug("the user of a session could not be noted", "client", c.client.ID.String(), "error", err)
+		}
+	})
+	return isNew, hook.Allow()
+}
+
+// authorizeAfterAuth authorizes the subscriptions again after a re-authentication.
+func (c *conn) authorizeAfterAuth() hook.Result {
+	unlock, err := c.m.lockSession(c.ctx, c.client.ID, nil)
+	if err != nil {
+		return deny(packet.ServerUnavailable, "%v", err)
+	}
+	defer unlock()
+	_, res := c.removeRefusedSubscriptions(false)
+	return res
+}
+
+// removeRefusedSubscriptions is reauthorizeSubscriptions with the rights of c. The session is locked.
+func (c *conn) removeRefusedSubscriptions(replace bool) (hasRemoved bool, _ hook.Result) {
+	removed, _, err := c.m.reauthorizeSubscriptions(c.ctx, c.subject(c.settings.AllowUnsubscribe), c.listener.Chain, c.client, replace)
+	if err != nil {
+		return false, deny(packet.ServerUnavailable, "the subscriptions of the session could not be authorized again: %v", err)
+	}
+	if len(removed) == 0 {
+		return false, hook.Allow()
+	}
+	for _, other := range c.m.connsOf(c.client.ID) {
+		other.sendFilter.enable()
+	}
+	c.m.log.Info("subscriptions were removed, because the client's user or token does not allow them",
+		"client", c.client.ID.String(), "user", c.client.Username, "removed", len(removed))
+	c.spawn(func() { c.listener.Chain.OnTopicUnsubscribed(c.client.ID, removed) })
+	return true, hook.Allow()
+}
+
+// postponeAuthorization makes the next CONNECT of an offline session authorize its subscriptions, by
+// recording a user that no client has. The client gets no message until then.
+func (m *Manager) postponeAuthorization(ctx context.Context, s Subject) error {
+	if _, imported := m.cfg.Registrar.Find(s.ID); imported { // it has such a user already
+		return nil
+	}
+	return m.cfg.Registrar.NoteUser(ctx, s, &message.User{Name: "$unchecked"}, false)
+}
+
+// reauthorizeSubscriptions authorizes all subscriptions of a session again. It removes those that
+// plugins refuse and, with replace, replaces those that plugins change. It returns the former filters
+// of both. If the plugins cannot decide about one, nothing changes and the error is hook.ErrUndecided.
+func (m *Manager) reauthorizeSubscriptions(
+	ctx context.Context, s Subject, chain *hook.Chain, client hook.Client, replace bool,
+) (removed, replaced []string, err error) {
+	subs := m.cfg.Router.Subscriptions(s.ID)
+	decisions := make([]decision, len(subs))
+	for i, old := range subs {
+		if decisions[i] = authorizeSubscription(ctx, chain, client, old); decisions[i].err != nil {
+			return nil, nil, decisions[i].err
+		}
+	}
+	var obsolete []string
+	for i, old := range subs {
+		now, granted := decisions[i].subscription, decisions[i].isGranted
+		switch {
+		case granted && (now == old || !replace):
+			continue
+		case granted:
+			replacements := append([]message.Subscription{now}, decisions[i].further...)
+			for j := range replacements {
+				replacements[j].RetainHandling = 2 // the session already has the retained messages
+			}
+			if _, err := m.subscribe(ctx, s, replacements...); err != nil {
+				return nil, replaced, err
+			}
+			replaced = append(replaced, old.Filter)
+		default:
+			removed = append(removed, old.Filter)
+		}
+		if !granted || now.Filter != old.Filter {
+			obsolete = append(obsolete, old.Filter)
+		}
+	}
+	if ctx.Err() != nil { // plugins refuse everything after the end of ctx
+		return nil, replaced, ctx.Err()
+	}
+	if len(obsolete) == 0 {
+		return nil, replaced, nil
+	}
+	if s.Durable && len(removed) > 0 { // before the removal, so that queued messages are not sent after a crash in between
+		if err := m.cfg.Registrar.NoteUser(ctx, s, nil, true); err != nil && !errors.Is(err, ErrOldMember) {
+			return nil, replaced, fmt.Errorf("noting that subscriptions of %s are removed: %w", s.ID, err)
+		}
+	}
+	if _, err := m.unsubscribe(ctx, s, obsolete...); err != nil {
+		return nil, replaced, err
+	}
+	return removed, replaced, nil
+}
+
+// sendFilter keeps queued messages from the client whose subscriptions were removed. Without enable
+// it passes all messages.
+type sendFilter struct{ filters atomic.Pointer[filters] }
+
+// enable begins to filter by the current subscriptions.
+func (s *sendFilter) enable() { s.filters.Store(&filters{}) }
+
+// checkTopic returns whether a message may be sent: a subscription must match its topic. If none does, checkTopic reads
+// the subscriptions again, as there may be new ones. Only the writer calls it.
+func (s *sendFilter) checkTopic(m *Manager, id message.SessionID, name string) (isAllowed bool) {
+	f := s.filters.Load()
+	if f == nil || f.matches(name) {
+		return true
+	}
+	now := newFilters(m.cfg.Router.Subscriptions(id))
+	s.filters.CompareAndSwap(f, now)
+	return now.matches(name)
+}
+
+// filters are the topic filters of a session.
+type filters struct {
+	exact map[string]struct{}
+	wild  []string
+}
+
+func newFilters(subs []message.Subscription) *filters {
+	f := &filters{exact: map[string]struct{}{}}
+	for _, s := range subs {
+		if _, inner, _ := topic.SplitShare(s.Filter); topic.HasWildcard(inner) {
+			f.wild = append(f.wild, inner)
+		} else {
+			f.exact[inner] = struct{}{}
+		}
+	}
+	return f
+}
+
+func (f *filters) matches(name string) bool {
+	if _, ok := f.exact[name]; ok {
+		return true
+	}
+	return slices.ContainsFunc(f.wild, func(filter string) bool { return topic.Match(filter, name) })
+}

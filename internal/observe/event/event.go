@@ -1,0 +1,174 @@
+// Package event has the recent events of a node. Reporting an event never waits for readers: a slow
+// one loses events, and gets their number.
+package event
+
+import (
+	"context"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Type is the kind of an event.
+type Type byte
+
+// The types. Those that clients cause come first.
+const (
+	ClientConnected Type = iota + 1
+	ClientDisconnected
+	ClientRefused
+	SessionTakenOver
+	ClientSlowed
+	MessagesDropped
+	PublishDenied
+	SubscribeDenied
+	MemberJoined
+	MemberLeft
+	MemberReached
+	MemberLost
+	LeaderChanged
+	ListenerStarted
+	ListenerStopped
+	BanAdded
+	BanEnded
+)
+
+// Event is an incident on a node. Fields that do not apply are empty.
+type Event struct {
+	Time   time.Time
+	Type   Type
+	Client message.SessionID
+	User   string
+	// Peer is the address of the client, invalid for one of this machine. Address is that
+	// of a listener, or of a ban.
+	Peer    netip.AddrPort
+	Address string
+	Reason  string
+	// Topic, or filter, that was refused.
+	Topic string
+	// Member is the one that the event is about.
+	Member string
+}
+
+// Place returns the address of the event's subject; empty if it has none.
+func (e *Event) Place() string {
+	if e.Peer.IsValid() {
+		return e.Peer.String()
+	}
+	return e.Address
+}
+
+// ofClients reports whether the event is one of the many that clients cause.
+func (e *Event) ofClients() bool { return e.Type < MemberJoined }
+
+// Log has the latest events. Its methods may be called from any goroutine; a nil Log
+// keeps none.
+type Log struct {
+	mu sync.Mutex // guards the fields below
+	// clients has the events of clients, others all other ones, so that many reconnecting clients
+	// do not displace the loss of a member.
+	clients, others ring
+	next            uint64          // number of the next event; the first is 1
+	changed         latch.Broadcast // woken by each event
+}
+
+// New returns a Log that keeps the given number of events of clients, and as many others.
+func New(kept int) *Log {
+	return &Log{clients: ring{size: kept}, others: ring{size: kept}, next: 1}
+}
+
+// Add notes an event; its time is now.
+func (l *Log) Add(e Event) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e.Time = time.Now()
+	r := &l.others
+	if e.ofClients() {
+		r = &l.clients
+	}
+	r.put(numbered{l.next, e})
+	l.next++
+	l.changed.Wake()
+}
+
+// Read returns the events from a number on, oldest first, where to go on, and how many of
+// them are not kept any more.
+func (l *Log) Read(from uint64) (events []Event, next, lost uint64) {
+	if l == nil {
+		return nil, 1, 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.read(from)
+}
+
+// read is called with mu held.
+func (l *Log) read(from uint64) (events []Event, next, lost uint64) {
+	a, b := l.clients.since(from), l.others.since(from)
+	events = make([]Event, 0, a+b)
+	for a+b > 0 {
+		r, n := &l.clients, &a
+		if a == 0 || b > 0 && l.others.last(b).number < l.clients.last(a).number {
+			r, n = &l.others, &b
+		}
+		events = append(events, r.last(*n).Event)
+		*n--
+	}
+	return events, l.next, l.next - max(from, 1) - uint64(len(events))
+}
+
+// Await is Read when there is an event, or when ctx ends.
+func (l *Log) Await(ctx context.Context, from uint64) (events []Event, next, lost uint64) {
+	for {
+		l.mu.Lock()
+		if events, next, lost = l.read(from); next > from {
+			l.mu.Unlock()
+			return events, next, lost
+		}
+		changed := l.changed.Next()
+		l.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, from, 0
+		}
+	}
+}
+
+type numbered struct {
+	number uint64
+	Event
+}
+
+// ring has the latest events of a kind. It grows to its size as they come.
+type ring struct {
+	size int
+	s    []numbered
+	at   int // of the oldest, once it is full
+}
+
+func (r *ring) put(e numbered) {
+	if len(r.s) < r.size {
+		r.s = append(r.s, e)
+		return
+	}
+	r.s[r.at] = e
+	r.at = (r.at + 1) % r.size
+}
+
+// last returns the nth event from the end; 1 is the newest.
+func (r *ring) last(n int) *numbered { return &r.s[(r.at+len(r.s)-n)%len(r.s)] }
+
+// since counts the events from a number on.
+func (r *ring) since(from uint64) (n int) {
+	for n < len(r.s) && r.last(n+1).number >= from {
+		n++
+	}
+	return n
+}

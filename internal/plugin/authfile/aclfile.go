@@ -1,0 +1,140 @@
+package authfile
+
+import (
+	"strings"
+	"unicode/utf8"
+)
+
+// parseRules parses an ACL file: comments, blank lines, "topic [read|write|readwrite] FILTER",
+// "user NAME" and "pattern [read|write|readwrite] FILTER". Blanks and tabs separate the parts and
+// are ignored at the ends; names and filters may contain them. Topic lines before the first user
+// line apply to all clients, later ones to the user of the last user line. Pattern lines always
+// apply to all clients.
+func parseRules(path string, data []byte) (*rules, error) {
+	r := &rules{}
+	for a := range numAccess {
+		r.all[a] = &node{}
+		r.byUser[a] = map[string]*node{}
+	}
+	user, inUser := "", false
+	err := eachLine(data, func(n int, b []byte) error {
+		if blankOrComment(b) {
+			return nil
+		}
+		line := string(b)
+		fail := func(msg string) error { return &ParseError{File: path, Line: n, Msg: msg} }
+		if !utf8.ValidString(line) {
+			return fail("not UTF-8")
+		}
+		keyword, rest := cutWord(line)
+		switch keyword {
+		case "user":
+			if rest == "" {
+				return fail("want user NAME")
+			}
+			user, inUser = cutComment(rest), true
+			return nil
+		case "topic", "pattern":
+			filter, which, msg := parseRule(rest)
+			if accessOf(rest) != nil && strings.HasSuffix(line, " ") { // a template without its value
+				msg = "want a filter"
+			}
+			if msg != "" {
+				return fail(keyword + ": " + msg)
+			}
+			for _, a := range which {
+				r.tree(a, user, inUser && keyword == "topic").add(filter, keyword == "pattern")
+			}
+			return nil
+		}
+		return fail("want topic, user or pattern")
+	})
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// tree returns where a line is filed.
+func (r *rules) tree(a access, user string, perUser bool) *node {
+	if !perUser {
+		return r.all[a]
+	}
+	n := r.byUser[a][user]
+	if n == nil {
+		n = &node{}
+		r.byUser[a][user] = n
+	}
+	return n
+}
+
+// cutWord returns the first word of a line in lower case, and the rest.
+func cutWord(line string) (word, rest string) {
+	line = strings.TrimSpace(line)
+	if i := strings.IndexAny(line, blanks); i >= 0 {
+		return strings.ToLower(line[:i]), strings.TrimSpace(line[i:])
+	}
+	return strings.ToLower(line), ""
+}
+
+const blanks = " \t"
+
+// cutComment returns s without the part behind a # between blanks. Filters cannot have one there,
+// and in a user name it is nearly always a comment.
+func cutComment(s string) string {
+	for i := 1; i+1 < len(s); i++ {
+		if s[i] == '#' && strings.IndexByte(blanks, s[i-1]) >= 0 && strings.IndexByte(blanks, s[i+1]) >= 0 {
+			return strings.TrimSpace(s[:i])
+		}
+	}
+	return s
+}
+
+// accessOf returns the permissions for a word of a rule, nil for any other word.
+func accessOf(word string) []access {
+	switch word {
+	case "read":
+		return []access{accessRead}
+	case "write":
+		return []access{accessWrite}
+	case "readwrite":
+		return []access{accessRead, accessWrite}
+	}
+	return nil
+}
+
+// parseRule parses "[read|write|readwrite] FILTER". msg describes an error.
+func parseRule(s string) (filter string, which []access, msg string) {
+	word, rest := cutWord(s)
+	which = accessOf(word)
+	switch {
+	case rest != "" && word == "deny":
+		return "", nil, "there is no deny: what no line allows is refused"
+	case rest == "" || which == nil:
+		which, rest = []access{accessRead, accessWrite}, s
+	}
+	rest = cutComment(rest)
+	return rest, which, checkFilter(rest)
+}
+
+// checkFilter returns the error of a line's filter. Unlike in a subscription, the group of a shared
+// one may be a wildcard.
+func checkFilter(filter string) string {
+	if filter == "" {
+		return "want a filter"
+	}
+	if len(filter) > 65535 || strings.ContainsRune(filter, 0) {
+		return "want a filter of 65535 bytes at most, without NUL"
+	}
+	for rest, more := filter, true; more; {
+		var level string
+		level, rest, more = strings.Cut(rest, "/")
+		switch {
+		case level == "#" && more:
+			return "# must be the last level"
+		case len(level) > 1 && strings.ContainsAny(level, "+#"):
+			return "+ and # must be a whole level"
+		}
+	}
+	return ""
+}

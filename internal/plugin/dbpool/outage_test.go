@@ -1,0 +1,37 @@
+package dbpool_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/bradfitz/gomemcache/memcache"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
+	"github.com/mqadmin/mqadmin/internal/test/databasetest"
+)
+
+// TestMemcachedOutage: scripts learn at once that Memcached is away, and use it again when it is back.
+// Package logins tests the databases with users.
+func TestMemcachedOutage(t *testing.T) {
+	server := databasetest.Memcached(t)
+	m := dbpool.OpenMemcached(server.Settings)
+	defer m.Close()
+	set := func() error {
+		return m.Do(t.Context(), func(c *memcache.Client) error { return c.Set(&memcache.Item{Key: "k", Value: []byte("v")}) })
+	}
+	if err := set(); err != nil {
+		t.Fatal(err)
+	}
+	server.Kill(t)
+	err := set()
+	if e, ok := errors.AsType[*dbpool.Error](err); !ok || e.Kind != dbpool.Away {
+		t.Errorf("while it is away: %v", err)
+	}
+	server.Start(t)
+	for end := time.Now().Add(15 * time.Second); set() != nil; time.Sleep(time.Millisecond) { // a second, where the machine is not busy
+		if time.Now().After(end) {
+			t.Fatal("it is back and not used")
+		}
+	}
+}

@@ -1,0 +1,200 @@
+package msgstore
+
+import (
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// opKind distinguishes the operations of a batch.
+type opKind byte
+
+const (
+	opEnqueue opKind = iota + 1
+	opDequeue
+	opSetEntry
+	opPutInbound
+	opDeleteInbound
+	opPutSession
+	opDeleteSession
+	opPutWill
+	opDeleteWill
+	opPutMeta
+	opAppendLog
+	opTruncateLog
+	opPutDestination
+	opDeleteDestination
+	opRename
+	opPutDedupKey
+	opDeleteDedupKeys
+	opPutSubscriptions
+	opDeleteSubscriptions
+)
+
+// op is one operation; which fields count depends on kind.
+type op struct {
+	kind  opKind
+	flags byte // of an inbound record
+	sid   message.SessionID
+	seq   uint64 // sequence, or packet id
+	msg   *message.Message
+	entry Entry
+	id    message.ID
+	name  string // log name, meta key or destination
+	data  []byte
+}
+
+// opCost is added to Config.PendingBytes for each operation, besides its data: the memory of a
+// batch with one operation, as most are, with its callback.
+const opCost = 512
+
+// Batch collects changes that become durable together or not at all. It is
+// filled by one goroutine and must not be touched after Commit. Nothing is
+// copied: messages, entries and byte slices must not change afterwards.
+type Batch struct {
+	ops   []op
+	one   [2]op // most batches are this small
+	bytes int64
+	grows bool // adds data: refused while the disk is nearly full
+	done  func(error)
+	at    time.Time // of Commit
+}
+
+// NewBatch returns an empty batch.
+func (s *Store) NewBatch() *Batch {
+	b := &Batch{}
+	b.ops = b.one[:0]
+	return b
+}
+
+// Len returns the number of operations.
+func (b *Batch) Len() int { return len(b.ops) }
+
+// Bytes returns the size that counts for Config.PendingBytes.
+func (b *Batch) Bytes() int64 { return b.bytes }
+
+func (b *Batch) add(o op, size int, grows bool) {
+	b.ops = append(b.ops, o)
+	b.bytes += int64(size) + opCost
+	b.grows = b.grows || grows
+}
+
+// Enqueue puts m at seq of the session's queue, and replaces an existing one. The message is stored
+// once for all queues.
+func (b *Batch) Enqueue(sid message.SessionID, seq uint64, m *message.Message, e Entry) {
+	b.add(op{kind: opEnqueue, sid: sid, seq: seq, msg: m, entry: e}, m.Size(), true)
+}
+
+// Dequeue removes seq from the session's queue, and the message with its last
+// reference. An absent seq is no error.
+func (b *Batch) Dequeue(sid message.SessionID, seq uint64) {
+	b.add(op{kind: opDequeue, sid: sid, seq: seq}, 0, false)
+}
+
+// SetEntry replaces the entry at seq and keeps its message. An absent seq is
+// no error: it was dequeued meanwhile.
+func (b *Batch) SetEntry(sid message.SessionID, seq uint64, e Entry) {
+	b.add(op{kind: opSetEntry, sid: sid, seq: seq, entry: e}, 0, false)
+}
+
+// PutInbound notes that the client has sent a QoS 2 PUBLISH under packetID,
+// until DeleteInbound.
+func (b *Batch) PutInbound(sid message.SessionID, packetID uint16, in Inbound) {
+	b.add(op{kind: opPutInbound, sid: sid, seq: uint64(packetID), id: in.ID, flags: in.flags()}, 0, false)
+}
+
+// DeleteInbound forgets packetID: PUBREL was received.
+func (b *Batch) DeleteInbound(sid message.SessionID, packetID uint16) {
+	b.add(op{kind: opDeleteInbound, sid: sid, seq: uint64(packetID)}, 0, false)
+}
+
+// PutDestination adds a destination, named as the caller likes, to the destination list of a message:
+// the destination has the message and must not get it again. In the batch of the Enqueue, the list is
+// right whenever the process ends.
+func (b *Batch) PutDestination(id message.ID, destination string) {
+	b.add(op{kind: opPutDestination, id: id, name: destination}, len(destination), true)
+}
+
+// DeleteDestination removes a destination from the destination list of a message.
+func (b *Batch) DeleteDestination(id message.ID, destination string) {
+	b.add(op{kind: opDeleteDestination, id: id, name: destination}, len(destination), false)
+}
+
+// PutDedupKey writes a dedup key of the session to a position, and replaces the key there. Each origin
+// and incarnation has positions of its own.
+func (b *Batch) PutDedupKey(sid message.SessionID, position uint16, k DedupKey) {
+	b.add(op{kind: opPutDedupKey, sid: sid, seq: uint64(position), id: message.ID{Origin: k.Origin, Incarnation: k.Incarnation, Sequence: k.Mark}}, 0, false)
+}
+
+// DeleteDedupKeys deletes the session's dedup keys with the origin and incarnation of k.
+func (b *Batch) DeleteDedupKeys(sid message.SessionID, k DedupKey) {
+	b.add(op{kind: opDeleteDedupKeys, sid: sid, id: message.ID{Origin: k.Origin, Incarnation: k.Incarnation}}, 0, false)
+}
+
+// PutSession writes the session's record.
+func (b *Batch) PutSession(r *message.SessionRecord) {
+	b.add(op{kind: opPutSession, sid: r.ID, data: r.AppendBinary(nil)}, 0, false)
+}
+
+// PutSubscriptions writes subscriptions of the session, replacing those with the same filters.
+func (b *Batch) PutSubscriptions(sid message.SessionID, subs []message.Subscription) {
+	if len(subs) == 0 {
+		return
+	}
+	var data []byte
+	for _, s := range subs {
+		data = s.AppendBinary(data)
+	}
+	b.add(op{kind: opPutSubscriptions, sid: sid, data: data}, len(data), false)
+}
+
+// DeleteSubscriptions deletes the subscriptions of the session with these filters.
+func (b *Batch) DeleteSubscriptions(sid message.SessionID, filters []string) {
+	if len(filters) == 0 {
+		return
+	}
+	var data []byte
+	for _, f := range filters {
+		data = message.Subscription{Filter: f}.AppendBinary(data)
+	}
+	b.add(op{kind: opDeleteSubscriptions, sid: sid, data: data}, len(data), false)
+}
+
+// DeleteSession drops the session's record, subscriptions, queue and inbound packet ids. The
+// will stays: it is due after the session ended. The call costs the same for
+// any length of queue; the space is freed in the background.
+func (b *Batch) DeleteSession(sid message.SessionID) {
+	b.add(op{kind: opDeleteSession, sid: sid}, 0, false)
+}
+
+// Rename gives all that DeleteSession would drop but the record to another
+// client id of the same mountpoint, which must have none. It costs the same for
+// any length of queue.
+func (b *Batch) Rename(sid message.SessionID, clientID string) {
+	b.add(op{kind: opRename, sid: sid, name: clientID}, len(clientID), false)
+}
+
+// PutWill stores the session's will in the caller's format.
+func (b *Batch) PutWill(sid message.SessionID, will []byte) {
+	b.add(op{kind: opPutWill, sid: sid, data: will}, len(will), false)
+}
+
+// DeleteWill removes the session's will.
+func (b *Batch) DeleteWill(sid message.SessionID) {
+	b.add(op{kind: opDeleteWill, sid: sid}, 0, false)
+}
+
+// PutMeta stores v under key; a nil v deletes the key.
+func (b *Batch) PutMeta(key string, v []byte) {
+	b.add(op{kind: opPutMeta, name: key, data: v}, len(v), false)
+}
+
+// AppendLog writes record seq of a log, and replaces an existing one.
+func (b *Batch) AppendLog(log string, seq uint64, data []byte) {
+	b.add(op{kind: opAppendLog, name: log, seq: seq, data: data}, len(data), true)
+}
+
+// TruncateLog removes the records of a log up to and including upTo.
+func (b *Batch) TruncateLog(log string, upTo uint64) {
+	b.add(op{kind: opTruncateLog, name: log, seq: upTo}, 0, false)
+}

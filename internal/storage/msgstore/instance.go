@@ -1,0 +1,195 @@
+package msgstore
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
+)
+
+// memTableBytes is how much is written before it goes into tables.
+const memTableBytes = 8 << 20
+
+// instance is one opening of the Pebble database with its committer. After an
+// I/O error it is given up whole and another takes its place.
+type instance struct {
+	s      *Store
+	db     *pebbledb.DB
+	exited chan struct{} // the committer has returned
+	wg     sync.WaitGroup
+
+	// mu guards group and disowned.
+	mu       sync.Mutex
+	group    []*Batch // being committed
+	disowned bool
+
+	state // the committer's
+}
+
+// openInstance opens the database. No goroutine of ours runs before start.
+func (s *Store) openInstance() (*instance, error) {
+	db, err := pebbledb.Open(s.c.Dir, pebbledb.Options{
+		FS: s.c.FS, DeferSync: s.c.Sync != SyncAlways, MemTableBytes: s.c.memTable, Cache: s.cache, Logger: s.log,
+		OpenFiles: s.c.OpenFiles,
+		Tune: func(o *pebble.Options) {
+			for i := range o.Levels {
+				o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+			}
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	in := &instance{s: s, db: db, exited: make(chan struct{})}
+	if err := in.load(); err != nil {
+		db.Fail(err)
+		return nil, firstError(err, db.Close())
+	}
+	return in, nil
+}
+
+// start starts the committer and its helpers.
+func (in *instance) start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	in.wg.Go(in.run)
+	in.wg.Go(func() {
+		defer cancel()
+		select {
+		case <-in.db.Failed():
+		case <-in.exited:
+		}
+	})
+	in.wg.Go(func() { in.reclaim(ctx) })
+	if in.s.c.Sync == SyncInterval {
+		in.wg.Go(func() { in.syncLogs(ctx) })
+	}
+}
+
+// syncLogs is the fsync of SyncInterval.
+func (in *instance) syncLogs(ctx context.Context) {
+	t := time.NewTicker(in.s.c.SyncInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+			if in.db.SyncLogs() != nil {
+				return // the database has failed
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// run is the committer. Batches that arrive while a group is written to disk are the next group.
+func (in *instance) run() {
+	defer close(in.exited)
+	defer func() {
+		if r := recover(); r != nil { // Pebble panics on some failed writes
+			in.db.Fail(fmt.Errorf("%v", r))
+		}
+	}()
+	for {
+		var work chan struct{} // always ready when a deleted queue waits
+		if len(in.purges) > 0 {
+			work = in.busy
+		}
+		select {
+		case <-in.db.Failed():
+			return
+		case <-in.s.pending.wake:
+			batches, more := in.s.pending.take()
+			if !more {
+				return
+			}
+			began := time.Now()
+			in.commit(batches)
+			if len(in.purges) == 0 {
+				in.s.pending.gather(len(batches), time.Since(began))
+			}
+		case <-work:
+		}
+		if len(in.purges) > 0 && in.db.Err() == nil {
+			in.purge()
+		}
+	}
+}
+
+// commit makes one group durable with one wait for the disk.
+func (in *instance) commit(group []*Batch) {
+	if !in.own(group) {
+		in.s.finish(group, ErrUnavailable, nil)
+		return
+	}
+	began := time.Now()
+	errs := make([]error, len(group))
+	dirty := false
+	for i, b := range group {
+		var synced bool
+		synced, errs[i] = in.apply(b, i == len(group)-1)
+		dirty = !synced && (dirty || errs[i] == nil)
+	}
+	if dirty && in.db.Err() == nil {
+		if err := in.db.LogData(nil, pebble.Sync); err != nil {
+			in.db.Fail(err)
+		}
+	}
+	in.s.n.groups.Inc()
+	in.s.n.sync.Since(began)
+	in.s.n.together.Observe(int64(len(group)))
+	if !in.release() {
+		return // the keeper has answered already
+	}
+	var err error
+	if cause := in.db.Err(); cause != nil {
+		err = unavailable(cause)
+	}
+	in.s.finish(group, err, errs)
+}
+
+// own notes that group is being committed, unless the instance was given up.
+func (in *instance) own(group []*Batch) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.disowned {
+		return false
+	}
+	in.group = group
+	return true
+}
+
+// release ends own; false: the group was taken by disown.
+func (in *instance) release() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.group = nil
+	return !in.disowned
+}
+
+// disown gives the instance up and returns its current batches, as its committer may hang in the
+// disk.
+func (in *instance) disown() []*Batch {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.disowned = true
+	group := in.group
+	in.group = nil
+	return group
+}
+
+// close closes the database in order.
+func (in *instance) close() error {
+	in.wg.Wait()
+	return in.db.Close()
+}
+
+// abandon closes an instance that has failed.
+func (in *instance) abandon() {
+	in.wg.Wait()
+	in.db.Abandon()
+}

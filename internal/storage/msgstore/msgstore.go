@@ -1,0 +1,188 @@
+// Package msgstore stores messages that the broker has acknowledged and not delivered: the queues
+// of durable sessions with their messages, received QoS 2 packet ids, session records, wills and
+// the spool for unreachable nodes. An acknowledged message is safe because of one rule: a batch of
+// changes is on disk, whole, before its callback runs. Many batches share one fsync.
+package msgstore
+
+import (
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// SyncMode is the setting message_store.sync: when a batch counts as kept.
+type SyncMode byte
+
+// The modes. In each of them a batch has left the process before its callback runs, so kill -9
+// loses nothing. They differ in the loss at a power failure.
+const (
+	// SyncAlways: the batch is on the disk (fsync).
+	SyncAlways SyncMode = iota
+	// SyncInterval: fsync every Config.SyncInterval; a power failure takes at
+	// most that long.
+	SyncInterval
+	// SyncNever: the operating system decides.
+	SyncNever
+)
+
+// String returns the value of the setting.
+func (m SyncMode) String() string {
+	switch m {
+	case SyncInterval:
+		return "interval"
+	case SyncNever:
+		return "never"
+	default:
+		return "always"
+	}
+}
+
+// ParseSyncMode reads the value of the setting.
+func ParseSyncMode(s string) (SyncMode, error) {
+	for _, m := range []SyncMode{SyncAlways, SyncInterval, SyncNever} {
+		if s == m.String() {
+			return m, nil
+		}
+	}
+	return 0, errors.New("want always, interval or never")
+}
+
+// Defaults of Config.
+const (
+	DefaultCacheBytes    = 32 << 20
+	DefaultSyncInterval  = time.Second
+	DefaultPendingBytes  = 64 << 20
+	DefaultEmbedBelow    = 128
+	DefaultMinFreeBytes  = 64 << 20
+	DefaultRetryInterval = time.Second
+)
+
+// Config says where the store is and how much it may take. Zero values mean
+// the defaults above; FS defaults to the operating system's.
+type Config struct {
+	// Dir is the store's own directory, made if absent.
+	Dir string
+	FS  vfs.FS
+	// CacheBytes bounds the cache of blocks read from disk.
+	CacheBytes int64
+	Sync       SyncMode
+	// SyncInterval is the time between fsyncs with SyncInterval.
+	SyncInterval time.Duration
+	// PendingBytes limits the batches that wait for the disk (setting
+	// message_store.max_pending_bytes). Above it Commit blocks. Negative: no limit.
+	PendingBytes int64
+	// EmbedBelow is the encoded size below which a message is copied into each
+	// queue's record, because the reference to a shared one would take as much
+	// space. Negative: every message is shared.
+	EmbedBelow int
+	// OpenFiles is about how many tables are kept open; 0 for 1000.
+	OpenFiles int
+	// MinFreeBytes is the free space of the disk under which batches that add
+	// data are refused, so that there is always room to delete. Negative: no
+	// limit.
+	MinFreeBytes int64
+	// RetryInterval is the pause before the store is opened again after an I/O
+	// error; it doubles up to 16 times while that fails.
+	RetryInterval time.Duration
+	Logger        *slog.Logger
+	Metrics       *metrics.Registry
+	// OnFailure is called with the cause when the store becomes unavailable and
+	// with nil when it is back, from a goroutine of the store. Optional.
+	OnFailure func(error)
+
+	memTable uint64 // size of a memtable, small in tests
+}
+
+// Errors of the store.
+var (
+	// ErrUnavailable: the disk failed or is full. The batch may or may not be on disk: when the
+	// store is back, commit it again (every operation is idempotent) or delete its records.
+	ErrUnavailable = errors.New("message store is unavailable")
+	// ErrClosed: the store was closed.
+	ErrClosed = errors.New("message store is closed")
+	// ErrCorrupt: a record could not be decoded.
+	ErrCorrupt = errors.New("message store record is corrupt")
+	// ErrFormat: the directory was written by a newer version.
+	ErrFormat = errors.New("message store has an unknown format")
+)
+
+// State is how far the delivery of a queued message has come.
+type State byte
+
+// The states of an entry (MQTT 5.0 §4.3, §4.4).
+const (
+	// Queued: has no PacketID, so it was not written to the client.
+	Queued State = iota
+	// Sent: has its PacketID, so PUBLISH may have been written; PUBACK or PUBREC is awaited.
+	Sent
+	// Released: PUBREC was received, PUBREL goes out; PUBCOMP is awaited.
+	Released
+)
+
+// Entry is the state of one message in one queue.
+type Entry struct {
+	// QoS granted for this delivery, 0 to 2.
+	QoS byte
+	// Retain is the flag to send.
+	Retain bool
+	State  State
+	// PacketID is set once State is Sent.
+	PacketID uint16
+	// Order is the position of the PUBREC among those of the session, so that
+	// PUBRELs are sent in this order [MQTT-4.6.0-4]; 0 without a PUBREC.
+	Order uint64
+	// SubscriptionIDs of the matching subscriptions, in order.
+	SubscriptionIDs []uint32
+	// Group and Filter name the shared subscription that chose this session;
+	// empty otherwise.
+	Group  string
+	Filter string
+}
+
+// Stored is one message of a queue as read back.
+type Stored struct {
+	Seq     uint64
+	Entry   Entry
+	Message *message.Message
+}
+
+// Inbound is the record of a received QoS 2 PUBLISH until its PUBREL.
+type Inbound struct {
+	ID message.ID
+	// Routed: every destination has the message, it must not be routed again.
+	Routed bool
+	// HasDestinationList: each destination that has the message was recorded with
+	// Batch.PutDestination, so any other has never had it. It is false in records of the first format.
+	HasDestinationList bool
+}
+
+// DedupKey identifies a message that a queue has received: an incarnation of a node, and a mark that
+// distinguishes its messages.
+type DedupKey struct {
+	Origin      message.NodeID
+	Incarnation uint32
+	Mark        uint64
+}
+
+// LogRecord is one record of a durable log.
+type LogRecord struct {
+	Seq  uint64
+	Data []byte
+}
+
+// QueueInfo describes a queue without reading it.
+type QueueInfo struct {
+	// First is the oldest sequence present, or in a list of all queues a lower bound; equal to Next when empty.
+	First uint64
+	// Next is one above the highest sequence that was ever enqueued, also when
+	// the queue has been drained since.
+	Next uint64
+	// Messages and Bytes count the queued messages. Bytes are those of encoded messages.
+	Messages int
+	Bytes    int64
+}

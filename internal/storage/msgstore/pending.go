@@ -1,0 +1,134 @@
+package msgstore
+
+import (
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+)
+
+// pending has the batches that wait for the committer, limited in bytes. The current ones count
+// until they are on disk.
+type pending struct {
+	wake     chan struct{} // has a token when batches is not empty, or closed is set
+	gathered chan struct{} // has a token when there are as many batches as gather expects
+
+	mu      sync.Mutex
+	space   sync.Cond // bytes went down, or closed was set
+	batches []*Batch
+	bytes   int64
+	limit   int64
+	closed  bool
+	// expected is the number of batches for which gather waits, 0 while it does not.
+	expected int
+}
+
+func (p *pending) init(limit int64) {
+	p.wake = make(chan struct{}, 1)
+	p.gathered = make(chan struct{}, 1)
+	p.space.L = &p.mu
+	p.limit = limit
+}
+
+// put appends b, waiting for space. A batch larger than the limit is let in
+// alone. ok is false after close.
+func (p *pending) put(b *Batch) (blocked, ok bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for !p.closed && p.limit >= 0 && p.bytes > 0 && p.bytes+b.bytes > p.limit {
+		blocked = true
+		p.space.Wait()
+	}
+	if p.closed {
+		return blocked, false
+	}
+	p.batches = append(p.batches, b)
+	p.bytes += b.bytes
+	latch.Signal(p.wake)
+	p.checkGathered()
+	return blocked, true
+}
+
+// checkGathered ends gather when all expected batches are there, or none will come. p.mu is held.
+func (p *pending) checkGathered() {
+	if p.expected > 0 && (len(p.batches) >= p.expected || p.closed) {
+		p.expected = 0
+		p.gathered <- struct{}{}
+	}
+}
+
+// Limits of gather.
+const (
+	minGather = 100 * time.Microsecond // below it a timer costs more than a group
+	maxGather = 2 * time.Millisecond
+)
+
+// gather waits until the writers of the last group have handed in their next batches, for half of
+// the time that the group took at most. Without it they would miss the next group, and two halves
+// would take turns, each with a wait for the disk of its own.
+func (p *pending) gather(answered int, took time.Duration) {
+	limit := min(took/2, maxGather)
+	if answered == 0 || limit < minGather {
+		return
+	}
+	p.mu.Lock()
+	p.expected = len(p.batches) + answered
+	p.checkGathered()
+	p.mu.Unlock()
+	t := time.NewTimer(limit)
+	defer t.Stop()
+	select {
+	case <-p.gathered:
+		return
+	case <-t.C:
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.expected == 0 { // they came at the last moment
+		<-p.gathered
+	}
+	p.expected = 0
+}
+
+// take returns all that waits; more is false when nothing does and nothing
+// will come.
+func (p *pending) take() (batches []*Batch, more bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	batches, p.batches = p.batches, nil
+	if p.closed {
+		latch.Signal(p.wake) // the next caller finds the end again
+	}
+	return batches, len(batches) > 0 || !p.closed
+}
+
+// release makes room for the batches that take returned.
+func (p *pending) release(batches []*Batch) {
+	p.mu.Lock()
+	for _, b := range batches {
+		p.bytes -= b.bytes
+	}
+	p.mu.Unlock()
+	p.space.Broadcast()
+}
+
+func (p *pending) close() {
+	p.mu.Lock()
+	p.closed = true
+	latch.Signal(p.wake)
+	p.checkGathered()
+	p.mu.Unlock()
+	p.space.Broadcast()
+}
+
+func (p *pending) isClosed() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.closed
+}
+
+func (p *pending) size() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.bytes
+}

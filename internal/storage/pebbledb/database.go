@@ -1,0 +1,223 @@
+// Package pebbledb opens Pebble so that neither process nor service ends when the disk fails or is
+// full for a moment. Each opening of a directory is one DB. Its first failed write disconnects it
+// from the disk. Then the caller opens the directory again, and reads the real state.
+package pebbledb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+)
+
+// Above these a writer waits for flushes and compactions.
+const (
+	maxMemTables = 3
+	maxSublevels = 32
+
+	congestionLook = 100 * time.Millisecond
+)
+
+// rangeFlushDelay is when a range deletion is flushed, because before that no
+// space comes back.
+const rangeFlushDelay = 10 * time.Second
+
+// Options of Open.
+type Options struct {
+	// FS holds the directory. The caller keeps other processes out of it.
+	FS vfs.FS
+	// DeferSync leaves the fsync of writes to SyncLogs.
+	DeferSync bool
+	// ExtendLog is by how many bytes the write-ahead log grows at once; 0 for as many as
+	// are written. It makes small writes faster and large ones slower.
+	ExtendLog int
+	// MemTableBytes is how much is written before it goes into tables.
+	MemTableBytes uint64
+	// OpenFiles is how many files may be open; 0 for Pebble's default.
+	OpenFiles int
+	// Cache of blocks read from disk; the caller releases it.
+	Cache *pebble.Cache
+	// Tune changes the options of Pebble that matter to nothing here; may be nil.
+	Tune   func(*pebble.Options)
+	Logger *slog.Logger
+}
+
+// DB is one opening of a Pebble database. After a failed write it only reads, and
+// nothing that it wrote since counts. The result of a write says nothing
+// unless Err is nil afterwards.
+type DB struct {
+	*pebble.DB
+
+	fence    *fence
+	log      *slog.Logger
+	memTable uint64
+	eased    chan struct{} // has a token after a flush or compaction
+
+	mu      sync.Mutex // guards written
+	written int        // bytes since the last look for congestion
+}
+
+// Open opens the database in a directory, making it if absent.
+func Open(dir string, o Options) (db *DB, err error) {
+	db = &DB{fence: newFence(o.FS, o.DeferSync, o.ExtendLog), log: o.Logger, memTable: o.MemTableBytes, eased: make(chan struct{}, 1)}
+	defer func() {
+		if r := recover(); r != nil { // Pebble panics on some failed writes
+			db.fence.trip(fmt.Errorf("%v", r))
+			db, err = nil, fmt.Errorf("opening pebble: %v", r)
+		}
+	}()
+	p := &pebble.Options{
+		FS:                    db.fence,
+		Cache:                 o.Cache,
+		MemTableSize:          o.MemTableBytes,
+		MaxOpenFiles:          o.OpenFiles,
+		L0CompactionThreshold: 2,
+		FlushDelayDeleteRange: rangeFlushDelay,
+		// Pebble's own stalls would not end after an I/O error: makeRoom takes their
+		// place. The first is also how many old logs may be kept for reuse, of which
+		// there are never more than were in use at once.
+		MemTableStopWritesThreshold: 1 << 16,
+		L0StopWritesThreshold:       math.MaxInt32,
+		// Not the newest: with sync chunks in the log, the loss of an interval without fsync would
+		// count as corruption.
+		FormatMajorVersion: pebble.FormatColumnarBlocks,
+		Logger:             pebbleLog{db.fence, o.Logger},
+		EventListener: &pebble.EventListener{
+			BackgroundError: db.onBackgroundError,
+			FlushEnd:        func(pebble.FlushInfo) { latch.Signal(db.eased) },
+			CompactionEnd:   func(pebble.CompactionInfo) { latch.Signal(db.eased) },
+		},
+	}
+	p.Experimental.CompactionScheduler = newScheduler()
+	if o.Tune != nil {
+		o.Tune(p)
+	}
+	db.DB, err = pebble.Open(dir, p)
+	db.fence.opening.Store(false)
+	if err != nil {
+		db.fence.trip(err)
+		return nil, db.fence.cause
+	}
+	if err := db.Err(); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	return db, nil
+}
+
+// Err returns the first failed write, nil if there was none.
+func (db *DB) Err() error { return db.fence.err() }
+
+// Failed is closed at the first failed write.
+func (db *DB) Failed() <-chan struct{} { return db.fence.tripped }
+
+// Fail cuts the database off from the disk, as a failed write does.
+func (db *DB) Fail(err error) { db.fence.trip(err) }
+
+// SyncLogs syncs all earlier writes, with Options.DeferSync.
+func (db *DB) SyncLogs() error { return db.fence.syncLogs() }
+
+// Write applies a batch. Its error is the first failed write of the database, which
+// may have been another one: whether the batch is on the disk is not known then.
+func (db *DB) Write(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
+	defer func() {
+		if r := recover(); r != nil { // Pebble panics on some failed writes
+			db.fence.trip(fmt.Errorf("%v", r))
+			err = db.Err()
+		}
+	}()
+	db.makeRoom(b.Len())
+	if err := db.Apply(b, o); err != nil {
+		db.fence.trip(err)
+	}
+	return db.Err()
+}
+
+// makeRoom is called before n bytes are applied. It waits while Pebble's flushes or
+// compactions lag behind, as Pebble would by itself, but gives up after a failed
+// write.
+func (db *DB) makeRoom(n int) {
+	db.mu.Lock()
+	due := db.written >= int(db.memTable)/2
+	if due {
+		db.written = 0
+	}
+	db.written += n
+	db.mu.Unlock()
+	for due && db.isCongested() {
+		select {
+		case <-db.eased:
+		case <-time.After(congestionLook): // should an event be missed
+		case <-db.fence.tripped:
+			return
+		}
+	}
+}
+
+func (db *DB) isCongested() bool {
+	m := db.Metrics()
+	return m.MemTable.Size >= maxMemTables*db.memTable || m.Levels[0].Sublevels >= maxSublevels
+}
+
+// Close closes the database in order.
+func (db *DB) Close() error {
+	if err := db.DB.Close(); err != nil {
+		return fmt.Errorf("closing pebble: %w", err)
+	}
+	return nil
+}
+
+// Detach returns when nothing of a database that has failed is on its way to the
+// disk any more: the directory can be opened again.
+func (db *DB) Detach() { db.fence.drain() }
+
+// Abandon closes a database that has failed as far as Pebble lets it. If the disk
+// hangs, its goroutines and memtables stay behind.
+func (db *DB) Abandon() {
+	defer func() {
+		if r := recover(); r != nil {
+			db.log.Debug("closing a failed database", "error", r)
+		}
+	}()
+	if err := db.Close(); err != nil {
+		db.log.Debug("closing a failed database", "error", err)
+	}
+}
+
+// onBackgroundError is called by Pebble when a flush or compaction failed; a
+// failed write has tripped the fence by then.
+func (db *DB) onBackgroundError(err error) {
+	if db.Err() == nil {
+		db.log.Warn("database error in the background", "error", err)
+	}
+}
+
+// pebbleLog receives Pebble's log. Fatalf, after which Pebble cannot continue, trips the fence
+// instead of ending the process.
+type pebbleLog struct {
+	f   *fence
+	log *slog.Logger
+}
+
+func (l pebbleLog) Infof(format string, args ...any) {
+	if l.log.Enabled(context.Background(), slog.LevelDebug) {
+		l.log.Debug("pebble", "message", fmt.Sprintf(format, args...))
+	}
+}
+
+func (l pebbleLog) Errorf(format string, args ...any) {
+	if l.f.err() == nil {
+		l.log.Warn("pebble", "message", fmt.Sprintf(format, args...))
+	}
+}
+
+func (l pebbleLog) Fatalf(format string, args ...any) {
+	l.f.trip(fmt.Errorf(format, args...))
+}

@@ -1,0 +1,75 @@
+package pebbledb_test
+
+import (
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
+)
+
+// A disk that runs full at any moment while a database is opened makes that fail, and not
+// wait for ever. What was written before is there afterwards.
+func TestOpenOnFailingDisk(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	open := func(fs vfs.FS) (*pebbledb.DB, error) {
+		return pebbledb.Open("db", pebbledb.Options{FS: fs, MemTableBytes: 64 << 10, Logger: slog.New(slog.DiscardHandler)})
+	}
+	db, err := open(fs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 40 {
+		if err := db.Set([]byte{byte(i)}, make([]byte, 5000), pebble.Sync); err != nil || db.Err() != nil {
+			t.Fatal(err, db.Err())
+		}
+	}
+	left := fs.CrashClone(vfs.CrashCloneCfg{}) // with logs to be read
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
+	}
+	failed := 0
+	for limit := int64(0); ; limit++ {
+		disk := left.CrashClone(vfs.CrashCloneCfg{})
+		var writes atomic.Int64
+		db, err := open(faultfs.Wrap(disk, func(op errorfs.Op) error {
+			if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && writes.Add(1) > limit {
+				return syscall.ENOSPC
+			}
+			return nil
+		}))
+		if err == nil {
+			db.Abandon()
+			break
+		}
+		failed++
+		if !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("after %d writes: %v", limit, err)
+		}
+		if db, err = open(disk); err != nil {
+			t.Fatalf("opened again after %d writes: %v", limit, err)
+		}
+		for i := range 40 {
+			_, closer, err := db.Get([]byte{byte(i)})
+			if err != nil {
+				t.Fatalf("opened again after %d writes: record %d: %v", limit, i, err)
+			}
+			if err := closer.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := db.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if failed < 10 {
+		t.Errorf("it failed %d times", failed)
+	}
+}

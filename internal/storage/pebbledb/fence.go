@@ -1,0 +1,377 @@
+package pebbledb
+
+import (
+	"errors"
+	"io"
+	"math"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// errFenced is the error of an instance that is disconnected from the disk.
+var errFenced = errors.New("cut off after an I/O error")
+
+// fence is between one Pebble instance and the file system. The first failed write trips it: from
+// then on the instance changes nothing on the disk, and can be abandoned while the directory is
+// opened again. It could not continue, as an fsync that failed once may succeed later without
+// having written anything.
+//
+// Pebble survives errors of tables and of its manifest, but a failed write or creation of its
+// write-ahead log ends the process (it panics in rotateWAL with a mutex in a state that makes the
+// panic fatal). So a tripped fence accepts writes to the log or a directory with apparent success
+// and drops them; the committer trusts no result without calling err. While a database is being
+// opened every failed write seems to succeed, as Pebble would repeat a failing flush for ever.
+//
+// The fence can also postpone each fsync of the current write-ahead log until syncLogs. A full log
+// is synced nevertheless, because Pebble treats a torn one as corruption unless it is the last.
+type fence struct {
+	vfs.FS
+	defers  bool // fsyncs of the current log
+	extend  int  // bytes by which a log grows at once
+	tripped chan struct{}
+	opening atomic.Bool
+
+	mu    sync.RWMutex // held for reading during each write; trip excludes none
+	once  sync.Once
+	cause error               // written once, before tripped is closed
+	logMu sync.Mutex          // guards dirty
+	dirty map[*fenceFile]bool // logs written since their last fsync
+}
+
+func newFence(fs vfs.FS, defers bool, extend int) *fence {
+	f := &fence{FS: fs, defers: defers, extend: extend, tripped: make(chan struct{}), dirty: map[*fenceFile]bool{}}
+	f.opening.Store(true)
+	return f
+}
+
+// trip cuts the instance off.
+func (f *fence) trip(err error) {
+	f.once.Do(func() {
+		f.cause = err
+		close(f.tripped)
+	})
+}
+
+// err returns why the fence was tripped, nil if it was not.
+func (f *fence) err() error {
+	select {
+	case <-f.tripped:
+		return f.cause
+	default:
+		return nil
+	}
+}
+
+// drain waits until no write that passed the fence is under way.
+func (f *fence) drain() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+}
+
+// write runs one writing operation, unless the fence was tripped, and trips it
+// if the operation fails.
+func (f *fence) write(op func() error) error {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if f.err() != nil {
+		return errFenced
+	}
+	err := op()
+	if err != nil {
+		f.trip(err)
+	}
+	return err
+}
+
+// strikePause slows Pebble's retrying of flushes and compactions that cannot succeed any
+// more, which goes on until the database is closed. It waits here because Pebble holds no
+// lock while it writes.
+const strikePause = 20 * time.Millisecond
+
+// refuse returns the error of a write that Pebble must hear of, nil while it opens the
+// database.
+func (f *fence) refuse(err error) error {
+	if err == nil || f.opening.Load() {
+		return nil
+	}
+	if errors.Is(err, errFenced) {
+		time.Sleep(strikePause)
+	}
+	return err
+}
+
+// change is write for operations on names.
+func (f *fence) change(op func() error) error {
+	return f.refuse(f.write(op))
+}
+
+// fileKind determines how the operations on a file fail.
+type fileKind byte
+
+const (
+	kindOther fileKind = iota
+	kindLog            // write-ahead log: seems to succeed
+	kindDir            // directory: seems to succeed
+)
+
+func kindOf(name string) fileKind {
+	if strings.HasSuffix(name, ".log") {
+		return kindLog
+	}
+	return kindOther
+}
+
+// open is write for operations that return a file.
+func (f *fence) open(kind fileKind, op func() (vfs.File, error)) (vfs.File, error) {
+	var file vfs.File
+	err := f.write(func() (err error) {
+		file, err = op()
+		return err
+	})
+	if err != nil {
+		if kind == kindOther {
+			if err := f.refuse(err); err != nil {
+				return nil, err
+			}
+		}
+		file = vfs.NewMemFile(nil) // never written to
+	}
+	return &fenceFile{File: file, f: f, kind: kind, end: math.MaxInt64}, nil
+}
+
+func (f *fence) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	file, err := f.open(kindOf(name), func() (vfs.File, error) {
+		if strings.HasPrefix(f.PathBase(name), "marker.") {
+			return f.createMarker(name, c)
+		}
+		return f.FS.Create(name, c)
+	})
+	if log, ok := file.(*fenceFile); ok && log.kind == kindLog && f.extend > 0 {
+		log.end = 0
+	}
+	return file, err
+}
+
+// createMarker creates a file whose name identifies the current manifest. Pebble syncs the
+// directory once, after it has also removed the former marker. If the file system does not keep the
+// order of changes to a directory, a crash could leave a marker whose manifest is missing, or no
+// marker.
+func (f *fence) createMarker(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if err := syncDir(f.FS, f.PathDir(name)); err != nil {
+		return nil, err
+	}
+	file, err := f.FS.Create(name, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := syncDir(f.FS, f.PathDir(name)); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}
+
+// syncDir brings the entries of a directory to the disk.
+func syncDir(fs vfs.FS, dir string) error {
+	d, err := fs.OpenDir(dir)
+	if err != nil {
+		return err
+	}
+	err = d.Sync()
+	return errors.Join(err, d.Close())
+}
+
+func (f *fence) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+	return f.open(kindOf(name), func() (vfs.File, error) { return f.FS.OpenReadWrite(name, c, opts...) })
+}
+
+func (f *fence) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	return f.open(kindOf(newname), func() (vfs.File, error) { return f.FS.ReuseForWrite(oldname, newname, c) })
+}
+
+func (f *fence) OpenDir(name string) (vfs.File, error) {
+	return f.open(kindDir, func() (vfs.File, error) { return f.FS.OpenDir(name) })
+}
+
+func (f *fence) Link(oldname, newname string) error {
+	return f.change(func() error { return f.FS.Link(oldname, newname) })
+}
+
+func (f *fence) Rename(oldname, newname string) error {
+	return f.change(func() error { return f.FS.Rename(oldname, newname) })
+}
+
+func (f *fence) MkdirAll(dir string, perm os.FileMode) error {
+	return f.change(func() error { return f.FS.MkdirAll(dir, perm) })
+}
+
+// remove runs a removal. A failed one is harmless and does not trip the fence.
+func (f *fence) remove(op func() error) error {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if f.err() != nil {
+		return errFenced
+	}
+	return op()
+}
+
+func (f *fence) Remove(name string) error {
+	return f.remove(func() error { return f.FS.Remove(name) })
+}
+
+func (f *fence) RemoveAll(name string) error {
+	return f.remove(func() error { return f.FS.RemoveAll(name) })
+}
+
+// Lock does nothing: the caller of Open holds the lock of the directory across
+// instances.
+func (f *fence) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
+
+func (f *fence) Unwrap() vfs.FS { return f.FS }
+
+// syncLogs brings the written logs to the disk.
+func (f *fence) syncLogs() error {
+	f.logMu.Lock()
+	defer f.logMu.Unlock()
+	for file := range f.dirty {
+		if err := f.write(file.File.SyncData); err != nil {
+			return err
+		}
+		delete(f.dirty, file)
+	}
+	return nil
+}
+
+// fenceFile is a file opened for writing behind a fence.
+type fenceFile struct {
+	vfs.File
+	f    *fence
+	kind fileKind
+	// size and end are of a log that was created here: the end of its data, and of the zeros behind
+	// it.
+	size, end int64
+}
+
+// write runs an operation on the file. If it fails, the fence is tripped, and writes to a log or a
+// directory seem to succeed.
+func (w *fenceFile) write(op func() error) error {
+	err := w.f.write(op)
+	if w.kind != kindOther {
+		return nil
+	}
+	return w.f.refuse(err)
+}
+
+func (w *fenceFile) Write(p []byte) (int, error) {
+	n := 0
+	err := w.write(func() (err error) {
+		if err := w.grow(int64(len(p))); err != nil {
+			return err
+		}
+		n, err = w.File.Write(p)
+		return err
+	})
+	if err == nil {
+		n = len(p)
+	}
+	return n, err
+}
+
+// grow extends a log with zeros before n bytes are written beyond its end. The fsync of a file with
+// a constant length does not wait for the file system's journal, which takes most of the time of a
+// small write. Pebble reads zeros as the end of a log.
+func (w *fenceFile) grow(n int64) error {
+	w.size += n
+	if w.size <= w.end {
+		return nil
+	}
+	w.end = w.size
+	if n >= int64(w.f.extend) {
+		return nil
+	}
+	w.end += int64(w.f.extend)
+	_, err := w.File.WriteAt(make([]byte, w.f.extend), w.size)
+	return err
+}
+
+func (w *fenceFile) WriteAt(p []byte, off int64) (int, error) {
+	n := 0
+	err := w.write(func() (err error) {
+		n, err = w.File.WriteAt(p, off)
+		return err
+	})
+	if err == nil {
+		n = len(p)
+	}
+	return n, err
+}
+
+// Preallocate matters only if there is no space; not every file system can.
+func (w *fenceFile) Preallocate(offset, length int64) error {
+	return w.write(func() error {
+		if err := w.File.Preallocate(offset, length); vfs.IsNoSpaceError(err) {
+			return err
+		}
+		return nil
+	})
+}
+
+// deferred reports whether an fsync of this file is left to syncLogs, and notes
+// that it is due.
+func (w *fenceFile) deferred() bool {
+	if w.kind != kindLog || !w.f.defers {
+		return false
+	}
+	w.f.logMu.Lock()
+	w.f.dirty[w] = true
+	w.f.logMu.Unlock()
+	return true
+}
+
+func (w *fenceFile) Sync() error {
+	if w.deferred() {
+		return nil
+	}
+	return w.write(w.File.Sync)
+}
+
+func (w *fenceFile) SyncData() error {
+	if w.deferred() {
+		return nil
+	}
+	return w.write(w.File.SyncData)
+}
+
+func (w *fenceFile) SyncTo(length int64) (full bool, err error) {
+	if w.deferred() {
+		return false, nil
+	}
+	err = w.write(func() (err error) {
+		full, err = w.File.SyncTo(length)
+		return err
+	})
+	return full, err
+}
+
+// Close syncs a log first if that was postponed, as it is the last opportunity.
+func (w *fenceFile) Close() error {
+	w.f.logMu.Lock()
+	due := w.f.dirty[w]
+	delete(w.f.dirty, w)
+	w.f.logMu.Unlock()
+	if due {
+		_ = w.write(w.File.SyncData) // trips the fence
+	}
+	err := w.File.Close()
+	if err != nil {
+		w.f.trip(err)
+	}
+	if w.kind != kindOther {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,88 @@
+package former
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
+)
+
+// notice takes the place of a converted log. An old release that is started by mistake then ends with an
+// error. With an empty log it would have lost its votes.
+const notice = "The Raft log is in the directory %q beside this file. Releases that look for it here cannot read it.\n"
+
+// convertBytes is how much of a former log is copied with one write.
+const convertBytes = 4 << 20
+
+// Convert copies the former log in the directory old, if there is one, to a new one at whole: it renames the
+// complete copy, and then removes the former log. After a crash at any step it can be called again.
+func Convert(fs vfs.FS, old, whole string, log *slog.Logger) error {
+	info, err := fs.Stat(old)
+	if err == nil && !info.IsDir() {
+		return nil
+	}
+	if err == nil && !atomicfile.Exists(fs, whole) {
+		if err := copyLog(fs, old, whole, log); err != nil {
+			return err
+		}
+	}
+	if err := fs.RemoveAll(old); err != nil {
+		return err
+	}
+	return atomicfile.Replace(fs, old, fmt.Appendf(nil, notice, fs.PathBase(whole)))
+}
+
+// copyLog makes the log at whole from the former one, if there is one.
+func copyLog(fs vfs.FS, old, whole string, log *slog.Logger) (err error) {
+	from, err := Open(old)
+	if err != nil || from == nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, from.Close()) }()
+	part := whole + ".new"
+	if err := fs.RemoveAll(part); err != nil {
+		return err
+	}
+	to, err := raftlog.Open(raftlog.Config{FS: fs, Dir: part, Logger: log})
+	if err != nil {
+		return err
+	}
+	to.Stop() // with a full disk the start fails instead of waiting for space
+	err = copyEntries(from, to)
+	if last, _ := to.LastIndex(); err == nil {
+		log.Info("the metadata log of a former release was converted", "last", last)
+	}
+	if err = errors.Join(err, to.Close()); err != nil {
+		return err
+	}
+	if err := fs.Rename(part, whole); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(fs, fs.PathDir(whole))
+}
+
+func copyEntries(from *Log, to *raftlog.Log) error {
+	for k, v := range from.Stable {
+		if err := to.Set([]byte(k), v); err != nil {
+			return err
+		}
+	}
+	var entries []*raft.Log
+	size := 0
+	err := from.Entries(func(e *raft.Log) (err error) {
+		if entries, size = append(entries, e), size+len(e.Data); size >= convertBytes {
+			err = to.StoreLogs(entries)
+			entries, size = nil, 0
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return to.StoreLogs(entries)
+}
