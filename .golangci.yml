@@ -54,6 +54,40 @@ linters:
             - {pkg: log/slog, desc: the state machine returns errors}
             - {pkg: github.com/hashicorp/raft, desc: package meta replicates the state machine}
             - {pkg: github.com/mqadmin/mqadmin/internal/cluster/meta$, desc: package meta replicates the state machine}
+        # A folder of internal/ imports only the folders below it: docs/project-layout.md.
+        layer-cli:
+          files: ['**/internal/cli/**', '!$test']
+          deny: [&broker {pkg: github.com/mqadmin/mqadmin/internal/broker, desc: it is in a higher layer}]
+        layer-admin:
+          files: ['**/internal/admin/**', '!$test']
+          deny: [*broker, &cli {pkg: github.com/mqadmin/mqadmin/internal/cli, desc: it is in a higher layer}]
+        layer-plugin:
+          files: ['**/internal/plugin/**', '!$test']
+          deny: [*broker, *cli, &admin {pkg: github.com/mqadmin/mqadmin/internal/admin, desc: it is in a higher layer}]
+        layer-cluster:
+          files: ['**/internal/cluster/**', '!$test']
+          deny: [*broker, *cli, *admin, &plugin {pkg: github.com/mqadmin/mqadmin/internal/plugin, desc: it is in a higher layer}]
+        layer-engine:
+          files: ['**/internal/engine/**', '!$test']
+          deny: [*broker, *cli, *admin, *plugin, &cluster {pkg: github.com/mqadmin/mqadmin/internal/cluster, desc: it is in a higher layer}]
+        layer-storage:
+          files: ['**/internal/storage/**', '!$test']
+          deny: [*broker, *cli, *admin, *plugin, *cluster, &engine {pkg: github.com/mqadmin/mqadmin/internal/engine, desc: it is in a higher layer}]
+        layer-config:
+          files: ['**/internal/config/**', '!$test']
+          deny: [*broker, *cli, *admin, *plugin, *cluster, *engine, &storage {pkg: github.com/mqadmin/mqadmin/internal/storage, desc: it is in a higher layer}]
+        layer-observe:
+          files: ['**/internal/observe/**', '!$test']
+          deny: [*broker, *cli, *admin, *plugin, *cluster, *engine, *storage, &config {pkg: github.com/mqadmin/mqadmin/internal/config, desc: it is in a higher layer}]
+        layer-mqtt:
+          files: ['**/internal/mqtt/**', '!$test']
+          deny: [*broker, *cli, *admin, *plugin, *cluster, *engine, *storage, *config, &observe {pkg: github.com/mqadmin/mqadmin/internal/observe, desc: it is in a higher layer}]
+        layer-netio:
+          files: ['**/internal/netio/**', '!$test']
+          deny: [*broker, *cli, *admin, *plugin, *cluster, *engine, *storage, *config, *observe, &mqtt {pkg: github.com/mqadmin/mqadmin/internal/mqtt, desc: it is in a higher layer}]
+        layer-base:
+          files: ['**/internal/base/**', '!$test']
+          deny: [*broker, *cli, *admin, *plugin, *cluster, *engine, *storage, *config, *observe, *mqtt, &netio {pkg: github.com/mqadmin/mqadmin/internal/netio, desc: it is in a higher layer}]
     errcheck:
       exclude-functions:
         - (io.Closer).Close
