@@ -3879,7 +3879,7 @@ const file_command_proto_rawDesc = "" +
 	"\aAbsence\x12\x17\n" +
 	"\x13ABSENCE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rABSENCE_ENDED\x10\x01\x12\x16\n" +
-	"\x12ABSENCE_OWNER_DOWN\x10\x02B8Z6github.com/mqadmin/mqadmin/internal/meta/metapb;metapbb\x06proto3"
+	"\x12ABSENCE_OWNER_DOWN\x10\x02B@Z>github.com/mqadmin/mqadmin/internal/cluster/meta/metapb;metapbb\x06proto3"
 
 var (
 	file_command_proto_rawDescOnce sync.Once

@@ -602,7 +602,7 @@ const file_service_proto_rawDesc = "" +
 	"\x06member\x18\x06 \x01(\bR\x06member2\x91\x01\n" +
 	"\x04Meta\x12A\n" +
 	"\aForward\x12\x18.mqadmin.meta.FromMember\x1a\x18.mqadmin.meta.FromLeader(\x010\x01\x12F\n" +
-	"\aControl\x12\x1c.mqadmin.meta.ControlRequest\x1a\x1d.mqadmin.meta.ControlResponseB8Z6github.com/mqadmin/mqadmin/internal/meta/metapb;metapbb\x06proto3"
+	"\aControl\x12\x1c.mqadmin.meta.ControlRequest\x1a\x1d.mqadmin.meta.ControlResponseB@Z>github.com/mqadmin/mqadmin/internal/cluster/meta/metapb;metapbb\x06proto3"
 
 var (
 	file_service_proto_rawDescOnce sync.Once

@@ -1144,7 +1144,7 @@ const file_snapshot_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
 	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x16\n" +
-	"\x06fenced\x18\x04 \x01(\rR\x06fencedB8Z6github.com/mqadmin/mqadmin/internal/meta/metapb;metapbb\x06proto3"
+	"\x06fenced\x18\x04 \x01(\rR\x06fencedB@Z>github.com/mqadmin/mqadmin/internal/cluster/meta/metapb;metapbb\x06proto3"
 
 var (
 	file_snapshot_proto_rawDescOnce sync.Once
