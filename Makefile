@@ -35,11 +35,11 @@ lint: ## Check style and likely bugs, those of go vet included
 fmt: ## Rewrite the sources in the house's format
 	$(LINT) fmt
 
-proto: ## Generate Go code, docs/api.md and the OpenAPI document from the .proto files; check that the API only grows
+proto: ## Generate Go code, docs/reference/api.md and the OpenAPI document from the .proto files; check that the API only grows
 	scripts/proto.sh
 
 generated: proto ## Fail when committed generated code is not current
-	@git diff --exit-code -- api docs/api.md internal/admin/rest/openapi.json internal/cluster/meta/metapb internal/cluster/clusterpb || { echo 'generated code is stale: commit what "make proto" wrote' >&2; exit 1; }
+	@git diff --exit-code -- api docs/reference/api.md internal/admin/rest/openapi.json internal/cluster/meta/metapb internal/cluster/clusterpb || { echo 'generated code is stale: commit what "make proto" wrote' >&2; exit 1; }
 
 released: ## Make the API of now the one that later ones are compared with (for a release)
 	$(GO) tool -modfile=scripts/tools/buf.mod buf build proto --exclude-source-info -o proto/released.binpb
@@ -78,7 +78,7 @@ fuzz: ## Run every fuzz target for FUZZTIME (5s), two at a time
 nightly: ## Run every fuzz target for a minute
 	scripts/fuzz.sh 60s
 
-bench: ## Measure the broker beside mosquitto, mochi and nats-server (docs/performance.md); BENCH=-quick for a short one
+bench: ## Measure the broker beside mosquitto, mochi and nats-server (docs/reference/performance.md); BENCH=-quick for a short one
 	$(GO) run ./scripts/bench $(BENCH)
 
 microbench: ## Run the benchmarks of every package

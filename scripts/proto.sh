@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Generates Go code from every .proto file, and docs/api.md and the OpenAPI document from their comments;
+# Generates Go code from every .proto file, and docs/reference/api.md and the OpenAPI document from their comments;
 # lints the public API and compares it with the one that was released last
 # (proto/released.binpb): what that has must stay.
 set -euo pipefail
@@ -11,4 +11,4 @@ for dir in internal/cluster/meta/metapb internal/cluster/clusterpb; do
 done
 "${buf[@]}" lint proto
 "${buf[@]}" breaking proto --against proto/released.binpb
-"${buf[@]}" build proto -o - | go run ./scripts/apidoc -openapi internal/admin/rest/openapi.json >docs/api.md
+"${buf[@]}" build proto -o - | go run ./scripts/apidoc -openapi internal/admin/rest/openapi.json >docs/reference/api.md

@@ -15,9 +15,9 @@ import (
 )
 
 // TestLinesOfAClientThatCannotConnect lets one client fail in the usual ways. One search
-// for its id must find why; docs/client-problems.md shows these lines.
+// for its id must find why; docs/guides/client-problems.md shows these lines.
 func TestLinesOfAClientThatCannotConnect(t *testing.T) {
-	const id, page = "thermo-17", "../../docs/client-problems.md"
+	const id, page = "thermo-17", "../../docs/guides/client-problems.md"
 	dir := t.TempDir()
 	console := filepath.Join(dir, "console.log")
 	users := authfile.NewPasswordFile(filepath.Join(dir, "users"))

@@ -16,7 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// update makes the tests write docs/metrics.md.
+// update makes the tests write docs/reference/metrics.md.
 var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 // theirs is one of VerneMQ's metrics, a line of testdata/vernemq-metrics.tsv.
@@ -81,7 +81,7 @@ func metricsBroker(t *testing.T) *Broker {
 	return b
 }
 
-// TestMetricsOfVerneMQ compares names, kinds and labels with VerneMQ's, and docs/metrics.md with
+// TestMetricsOfVerneMQ compares names, kinds and labels with VerneMQ's, and docs/reference/metrics.md with
 // the registered metrics.
 func TestMetricsOfVerneMQ(t *testing.T) {
 	b := metricsBroker(t)
@@ -130,12 +130,12 @@ func labelText(labels []metrics.Label) string {
 	return strings.Join(parts, " ")
 }
 
-// checkDoc compares docs/metrics.md below its introduction, which is written by
+// checkDoc compares docs/reference/metrics.md below its introduction, which is written by
 // hand, with text.
 func checkDoc(t *testing.T, text string) {
 	t.Helper()
 	const mark = "<!-- What follows is written by: UPDATE_GOLDEN=1 go test ./internal/broker -run TestMetricsOfVerneMQ -->\n"
-	path := filepath.Join("..", "..", "docs", "metrics.md")
+	path := filepath.Join("..", "..", "docs", "reference", "metrics.md")
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -155,7 +155,7 @@ func checkDoc(t *testing.T, text string) {
 	}
 }
 
-// metricsDoc writes the tables of docs/metrics.md.
+// metricsDoc writes the tables of docs/reference/metrics.md.
 func metricsDoc(reference []theirs, kinds map[string]string, labels map[string][]string, help map[string]string) string {
 	var own, same, by, not strings.Builder
 	known := map[string]bool{}

@@ -13,10 +13,10 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-const monitorDir = "../../docs/monitor"
+const monitorDir = "../../docs/guides/monitor"
 
 // known returns the names of all metrics in the form of Prometheus: those of a scrape, and those of
-// docs/metrics.md for metrics whose labels have not been used yet.
+// docs/reference/metrics.md for metrics whose labels have not been used yet.
 func known(t *testing.T) map[string]bool {
 	b := metricsBroker(t)
 	_, text := curl(t, "http://"+addressOf(t, b, "listener.http.default")+"/metrics")
@@ -27,7 +27,7 @@ func known(t *testing.T) map[string]bool {
 	if !names["vernemq_message_store_sync_microseconds_bucket"] || !names["vernemq_netsplit_detected"] {
 		t.Fatalf("the scrape has %d names, and not those that it must have", len(names))
 	}
-	list, err := os.ReadFile("../../docs/metrics.md")
+	list, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func known(t *testing.T) map[string]bool {
 	return names
 }
 
-// The examples of docs/monitor work: alerts and dashboard are valid PromQL about existing metrics.
+// The examples of docs/guides/monitor work: alerts and dashboard are valid PromQL about existing metrics.
 func TestMonitoring(t *testing.T) {
 	expressions := append(alerts(t), panels(t)...)
 	names := known(t)
@@ -48,7 +48,7 @@ func TestMonitoring(t *testing.T) {
 			}
 		}
 	}
-	page, err := os.ReadFile("../../docs/monitor.md")
+	page, err := os.ReadFile("../../docs/guides/monitor.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestMonitoring(t *testing.T) {
 	for _, row := range rows {
 		for _, name := range regexp.MustCompile(`\b[a-z]+_\w+`).FindAllString(row[1], -1) {
 			if !names["vernemq_"+name] && !names["vernemq_"+name+"_bucket"] {
-				t.Errorf("docs/monitor.md: there is no metric %s", name)
+				t.Errorf("docs/guides/monitor.md: there is no metric %s", name)
 			}
 		}
 	}

@@ -85,7 +85,7 @@ func (p *scriptPlugin) load(paths []string) {
 	for _, path := range paths {
 		switch err := p.engine.Require(path); {
 		case err == nil:
-			p.broker.log.Info("a script is loaded; unlike in VerneMQ, an error or a timeout in it refuses the operation (see docs/compat.md)",
+			p.broker.log.Info("a script is loaded; unlike in VerneMQ, an error or a timeout in it refuses the operation (see docs/reference/compat.md)",
 				"plugin", lua.Name, "script", path)
 		case !errors.Is(err, lua.ErrLoaded):
 			p.broker.log.Error("a script is not loaded, so clients that reach it are refused: fix it and run mqadmin script reload path="+path,

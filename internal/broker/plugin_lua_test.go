@@ -43,7 +43,7 @@ func TestScriptOfManual(t *testing.T) {
 	log := filepath.Join(dir, "console.log")
 	lines := []string{
 		"allow_anonymous = off", "plugins.vmq_diversity = on", "vmq_diversity.script_dir = " + filepath.Join(dir, "lua"),
-		"vmq_diversity.users.file = ../../docs/access/users.lua",
+		"vmq_diversity.users.file = ../../docs/guides/access/users.lua",
 	}
 	b := runBroker(t, testBrokerWith(t, logging.Options{Console: "file", ConsoleFile: logging.File{Path: log}}, func() []string { return lines }, dir))
 	if _, reason := loginToScript(t, b, 5, "laptop", "anna", "secret-of-anna"); reason != packet.ServerUnavailable {

@@ -134,13 +134,13 @@ func TestWebhookRestarts(t *testing.T) {
 	}
 }
 
-// TestWebhookOfTheManual runs the endpoint of docs/access.
+// TestWebhookOfTheManual runs the endpoint of docs/guides/access.
 func TestWebhookOfTheManual(t *testing.T) {
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		t.Skip("python3 is not installed")
 	}
-	cmd := exec.CommandContext(t.Context(), python, filepath.Join("..", "..", "docs", "access", "webhook.py"), "0")
+	cmd := exec.CommandContext(t.Context(), python, filepath.Join("..", "..", "docs", "guides", "access", "webhook.py"), "0")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

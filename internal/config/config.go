@@ -1,6 +1,6 @@
 // Package config knows every setting of the broker: one table feeds the
 // parser of the `key = value` file, validation, `chkconfig`, `config
-// effective`, `config describe`, completion and docs/configuration.md, so
+// effective`, `config describe`, completion and docs/reference/configuration.md, so
 // that none of them can disagree.
 package config
 

@@ -14,7 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
-// update makes the tests write golden files and docs/configuration.md.
+// update makes the tests write golden files and docs/reference/configuration.md.
 var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 // disk is a file system for Options.

@@ -126,7 +126,7 @@ func (k *container) applyDefaults() {
 	k.addListeners()
 	k.warn(containerKey, k.at, "unlike VerneMQ's image, this one has no shell and no curl: "+
 		`health checks, probes and hooks have to run a program directly, such as ["vernemq", "ping"], or request /health on port 8888. `+
-		"It also differs in the working directory, in the file for users from variables, and when the first node loses its volume (see docs/compat.md)")
+		"It also differs in the working directory, in the file for users from variables, and when the first node loses its volume (see docs/reference/compat.md)")
 	if k.opts.getenv("API_KEY") != "" {
 		k.warn("API_KEY", variableOrigin("API_KEY"), "has no effect; add the key once with `vmq-admin api-key add key=...`, and the cluster keeps it")
 	}

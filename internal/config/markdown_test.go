@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Markdown returns docs/configuration.md, generated from the table.
+// Markdown returns docs/reference/configuration.md, generated from the table.
 func Markdown() string {
 	var b strings.Builder
 	b.WriteString(markdownHead)

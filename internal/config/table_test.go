@@ -268,7 +268,7 @@ func TestDescribe(t *testing.T) {
 }
 
 func TestDocumentationIsCurrent(t *testing.T) {
-	golden(t, filepath.Join("..", "..", "docs", "configuration.md"), Markdown())
+	golden(t, filepath.Join("..", "..", "docs", "reference", "configuration.md"), Markdown())
 }
 
 func TestDistance(t *testing.T) {

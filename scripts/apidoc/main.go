@@ -1,4 +1,4 @@
-// Command apidoc writes docs/api.md from the comments of the .proto files. It reads the output of
+// Command apidoc writes docs/reference/api.md from the comments of the .proto files. It reads the output of
 // buf build, a set of descriptors with their source positions, on stdin. With -openapi FILE it also
 // writes the OpenAPI document of the REST API.
 package main
@@ -27,7 +27,7 @@ Generated from the comments in ` + "`proto/`" + ` by ` + "`make proto`" + `; do 
 | where | who |
 |---|---|
 | ` + "`admin.socket`" + `, a unix socket | root, the broker's user and ` + "`admin.socket.group`" + `, by the kernel's word: admins |
-| HTTP listeners with the module ` + "`rest_api`" + ` | an API key of the scope mgmt; methods and paths stand beside the calls, [the OpenAPI document](../internal/admin/rest/openapi.json) has all of them, also as ` + "`/api/v3/openapi.json`" + ` |
+| HTTP listeners with the module ` + "`rest_api`" + ` | an API key of the scope mgmt; methods and paths stand beside the calls, [the OpenAPI document](../../internal/admin/rest/openapi.json) has all of them, also as ` + "`/api/v3/openapi.json`" + ` |
 | ` + "`admin.listener`" + `, TLS 1.3 | a client certificate signed by ` + "`admin.cafile`" + ` whose organizational unit is a role, or an API key of the scope mgmt in the metadata ` + "`authorization: Bearer KEY`" + ` |
 
 Every call needs a role, and each role includes those before it: viewer, operator, admin. The metadata ` + "`mqadmin-node: NAME`" + ` lets

@@ -1,6 +1,6 @@
 // The command bench measures the broker beside mosquitto, nats-server and a bare mochi
 // server: CPU, throughput, latency and memory, each in a closed loop, the
-// brokers in alternation, and prints the ratios that docs/performance.md holds.
+// brokers in alternation, and prints the ratios that docs/reference/performance.md holds.
 package main
 
 import (

@@ -346,7 +346,7 @@ func (x *LostDisk) GetTime() *timestamppb.Timestamp {
 // for.
 type Loss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Why, such as queue_full; docs/losses.md explains each.
+	// Why, such as queue_full; docs/guides/losses.md explains each.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Client id.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`

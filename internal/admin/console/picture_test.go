@@ -14,10 +14,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/browser"
 )
 
-// update makes the tests write the pictures of docs/operate.md.
+// update makes the tests write the pictures of docs/guides/operate.md.
 var update = os.Getenv("UPDATE_GOLDEN") != ""
 
-// TestPicturesOfDocs takes the pictures of docs/operate.md, of a cluster with names as on that page.
+// TestPicturesOfDocs takes the pictures of docs/guides/operate.md, of a cluster with names as on that page.
 func TestPicturesOfDocs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a browser")
@@ -31,7 +31,7 @@ func TestPicturesOfDocs(t *testing.T) {
 		{"overview", "", "#charts"}, {"refused", "events?kind=refused", "#events"}, {"client", "client?id=oven", "#messages"}, {"losses", "losses?by=client", "#losses"},
 	} {
 		b.Picture("sample-"+p.name, p.path)
-		file := filepath.Join("..", "..", "..", "docs", "console", p.name+".png")
+		file := filepath.Join("..", "..", "..", "docs", "guides", "console", p.name+".png")
 		if !update {
 			if info, err := os.Stat(file); err != nil || info.Size() > 100<<10 {
 				t.Errorf("%s is missing or larger than 100 KiB: %v", file, err)

@@ -79,7 +79,7 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 				Command: "mqadmin cluster leave node=" + shellWord(m.GetNode()),
 			})
 		case m.GetDiverged():
-			out = append(out, problem{IsBad: true, Text: m.GetNode() + " went on without the others, and its data differ", Help: "docs/clustering.md tells how it joins again."})
+			out = append(out, problem{IsBad: true, Text: m.GetNode() + " went on without the others, and its data differ", Help: "docs/guides/clustering.md tells how it joins again."})
 		case m.GetCordoned():
 			out = append(out, problem{
 				Text: m.GetNode() + " takes no new connections: it is about to leave", Help: "To take that back:",

@@ -14,7 +14,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// sample answers as the cluster of docs/operate.md does after an hour of work. A member has
+// sample answers as the cluster of docs/guides/operate.md does after an hour of work. A member has
 // been away for eight minutes, and a client with a wrong password tries again and again.
 type sample struct{ api }
 

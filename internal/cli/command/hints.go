@@ -27,7 +27,7 @@ var hints = map[string]string{
 	"LAST_NODE":         `join another node first, or stop this one: broker stop`,
 	"OPERATION_RUNNING": `wait until it is done and try again`,
 	"SESSIONS_ONLINE":   `run the same command again, with a longer --timeout if need be`,
-	"DIVERGED":          `one side has to join the other; docs/clustering.md tells how`,
+	"DIVERGED":          `one side has to join the other; docs/guides/clustering.md tells how`,
 	"BAD_NODE_NAME":     `node names look like VerneMQ@192.168.100.124`,
 	"NOT_AUTHENTICATED": `use the broker's socket (--socket), a client certificate (--cert, --key) or an API key (--token-file)`,
 	"LOGIN_LIMITED":     `wait a minute, and look at the key in --token-file or MQADMIN_TOKEN`,

@@ -239,5 +239,5 @@ func (in *importer) noteWaiting(sessions []*session) {
 	in.f.Note("note: %s in VerneMQ for %s, and cannot come along; let these clients connect there once more before they move",
 		command.Count(messages, "message waits", "messages wait"), command.Count(clients, "client", "clients"))
 	in.f.Note("note: they are listed by: vmq-admin session show --client_id --offline_messages --is_online=false")
-	in.f.Note("note: a bridge joins the two brokers meanwhile: docs/migrate.md")
+	in.f.Note("note: a bridge joins the two brokers meanwhile: docs/getting-started/migrate.md")
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // TestMochi covers defects that public conformance suites found in mochi-mqtt v2.7.9
-// (docs/adr/0001-mqtt-engine.md), as seen by a client. Each item has its number. Items below the
+// (docs/internals/adr/0001-mqtt-engine.md), as seen by a client. Each item has its number. Items below the
 // session are tested in package packet (1, 7, 8, 10, 11, 13, 19 to 23), topic (8, 15, 22) and
 // router (15, 16).
 func TestMochi(t *testing.T) {

@@ -3,7 +3,7 @@
 // strict, works within bounds that are known before memory is taken, and
 // answers every defect with the reason code that the connection is closed
 // with. Encoders of rare packets are mochi-mqtt's; PUBLISH, the four
-// acknowledgements and CONNECT are encoded here (docs/adr/0001-mqtt-engine.md).
+// acknowledgements and CONNECT are encoded here (docs/internals/adr/0001-mqtt-engine.md).
 package packet
 
 import "github.com/mqadmin/mqadmin/internal/mqtt/message"

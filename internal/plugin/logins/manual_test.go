@@ -14,14 +14,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-// TestManual logs in as the user of each example in docs/access.
+// TestManual logs in as the user of each example in docs/guides/access.
 func TestManual(t *testing.T) {
 	for _, x := range []struct{ kind, method, file string }{
 		{"mysql2", "sha256", "mysql.sql"},
 		{"redis", "bcrypt", "redis.txt"},
 	} {
 		t.Run(x.kind, func(t *testing.T) {
-			text, err := os.ReadFile("../../../docs/access/" + x.file)
+			text, err := os.ReadFile("../../../docs/guides/access/" + x.file)
 			if err != nil {
 				t.Fatal(err)
 			}

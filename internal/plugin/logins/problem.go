@@ -90,7 +90,7 @@ func (p *problemLog) remedy(e *dbpool.Error) string {
 	case dbpool.NoDatabase:
 		return fmt.Sprintf("check %s.database", prefix)
 	case dbpool.Missing:
-		return "create the table vmq_auth_acl as docs/access.md has it, and for the hash method crypt the extension pgcrypto"
+		return "create the table vmq_auth_acl as docs/guides/access.md has it, and for the hash method crypt the extension pgcrypto"
 	case dbpool.Forbidden:
 		return "let the user read the table vmq_auth_acl, the collection vmq_acl_auth or the keys"
 	case dbpool.Slow:

@@ -249,7 +249,7 @@ func (m *loginMeter) cpu() (c loginCost, err error) {
 	return c, nil
 }
 
-// MarkdownLogins writes the table for docs/performance.md.
+// MarkdownLogins writes the table for docs/reference/performance.md.
 func MarkdownLogins(b *strings.Builder, rows []LoginRow) {
 	if len(rows) == 0 {
 		return

@@ -164,7 +164,7 @@ func TestRollingUpgrade(t *testing.T) {
 	upgradeTable(sum).write(t)
 }
 
-// restartWith stops a node and starts it with other programs, as docs/clustering.md describes.
+// restartWith stops a node and starts it with other programs, as docs/guides/clustering.md describes.
 func (l *lab) restartWith(ctx context.Context, n *clustertest.Node, programs string) {
 	l.t.Helper()
 	l.h.add("FAULT %s stops, to run %s", n.Name, programs)

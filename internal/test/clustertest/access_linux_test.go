@@ -17,7 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-// example is a section of docs/access.md or docs/integrate.md: the files that it shows, and its commands.
+// example is a section of docs/guides/access.md or docs/guides/integrate.md: the files that it shows, and its commands.
 type example struct {
 	title string
 	files map[string]string // by path
@@ -117,7 +117,7 @@ func (e *example) script() string {
 
 func quoteForShell(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
-// TestAccessPage follows docs/access.md: each of its examples works as it stands there.
+// TestAccessPage follows docs/guides/access.md: each of its examples works as it stands there.
 func TestAccessPage(t *testing.T) {
 	skipShort(t)
 	for _, name := range []string{"mosquitto_pub", "mosquitto_sub", "openssl", "bash", "python3", "psql"} {
@@ -125,10 +125,10 @@ func TestAccessPage(t *testing.T) {
 			t.Skip("the page's examples want " + name)
 		}
 	}
-	followPage(t, "docs/access.md")
+	followPage(t, "docs/guides/access.md")
 }
 
-// TestIntegratePage follows docs/integrate.md in the same way.
+// TestIntegratePage follows docs/guides/integrate.md in the same way.
 func TestIntegratePage(t *testing.T) {
 	skipShort(t)
 	for _, name := range []string{"mosquitto", "mosquitto_pub", "mosquitto_sub", "openssl", "curl", "bash"} {
@@ -136,10 +136,10 @@ func TestIntegratePage(t *testing.T) {
 			t.Skip("the page's examples want " + name)
 		}
 	}
-	followPage(t, "docs/integrate.md")
+	followPage(t, "docs/guides/integrate.md")
 }
 
-// TestTLSPage follows docs/tls.md in the same way.
+// TestTLSPage follows docs/guides/tls.md in the same way.
 func TestTLSPage(t *testing.T) {
 	skipShort(t)
 	for _, name := range []string{"mosquitto_pub", "mosquitto_sub", "openssl", "bash"} {
@@ -147,7 +147,7 @@ func TestTLSPage(t *testing.T) {
 			t.Skip("the page's examples want " + name)
 		}
 	}
-	followPage(t, "docs/tls.md")
+	followPage(t, "docs/guides/tls.md")
 }
 
 func followPage(t *testing.T, page string) {

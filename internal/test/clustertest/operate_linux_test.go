@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-// updatePages makes the tests write the output of the commands of docs/operate.md into the page.
+// updatePages makes the tests write the output of the commands of docs/guides/operate.md into the page.
 var updatePages = os.Getenv("UPDATE_GOLDEN") != ""
 
 // operatorPrelude is the reader's shell on one machine. The service is a process of the test, and
@@ -40,7 +40,7 @@ tar() {
 }
 `
 
-// operator runs the commands of docs/operate.md on three machines that are directories.
+// operator runs the commands of docs/guides/operate.md on three machines that are directories.
 type operator struct {
 	t     *testing.T
 	dir   string
@@ -112,7 +112,7 @@ func (o *operator) prepare(what string) {
 		p.close()
 		awaitSession(o.t, n, "oven", offline(n, 1))
 	default:
-		o.t.Fatalf("docs/operate.md: nobody knows how to prepare %q", what)
+		o.t.Fatalf("docs/guides/operate.md: nobody knows how to prepare %q", what)
 	}
 }
 
@@ -128,10 +128,10 @@ var (
 	pageRow   = regexp.MustCompile(`(?m)^[|+].*\n`)
 )
 
-// TestOperatePage follows docs/operate.md from its first command to its last.
+// TestOperatePage follows docs/guides/operate.md from its first command to its last.
 func TestOperatePage(t *testing.T) {
 	skipShort(t)
-	const page = repository + "/docs/operate.md"
+	const page = repository + "/docs/guides/operate.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
@@ -208,7 +208,7 @@ func same(want, got string) error {
 type pageError struct{ diff string }
 
 func (e *pageError) Error() string {
-	return "docs/operate.md has another output (-page +now):\n" + e.diff
+	return "docs/guides/operate.md has another output (-page +now):\n" + e.diff
 }
 
 // redrawn draws tables again after the addresses in their cells were replaced.

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// update makes the tests write docs/conformance.md.
+// update makes the tests write docs/reference/conformance.md.
 var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 func TestMain(m *testing.M) {

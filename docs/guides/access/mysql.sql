@@ -1,4 +1,4 @@
--- Users and their rights for vmq_diversity.auth_mysql2, see docs/access.md.
+-- Users and their rights for vmq_diversity.auth_mysql2, see docs/guides/access.md.
 --   sudo mariadb -e 'CREATE DATABASE vernemq_db'
 --   sudo mariadb vernemq_db < mysql.sql
 

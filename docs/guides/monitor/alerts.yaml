@@ -15,7 +15,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} sees no majority of the members"
-          remedy: "start the missing members; docs/clustering.md, Without a majority"
+          remedy: "start the missing members; docs/guides/clustering.md, Without a majority"
       - alert: BrokerCannotWrite
         expr: vernemq_message_store_unavailable == 1
         labels: {severity: critical}
@@ -42,7 +42,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} keeps {{ $value | humanize1024 }}B for nodes that cannot be reached"
-          remedy: "start them, or take them out of the cluster: docs/operate.md, Replace a dead node"
+          remedy: "start them, or take them out of the cluster: docs/guides/operate.md, Replace a dead node"
       - alert: ConnectionsRefused
         expr: sum by (node, listener) (rate(vernemq_listener_connections_refused[5m])) > 0
         for: 5m
