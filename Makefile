@@ -3,7 +3,7 @@ SHELL   := /bin/bash
 GO      ?= go
 PREFIX  ?= /usr/local
 VERSION ?= $(shell scripts/version.sh)
-LDFLAGS := -s -w -X github.com/mqadmin/mqadmin/internal/base/version.Version=$(VERSION) -X github.com/mqadmin/mqadmin/cmd/mqadmin/early.Version=$(VERSION)
+LDFLAGS := -s -w -X github.com/mqadmin/mqadmin/internal/base/version.Version=$(VERSION)
 BUILD   := CGO_ENABLED=0 $(GO) build -trimpath -tags grpcnotrace -ldflags '$(LDFLAGS)'
 LINT    := $(GO) tool -modfile=scripts/tools/lint.mod golangci-lint
 

@@ -1,4 +1,4 @@
-// The command mqadmin watches and steers a cluster of brokers.
+// Command mqadmin inspects and manages a cluster of brokers.
 package main
 
 import (
@@ -7,7 +7,6 @@ import (
 	"os/signal"
 	"syscall"
 
-	_ "github.com/mqadmin/mqadmin/cmd/mqadmin/early" // answers the command version
 	"github.com/mqadmin/mqadmin/internal/cli"
 )
 
