@@ -26,10 +26,7 @@ func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, 
 		IO:   command.IO{In: bytes.NewReader(nil), Out: out, Err: io.Discard},
 		Dial: func(context.Context) (grpc.ClientConnInterface, error) { return conn, nil },
 	}
-	root := branchOf(f, words)
-	if root == nil {
-		root = newTree(f)
-	}
+	root := newTree(f)
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
 		var text bytes.Buffer

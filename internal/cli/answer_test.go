@@ -111,22 +111,6 @@ func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
 	}
 }
 
-// A request builds only the commands of its branch: all of them are 7000 allocations.
-func TestAnswerBuildsOneBranch(t *testing.T) {
-	f, _, _ := clitest.Factory(t, &clitest.API{PingFunc: func() (*pb.PingNodeResponse, error) { return &pb.PingNodeResponse{Ready: true}, nil }})
-	conn, err := f.Dial(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := testing.AllocsPerRun(10, func() {
-		if err := Answer(t.Context(), conn, []string{"node", "ping"}, io.Discard); err != nil {
-			t.Error(err)
-		}
-	}); n > 3000 {
-		t.Errorf("node ping costs %v allocations", n)
-	}
-}
-
 func BenchmarkAnswer(b *testing.B) {
 	f, _, _ := clitest.Factory(b, &clitest.API{PingFunc: func() (*pb.PingNodeResponse, error) { return &pb.PingNodeResponse{Ready: true}, nil }})
 	conn, err := f.Dial(b.Context())

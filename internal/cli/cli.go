@@ -73,10 +73,7 @@ func programName(args []string) string {
 }
 
 func execute(ctx context.Context, f *command.Factory, words []string) int {
-	root := branchOf(f, words)
-	if root == nil {
-		root = newRoot(f)
-	}
+	root := newRoot(f)
 	failure := executeOn(ctx, f, root, takeConnectionFlags(f, root, words))
 	if failure == nil {
 		return command.ExitOK
@@ -137,19 +134,11 @@ func newRoot(f *command.Factory) *cobra.Command {
 }
 
 func newTree(f *command.Factory) *cobra.Command {
-	var all []*cobra.Command
-	for _, b := range branches(f) {
-		all = append(all, b.commands()...)
-	}
-	return newTreeOf(f, all)
-}
-
-func newTreeOf(f *command.Factory, top []*cobra.Command) *cobra.Command {
 	root := command.NewGroup(f.Name, "Run a cluster of MQTT brokers",
 		"Watches and steers a cluster of MQTT brokers through one of its members: the one on this host, or that of\n"+
 			"--address. Arguments are written key=value, flags as usual; both may be mixed.",
 		"  mqadmin cluster show\n  mqadmin session show",
-		top...)
+		newCommands(f)...)
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.DisableSuggestions = true // command.Subcommand suggests, at every level
 	root.SetOut(f.IO.Out)
@@ -215,7 +204,7 @@ func newVersion(f *command.Factory) *cobra.Command {
 }
 
 // newExitCodes is a help topic: it runs nothing.
-func newExitCodes(*command.Factory) *cobra.Command {
+func newExitCodes() *cobra.Command {
 	return &cobra.Command{
 		Use:   "exit-codes",
 		Short: "What the exit codes mean",
@@ -224,7 +213,7 @@ func newExitCodes(*command.Factory) *cobra.Command {
 }
 
 // newEnvironment is a help topic: it runs nothing.
-func newEnvironment(*command.Factory) *cobra.Command {
+func newEnvironment() *cobra.Command {
 	return &cobra.Command{
 		Use:   "environment",
 		Short: "Which environment variables count",

@@ -12,7 +12,6 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mqadmin/mqadmin/internal/cli/clitest"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -154,27 +153,5 @@ func TestMigrationWithoutAPI(t *testing.T) {
 	rows, notes := runMigrateFor(t, command.ExitPartial, n, old, "--only=retained")
 	if diff := cmp.Diff([]migrated{{Kind: "retained messages", Created: 1, Unchanged: 2}}, rows); diff != "" || !strings.Contains(notes, "max_online_messages") {
 		t.Errorf("%s\n-want +got:\n%s", notes, diff)
-	}
-}
-
-// TestBranches: each branch makes the commands that it names, which branchOf relies on.
-func TestBranches(t *testing.T) {
-	f, _, _ := clitest.Factory(t, &clitest.API{})
-	for _, b := range branches(f) {
-		var names []string
-		for _, c := range b.commands() {
-			names = append(names, c.Name())
-		}
-		if diff := cmp.Diff(b.names, names); diff != "" {
-			t.Errorf("-names +commands:\n%s", diff)
-		}
-	}
-	for line, want := range map[string]bool{
-		"cluster show": true, "--socket cluster cluster show --wide": true, "version": true, "session disconnect client-id=a": true,
-		"cluster": false, "help cluster show": false, "exit-codes": false, "cluster shwo": false, "__complete cluster show": false, "": false, "--context session status": true,
-	} {
-		if got := branchOf(f, strings.Fields(line)) != nil; got != want {
-			t.Errorf("%q: one branch is enough: %v", line, got)
-		}
 	}
 }
