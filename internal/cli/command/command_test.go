@@ -108,7 +108,7 @@ func TestErrorsArePrintedForPeopleAndMachines(t *testing.T) {
 		output.CSV:   "error: a\\x1bb\nhint: do c\n",
 		output.JSON:  json,
 		output.JSONL: json,
-		output.YAML:  "error:\n  code: R\n  message: \"a\\u001bb\"\n  hint: \"do c\"\n",
+		output.YAML:  "error:\n  code: R\n  message: \"a\\eb\"\n  hint: \"do c\"\n",
 	} {
 		var b bytes.Buffer
 		f := &Factory{IO: IO{Err: &b}, Globals: Globals{Format: string(format)}}

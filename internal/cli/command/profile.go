@@ -12,7 +12,7 @@ import (
 	"runtime"
 	"slices"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // ContextEnv names the environment variable with the name of a context.

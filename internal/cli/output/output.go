@@ -261,7 +261,7 @@ func Text(w io.Writer, format Format, s string) error {
 	case JSONL:
 		_, err = fmt.Fprintf(w, "{\"text\":%s}\n", mustString(s))
 	case YAML:
-		_, err = fmt.Fprintf(w, "text: %s\n", yamlString(s))
+		err = writeYAML(w, yamlMapping("text", yamlString(s)))
 	case CSV:
 	default:
 		_, err = fmt.Fprintln(w, Escape(s))

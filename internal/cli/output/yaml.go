@@ -1,50 +1,33 @@
 package output
 
 import (
+	"bytes"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
-)
 
-// plainScalar: YAML reads s as a string without quotes, because it begins with
-// a letter or slash, has none of the signs that mean something, and is not a
-// word of YAML 1.1 or 1.2.
-func plainScalar(s string) bool {
-	for i, r := range s {
-		letter := r >= 'A' && r <= 'Z' || r >= 'a' && r <= 'z' || r == '/'
-		if !letter && (i == 0 || !strings.ContainsRune("0123456789_.@()-", r)) {
-			return false
-		}
-	}
-	switch strings.ToLower(s) {
-	case "", "true", "false", "yes", "no", "on", "off", "null", "y", "n":
-		return false
-	}
-	return true
-}
+	"go.yaml.in/yaml/v3"
+)
 
 // yamlRow writes one row as an item of a list.
 func (t *Table) yamlRow(cells []any) error {
+	row := &yaml.Node{Kind: yaml.MappingNode}
 	for i, c := range cells {
-		v, err := yamlValue(c)
+		value, err := yamlValue(c)
 		if err != nil {
 			return err
 		}
-		mark := "  "
-		if i == 0 {
-			mark = "- "
-		}
-		fmt.Fprintf(t.w, "%s%s: %s\n", mark, yamlString(t.columns[i]), v)
+		row.Content = append(row.Content, yamlString(t.columns[i]), value)
 	}
-	return nil
+	return writeYAML(t.w, &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{row}})
 }
 
-// yamlValue writes a cell on one line. JSON is YAML, but for the escapes of
-// characters beyond 16 bits.
-func yamlValue(v any) (string, error) {
+// yamlValue converts a cell to a node that takes one line and has the same value as the cell's JSON.
+func yamlValue(v any) (*yaml.Node, error) {
 	switch x := v.(type) {
 	case string:
 		return yamlString(x), nil
@@ -53,79 +36,92 @@ func yamlValue(v any) (string, error) {
 			return yamlString(string(x)), nil
 		}
 	case map[string]string:
-		return yamlMap(x), nil
+		m := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle}
+		for _, k := range slices.Sorted(maps.Keys(x)) {
+			m.Content = append(m.Content, yamlString(k), yamlString(x[k]))
+		}
+		return m, nil
 	case time.Time:
-		return mustQuote(x.UTC().Format(time.RFC3339)), nil
+		return yamlString(x.UTC().Format(time.RFC3339)), nil
 	}
 	b, err := jsonValue(v)
-	return string(b), err
-}
-
-// yamlMap writes a small mapping on one line, by name.
-func yamlMap(m map[string]string) string {
-	parts := make([]string, 0, len(m))
-	for k, v := range m {
-		parts = append(parts, yamlString(k)+": "+yamlString(v))
+	if err != nil {
+		return nil, err
 	}
-	slices.Sort(parts)
-	return "{" + strings.Join(parts, ", ") + "}"
-}
-
-func yamlString(s string) string {
-	if plainScalar(s) {
-		return s
+	var document yaml.Node
+	if err := yaml.Unmarshal(b, &document); err != nil {
+		return nil, fmt.Errorf("encoding %T: %w", v, err)
 	}
-	return mustQuote(s)
+	return document.Content[0], nil
 }
 
-// mustQuote writes a double-quoted scalar. Bytes that are no characters become
-// U+FFFD, as in JSON.
-func mustQuote(s string) string {
-	var b strings.Builder
-	b.WriteByte('"')
-	for _, r := range s {
-		switch {
-		case r == '"' || r == '\\':
-			b.WriteByte('\\')
-			b.WriteRune(r)
-		case r == '\n':
-			b.WriteString(`\n`)
-		case r == '\t':
-			b.WriteString(`\t`)
-		case !unsafeRune(r):
-			b.WriteRune(r)
-		case r < 0x10000:
-			fmt.Fprintf(&b, `\u%04x`, r)
-		default:
-			fmt.Fprintf(&b, `\U%08x`, r)
+// yamlString returns the node of a string. As in JSON, invalid bytes become U+FFFD.
+func yamlString(s string) *yaml.Node {
+	if isSimpleWord(s) {
+		return &yaml.Node{Kind: yaml.ScalarNode, Value: s}
+	}
+	return &yaml.Node{Kind: yaml.ScalarNode, Value: string([]rune(s)), Style: yaml.DoubleQuotedStyle}
+}
+
+// isSimpleWord reports whether every parser of YAML 1.1 or 1.2 reads s as a string without quotes.
+// The library would leave more strings unquoted, and would write line breaks and invisible characters as they are.
+func isSimpleWord(s string) bool {
+	for i, r := range s {
+		letter := r >= 'A' && r <= 'Z' || r >= 'a' && r <= 'z' || r == '/'
+		if !letter && (i == 0 || !strings.ContainsRune("0123456789_.@()-", r)) {
+			return false
 		}
 	}
-	b.WriteByte('"')
-	return b.String()
+	return !slices.Contains([]string{"", "true", "false", "yes", "no", "on", "off", "null", "y", "n"}, strings.ToLower(s))
+}
+
+// yamlMapping returns a mapping with one key.
+func yamlMapping(key string, value *yaml.Node) *yaml.Node {
+	return &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{yamlString(key), value}}
+}
+
+// writeYAML encodes a node. The library does not escape characters such as U+202E, which change how a terminal
+// displays text. They occur only inside double quotes, where an escape sequence has the same value.
+func writeYAML(w io.Writer, node *yaml.Node) error {
+	var encoded, escaped bytes.Buffer
+	e := yaml.NewEncoder(&encoded)
+	e.SetIndent(2)
+	if err := e.Encode(node); err != nil {
+		return fmt.Errorf("encoding YAML: %w", err)
+	}
+	if err := e.Close(); err != nil {
+		return fmt.Errorf("encoding YAML: %w", err)
+	}
+	for _, r := range encoded.String() {
+		switch {
+		case r == '\n' || !unsafeRune(r):
+			escaped.WriteRune(r)
+		case r < 0x10000:
+			fmt.Fprintf(&escaped, `\u%04x`, r)
+		default:
+			fmt.Fprintf(&escaped, `\U%08x`, r)
+		}
+	}
+	_, err := escaped.WriteTo(w)
+	return err
 }
 
 // Pair is a name and its value in an Object.
 type Pair struct{ Name, Value string }
 
-// Object writes pairs as an object under one key, for machines: one line of
-// JSON, or a block of YAML.
+// Object writes pairs as an object under one key: one line of JSON, or a block of YAML.
 func Object(w io.Writer, format Format, key string, pairs ...Pair) error {
-	var b strings.Builder
 	if format == YAML {
-		fmt.Fprintf(&b, "%s:\n", yamlString(key))
+		m := &yaml.Node{Kind: yaml.MappingNode}
 		for _, p := range pairs {
-			fmt.Fprintf(&b, "  %s: %s\n", yamlString(p.Name), yamlString(p.Value))
+			m.Content = append(m.Content, yamlString(p.Name), yamlString(p.Value))
 		}
-	} else {
-		fmt.Fprintf(&b, "{%s:{", mustString(key))
-		for i, p := range pairs {
-			if i > 0 {
-				b.WriteByte(',')
-			}
-			fmt.Fprintf(&b, "%s:%s", mustString(p.Name), mustString(p.Value))
-		}
-		b.WriteString("}}\n")
+		return writeYAML(w, yamlMapping(key, m))
 	}
-	_, err := io.WriteString(w, b.String())
+	members := make([]string, len(pairs))
+	for i, p := range pairs {
+		members[i] = fmt.Sprintf("%s:%s", mustString(p.Name), mustString(p.Value))
+	}
+	_, err := fmt.Fprintf(w, "{%s:{%s}}\n", mustString(key), strings.Join(members, ","))
 	return err
 }

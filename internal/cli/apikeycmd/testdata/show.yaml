@@ -11,4 +11,4 @@
   "has expired": true
   Role: viewer
   "Created (UTC)": "2027-01-15T08:00:00Z"
-  "Created by": "evil\u001b[31m"
+  "Created by": "evil\e[31m"

@@ -12,7 +12,7 @@
 - Node: a@h
   Time: "2027-01-15T08:00:00Z"
   Caller: "node b@h"
-  For: "key 01\u001b[2J"
+  For: "key 01\e[2J"
   Remote: "10.0.0.1:5"
   Method: ClusterService/LeaveCluster
   Arguments: "{\"node\":\"c@h\"}"

@@ -1,7 +1,7 @@
 - time: "2027-01-15T08:00:00Z"
   node: a@h
   type: client_refused
-  client_id: "c\u001b[2J"
+  client_id: "c\e[2J"
   mountpoint: null
   user: u
   address: "192.0.2.7:5"

@@ -1,4 +1,4 @@
-- client_id: "a\u001b[2J"
+- client_id: "a\e[2J"
   mountpoint: m
   messages: 15
   reasons: {expired: "3", queue_full: "12"}

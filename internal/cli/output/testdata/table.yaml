@@ -3,11 +3,11 @@
   "n": 7
   at: "1970-01-01T00:00:00Z"
   raw: text
-- name: "esc\u001b[2J \u202eabc"
+- name: "esc\e[2J \u202eabc"
   "on": false
   "n": -1
   at: null
-  raw: {"base64":"/wA="}
+  raw: {"base64": "/wA="}
 - name: "wide 日本 é <&>"
   "on": null
   "n": 9223372036854775808
