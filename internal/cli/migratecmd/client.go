@@ -14,109 +14,135 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // errClosed is the cause of errors after the connection has ended.
 var errClosed = errors.New("the connection has ended")
 
-// client is a connection to an MQTT listener of VerneMQ that takes retained messages.
+// client is an MQTT connection to VerneMQ that receives retained messages.
 type client struct {
-	protocol
+	version byte
 	nc      net.Conn
 	in      *bufio.Reader
-	onValue func(*retained) // for each retained message
+	decoder packet.Decoder
+	onValue func(*packet.Publish) // called for each retained message
 	// maxPacket is the limit that VerneMQ has announced, 0 without one.
 	maxPacket int
+	id        uint16 // of the last SUBSCRIBE or UNSUBSCRIBE
 
-	mu sync.Mutex // guards writes, which the reader makes as well
-	id uint16     // of the last SUBSCRIBE or UNSUBSCRIBE
+	mu sync.Mutex // serializes writes: the reader sends acknowledgements
 
-	acks chan []byte   // reasons of SUBACK and UNSUBACK
-	gone chan struct{} // closed when the connection has ended, with err
+	acks chan []packet.Reason // reason codes of SUBACK and UNSUBACK
+	gone chan struct{}        // closed when the connection has ended, with err
 	err  error
 }
 
-// connect logs in as a client with a clean session, with MQTT 5 where VerneMQ allows it.
-func (s *source) connect(ctx context.Context, onValue func(*retained)) (*client, error) {
-	c, answer, err := s.login(ctx, mqtt5{}, onValue)
-	if err != nil || answer.tooNew { // old versions answer with a packet that MQTT 5 does not have, or with none
-		c, answer, err = s.login(ctx, mqtt4{}, onValue)
+// connect logs in with a clean session. It uses MQTT 5 if VerneMQ allows it, otherwise MQTT 3.1.1.
+func (s *source) connect(ctx context.Context, onValue func(*packet.Publish)) (*client, error) {
+	c, reason, err := s.login(ctx, packet.V5)
+	if err != nil || reason == packet.UnsupportedProtocolVersion { // old versions answer with a packet of MQTT 3, or not at all
+		c, reason, err = s.login(ctx, packet.V311)
 	}
 	switch {
 	case err != nil:
-		return nil, unreachable("cannot connect to VerneMQ at "+s.o.vernemq, err, "vernemq=host:port is one of its MQTT listeners; vmq-admin listener show lists them")
-	case answer.refusal != "":
-		return nil, refused(fmt.Sprintf("VerneMQ at %s refuses the connection: %s", s.o.vernemq, answer.refusal),
-			"set "+usernameEnv+" and "+passwordEnv+", or name a file with them: --credentials; if its logins depend on the client id, set client-id=")
+		return nil, unreachable("cannot connect to VerneMQ at "+s.o.vernemq, err,
+			"vernemq= must be the address of an MQTT listener; to list them, run: vmq-admin listener show")
+	case reason.Failed():
+		return nil, refused(fmt.Sprintf("VerneMQ at %s refused the connection: %s", s.o.vernemq, reason),
+			"set "+usernameEnv+" and "+passwordEnv+", or use --credentials; if logins depend on the client id, also set client-id=")
 	}
+	c.onValue = onValue
 	go c.read() // ends with the connection; close waits for it
 	return c, nil
 }
 
-func (s *source) login(ctx context.Context, p protocol, onValue func(*retained)) (c *client, answer event, err error) {
+// login returns a client, or the reason code with which VerneMQ refused it.
+func (s *source) login(ctx context.Context, version byte) (*client, packet.Reason, error) {
 	address, secure := s.o.listener()
 	nc, err := s.dial(ctx, "tcp", address)
 	if err != nil {
-		return nil, answer, err
+		return nil, 0, err
 	}
 	if secure {
 		cfg := s.tls.Clone()
 		cfg.ServerName, _, _ = net.SplitHostPort(address)
 		nc = tls.Client(nc, cfg)
 	}
-	c = &client{
-		protocol: p, nc: nc, in: bufio.NewReaderSize(nc, 64<<10), onValue: onValue, acks: make(chan []byte, 1), gone: make(chan struct{}),
+	c := &client{
+		version: version, nc: nc, in: bufio.NewReaderSize(nc, 64<<10), decoder: packet.Decoder{Version: version, Client: true},
+		acks: make(chan []packet.Reason, 1), gone: make(chan struct{}),
 	}
 	_ = nc.SetDeadline(time.Now().Add(dialTimeout)) // the read fails if this does
-	if err = p.connect(nc, cmp.Or(s.o.clientID, "mqadmin-migrate-"+rand.Text()), s.username, s.password); err == nil {
-		answer, err = p.next(c.in)
+	var answer packet.Packet
+	err = c.send(&packet.Connect{
+		Version: version, ClientID: cmp.Or(s.o.clientID, "mqadmin-migrate-"+rand.Text()), CleanStart: true, RequestProblem: true,
+		Username: s.username, HasUsername: s.username != "", Password: []byte(s.password), HasPassword: s.password != "",
+	})
+	if err == nil {
+		answer, err = readPacket(c.in, &c.decoder)
 	}
-	if err == nil && !answer.connack {
-		err = errors.New("it does not answer as an MQTT broker")
-	}
-	if err != nil || answer.refusal != "" {
+	connack, ok := answer.(*packet.Connack)
+	switch {
+	case err != nil || !ok:
 		nc.Close()
-		return nil, answer, err
+		return nil, 0, cmp.Or(err, errors.New("the server did not answer with an MQTT CONNACK"))
+	case connack.Reason.Failed():
+		nc.Close()
+		return nil, connack.Reason, nil
 	}
 	_ = nc.SetDeadline(time.Time{})
-	c.maxPacket = int(answer.maxPacket)
-	return c, answer, nil
+	c.maxPacket = int(connack.MaximumPacketSize)
+	return c, packet.Success, nil
 }
 
-// read takes packets until the connection ends.
+func (c *client) send(p packet.Packet) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, err := c.nc.Write(packet.Append(nil, c.version, p))
+	return err
+}
+
+// read handles packets until the connection ends.
 func (c *client) read() {
 	defer close(c.gone)
 	for c.err == nil {
-		e, err := c.next(c.in)
-		switch {
-		case err != nil:
-			c.err = err
-		case e.goodbye != nil:
-			c.err = e.goodbye
-		case e.ack != nil:
-			c.acks <- e.ack
-		case e.puback != 0:
-			c.mu.Lock()
-			c.err = c.acknowledge(c.nc, e.puback)
-			c.mu.Unlock()
+		var next packet.Packet
+		if next, c.err = readPacket(c.in, &c.decoder); c.err != nil {
+			return
 		}
-		if e.publish != nil {
-			c.onValue(e.publish)
+		switch p := next.(type) {
+		case *packet.Disconnect:
+			c.err = errors.New(p.Reason.String())
+		case *packet.Suback:
+			c.acks <- p.Reasons
+		case *packet.Unsuback:
+			c.acks <- p.Reasons
+		case *packet.Publish:
+			if p.QoS > 0 {
+				c.err = c.send(&packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
+			}
+			if p.Retain {
+				c.onValue(p)
+			}
 		}
 	}
 }
 
-// ask sends a packet and waits for its acknowledgement.
-func (c *client) ask(ctx context.Context, send func(id uint16) error) (reasons []byte, err error) {
-	c.mu.Lock()
+func (c *client) nextID() uint16 {
 	c.id = c.id%math.MaxUint16 + 1 // 0 is not a valid identifier
-	err = send(c.id)
-	c.mu.Unlock()
-	if err != nil {
+	return c.id
+}
+
+// request sends a packet and waits for its acknowledgement.
+func (c *client) request(ctx context.Context, p packet.Packet) ([]packet.Reason, error) {
+	if err := c.send(p); err != nil {
 		c.nc.Close() // ends the reader, which may know the reason
 	}
 	select {
-	case reasons = <-c.acks:
+	case reasons := <-c.acks:
 		return reasons, nil
 	case <-c.gone:
 		return nil, c.explainClose()
@@ -145,14 +171,18 @@ func (c *client) limitToPacket(filters []string) []string {
 
 // subscribe returns how many filters precede the first one that VerneMQ refuses. It is an error if there are none.
 func (c *client) subscribe(ctx context.Context, filters []string) (granted int, err error) {
-	reasons, err := c.ask(ctx, func(id uint16) error { return c.protocol.subscribe(c.nc, id, filters) })
+	p := &packet.Subscribe{PacketID: c.nextID()}
+	for _, filter := range filters {
+		p.Subscriptions = append(p.Subscriptions, message.Subscription{Filter: filter, QoS: 1})
+	}
+	reasons, err := c.request(ctx, p)
 	if err != nil {
 		return 0, err
 	}
 	if len(reasons) != len(filters) {
 		return 0, errors.New("VerneMQ does not answer a SUBSCRIBE as it should")
 	}
-	switch i := slices.IndexFunc(reasons, func(r byte) bool { return r >= 0x80 }); i {
+	switch i := slices.IndexFunc(reasons, packet.Reason.Failed); i {
 	case -1:
 		return len(filters), nil
 	case 0:
@@ -164,14 +194,12 @@ func (c *client) subscribe(ctx context.Context, filters []string) (granted int, 
 }
 
 func (c *client) unsubscribe(ctx context.Context, filters []string) error {
-	_, err := c.ask(ctx, func(id uint16) error { return c.protocol.unsubscribe(c.nc, id, filters) })
+	_, err := c.request(ctx, &packet.Unsubscribe{PacketID: c.nextID(), Filters: filters})
 	return err
 }
 
 func (c *client) close() {
-	c.mu.Lock()
-	_ = c.disconnect(c.nc) // it is leaving anyway
-	c.mu.Unlock()
+	_ = c.send(&packet.Disconnect{}) // the connection is closed in any case
 	c.nc.Close()
 	<-c.gone
 }

@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
@@ -45,7 +46,7 @@ func (in *importer) importRetained(ctx context.Context, src *source) error {
 	r := &retainedReader{
 		src: src, batch: maxBatch, received: map[string]bool{}, news: make(chan struct{}, 1),
 		onBatch: func() { in.report(t, len(topics), false) },
-		onMessage: func(m *retained) { // waits while the cluster is slower than VerneMQ
+		onMessage: func(m *packet.Publish) { // waits while the cluster is slower than VerneMQ
 			group.Go(func() error { return in.importMessage(ctx, t, src.o.mountpoint, m) })
 		},
 	}
@@ -74,21 +75,22 @@ func (in *importer) importRetained(ctx context.Context, src *source) error {
 	return nil
 }
 
-func (in *importer) importMessage(ctx context.Context, t *tally, mountpoint string, m *retained) error {
+func (in *importer) importMessage(ctx context.Context, t *tally, mountpoint string, m *packet.Publish) error {
 	ctx, cancel := in.f.Context(ctx)
 	defer cancel()
 	// VerneMQ does not keep the QoS that a message was published with, and sends it with that
 	// of the subscription: 2 has the same effect here.
 	resp, err := pb.NewRetainServiceClient(in.conn).ImportRetained(ctx, &pb.ImportRetainedRequest{
-		Topic: m.topic, Mountpoint: mountpoint, Payload: m.payload, Qos: 2, Expiry: m.expiry, Properties: m.properties, ValidateOnly: in.dryRun,
+		Topic: m.Topic, Mountpoint: mountpoint, Payload: m.Payload, Qos: 2, Expiry: m.Expiry,
+		Properties: convertProperties(m.Properties), ValidateOnly: in.dryRun,
 	})
-	return in.count(t, m.topic, resp.GetOutcome(), err)
+	return in.count(t, m.Topic, resp.GetOutcome(), err)
 }
 
 // retainedReader subscribes to topics in order to receive their retained messages.
 type retainedReader struct {
 	src       *source
-	onMessage func(*retained) // called once for each topic
+	onMessage func(*packet.Publish) // called once for each topic
 	onBatch   func()
 	client    *client // nil without a connection
 	batch     int     // filters in one SUBSCRIBE; it shrinks to fit VerneMQ's limits
@@ -111,10 +113,10 @@ func (r *retainedReader) disconnect() {
 }
 
 // receive passes a message on, unless it answers a repeated request.
-func (r *retainedReader) receive(m *retained) {
+func (r *retainedReader) receive(m *packet.Publish) {
 	r.mu.Lock()
-	isNew := !r.received[m.topic]
-	r.received[m.topic] = true
+	isNew := !r.received[m.Topic]
+	r.received[m.Topic] = true
 	r.mu.Unlock()
 	if isNew {
 		r.onMessage(m)
