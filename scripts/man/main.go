@@ -1,5 +1,5 @@
-// Command man writes the man pages of both programs into a directory, and their
-// completions into another one. SOURCE_DATE_EPOCH fixes the date of the pages.
+// Command man generates documentation from the command trees of both programs: man pages, shell completion scripts
+// and, through its test, docs/reference/commands.md. SOURCE_DATE_EPOCH sets the date of the man pages.
 package main
 
 import (
@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
@@ -51,26 +52,33 @@ func run(dir string) error {
 	return nil
 }
 
-// complete writes one directory for each shell, with the names that it looks for.
-func complete(dir string) error {
-	programs := map[string]func(args []string, out *bytes.Buffer) int{
-		"mqadmin": func(args []string, out *bytes.Buffer) int {
-			return cli.Run(context.Background(), args, cli.System{Out: out, Err: os.Stderr, Getenv: func(string) string { return "" }})
-		},
-		"broker": func(args []string, out *bytes.Buffer) int {
-			return brokercmd.Main(context.Background(), args, brokercmd.Stdio{Out: out, Err: os.Stderr})
-		},
+// runProgram runs a command line of mqadmin or broker in this process and returns its output.
+func runProgram(args ...string) ([]byte, error) {
+	var out bytes.Buffer
+	var code int
+	if args[0] == "broker" {
+		code = brokercmd.Main(context.Background(), args, brokercmd.Stdio{Out: &out, Err: os.Stderr})
+	} else {
+		code = cli.Run(context.Background(), args, cli.System{Out: &out, Err: os.Stderr, Getenv: func(string) string { return "" }})
 	}
+	if code != 0 {
+		return nil, fmt.Errorf("%s: exit status %d", strings.Join(args, " "), code)
+	}
+	return out.Bytes(), nil
+}
+
+// complete writes one directory for each shell, with the file names that the shell looks for.
+func complete(dir string) error {
 	for shell, name := range map[string]string{"bash": "%s", "zsh": "_%s", "fish": "%s.fish"} {
 		if err := os.MkdirAll(filepath.Join(dir, shell), 0o755); err != nil {
 			return err
 		}
-		for program, run := range programs {
-			var out bytes.Buffer
-			if code := run([]string{program, "completion", shell}, &out); code != 0 {
-				return fmt.Errorf("%s completion %s: exit status %d", program, shell, code)
+		for _, program := range []string{"mqadmin", "broker"} {
+			script, err := runProgram(program, "completion", shell)
+			if err != nil {
+				return err
 			}
-			if err := os.WriteFile(filepath.Join(dir, shell, fmt.Sprintf(name, program)), out.Bytes(), 0o644); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, shell, fmt.Sprintf(name, program)), script, 0o644); err != nil {
 				return err
 			}
 		}
