@@ -107,6 +107,7 @@ const (
 
 // rules is a loaded ACL file.
 type rules struct {
+	lines  []ACLLine
 	all    [numAccess]*node            // topic lines before the first user, pattern lines
 	byUser [numAccess]map[string]*node // topic lines behind a user line
 }

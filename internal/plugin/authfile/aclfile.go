@@ -1,22 +1,58 @@
 package authfile
 
 import (
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
-// parseRules parses an ACL file: comments, blank lines, "topic [read|write|readwrite] FILTER",
-// "user NAME" and "pattern [read|write|readwrite] FILTER". Blanks and tabs separate the parts and
-// are ignored at the ends; names and filters may contain them. Topic lines before the first user
-// line apply to all clients, later ones to the user of the last user line. Pattern lines always
-// apply to all clients.
+// ACLLine is a topic or pattern line of an ACL file.
+type ACLLine struct {
+	// Number counts from 1.
+	Number int
+	// User is empty if the line applies to all clients.
+	User        string
+	Filter      string
+	Read, Write bool
+	// IsPattern reports whether the levels %u, %c and %m of the filter are substituted.
+	IsPattern bool
+}
+
+// parseRules parses an ACL file and prepares its lines for matching.
 func parseRules(path string, data []byte) (*rules, error) {
-	r := &rules{}
+	lines, err := ParseACL(path, data)
+	if err != nil {
+		return nil, err
+	}
+	return newRules(lines), nil
+}
+
+// newRules prepares lines for matching.
+func newRules(lines []ACLLine) *rules {
+	r := &rules{lines: lines}
 	for a := range numAccess {
 		r.all[a] = &node{}
 		r.byUser[a] = map[string]*node{}
 	}
-	user, inUser := "", false
+	for _, l := range lines {
+		if l.Read {
+			r.tree(accessRead, l.User, l.User != "").add(l.Filter, l.IsPattern)
+		}
+		if l.Write {
+			r.tree(accessWrite, l.User, l.User != "").add(l.Filter, l.IsPattern)
+		}
+	}
+	return r
+}
+
+// ParseACL parses an ACL file: comments, blank lines, "topic [read|write|readwrite] FILTER",
+// "user NAME" and "pattern [read|write|readwrite] FILTER". Blanks and tabs separate the parts and
+// are ignored at the ends; names and filters may contain them. Topic lines before the first user
+// line apply to all clients, later ones to the user of the last user line. Pattern lines always
+// apply to all clients.
+func ParseACL(path string, data []byte) ([]ACLLine, error) {
+	var lines []ACLLine
+	user := ""
 	err := eachLine(data, func(n int, b []byte) error {
 		if blankOrComment(b) {
 			return nil
@@ -32,7 +68,7 @@ func parseRules(path string, data []byte) (*rules, error) {
 			if rest == "" {
 				return fail("want user NAME")
 			}
-			user, inUser = cutComment(rest), true
+			user = cutComment(rest)
 			return nil
 		case "topic", "pattern":
 			filter, which, msg := parseRule(rest)
@@ -42,17 +78,16 @@ func parseRules(path string, data []byte) (*rules, error) {
 			if msg != "" {
 				return fail(keyword + ": " + msg)
 			}
-			for _, a := range which {
-				r.tree(a, user, inUser && keyword == "topic").add(filter, keyword == "pattern")
+			l := ACLLine{Number: n, Filter: filter, Read: slices.Contains(which, accessRead), Write: slices.Contains(which, accessWrite)}
+			if l.IsPattern = keyword == "pattern"; !l.IsPattern {
+				l.User = user
 			}
+			lines = append(lines, l)
 			return nil
 		}
 		return fail("want topic, user or pattern")
 	})
-	if err != nil {
-		return nil, err
-	}
-	return r, nil
+	return lines, err
 }
 
 // tree returns where a line is filed.

@@ -124,7 +124,24 @@ func (p *Passwd) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 // last counts, as in VerneMQ.
 func parseUsers(path string, data []byte) (*users, error) {
 	u := &users{byName: map[string]*user{}}
-	err := eachLine(data, func(n int, line []byte) error {
+	err := eachPassword(path, data, func(e PasswordLine, h hash) {
+		if u.foreign == 0 && !utf8.ValidString(e.Name) {
+			u.foreign = e.Number
+		}
+		u.byName[e.Name] = &user{hash: h}
+		if u.decoy == nil || h.slow {
+			u.decoy = &user{hash: h.decoy()}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return u, nil
+}
+
+// eachPassword calls fn for each entry of a password file, until it finds an invalid line.
+func eachPassword(path string, data []byte, fn func(PasswordLine, hash)) error {
+	return eachLine(data, func(n int, line []byte) error {
 		if blankOrComment(line) {
 			return nil
 		}
@@ -133,21 +150,12 @@ func parseUsers(path string, data []byte) (*users, error) {
 		if !ok || len(name) == 0 {
 			return &ParseError{File: path, Line: n, Msg: "want user:hash"}
 		}
-		h, err := parseHash(string(bytes.TrimSpace(rest)))
+		e := PasswordLine{Number: n, Name: string(name), Hash: string(bytes.TrimSpace(rest))}
+		h, err := parseHash(e.Hash)
 		if err != nil {
 			return &ParseError{File: path, Line: n, Msg: err.Error()}
 		}
-		if u.foreign == 0 && !utf8.Valid(name) {
-			u.foreign = n
-		}
-		u.byName[string(name)] = &user{hash: h}
-		if u.decoy == nil || h.slow {
-			u.decoy = &user{hash: h.decoy()}
-		}
+		fn(e, h)
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return u, nil
 }
