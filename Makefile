@@ -5,7 +5,9 @@ PREFIX  ?= /usr/local
 VERSION ?= $(shell scripts/version.sh)
 LDFLAGS := -s -w -X github.com/mqadmin/mqadmin/internal/base/version.Version=$(VERSION)
 BUILD   := CGO_ENABLED=0 $(GO) build -trimpath -tags grpcnotrace -ldflags '$(LDFLAGS)'
-LINT    := $(GO) tool -modfile=scripts/tools/lint.mod golangci-lint
+# Tools with large dependencies are modules of their own, which "go install" and "go get" do not see.
+MODULES := . scripts/browser scripts/image scripts/shape
+LINT    := $$($(GO) tool -n -modfile=scripts/tools/lint.mod golangci-lint)
 
 .DEFAULT_GOAL := help
 .PHONY: help build demo test race lint fmt proto generated released man cross fuzz nightly bench microbench chaos soak check clean packages image release install
@@ -24,16 +26,16 @@ demo: build ## Start a three-node cluster, prove that nothing is lost, leave it 
 	@if [ -t 0 ] && [ -t 1 ]; then set -m; fi; $(GO) run ./scripts/demo -bin bin; exit $$?
 
 test: ## Run every test, on the code that is shipped: without C
-	CGO_ENABLED=0 $(GO) test ./...
+	status=0; for m in $(MODULES); do CGO_ENABLED=0 $(GO) -C $$m test ./... || status=1; done; exit $$status
 
 race: ## Run every test under the race detector; RACE=./internal/engine/queue/... for some
 	$(GO) test -race -tags pebblegozstd -vet=off $(or $(RACE),./...)
 
 lint: ## Check style and likely bugs, those of go vet included
-	$(LINT) run
+	lint=$(LINT) && for m in $(MODULES); do (cd $$m && "$$lint" run) || exit 1; done
 
 fmt: ## Rewrite the sources in the house's format
-	$(LINT) fmt
+	lint=$(LINT) && for m in $(MODULES); do (cd $$m && "$$lint" fmt) || exit 1; done
 
 proto: ## Generate Go code, docs/reference/api.md and the OpenAPI document from the .proto files; check that the API only grows
 	scripts/proto.sh
@@ -52,7 +54,7 @@ packages: ## Build .deb and .rpm for amd64 and arm64 into dist/packages
 
 image: ## Write a container image for amd64 and arm64 as an OCI archive, dist/mqadmin.oci.tar
 	version=$$(scripts/version.sh) && scripts/programs.sh dist/programs "$$version" && \
-		$(GO) run ./scripts/image -programs dist/programs -version "$$version" -o dist/mqadmin.oci.tar
+		$(GO) -C scripts/image run . -programs $(CURDIR)/dist/programs -version "$$version" -o $(CURDIR)/dist/mqadmin.oci.tar
 
 release: ## Build all that a release has into dist/release: archives, packages, the image, bills of materials, checksums
 	scripts/release.sh dist/release
@@ -98,7 +100,7 @@ soak: ## Long queues at full length: a million messages (MESSAGES) offline, and 
 	$(GO) test -count=1 -v -timeout 60m -run LargestPackets ./internal/test/clustertest -largest 268435455
 	$(GO) test -count=1 -v -timeout 60m -run 'TestBridge$$' ./internal/test/clustertest -bridged 20000
 	$(GO) test -count=1 -v -timeout 30m ./scripts/packages -life
-	$(GO) test -count=1 -timeout 30m -run ClusterOfContainers ./scripts/image -starts 50
+	$(GO) -C scripts/image test -count=1 -timeout 30m -run ClusterOfContainers . -starts 50
 
 check: test race lint generated cross fuzz ## What CI runs, the race detector, and the fuzz targets for 5 s each
 

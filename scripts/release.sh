@@ -22,7 +22,7 @@ done
 
 CGO_ENABLED=0 "$go" run ./scripts/man -completion "$work/linux/completion" "$work/linux/man"
 VERSION=$version PROGRAMS=$work/linux scripts/packages/build.sh "$out"
-"$go" run ./scripts/image -programs "$work/linux" -version "$version" -o "$out/mqadmin-$version.oci.tar"
+"$go" -C scripts/image run . -programs "$work/linux" -version "$version" -o "$out/mqadmin-$version.oci.tar"
 
 for program in broker mqadmin; do
 	"$go" tool -modfile=scripts/tools/sbom.mod cyclonedx-gomod bin -json -version "$version" -output "$out/$program-$version.cdx.json" "$work/linux/amd64/$program"

@@ -1,5 +1,5 @@
-// Command shape prints how large and how tangled the heart of the broker is, with the worst
-// offenders of each figure. It is a mirror: nothing fails because of it.
+// Command shape prints the size and complexity of the broker's core packages, with the largest
+// files and functions. It only reports; no check depends on its output.
 package main
 
 import (
@@ -39,6 +39,7 @@ func run(w io.Writer, names []string, worst int) error {
 		patterns[i] = "./internal/" + n
 	}
 	loaded, err := packages.Load(&packages.Config{
+		Dir:  "../..", // the program runs in its own module: go -C scripts/shape run .
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports | packages.NeedDeps,
 	}, patterns...)
 	if err != nil {

@@ -1,145 +1,146 @@
-// Package browser uses the web console in a real browser, Debian's Chromium, and takes pictures
-// of its pages.
+// Package browser lets tests use the web console in a real Chromium and take pictures of its pages.
+// The program in scripts/browser drives Chromium, so that this module does not depend on chromedp.
 package browser
 
 import (
-	"context"
+	"io"
+	"net/rpc"
+	"net/rpc/jsonrpc"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
-	"sync"
 	"testing"
-	"time"
-
-	"github.com/chromedp/cdproto/cdp"
-	"github.com/chromedp/cdproto/emulation"
-	"github.com/chromedp/cdproto/log"
-	"github.com/chromedp/cdproto/network"
-	"github.com/chromedp/cdproto/runtime"
-	"github.com/chromedp/chromedp"
 )
 
-// patience is how long a page may take on a busy machine.
-const patience = time.Minute
-
-// Browser is a Chromium that reaches no other host than this one.
+// Browser is a Chromium that can reach only 127.0.0.1.
 type Browser struct {
-	t    *testing.T
-	ctx  context.Context //nolint:containedctx // chromedp's way
-	base string
-
-	mu       sync.Mutex // guards complaints
-	complain []string
+	t      *testing.T
+	driver *rpc.Client
+	base   string
 }
 
-// Start returns a browser for pages below base, or skips the test if there is no Chromium.
-// A request to another place, an error of a script or a breach of the page's policy fails the test.
+// Start returns a browser for pages below base, or skips the test if Chromium is not installed.
+// A request outside base, a script error or a violation of the page's policy fails the test.
 func Start(t *testing.T, base string) *Browser {
 	t.Helper()
-	path := ""
-	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
-		if found, err := exec.LookPath(name); err == nil && path == "" {
-			path = found
-		}
+	chromium, program := findChromium(t), filepath.Join(t.TempDir(), "browser")
+	source := filepath.Join(repositoryRoot(), "scripts", "browser")
+	if out, err := exec.CommandContext(t.Context(), "go", "-C", source, "build", "-o", program, ".").CombinedOutput(); err != nil {
+		t.Fatalf("building %s: %v\n%s", source, err, out)
 	}
-	if path == "" {
-		t.Skip("needs chromium, to use the console in a browser")
-	}
-	alloc, stop := chromedp.NewExecAllocator(t.Context(), chromedp.ExecPath(path), chromedp.Headless, chromedp.NoSandbox, chromedp.DisableGPU, chromedp.StartTimeout(2*patience),
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"), chromedp.Flag("disable-component-update", true))
-	t.Cleanup(stop)
-	b := &Browser{t: t, base: base}
-	ctx, end := chromedp.NewContext(alloc, chromedp.WithListener(b.watch))
-	t.Cleanup(end)
-	b.ctx = ctx
-	if _, err := chromedp.Call(ctx, network.Enable, network.EnableParams{}); err != nil {
+	cmd := exec.Command(program, chromium, base) // it stops Chromium and exits when its input is closed
+	cmd.Stderr = os.Stderr
+	requests, err := cmd.StdinPipe()
+	if err != nil {
 		t.Fatal(err)
 	}
+	responses, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	b := &Browser{t: t, base: base, driver: jsonrpc.NewClient(struct {
+		io.Reader
+		io.WriteCloser
+	}{responses, requests})}
 	t.Cleanup(func() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		for _, c := range b.complain {
-			t.Error(c)
+		defer func() { _, _ = b.driver.Close(), cmd.Wait() }()
+		var problems []string
+		b.call("reading the browser's errors", "Problems", struct{}{}, &problems)
+		for _, p := range problems {
+			t.Error(p)
 		}
 	})
 	return b
 }
 
-// watch notes events that no page may cause.
-func (b *Browser) watch(event any) {
-	switch e := event.(type) {
-	case *runtime.EventExceptionThrown:
-		b.note("the script failed: " + e.ExceptionDetails.Text)
-	case *log.EventEntryAdded: // a breach of the policy, for instance
-		if e.Entry.Level == log.EntryLevelError && e.Entry.Source != log.EntrySourceNetwork {
-			b.note(e.Entry.Text)
+func findChromium(t *testing.T) string {
+	t.Helper()
+	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
 		}
-	case *network.EventRequestWillBeSent:
-		if !strings.HasPrefix(e.Request.URL, b.base) {
-			b.note("a request to " + e.Request.URL)
-		}
+	}
+	t.Skip("needs chromium, to use the console in a browser")
+	return ""
+}
+
+func repositoryRoot() string {
+	root := "."
+	for _, err := os.Stat("go.mod"); err != nil; _, err = os.Stat(filepath.Join(root, "go.mod")) {
+		root = filepath.Join(root, "..")
+	}
+	return root
+}
+
+// call runs a method of the driver. If it fails, so does the test, with what in the message.
+func (b *Browser) call(what, method string, argument, result any) {
+	b.t.Helper()
+	if err := b.driver.Call("Browser."+method, argument, result); err != nil {
+		b.t.Fatalf("%s: %v", what, err)
 	}
 }
 
-func (b *Browser) note(text string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.complain = append(b.complain, text)
+// Step is one action on a page. A selector is XPath if it begins with "//", and otherwise CSS.
+type Step struct {
+	Action, Target, Keys string
 }
 
-// Step is an action without a result.
-type Step = chromedp.Action[chromedp.Void]
+// Enter is the Enter key, for Type and Press.
+const Enter = "\r"
 
-// Do runs steps one after the other. what names them in the error of a failure.
+// Type types keys into an element.
+func Type(selector, keys string) Step { return Step{"Type", selector, keys} }
+
+// Press types keys into the element that has the focus.
+func Press(keys string) Step { return Step{"Press", "", keys} }
+
+// Focus moves the focus to an element.
+func Focus(selector string) Step { return Step{"Focus", selector, ""} }
+
+// Click clicks an element.
+func Click(selector string) Step { return Step{"Click", selector, ""} }
+
+// WaitVisible waits until an element is visible.
+func WaitVisible(selector string) Step { return Step{"WaitVisible", selector, ""} }
+
+// Do runs steps in order. If one fails, so does the test, with what in the message.
 func (b *Browser) Do(what string, steps ...Step) {
 	b.t.Helper()
-	result(b, what, func(ctx context.Context, _ *chromedp.Target) (chromedp.Void, error) {
-		return chromedp.Void{}, chromedp.Do(ctx, steps...)
-	})
-}
-
-func result[T any](b *Browser, what string, action chromedp.Action[T]) T {
-	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
-	defer cancel()
-	v, err := chromedp.Run(ctx, action)
-	if err != nil {
-		text, _ := chromedp.Run(b.ctx, chromedp.Text(chromedp.CSS("body")))
-		b.t.Fatalf("%s: %v; the page is:\n%s", what, err, text)
+	for _, s := range steps {
+		b.call(what, "Do", s, new(struct{}))
 	}
-	return v
 }
 
-// Value returns the value of a script.
-func Value[T any](b *Browser, script string) T {
+// Value runs JavaScript on the page and returns its value, which must not be null or undefined.
+func Value[T any](b *Browser, script string) (value T) {
 	b.t.Helper()
-	return result(b, script, chromedp.Evaluate[T](script))
+	b.call(script, "Evaluate", script, &value)
+	return value
 }
 
-// Open goes to a page and waits for a part of it.
+// Open loads a page and waits until the element that part selects is visible.
 func (b *Browser) Open(path, part string) {
 	b.t.Helper()
-	b.Do("opening "+path, chromedp.Navigate(b.base+path), chromedp.WaitVisible(chromedp.CSS(part)))
+	b.Do("opening "+path, Step{"Navigate", b.base + path, ""}, WaitVisible(part))
 }
 
-// Screen is the width of a screen, and the colours that its owner prefers, light or dark.
+// Screen is the width of a screen and its colour scheme, "light" or "dark".
 type Screen struct {
 	Name   string
 	Width  int64
 	Scheme string
 }
 
-// Wide is the screen of a desk.
+// Wide is a desktop screen.
 var Wide = Screen{"wide", 1280, "light"}
 
 // Use emulates a screen.
 func (b *Browser) Use(s Screen) {
 	b.t.Helper()
-	b.Do("a "+s.Name+" screen", chromedp.EmulateViewport(s.Width, 800), chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
-		_, err := cdp.Call(ctx, t, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: s.Scheme}}})
-		return err
-	}))
+	b.call("emulating a "+s.Name+" screen", "Emulate", s, new(struct{}))
 }
 
 // PNG returns a picture of a whole page. A page that is wider than the screen fails the test.
@@ -150,18 +151,16 @@ func (b *Browser) PNG(path string, s Screen) []byte {
 	if over := Value[int](b, `document.documentElement.scrollWidth - document.documentElement.clientWidth`); over > 0 {
 		b.t.Errorf("%s is %d pixels wider than a %s screen", path, over, s.Name)
 	}
-	return result(b, "a picture of "+path, chromedp.FullScreenshot(100))
+	var png []byte
+	b.call("taking a picture of "+path, "Screenshot", struct{}{}, &png)
+	return png
 }
 
 // Picture writes a page on a wide screen and on a phone into dist/console of the repository, two
 // pages also in the dark.
 func (b *Browser) Picture(name, path string) {
 	b.t.Helper()
-	root := "."
-	for _, err := os.Stat("go.mod"); err != nil; _, err = os.Stat(filepath.Join(root, "go.mod")) {
-		root = filepath.Join(root, "..")
-	}
-	dir := filepath.Join(root, "dist", "console")
+	dir := filepath.Join(repositoryRoot(), "dist", "console")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		b.t.Fatal(err)
 	}

@@ -9,9 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
-	"github.com/chromedp/chromedp/kb"
-
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/test/browser"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
@@ -60,7 +57,7 @@ func TestConsole(t *testing.T) {
 
 	b.Open("", "#key") // it asks for a key
 	b.Picture("login", "login")
-	b.Do("logging in", chromedp.SendKeys(chromedp.CSS("#key"), secret+kb.Enter), chromedp.WaitVisible(chromedp.CSS("#charts")))
+	b.Do("logging in", browser.Type("#key", secret+browser.Enter), browser.WaitVisible("#charts"))
 
 	chart := `document.querySelector('#chart-messages .line.l0')?.getAttribute('d') ?? ''`
 	before := browser.Value[string](b, chart)
@@ -94,15 +91,15 @@ func TestConsole(t *testing.T) {
 	if field := browser.Value[string](b, `document.body.dispatchEvent(new KeyboardEvent('keydown', { key: '/', bubbles: true })); document.activeElement.name`); field != "q" {
 		t.Errorf("the key / moves to %q", field)
 	}
-	b.Do("finding the client", chromedp.KeyEvent("bot-7"+kb.Enter), chromedp.WaitVisible(chromedp.CSS(`input[value="bot-7"]`)),
-		chromedp.Focus(`//a[.='robot-7']`), chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(chromedp.CSS("#client")))
+	b.Do("finding the client", browser.Press("bot-7"+browser.Enter), browser.WaitVisible(`input[value="bot-7"]`),
+		browser.Focus(`//a[.='robot-7']`), browser.Press(browser.Enter), browser.WaitVisible("#client"))
 	b.Picture("client", "client?id=robot-7")
-	b.Do("disconnecting it", chromedp.Focus(`//button[.='Disconnect']`), chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(chromedp.CSS(".note[role=status]")))
+	b.Do("disconnecting it", browser.Focus(`//button[.='Disconnect']`), browser.Press(browser.Enter), browser.WaitVisible(".note[role=status]"))
 	if reason := target.awaitEnd(t); reason != 0x98 {
 		t.Errorf("the client was told 0x%02X", reason)
 	}
 	b.Open("audit", "#entries")
-	b.Do("reading the audit log", chromedp.WaitVisible(`//tr[contains(.,'Session.DisconnectSession') and contains(.,'robot-7')]`))
+	b.Do("reading the audit log", browser.WaitVisible(`//tr[contains(.,'Session.DisconnectSession') and contains(.,'robot-7')]`))
 
 	for _, id := range strangeNames() {
 		b.Open("clients", "#found")
@@ -117,8 +114,8 @@ func TestConsole(t *testing.T) {
 			t.Errorf("%.40q is not among %.300q", id, links)
 			continue
 		}
-		browser.Value[chromedp.Void](b, fmt.Sprintf(`document.querySelectorAll('#found th a')[%d].click()`, at))
-		b.Do("opening its page", chromedp.WaitVisible(chromedp.CSS("#client")))
+		browser.Value[bool](b, fmt.Sprintf(`document.querySelectorAll('#found th a')[%d].click(); true`, at))
+		b.Do("opening its page", browser.WaitVisible("#client"))
 		if got := browser.Value[string](b, `document.querySelector('h1').textContent`); got != id {
 			t.Errorf("the page of %.40q is that of %.40q", id, got)
 		}
@@ -143,5 +140,5 @@ func TestConsole(t *testing.T) {
 		return nil
 	})
 	b.Picture("overview-away", "")
-	b.Do("logging out", chromedp.Click(`//button[.='Log out']`), chromedp.WaitVisible(chromedp.CSS("#key")))
+	b.Do("logging out", browser.Click(`//button[.='Log out']`), browser.WaitVisible("#key"))
 }
