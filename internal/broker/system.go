@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/gctune"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -53,10 +54,9 @@ type System struct {
 	Watch bool
 }
 
-// operatingSystem is the one that there is.
+// operatingSystem returns the System of a real process.
 func operatingSystem() *System {
 	dialer := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}
-	collector := newCollector()
 	limit, err := daemon.RaiseFileLimit(0) // as it is
 	if err != nil {
 		limit = 0
@@ -73,11 +73,8 @@ func operatingSystem() *System {
 		},
 		Listen: listen, AcceptDelay: acceptDelay * time.Second, ListenAdmin: listenUnix, Dial: dialer.DialContext, Addresses: net.InterfaceAddrs, Secret: peer.NewSecret,
 		DialBridge: (&net.Dialer{}).DialContext,
-		Tend: func(ctx context.Context, messages func() uint64) {
-			defer followHeap(collector)()
-			tendMemory(ctx, collector, messages)
-		},
-		Watch: true,
+		Tend:       gctune.Start(),
+		Watch:      true,
 	}
 }
 

@@ -1,4 +1,4 @@
-package broker
+package gctune
 
 import (
 	"runtime"
@@ -15,7 +15,7 @@ func heapGoal() uint64 {
 }
 
 // The garbage of a heap that has grown at once is limited after the first collection, not after the
-// next look of tendMemory.
+// next check of trimWhenIdle.
 func TestGarbageFollowsTheHeap(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // that of a small heap
 	window := make([][]byte, 10)

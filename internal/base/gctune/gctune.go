@@ -1,4 +1,6 @@
-package broker
+// Package gctune tunes Go's garbage collector for a broker process. It sets GOGC according to the size of the heap,
+// and returns unused memory to the operating system when the broker is idle.
+package gctune
 
 import (
 	"context"
@@ -10,6 +12,16 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 )
+
+// Start makes the collector run rarely while the broker loads its data. The caller runs the returned function while
+// the broker serves clients; it returns when ctx ends. messages reports the number of messages handled so far.
+func Start() (run func(ctx context.Context, messages func() uint64)) {
+	c := newCollector()
+	return func(ctx context.Context, messages func() uint64) {
+		defer followHeap(c)()
+		trimWhenIdle(ctx, c, messages)
+	}
+}
 
 // headroom is the garbage that a small broker may have before the collector
 // runs. Left alone it runs when the heap has doubled, which with few clients is
@@ -31,7 +43,7 @@ const startPercent = 400
 // which makes them two to three times as expensive. So a broker that has had many of them
 // keeps its memory for longer.
 const (
-	// quietCheck is how often trimming looks.
+	// quietCheck is the interval between checks for idleness.
 	quietCheck = time.Second
 	// quietBytes is how much may be allocated in that time by a broker on which
 	// nothing happens.
@@ -50,7 +62,7 @@ const (
 // the runtime keeps it for future garbage.
 type heap struct{ allocated, objects, live, free uint64 }
 
-// readHeap reads them; it stops nothing.
+// readHeap reads the counters without stopping the world.
 func readHeap() heap {
 	s := []metrics.Sample{
 		{Name: "/gc/heap/allocs:bytes"},
@@ -62,12 +74,12 @@ func readHeap() heap {
 	return heap{allocated: s[0].Value.Uint64(), objects: s[1].Value.Uint64(), live: s[2].Value.Uint64(), free: s[3].Value.Uint64()}
 }
 
-// quiet reports whether nothing has happened since the reading before.
-func (h heap) quiet(before heap) bool { return h.allocated-before.allocated < quietBytes }
+// isQuiet reports whether almost nothing was allocated since the previous reading.
+func (h heap) isQuiet(before heap) bool { return h.allocated-before.allocated < quietBytes }
 
-// worthTrimming reports whether there is enough present or former garbage to return its memory to
+// isWorthTrimming reports whether there is enough present or former garbage to return its memory to
 // the system.
-func (h heap) worthTrimming() bool { return h.objects+h.free > h.live+max(trimBytes, h.live/8) }
+func (h heap) isWorthTrimming() bool { return h.objects+h.free > h.live+max(trimBytes, h.live/8) }
 
 // percent is the GOGC that leaves headroom: Go's default or more for a heap of up
 // to 144 MiB, less for a larger one.
@@ -76,26 +88,25 @@ func (h heap) percent() int {
 	return int(garbage * 100 / max(h.live, headroom/10))
 }
 
-// collector is the runtime's.
+// collector abstracts the garbage collector for tests.
 type collector interface {
 	read() heap
 	percent(int) // sets GOGC
 	free()       // collects and gives memory back to the system
 }
 
-// tendMemory gives memory back when the broker has become quiet, until ctx ends. messages returns how
-// many there were so far.
-func tendMemory(ctx context.Context, c collector, messages func() uint64) {
+// trimWhenIdle returns memory to the system whenever the broker has become idle, until ctx ends.
+func trimWhenIdle(ctx context.Context, c collector, messages func() uint64) {
 	quiet, calm, count := 0, burstChecks, messages() // quiet: checks in a row on which nothing happened; calm: without many messages
 	for before := c.read(); cadence.Sleep(ctx, quietCheck); {
 		now, n := c.read(), messages()
-		if quiet++; !now.quiet(before) {
+		if quiet++; !now.isQuiet(before) {
 			quiet = 0
 		}
 		if calm++; n-count >= burstMessages {
 			calm = 0
 		}
-		if count = n; quiet >= quietChecks && calm >= burstChecks && now.worthTrimming() {
+		if count = n; quiet >= quietChecks && calm >= burstChecks && now.isWorthTrimming() {
 			c.free()
 			now = c.read()
 		}
@@ -103,7 +114,7 @@ func tendMemory(ctx context.Context, c collector, messages func() uint64) {
 	}
 }
 
-// goCollector is Go's. An operator's GOGC stands.
+// goCollector is the Go runtime's collector. It leaves GOGC alone if the operator has set it.
 type goCollector struct{ fixed bool }
 
 func newCollector() goCollector {

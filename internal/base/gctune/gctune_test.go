@@ -1,4 +1,4 @@
-package broker
+package gctune
 
 import (
 	"context"
@@ -35,7 +35,7 @@ func (f *fakeCollector) free() {
 	f.objects, f.heap.free = f.live, 0
 }
 
-// tend runs tendMemory for so many looks.
+// tend runs trimWhenIdle for so many looks.
 func tend(t *testing.T, f *fakeCollector, looks int) {
 	t.Helper()
 	messages := func() uint64 {
@@ -47,7 +47,7 @@ func tend(t *testing.T, f *fakeCollector, looks int) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go tendMemory(ctx, f, messages)
+		go trimWhenIdle(ctx, f, messages)
 		time.Sleep(time.Duration(looks)*quietCheck + quietCheck/2)
 		synctest.Wait()
 	})
