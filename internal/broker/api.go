@@ -30,9 +30,9 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer,
 		Settings:     settings,
 		Listeners:    adapter.Listeners{Manager: b.listeners, Configure: b.configureListener, OnChange: b.refreshWatch, ClusterPorts: b.clusterListeners(), Log: b.log.Logger},
-		Plugins:      adapter.Plugins{All: b.pluginStates, Turn: b.turnPlugin},
-		Webhooks:     adapter.Webhooks{Find: func() *webhooks.Plugin { return findRunning[webhookPlugin](b).Plugin }},
-		Scripts:      adapter.Scripts{Find: b.scriptEngine},
+		Plugins:      adapter.Plugins{All: b.pluginStates, Turn: b.switchPlugin},
+		Webhooks:     adapter.Webhooks{Find: func() *webhooks.Plugin { return findRunning[*webhooks.Plugin](b) }},
+		Scripts:      adapter.Scripts{Find: func() *lua.Engine { return findRunning[*lua.Engine](b) }},
 		Bridges:      adapter.Bridges{Name: b.name, Find: b.bridgeSet},
 		Logs:         adapter.Logs{Log: b.log, Settings: settings},
 		Certificates: adapter.Certificates{Files: b.secretFiles, ReloadFiles: b.reloadSecrets},
@@ -101,18 +101,10 @@ func (b *Broker) clusterListeners() (out []adapter.ClusterPort) {
 	return out
 }
 
-// scriptEngine returns the plugin that runs Lua scripts, nil while it is off.
-func (b *Broker) scriptEngine() *lua.Engine {
-	if p := findRunning[*scriptPlugin](b); p != nil {
-		return p.engine
-	}
-	return nil
-}
-
 // bridgeSet returns the bridges of the settings, none while the plugin is off.
 func (b *Broker) bridgeSet() *bridge.Set {
-	if p := findRunning[*bridgePlugin](b); p != nil {
-		return p.set
+	if p := findRunning[*bridge.Plugin](b); p != nil {
+		return p.Set
 	}
 	return bridge.NewSet(nil, b.log.Logger, b.metrics, nil)
 }

@@ -3,13 +3,11 @@ package broker
 import (
 	"context"
 	"maps"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
@@ -38,27 +36,13 @@ func newBridgeSessions(b *Broker) *bridgeSessions {
 	return &bridgeSessions{b: b, losses: bridge.NewLosses(b.losses), opened: make(chan struct{}, 1), unusedSince: map[message.SessionID]time.Time{}}
 }
 
-// findBridgeKey returns the key of the bridge to which a session belongs, "" if the settings have none.
-func findBridgeKey(c *config.Config, id message.SessionID) string {
-	for _, kind := range bridgeTypes() {
-		key := "vmq_bridge." + kind + "." + strings.TrimPrefix(id.ClientID, message.BridgePrefix)
-		if c.IsSet(key) && c.String(key) != "" && c.String(key+".mountpoint") == id.Mountpoint {
-			return key
-		}
-	}
-	return ""
-}
-
 // adjustOptions implements queue.Config.BridgeOptions. Of the limits for clients only those on memory apply.
 func (s *bridgeSessions) adjustOptions(id message.SessionID, o queue.Options) queue.Options {
 	s.mu.Lock()
 	s.unusedSince[id] = time.Time{}
 	s.mu.Unlock()
 	latch.Signal(s.opened)
-	limit, c := -1, s.b.live.Config()
-	if key := findBridgeKey(c, id); key != "" {
-		limit = bridgeQueueLimit(c, key)
-	}
+	limit := bridge.QueueLimit(s.b.live.Config(), id)
 	o.MaxOnline, o.MaxOffline, o.MaxOfflineBytes, o.OverrideMaxOnline = limit, limit, 0, true
 	o.UpgradeQoS, o.LIFO = true, false
 	return o
@@ -86,7 +70,7 @@ func (s *bridgeSessions) run(ctx context.Context) {
 // only stopped, or whose plugin was disabled at run time, keeps its session.
 func (s *bridgeSessions) checkSession(ctx context.Context, id message.SessionID, since time.Time) {
 	b, c := s.b, s.b.live.Config()
-	isConfigured := findBridgeKey(c, id) != "" && (c.Flag("plugins."+bridgeName) || b.plugins.has(bridgeName))
+	isConfigured := bridge.IsConfigured(c, id) && (c.Flag("plugins."+bridge.Name) || b.plugins.has(bridge.Name))
 	record, ok := b.meta.Session(id)
 	switch {
 	case isConfigured || !ok || record.Owner != b.id.node || record.IsConnected() || !b.meta.Status().Quorum:

@@ -36,7 +36,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
-	"github.com/mqadmin/mqadmin/internal/plugin/rights"
+	"github.com/mqadmin/mqadmin/internal/plugin"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -86,20 +86,18 @@ type Broker struct {
 	// sessionListeners are those of MQTT that have had connections.
 	sessionListeners sessionListeners
 	hooks            *hook.Registry
-	rights           *rights.Cache // of clients that databases or scripts let in; nil before the first
-	// tokenRights are those of clients with tokens; nil before vmq_jwt was on.
-	tokenRights *rights.Cache
-	chain       *hook.Chain                   // of listeners that choose no plugins
-	news        *hook.News                    // about queues
-	nextIDs     func(n int) message.ID        // of accepted messages
-	files       atomic.Pointer[watch.Watcher] // nil until listeners are open
-	plugins     pluginSet
-	secrets     []otherSecrets
-	tracer      *trace.Tracer
-	admin       *admin.Server
-	httpAdmin   *admin.Server // for callers of HTTP listeners, with a bound of its own on calls
-	commands    web.Commands
-	keys        *apikey.Keyring
+	chain            *hook.Chain                   // of listeners that choose no plugins
+	news             *hook.News                    // about queues
+	nextIDs          func(n int) message.ID        // of accepted messages
+	files            atomic.Pointer[watch.Watcher] // nil until listeners are open
+	kinds            []plugin.Kind
+	plugins          pluginSet
+	secrets          []otherSecrets
+	tracer           *trace.Tracer
+	admin            *admin.Server
+	httpAdmin        *admin.Server // for callers of HTTP listeners, with a bound of its own on calls
+	commands         web.Commands
+	keys             *apikey.Keyring
 	// consoleSecret signs logins to the console; members with a good cookie have the same one.
 	consoleSecret func() [32]byte
 	audit         *audit.Log // nil: none is kept
@@ -139,6 +137,7 @@ func New(o Options) (_ *Broker, err error) {
 	}
 	b.banned = newBanned(b)
 	b.bridgeSessions = newBridgeSessions(b)
+	b.kinds = pluginKinds(b, b.bridgeSessions.losses)
 	defer func() {
 		if err != nil {
 			b.close()

@@ -9,14 +9,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
-	"github.com/mqadmin/mqadmin/internal/plugin/lua"
-	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
+	"github.com/mqadmin/mqadmin/internal/plugin"
 )
-
-// configError is a fault of the configuration that only the parts of the broker see.
-type configError struct{ error }
-
-func (e configError) Unwrap() []error { return []error{e.error, config.ErrConfig} }
 
 // CheckConfig refuses every configuration with which New or Run would fail for any user, whatever
 // else runs on the machine; CheckMachine has the rest. It opens no socket and writes nothing.
@@ -52,7 +46,7 @@ func checkSettings(cfg *config.Config, pathErr error) error {
 		errs = append(errs, err)
 	}
 	if err := errors.Join(errs...); err != nil {
-		return configError{err}
+		return config.MarkInvalid(err)
 	}
 	return nil
 }
@@ -71,18 +65,20 @@ func checkClusterPorts(cfg *config.Config) error {
 	return nil
 }
 
+// enabledKinds returns the plugins that a broker with these settings opens.
+func enabledKinds(cfg *config.Config) []plugin.Kind {
+	return slices.DeleteFunc(pluginKinds(nil, nil), func(k plugin.Kind) bool { return cfg.LocalOnly() || !cfg.Flag("plugins."+k.Name) })
+}
+
 // checkPluginSettings returns the errors with which plugins cannot be opened.
 func checkPluginSettings(cfg *config.Config) error {
 	var errs []error
-	for _, k := range []struct {
-		name  string
-		check func(*config.Config) error
-	}{{lua.Name, loginsKind().check}, {webhooks.Name, webhooksKind().check}, {bridgeName, bridgeKind().check}} {
-		if cfg.LocalOnly() || !cfg.Flag("plugins."+k.name) {
+	for _, k := range enabledKinds(cfg) {
+		if k.CheckSettings == nil {
 			continue
 		}
-		if err := k.check(cfg); err != nil {
-			errs = append(errs, fmt.Errorf("plugin %s: %w", k.name, err))
+		if err := k.CheckSettings(cfg); err != nil {
+			errs = append(errs, fmt.Errorf("plugin %s: %w", k.Name, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -91,7 +87,7 @@ func checkPluginSettings(cfg *config.Config) error {
 // checkChains refuses a listener that asks a plugin without hooks about its clients.
 func checkChains(c listener.Config) error {
 	for _, name := range slices.Concat(c.AuthPlugins, c.AuthzPlugins) {
-		if k, ok := findPlugin(name); ok && k.hooks == nil {
+		if k, ok := findKind(pluginKinds(nil, nil), name); ok && k.Hooks == nil {
 			return fmt.Errorf("%s: the plugin %s does not authenticate or authorize clients; remove it from auth_plugins and authz_plugins", c.Key, name)
 		}
 	}
@@ -102,11 +98,11 @@ func checkChains(c listener.Config) error {
 // reads the files again when they change.
 func CheckPlugins(cfg *config.Config) []error {
 	var errs []error
-	for _, k := range pluginKinds() {
-		if k.check == nil || cfg.LocalOnly() || !cfg.Flag("plugins."+k.name) {
+	for _, k := range enabledKinds(cfg) {
+		if k.CheckFiles == nil {
 			continue
 		}
-		if err := k.check(cfg); err != nil {
+		if err := k.CheckFiles(cfg); err != nil {
 			errs = append(errs, err)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/plugin/httppub"
 )
 
 // allModules are settings of a listener that serves everything.
@@ -251,7 +252,7 @@ func TestPublishOverHTTP(t *testing.T) {
 	if n := metric(b, "http_pub_published"); n != 5 {
 		t.Errorf("%d published", n)
 	}
-	if _, err := b.turnPlugin(httpPubName, false); err != nil {
+	if _, err := b.switchPlugin(httppub.Name, false); err != nil {
 		t.Fatal(err)
 	}
 	if status, body := curl(t, "-d", "x", fixed+"?topic=fixed/rest"); status != "404" {

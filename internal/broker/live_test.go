@@ -49,7 +49,7 @@ func checkLimits(b *Broker) any { return hooksOf[*authfile.Passwd](b).Limits() }
 
 func webhookSettings(b *Broker) webhooks.Config { return hooksOf[*webhooks.Plugin](b).Config() }
 
-func scriptSettings(b *Broker) lua.Config { return findRunning[*scriptPlugin](b).engine.Config() }
+func scriptSettings(b *Broker) lua.Config { return findRunning[*lua.Engine](b).Config() }
 
 // hooksOf returns the hooks of that type.
 func hooksOf[T any](b *Broker) (hooks T) {

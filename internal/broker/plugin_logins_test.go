@@ -14,13 +14,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
+	"github.com/mqadmin/mqadmin/internal/plugin/diversity"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
 // loginLines turn all databases on, at addresses without a server.
 func loginLines(dir string) []string {
 	out := []string{"plugins.vmq_diversity = on", "vmq_diversity.mongodb.database = users"}
-	for _, kind := range loginKinds() {
+	for _, kind := range diversity.LoginKinds() {
 		prefix := "vmq_diversity." + kind
 		out = append(out, "vmq_diversity.auth_"+kind+".enabled = on", prefix+".host = 127.0.0.1", prefix+".port = 1")
 		if kind != "mysql" && kind != "redis" {
@@ -59,7 +60,7 @@ func loginProbes(dir string) map[string]probe {
 			continue // the settings of scripts have their own
 		}
 		out[key] = probe{value, func(b *Broker) any {
-			s := findRunning[*scriptPlugin](b).Logins.Settings()
+			s := findRunning[*diversity.Plugin](b).Logins.Settings()
 			text := fmt.Sprint(s.MaxAge, s.MaxACL, s.Limits)
 			for _, d := range s.Databases {
 				d.TLS = nil // Certificates has the difference

@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/plugin/lua"
 )
 
 // loginToScript connects a client and returns the reason code of its CONNACK.
@@ -49,7 +50,7 @@ func TestScriptOfManual(t *testing.T) {
 	if _, reason := loginToScript(t, b, 5, "laptop", "anna", "secret-of-anna"); reason != packet.ServerUnavailable {
 		t.Errorf("with a script that is not loaded: %v", reason)
 	}
-	if err := findRunning[*scriptPlugin](b).engine.Unload(filepath.Join(dir, "lua", "broken.lua")); err != nil {
+	if err := findRunning[*lua.Engine](b).Unload(filepath.Join(dir, "lua", "broken.lua")); err != nil {
 		t.Fatal(err)
 	}
 	for _, version := range []byte{4, 5} {

@@ -15,6 +15,8 @@ import (
 	jwtlib "github.com/golang-jwt/jwt/v5"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/plugin/diversity"
+	"github.com/mqadmin/mqadmin/internal/plugin/httppub"
 )
 
 // brokenGuard is a plugin that cannot do its work.
@@ -42,13 +44,13 @@ func TestEveryPluginFailsClosed(t *testing.T) {
 	for _, list := range []func(*testing.T) []brokenGuard{brokenFiles, brokenTokens, brokenDatabases, brokenWebhooks, brokenScripts} {
 		guards = append(guards, list(t)...)
 	}
-	for _, kind := range pluginKinds() {
-		isCovered := kind.name == "vmq_bridge" || kind.name == httpPubName // these decide nothing
+	for _, kind := range pluginKinds(nil, nil) {
+		isCovered := kind.Name == "vmq_bridge" || kind.Name == httppub.Name // these decide nothing
 		for _, g := range guards {
-			isCovered = isCovered || strings.Contains(strings.Join(g.lines, "\n"), "plugins."+kind.name+" = on")
+			isCovered = isCovered || strings.Contains(strings.Join(g.lines, "\n"), "plugins."+kind.Name+" = on")
 		}
 		if !isCovered {
-			t.Errorf("no row for the plugin %s", kind.name)
+			t.Errorf("no row for the plugin %s", kind.Name)
 		}
 	}
 	const control = "no broken plugin"
@@ -153,7 +155,7 @@ func brokenTokens(t *testing.T) (list []brokenGuard) {
 func brokenDatabases(t *testing.T) (list []brokenGuard) {
 	for fault, address := range brokenServers(t) {
 		host, port, _ := net.SplitHostPort(address)
-		for _, kind := range loginKinds() {
+		for _, kind := range diversity.LoginKinds() {
 			list = append(list, brokenGuard{name: kind + " " + fault, lines: []string{
 				"plugins.vmq_diversity = on", "vmq_diversity.database_timeout = 100", "vmq_diversity.mongodb.database = users",
 				"vmq_diversity.auth_" + kind + ".enabled = on", "vmq_diversity." + kind + ".host = " + host, "vmq_diversity." + kind + ".port = " + port,

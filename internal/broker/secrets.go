@@ -95,8 +95,3 @@ func (b *Broker) secretFiles() []string {
 	}
 	return out
 }
-
-// tlsVersion is the version that a setting names.
-func tlsVersion(name string) uint16 {
-	return map[string]uint16{"tlsv1": tls.VersionTLS10, "tlsv1.1": tls.VersionTLS11, "tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}[name]
-}

@@ -1,8 +1,11 @@
 package broker
 
 import (
+	"fmt"
 	"math"
+	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -14,6 +17,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
+
+// settingsBox holds the settings that new connections copy.
+type settingsBox struct {
+	p atomic.Pointer[session.Settings]
+}
+
+func (s *settingsBox) load() *session.Settings   { return s.p.Load() }
+func (s *settingsBox) store(v *session.Settings) { s.p.Store(v) }
 
 // sessionSettings returns the settings that a session copies at CONNECT.
 func sessionSettings(c *config.Config) *session.Settings {
@@ -157,4 +168,31 @@ func spoolLimit(c *config.Config, fs vfs.FS) int64 {
 		return math.MaxInt64
 	}
 	return int64(du.AvailBytes / 4)
+}
+
+// storeCache turns leveldb.maximum_memory.percent into the size of the message
+// store's cache: that share of an eighth of the machine's memory. LevelDB's
+// percentage was of all memory; here the operating system's page cache does
+// most of the work.
+func storeCache(c *config.Config) int64 {
+	const smallest = 8 << 20
+	if c.IsSet("leveldb.maximum_memory") {
+		return max(c.Bytes("leveldb.maximum_memory"), smallest)
+	}
+	return max(systemMemory()/8/100*int64(c.Int("leveldb.maximum_memory.percent")), smallest)
+}
+
+// systemMemory returns the machine's memory in bytes, 4 GiB if the system does not provide it.
+func systemMemory() int64 {
+	const unknown = 4 << 30
+	f, err := os.Open("/proc/meminfo")
+	if err != nil {
+		return unknown
+	}
+	defer f.Close()
+	var kib int64
+	if _, err := fmt.Fscanf(f, "MemTotal: %d kB", &kib); err != nil {
+		return unknown
+	}
+	return kib << 10
 }

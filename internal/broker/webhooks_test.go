@@ -23,6 +23,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )
 
 // webhookLines are the settings that let an endpoint decide about clients of MQTT 3.
@@ -176,7 +177,7 @@ func TestWebhookOfTheManual(t *testing.T) {
 	if err := wait(c.Publish("anna/a", 1, false, "x")); err != nil || <-got != "anna/a" {
 		t.Error(err)
 	}
-	if n := findRunning[webhookPlugin](b).ClearCache("anna", ""); n != 3 { // CONNECT, SUBSCRIBE, PUBLISH
+	if n := findRunning[*webhooks.Plugin](b).ClearCache("anna", ""); n != 3 { // CONNECT, SUBSCRIBE, PUBLISH
 		t.Errorf("%d answers about anna", n)
 	}
 	c.Publish("ben/a", 0, false, "x")

@@ -12,7 +12,15 @@ import (
 // code 2).
 var ErrConfig = errors.New("bad configuration")
 
-// Error is one fault at one place.
+// MarkInvalid marks an error that another package found in the configuration, so that it matches ErrConfig. The text
+// of the error does not change.
+func MarkInvalid(err error) error { return invalidError{err} }
+
+type invalidError struct{ error }
+
+func (e invalidError) Unwrap() []error { return []error{e.error, ErrConfig} }
+
+// Error is one configuration error and its position.
 type Error struct {
 	File   string // file name, "environment" or "command line"
 	Line   int    // 1-based; 0 when File is not a file

@@ -138,3 +138,8 @@ func (o Options) checkDepth(s tls.ConnectionState) error {
 	}
 	return errLongChain
 }
+
+// ParseVersion returns the TLS version that a setting such as "tlsv1.2" names, or 0 for an unknown name.
+func ParseVersion(name string) uint16 {
+	return map[string]uint16{"tlsv1": tls.VersionTLS10, "tlsv1.1": tls.VersionTLS11, "tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}[name]
+}

@@ -8,55 +8,23 @@ import (
 	"net/netip"
 
 	"github.com/mqadmin/mqadmin/internal/admin/web"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/plugin/httppub"
 )
 
-const httpPubName = "vmq_http_pub"
-
-func httpPubKind() pluginKind {
-	return pluginKind{name: httpPubName, open: func(*Broker, *config.Config) (plugin, error) { return httpPub{}, nil }}
-}
-
-// httpPub lets HTTP listeners take messages while it is on. They ask for it with each one.
-type httpPub struct{ noFiles }
-
-// Hooks implements plugin.
-func (httpPub) Hooks() any { return nil }
-
-// Run implements plugin.
-func (httpPub) Run(ctx context.Context) { <-ctx.Done() }
-
-// httpPublisher publishes the messages from one HTTP listener.
+// httpPublisher passes the messages from one HTTP listener to the sessions.
 type httpPublisher struct {
 	b *Broker
-	// predefined is the client that publishes all messages; nil for the client named in each
-	// request.
-	predefined *web.Publication
-	mountpoint string
-	authPlugin string
+	httppub.Settings
 }
 
-// httpPublisher reads the settings of a listener, which go before those of all.
 func (b *Broker) httpPublisher(c *listener.Config) httpPublisher {
-	setting := func(name string) string {
-		if own := c.Key.String() + ".http_modules.vmq_http_pub." + name; b.cfg.IsSet(own) {
-			return b.cfg.String(own)
-		}
-		return b.cfg.String("vmq_http_pub." + name)
-	}
-	p := httpPublisher{b: b, mountpoint: setting("mountpoint"), authPlugin: setting("mqtt_auth.auth_plugin")}
-	if setting("mqtt_auth.mode") == "predefined" {
-		p.predefined = &web.Publication{
-			ClientID: setting("mqtt_auth.client_id"), Username: setting("mqtt_auth.user"), Password: setting("mqtt_auth.password"),
-		}
-	}
-	return p
+	return httpPublisher{b, httppub.ReadSettings(b.cfg, c.Key.String())}
 }
 
 // noClientID is the client id of a request that names none, as in VerneMQ.
@@ -64,7 +32,7 @@ const noClientID = "none"
 
 // publish publishes a message as if its client had connected for it.
 func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
-	if !p.b.plugins.has(httpPubName) {
+	if !p.b.plugins.has(httppub.Name) {
 		return web.ErrPublishOff
 	}
 	r := session.Request{
@@ -74,9 +42,9 @@ func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
 	if len(m.User) > 0 {
 		r.Publish.Properties = &message.Properties{User: m.User}
 	}
-	if p.authPlugin != "mqtt" {
+	if len(p.AuthPlugins) > 0 {
 		var err error
-		if r.LoginChain, err = p.b.hooks.Chain([]string{p.authPlugin}, nil); err != nil {
+		if r.LoginChain, err = p.b.hooks.Chain(p.AuthPlugins, nil); err != nil {
 			return fmt.Errorf("vmq_http_pub.mqtt_auth.auth_plugin: %w", err)
 		}
 	}
@@ -102,11 +70,11 @@ func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
 
 // newRegisterHook describes the client of a message.
 func (p httpPublisher) newRegisterHook(ctx context.Context, m *web.Publication) *hook.Register {
-	who := cmp.Or(p.predefined, m)
+	who := cmp.Or(p.Predefined, &httppub.Credentials{ClientID: m.ClientID, Username: m.Username, Password: m.Password})
 	peer, _ := netip.ParseAddrPort(m.Remote) // a unix socket has none
 	return &hook.Register{
 		Client: hook.Client{
-			ID:       message.SessionID{Mountpoint: p.mountpoint, ClientID: cmp.Or(who.ClientID, noClientID)},
+			ID:       message.SessionID{Mountpoint: p.Mountpoint, ClientID: cmp.Or(who.ClientID, noClientID)},
 			Username: who.Username, HasUsername: who.Username != "", Version: packet.V311, Connection: &hook.Connection{Peer: peer},
 		},
 		Password: []byte(who.Password), HasPassword: who.Password != "", CleanStart: true,

@@ -1,8 +1,7 @@
-package broker
+package diversity
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/hex"
@@ -16,102 +15,24 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
-	"github.com/mqadmin/mqadmin/internal/plugin/rights"
 )
 
-// loginKinds are the databases that may have users, in the order in which they are asked.
-func loginKinds() []string {
+// LoginKinds returns the kinds of database that can hold users, in the order in which they are queried.
+func LoginKinds() []string {
 	return []string{"postgres", "cockroachdb", "mysql", "mysql2", "mongodb", "redis"}
-}
-
-// loginPlugin joins the logins with their settings.
-type loginPlugin struct {
-	*logins.Logins
-	broker *Broker
-	files  []string
-}
-
-func loginsKind() pluginKind {
-	return pluginKind{
-		name: logins.Name, hooks: (*logins.Logins)(nil),
-		open: func(b *Broker, c *config.Config) (plugin, error) {
-			s, err := loginSettings(c)
-			if err != nil {
-				return nil, err
-			}
-			if b.rights == nil { // kept while the plugin is off: clients that are connected have theirs
-				b.rights = rights.New()
-			}
-			l, err := logins.New(logins.Options{Logger: b.log.With("part", "auth"), Metrics: b.metrics, Rights: b.rights}, s)
-			if err != nil {
-				return nil, err
-			}
-			if len(s.Databases) > 0 && c.Flag("allow_anonymous") {
-				b.log.Warn("allow_anonymous = on: no database is asked about clients, so they have no rights there; set it to off", "plugin", logins.Name)
-			}
-			return &loginPlugin{l, b, loginFiles(c)}, nil
-		},
-		check: func(c *config.Config) error {
-			_, err := loginSettings(c)
-			return err
-		},
-	}
-}
-
-// Hooks implements plugin.
-func (p *loginPlugin) Hooks() any { return p.Logins }
-
-// Run implements plugin.
-func (p *loginPlugin) Run(ctx context.Context) {
-	<-ctx.Done()
-	p.Close()
-}
-
-// Files implements plugin.
-func (p *loginPlugin) Files() []string { return p.files }
-
-// Reload implements plugin: connections that are made from now on have the new certificates.
-func (p *loginPlugin) Reload() error {
-	s, err := loginSettings(p.broker.live.Config())
-	if err == nil {
-		err = p.Logins.Configure(s)
-	}
-	if err != nil {
-		p.broker.log.Error("certificates for a database cannot be used: the last good ones stay in force", "plugin", logins.Name, "error", err)
-	}
-	return err
-}
-
-// Check implements plugin.
-func (p *loginPlugin) Check(_, after *config.Config) error {
-	_, err := loginSettings(after)
-	return err
-}
-
-// Configure implements plugin.
-func (p *loginPlugin) Configure(_, after *config.Config) {
-	s, err := loginSettings(after)
-	if err == nil {
-		err = p.Logins.Configure(s)
-	}
-	if err != nil {
-		p.broker.log.Error("settings of databases cannot be used: the last good ones stay in force", "plugin", logins.Name, "error", err)
-		return
-	}
-	p.files = loginFiles(after)
 }
 
 // loginSettings reads vmq_diversity.*.
 func loginSettings(c *config.Config) (logins.Settings, error) {
 	s := logins.Settings{
 		MaxAge: c.Duration("vmq_diversity.max_rights_age"), MaxACL: int(c.Bytes("vmq_diversity.max_acl_size")),
-		// Not for each user: all devices may have one, each with a password of its own.
+		// There is no limit per user, because many devices may share a user name and have different passwords.
 		Limits: authfile.Limits{PerAddress: c.Int("vmq_passwd.max_checks_per_address")},
 	}
 	if s.MaxAge == config.Never {
 		s.MaxAge = 0
 	}
-	for _, kind := range loginKinds() {
+	for _, kind := range LoginKinds() {
 		if !c.Flag("vmq_diversity.auth_"+kind+".enabled") || loginScript(c, kind) != "" {
 			continue
 		}
@@ -119,7 +40,7 @@ func loginSettings(c *config.Config) (logins.Settings, error) {
 		if err != nil {
 			return s, fmt.Errorf("vmq_diversity.%s: %w", kind, err)
 		}
-		d := logins.Database{Kind: kind, Settings: db, Method: "bcrypt", Certificates: databaseCertificates(c, kind)}
+		d := logins.Database{Kind: kind, Settings: db, Method: "bcrypt", Certificates: hashCertificates(c, kind)}
 		if kind != "mongodb" && kind != "redis" {
 			d.Method = c.String("vmq_diversity." + kind + ".password_hash_method")
 		}
@@ -189,19 +110,19 @@ func databaseTLS(c *config.Config, prefix string) (*tls.Config, error) {
 	return o.Config()
 }
 
-// loginFiles are the certificates that are read again when they change.
+// loginFiles returns the certificate files that are reloaded when they change.
 func loginFiles(c *config.Config) []string {
 	var out []string
-	for _, kind := range loginKinds() {
+	for _, kind := range LoginKinds() {
 		if c.Flag("vmq_diversity.auth_" + kind + ".enabled") {
-			out = append(out, filesOf(c, kind)...)
+			out = append(out, certificateFiles(c, kind)...)
 		}
 	}
 	return out
 }
 
-// filesOf are the certificates for connections to one kind of database.
-func filesOf(c *config.Config, kind string) []string {
+// certificateFiles returns the certificate files for connections to one kind of database.
+func certificateFiles(c *config.Config, kind string) []string {
 	prefix := "vmq_diversity." + kind + "."
 	if !usesTLS(c, kind) {
 		return nil
@@ -215,8 +136,8 @@ func filesOf(c *config.Config, kind string) []string {
 	return out
 }
 
-// databaseCertificates changes with the settings for TLS and the content of their files.
-func databaseCertificates(c *config.Config, kind string) string {
+// hashCertificates returns a hash of the TLS settings and the contents of their files, to detect changes.
+func hashCertificates(c *config.Config, kind string) string {
 	prefix := "vmq_diversity." + kind + "."
 	if !usesTLS(c, kind) {
 		return ""
@@ -228,7 +149,7 @@ func databaseCertificates(c *config.Config, kind string) string {
 	if kind == "mongodb" {
 		fmt.Fprintln(sum, c.String(prefix+"ssl.sni"))
 	}
-	for _, path := range filesOf(c, kind) {
+	for _, path := range certificateFiles(c, kind) {
 		data, err := os.ReadFile(path)
 		fmt.Fprintln(sum, path, len(data), err != nil)
 		sum.Write(data)
