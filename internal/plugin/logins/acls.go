@@ -9,8 +9,8 @@ import (
 	"sync"
 	"weak"
 
-	"github.com/mqadmin/mqadmin/internal/plugin/modifier"
 	"github.com/mqadmin/mqadmin/internal/plugin/rights"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // acls has the ACLs in use. Rows with the same text share one: a fleet of devices often has
@@ -68,7 +68,7 @@ func list(column, text string) ([]any, error) {
 		return v, nil
 	case nil:
 		return nil, nil
-	case modifier.Table:
+	case vernemq.Table:
 		if len(v) == 0 {
 			return nil, nil
 		}

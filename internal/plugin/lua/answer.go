@@ -9,15 +9,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
-	"github.com/mqadmin/mqadmin/internal/plugin/modifier"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // toGo converts a value that leaves the script, within the limits of the call.
 func (st *state) toGo(v gopher.LValue) (any, error) { return value.ToGo(v, st.Budget().Spend) }
 
 // tableOf wants an object.
-func tableOf(v any) (modifier.Table, error) {
-	t, ok := v.(modifier.Table)
+func tableOf(v any) (vernemq.Table, error) {
+	t, ok := v.(vernemq.Table)
 	switch {
 	case !ok:
 		return nil, errors.New("want a table with names, not a list")
@@ -32,7 +32,7 @@ func registerAnswer(v any, version byte) (*hook.RegisterModifiers, error) {
 	if err != nil {
 		return nil, err
 	}
-	if id, ok := t["subscriber_id"].(modifier.Table); ok {
+	if id, ok := t["subscriber_id"].(vernemq.Table); ok {
 		delete(t, "subscriber_id")
 		for key, v := range id {
 			if key != "mountpoint" && key != "client_id" {
@@ -41,7 +41,7 @@ func registerAnswer(v any, version byte) (*hook.RegisterModifiers, error) {
 			t[key] = v
 		}
 	}
-	return modifier.Register(t, version, modifier.Options{})
+	return vernemq.ParseRegister(t, version, vernemq.Format{})
 }
 
 func publishAnswer(v any, version byte) (*hook.PublishModifiers, error) {
@@ -49,7 +49,7 @@ func publishAnswer(v any, version byte) (*hook.PublishModifiers, error) {
 	if err != nil {
 		return nil, err
 	}
-	return modifier.Publish(t, version, modifier.Options{})
+	return vernemq.ParsePublish(t, version, vernemq.Format{})
 }
 
 func deliverAnswer(v any, version byte) (*hook.DeliverModifiers, error) {
@@ -57,12 +57,12 @@ func deliverAnswer(v any, version byte) (*hook.DeliverModifiers, error) {
 	if err != nil {
 		return nil, err
 	}
-	return modifier.Deliver(t, version, modifier.Options{})
+	return vernemq.ParseDeliver(t, version, vernemq.Format{})
 }
 
 // topicsOf returns the list of filters: the answer itself, or with MQTT 5 its field topics.
 func topicsOf(v any, version byte) ([]any, error) {
-	if t, ok := v.(modifier.Table); ok && version == packet.V5 {
+	if t, ok := v.(vernemq.Table); ok && version == packet.V5 {
 		for key := range t {
 			if key != "topics" {
 				return nil, fmt.Errorf("%.100q is no modifier of this hook", key)
@@ -85,7 +85,7 @@ func subscribeAnswer(v any, version byte) (*hook.SubscribeModifiers, error) {
 	if err != nil {
 		return nil, err
 	}
-	return modifier.Subscribe(list, version)
+	return vernemq.ParseSubscribe(list, version)
 }
 
 func unsubscribeAnswer(v any, version byte) ([]string, error) {
@@ -93,7 +93,7 @@ func unsubscribeAnswer(v any, version byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return modifier.Unsubscribe(list)
+	return vernemq.ParseUnsubscribe(list)
 }
 
 func authAnswer(v any) (hook.AuthAnswer, error) {
@@ -101,5 +101,5 @@ func authAnswer(v any) (hook.AuthAnswer, error) {
 	if err != nil {
 		return hook.AuthAnswer{}, err
 	}
-	return modifier.Auth(t, modifier.Options{})
+	return vernemq.ParseAuth(t, vernemq.Format{})
 }

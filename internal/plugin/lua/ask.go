@@ -9,8 +9,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // argument returns the argument of a hook function.
@@ -18,7 +18,7 @@ type argument func(*state) gopher.LValue
 
 // ask calls the scripts of a hook until one decides: true allows, false refuses, a table
 // allows with modifiers, and everything else leaves the decision to the next one. A script that fails refuses.
-func ask[M any](ctx context.Context, e *Engine, h hookid.ID, c *hook.Client, arg argument, modifiers func(any) (M, error)) (M, hook.Result) {
+func ask[M any](ctx context.Context, e *Engine, h vernemq.Hook, c *hook.Client, arg argument, modifiers func(any) (M, error)) (M, hook.Result) {
 	var none M
 	for _, s := range e.table.Load()[h] {
 		m, verdict := none, hook.Next
@@ -54,15 +54,15 @@ func ask[M any](ctx context.Context, e *Engine, h hookid.ID, c *hook.Client, arg
 }
 
 // refusalReason returns the reason code for the result false.
-func refusalReason(h hookid.ID) packet.Reason {
-	if h == hookid.AuthOnRegister || h == hookid.AuthOnRegister5 {
+func refusalReason(h vernemq.Hook) packet.Reason {
+	if h == vernemq.AuthOnRegister || h == vernemq.AuthOnRegister5 {
 		return packet.BadUserNameOrPassword
 	}
 	return packet.NotAuthorized
 }
 
 // failureReason returns the reason code for a failed call. If the client is not the cause, the code makes it try again.
-func failureReason(h hookid.ID, err error) packet.Reason {
+func failureReason(h vernemq.Hook, err error) packet.Reason {
 	if _, invalid := errors.AsType[*answerError](err); invalid {
 		return refusalReason(h)
 	}
@@ -76,7 +76,7 @@ func failureReason(h hookid.ID, err error) packet.Reason {
 }
 
 // notify calls all scripts of a hook. Their results are ignored.
-func (e *Engine) notify(h hookid.ID, c *hook.Client, arg argument) {
+func (e *Engine) notify(h vernemq.Hook, c *hook.Client, arg argument) {
 	for _, s := range e.table.Load()[h] {
 		_ = s.call(e.life, h, c, arg, func(*state, gopher.LValue) error { return nil }) // logged
 	}
@@ -85,7 +85,7 @@ func (e *Engine) notify(h hookid.ID, c *hook.Client, arg argument) {
 // AuthOnRegister implements the hook.
 func (e *Engine) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.RegisterModifiers, hook.Result) {
 	version := r.Client.Version
-	m, res := ask(ctx, e, hookid.AuthOnRegister.Of(version), &r.Client,
+	m, res := ask(ctx, e, vernemq.AuthOnRegister.Of(version), &r.Client,
 		func(st *state) gopher.LValue { return st.registering(r) },
 		func(v any) (*hook.RegisterModifiers, error) { return registerAnswer(v, version) })
 	if h, ok := e.behind.Load().hooks.(hook.AuthOnRegister); ok && res.Verdict == hook.Next {
@@ -104,7 +104,7 @@ func (e *Engine) AuthOnPublish(ctx context.Context, p *hook.Publish) (*hook.Publ
 		}
 		return entry.Publish(p)
 	}
-	m, res := ask(ctx, e, hookid.AuthOnPublish.Of(p.Client.Version), &p.Client,
+	m, res := ask(ctx, e, vernemq.AuthOnPublish.Of(p.Client.Version), &p.Client,
 		func(st *state) gopher.LValue { return st.publishing(p) },
 		func(v any) (*hook.PublishModifiers, error) { return publishAnswer(v, p.Client.Version) })
 	if behind && res.Verdict == hook.Next {
@@ -122,7 +122,7 @@ func (e *Engine) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.
 		}
 		return entry.Subscribe(s)
 	}
-	m, res := ask(ctx, e, hookid.AuthOnSubscribe.Of(s.Client.Version), &s.Client,
+	m, res := ask(ctx, e, vernemq.AuthOnSubscribe.Of(s.Client.Version), &s.Client,
 		func(st *state) gopher.LValue { return st.subscribing(s, false) },
 		func(v any) (*hook.SubscribeModifiers, error) { return subscribeAnswer(v, s.Client.Version) })
 	if behind && res.Verdict == hook.Next {
@@ -141,7 +141,7 @@ func (e *Engine) Renew(ctx context.Context, c *hook.Client) error {
 
 // OnUnsubscribe implements the hook. Unless a script replaces the filters, cached rights rewrite them as for SUBSCRIBE.
 func (e *Engine) OnUnsubscribe(ctx context.Context, u *hook.Unsubscribe) ([]string, hook.Result) {
-	filters, res := ask(ctx, e, hookid.OnUnsubscribe.Of(u.Client.Version), &u.Client,
+	filters, res := ask(ctx, e, vernemq.OnUnsubscribe.Of(u.Client.Version), &u.Client,
 		func(st *state) gopher.LValue { return st.unsubscribing(u) },
 		func(v any) ([]string, error) { return unsubscribeAnswer(v, u.Client.Version) })
 	if filters != nil {
@@ -159,14 +159,14 @@ func (e *Engine) OnUnsubscribe(ctx context.Context, u *hook.Unsubscribe) ([]stri
 
 // OnDeliver implements the hook.
 func (e *Engine) OnDeliver(ctx context.Context, d *hook.Deliver) (*hook.DeliverModifiers, hook.Result) {
-	return ask(ctx, e, hookid.OnDeliver.Of(d.Client.Version), &d.Client,
+	return ask(ctx, e, vernemq.OnDeliver.Of(d.Client.Version), &d.Client,
 		func(st *state) gopher.LValue { return st.delivering(d) },
 		func(v any) (*hook.DeliverModifiers, error) { return deliverAnswer(v, d.Client.Version) })
 }
 
 // OnAuth implements the hook.
 func (e *Engine) OnAuth(ctx context.Context, a *hook.Auth) (hook.AuthAnswer, hook.Result) {
-	m, res := ask(ctx, e, hookid.OnAuth5, &a.Client, func(st *state) gopher.LValue { return st.authenticating(a) }, authAnswer)
+	m, res := ask(ctx, e, vernemq.OnAuth5, &a.Client, func(st *state) gopher.LValue { return st.authenticating(a) }, authAnswer)
 	if h, ok := e.behind.Load().hooks.(hook.OnAuth); ok && res.Verdict == hook.Next {
 		return h.OnAuth(ctx, a)
 	}
@@ -175,7 +175,7 @@ func (e *Engine) OnAuth(ctx context.Context, a *hook.Auth) (hook.AuthAnswer, hoo
 
 // OnRegister implements the hook.
 func (e *Engine) OnRegister(r *hook.Register) {
-	e.notify(hookid.OnRegister.Of(r.Client.Version), &r.Client, func(st *state) gopher.LValue { return st.registered(r) })
+	e.notify(vernemq.OnRegister.Of(r.Client.Version), &r.Client, func(st *state) gopher.LValue { return st.registered(r) })
 	if h, ok := e.behind.Load().hooks.(hook.OnRegister); ok {
 		h.OnRegister(r)
 	}
@@ -183,27 +183,27 @@ func (e *Engine) OnRegister(r *hook.Register) {
 
 // OnPublish implements the hook.
 func (e *Engine) OnPublish(p *hook.Publish) {
-	e.notify(hookid.OnPublish.Of(p.Client.Version), &p.Client, func(st *state) gopher.LValue { return st.publishing(p) })
+	e.notify(vernemq.OnPublish.Of(p.Client.Version), &p.Client, func(st *state) gopher.LValue { return st.publishing(p) })
 }
 
 // OnSubscribe implements the hook.
 func (e *Engine) OnSubscribe(s *hook.Subscribe) {
-	e.notify(hookid.OnSubscribe.Of(s.Client.Version), &s.Client, func(st *state) gopher.LValue { return st.subscribing(s, true) })
+	e.notify(vernemq.OnSubscribe.Of(s.Client.Version), &s.Client, func(st *state) gopher.LValue { return st.subscribing(s, true) })
 }
 
 // OnOfflineMessage implements the hook.
 func (e *Engine) OnOfflineMessage(m *hook.Message) {
-	e.notify(hookid.OnOfflineMessage, nil, func(st *state) gopher.LValue { return st.stored(m) })
+	e.notify(vernemq.OnOfflineMessage, nil, func(st *state) gopher.LValue { return st.stored(m) })
 }
 
 // OnClientWakeup implements the hook.
 func (e *Engine) OnClientWakeup(id message.SessionID) {
-	e.notify(hookid.OnClientWakeup, nil, func(st *state) gopher.LValue { return st.named(id) })
+	e.notify(vernemq.OnClientWakeup, nil, func(st *state) gopher.LValue { return st.named(id) })
 }
 
 // OnClientOffline implements the hook.
 func (e *Engine) OnClientOffline(id message.SessionID) {
-	e.forget(id, hookid.OnClientOffline)
+	e.forget(id, vernemq.OnClientOffline)
 	if h, ok := e.behind.Load().hooks.(hook.OnClientOffline); ok {
 		h.OnClientOffline(id)
 	}
@@ -211,7 +211,7 @@ func (e *Engine) OnClientOffline(id message.SessionID) {
 
 // OnClientGone implements the hook.
 func (e *Engine) OnClientGone(id message.SessionID) {
-	e.forget(id, hookid.OnClientGone)
+	e.forget(id, vernemq.OnClientGone)
 	if h, ok := e.behind.Load().hooks.(hook.OnClientGone); ok {
 		h.OnClientGone(id)
 	}
@@ -219,14 +219,14 @@ func (e *Engine) OnClientGone(id message.SessionID) {
 
 // OnSessionExpired implements the hook.
 func (e *Engine) OnSessionExpired(id message.SessionID) {
-	e.forget(id, hookid.OnSessionExpired)
+	e.forget(id, vernemq.OnSessionExpired)
 	if h, ok := e.behind.Load().hooks.(hook.OnSessionExpired); ok {
 		h.OnSessionExpired(id)
 	}
 }
 
 // forget ends the rights that a script gave to a session without being called by it.
-func (e *Engine) forget(id message.SessionID, h hookid.ID) {
+func (e *Engine) forget(id message.SessionID, h vernemq.Hook) {
 	e.o.Rights.Remove(id)
 	e.notify(h, nil, func(st *state) gopher.LValue { return st.named(id) })
 }

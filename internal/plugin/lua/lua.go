@@ -27,8 +27,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 	"github.com/mqadmin/mqadmin/internal/plugin/rights"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // Name is that of the plugin in settings, logs and metrics.
@@ -112,7 +112,7 @@ type Engine struct {
 
 // table has the scripts of each hook in the order in which they are asked. It is replaced,
 // never changed.
-type table [hookid.Count][]*script
+type table [vernemq.HookCount][]*script
 
 // New returns an Engine without scripts.
 func New(c Config, o Options) *Engine {
@@ -283,7 +283,7 @@ func (e *Engine) Scripts() []Info {
 // hasScript reports whether a script has the hook, for clients of any version.
 func (e *Engine) hasScript(at hook.Point) bool {
 	for h, scripts := range e.table.Load() {
-		if len(scripts) > 0 && hookid.ID(h).Point() == at {
+		if len(scripts) > 0 && vernemq.Hook(h).Point() == at {
 			return true
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // update makes the tests write golden files.
@@ -219,7 +219,7 @@ for _, name in ipairs { %s } do hooks[name] = function(...) collected.add(name .
 func TestArguments(t *testing.T) {
 	var lines []string
 	collected := module(map[string]gopher.LGFunction{"add": func(L *gopher.LState) int { lines = append(lines, L.CheckString(1)); return 0 }})
-	path := writeScript(t, "describe.lua", strings.Replace(describe, "%s", `"`+strings.Join(hookid.Names(), `", "`)+`"`, 1))
+	path := writeScript(t, "describe.lua", strings.Replace(describe, "%s", `"`+strings.Join(vernemq.HookNames(), `", "`)+`"`, 1))
 	p := start(t, Options{Modules: map[string]gopher.LGFunction{"collected": collected}}, path)
 	ctx := context.Background()
 	user := []message.UserProperty{{Name: "a", Value: "1"}, {Name: "a", Value: "2"}}
@@ -263,7 +263,7 @@ func TestArguments(t *testing.T) {
 	if data, err := os.ReadFile(golden); err != nil || string(data) != got {
 		t.Errorf("%v, got\n%s", err, got)
 	}
-	for _, name := range hookid.Names() {
+	for _, name := range vernemq.HookNames() {
 		if !strings.Contains(got, "\n"+name+" 1 {") && !strings.HasPrefix(got, name+" ") {
 			t.Errorf("%s was not called", name)
 		}

@@ -19,10 +19,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/syntax"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // script is one file with its states.
@@ -40,7 +40,7 @@ type script struct {
 type pool struct {
 	source string
 	config Config
-	hooks  [hookid.Count]bool
+	hooks  [vernemq.HookCount]bool
 	idle   chan *state // nil if the script could not be loaded
 	keep   bool
 }
@@ -49,10 +49,10 @@ type pool struct {
 // pool has all hooks that authorize.
 func refusingPool() *pool {
 	p := &pool{}
-	for _, h := range []hookid.ID{hookid.AuthOnRegister, hookid.AuthOnPublish, hookid.AuthOnSubscribe} {
+	for _, h := range []vernemq.Hook{vernemq.AuthOnRegister, vernemq.AuthOnPublish, vernemq.AuthOnSubscribe} {
 		p.hooks[h], p.hooks[h.Of(packet.V5)] = true, true
 	}
-	p.hooks[hookid.OnAuth5] = true
+	p.hooks[vernemq.OnAuth5] = true
 	return p
 }
 
@@ -63,7 +63,7 @@ type state struct {
 	*vm.State
 	script    *script
 	number    int // from 1
-	functions [hookid.Count]*gopher.LFunction
+	functions [vernemq.HookCount]*gopher.LFunction
 	// The call under way: its client, for auth_cache.
 	ctx     context.Context
 	client  *hook.Client
@@ -170,7 +170,7 @@ func (p *pool) read(st *state) (int, error) {
 	}
 	var err error
 	hooks.ForEach(func(key, f gopher.LValue) {
-		h, known := hookid.Parse(key.String())
+		h, known := vernemq.ParseHook(key.String())
 		_, isOfBroker := hook.ParsePoint(key.String())
 		switch _, isFunction := f.(*gopher.LFunction); {
 		case !known && isOfBroker:
@@ -189,11 +189,11 @@ func (p *pool) read(st *state) (int, error) {
 // warnOfUnusedHooks logs the mistakes that VerneMQ ignores and that make a script decide less than its author expects.
 func (s *script) warnOfUnusedHooks(p *pool, st *state) {
 	for _, name := range syntax.Fields(p.source, "hooks") {
-		if h, known := hookid.Parse(name); known && !p.hooks[h] {
+		if h, known := vernemq.ParseHook(name); known && !p.hooks[h] {
 			s.log.Warn("the value of a hook is nil, so the script is not called for it: check the name of the function", "hook", name)
 		}
 	}
-	if st.Global("hooks") == gopher.LNil && st.Global(hookid.AuthOnRegister.String()) != gopher.LNil {
+	if st.Global("hooks") == gopher.LNil && st.Global(vernemq.AuthOnRegister.String()) != gopher.LNil {
 		s.log.Warn("the script defines auth_on_register but no global table hooks, so it is never called")
 	}
 }
@@ -202,7 +202,7 @@ func (s *script) warnOfUnusedHooks(p *pool, st *state) {
 func (st *state) ready(p *pool) {
 	if hooks, ok := st.Global("hooks").(*gopher.LTable); ok {
 		for h := range p.hooks {
-			st.functions[h], _ = hooks.RawGetString(hookid.ID(h).String()).(*gopher.LFunction)
+			st.functions[h], _ = hooks.RawGetString(vernemq.Hook(h).String()).(*gopher.LFunction)
 		}
 	}
 	st.Keep(p.keep)
@@ -246,7 +246,7 @@ func (s *script) take(ctx context.Context, p *pool) (*state, time.Duration, erro
 }
 
 // call calls the function of a hook: argument makes its argument, read takes its result.
-func (s *script) call(ctx context.Context, h hookid.ID, client *hook.Client, argument func(*state) gopher.LValue, read func(*state, gopher.LValue) error) error {
+func (s *script) call(ctx context.Context, h vernemq.Hook, client *hook.Client, argument func(*state) gopher.LValue, read func(*state, gopher.LValue) error) error {
 	start := time.Now()
 	p := s.pool.Load()
 	s.engine.count.calls.Inc()
@@ -256,7 +256,7 @@ func (s *script) call(ctx context.Context, h hookid.ID, client *hook.Client, arg
 		return nil
 	}
 	if err == nil {
-		st.isLogin = h == hookid.AuthOnRegister || h == hookid.AuthOnRegister5
+		st.isLogin = h == vernemq.AuthOnRegister || h == vernemq.AuthOnRegister5
 		err = s.run(ctx, p, st, client, func() error {
 			return st.Call(ctx, timeout, st.functions[h], argument(st), func(v gopher.LValue) error { return read(st, v) })
 		})
@@ -298,7 +298,7 @@ func (s *script) renew(p *pool, old *state) *state {
 type answerError struct{ error }
 
 // report logs the error of a call. Repetitions are logged at intervals.
-func (s *script) report(h hookid.ID, st *state, err error) {
+func (s *script) report(h vernemq.Hook, st *state, err error) {
 	text := "a script failed, and operations that it authorizes are refused"
 	if _, ok := errors.AsType[*answerError](err); ok {
 		text = "a script returned an invalid result, and the operation is refused; fix the script and run mqadmin script reload"
@@ -356,14 +356,14 @@ func (r *repeats) claimLogLine(text string) (more int, ok bool) {
 // times are the last ones of each hook.
 type times struct {
 	mu   sync.Mutex // guards last
-	last [hookid.Count][]time.Duration
-	next [hookid.Count]int
+	last [vernemq.HookCount][]time.Duration
+	next [vernemq.HookCount]int
 }
 
 // maxTimes is over how many calls the mean is taken.
 const maxTimes = 100
 
-func (t *times) add(h hookid.ID, d time.Duration) {
+func (t *times) add(h vernemq.Hook, d time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.last[h]) < maxTimes {
@@ -387,7 +387,7 @@ func (t *times) means() []HookTime {
 		for _, d := range list {
 			sum += d
 		}
-		out = append(out, HookTime{Name: hookid.ID(h).String(), Mean: sum / time.Duration(len(list))})
+		out = append(out, HookTime{Name: vernemq.Hook(h).String(), Mean: sum / time.Duration(len(list))})
 	}
 	slices.SortFunc(out, func(a, b HookTime) int { return cmp.Compare(a.Name, b.Name) })
 	return out

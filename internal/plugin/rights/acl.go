@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
-	"github.com/mqadmin/mqadmin/internal/plugin/modifier"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // ACL has the topics that a client may publish and subscribe to. It never changes and has no name
@@ -59,11 +59,11 @@ func Parse(publish, subscribe []any, version byte) (*ACL, error) {
 				return nil
 			},
 			"modifiers": func(v any) (err error) {
-				t, ok := v.(modifier.Table)
+				t, ok := v.(vernemq.Table)
 				if !ok {
 					return errors.New("want an object")
 				}
-				r.modifiers, err = modifier.Publish(t, packet.V5, modifier.Options{})
+				r.modifiers, err = vernemq.ParsePublish(t, packet.V5, vernemq.Format{})
 				return err
 			},
 		})
@@ -93,7 +93,7 @@ func replacements(v any, version byte) ([]hook.TopicModifier, error) {
 	if !ok || len(list) == 0 {
 		return nil, errors.New(`want a list of filters with their QoS: [["new/topic", 1]]`)
 	}
-	m, err := modifier.Subscribe(list, packet.V5)
+	m, err := vernemq.ParseSubscribe(list, packet.V5)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (p *problems) err() error {
 
 // read fills one entry. It reports false if the entry has no valid pattern.
 func (p *problems) read(at string, v any, pattern *string, known map[string]func(any) error) bool {
-	t, ok := v.(modifier.Table)
+	t, ok := v.(vernemq.Table)
 	if !ok {
 		p.add(at, errors.New(`want an object such as {"pattern": "a/#"}`))
 		return false

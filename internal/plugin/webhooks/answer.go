@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
-	"github.com/mqadmin/mqadmin/internal/plugin/modifier"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // answer is the answer of an endpoint.
@@ -19,7 +19,7 @@ type answer struct {
 	verdict hook.Verdict
 	// text is why it refuses.
 	text      string
-	modifiers modifier.Table
+	modifiers vernemq.Table
 	topics    []any
 	// keep is how long the answer may be kept.
 	keep time.Duration
@@ -58,7 +58,7 @@ func parseAnswer(body []byte) (*answer, error) {
 	}
 	switch m := parsed.Modifiers.(type) {
 	case nil:
-	case modifier.Table:
+	case vernemq.Table:
 		a.modifiers = m
 	case []any:
 		if len(m) > 0 { // an empty one is how PHP writes an object without members

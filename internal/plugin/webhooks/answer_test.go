@@ -18,7 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // TestAnswers: the effect of each form of an answer on a CONNECT.
@@ -88,7 +88,7 @@ func TestModifiers(t *testing.T) {
 		packet.V5:   `{"result":"ok","modifiers":{"topics":[{"topic":"x","qos":0},{"topic":"b","qos":135}]}}`,
 	} {
 		url, _ := answering(t, body)
-		f.register(url, hookid.AuthOnSubscribe.Of(version).String())
+		f.register(url, vernemq.AuthOnSubscribe.Of(version).String())
 		s := &hook.Subscribe{Client: clientFor(version), Subscriptions: []message.Subscription{{Filter: "a"}, {Filter: "b"}}}
 		if res := f.chain.AuthOnSubscribe(t.Context(), s); !res.Allowed() || s.Subscriptions[0].Filter != "x" || s.Reasons[0].Failed() || !s.Reasons[1].Failed() {
 			t.Errorf("MQTT %d: %+v %+v", version, res, s)
@@ -96,7 +96,7 @@ func TestModifiers(t *testing.T) {
 	}
 	for version, body := range map[byte]string{packet.V311: `{"result":"ok","topics":["x"]}`, packet.V5: `{"result":"ok","modifiers":{"topics":["x"]}}`} {
 		url, _ := answering(t, body)
-		f.register(url, hookid.OnUnsubscribe.Of(version).String())
+		f.register(url, vernemq.OnUnsubscribe.Of(version).String())
 		u := &hook.Unsubscribe{Client: clientFor(version), Filters: []string{"a"}}
 		if f.chain.OnUnsubscribe(t.Context(), u); u.Filters[0] != "x" {
 			t.Errorf("MQTT %d: %+v", version, u)

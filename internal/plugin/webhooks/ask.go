@@ -7,12 +7,12 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // question is one call of a hook with a decision.
 type question struct {
-	hook   hookid.ID
+	hook   vernemq.Hook
 	client *hook.Client
 	// sum identifies the question in the cache.
 	sum fingerprint

@@ -11,7 +11,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 func TestMaxAge(t *testing.T) {
@@ -146,7 +146,7 @@ func BenchmarkCachedPublish(b *testing.B) {
 	f := newFixture(b, testConfig())
 	p := publishOf(packet.V311)
 	f.register("http://127.0.0.1:1", "auth_on_publish")
-	e := f.table.Load()[hookid.AuthOnPublish][0]
+	e := f.table.Load()[vernemq.AuthOnPublish][0]
 	f.cache.put(e, &question{client: &p.Client, sum: hashPublish(p)}, nil, time.Hour, 0)
 	b.ReportAllocs()
 	for b.Loop() {

@@ -4,13 +4,13 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // counters are VerneMQ's for each hook, and others that distinguish refusals from failures of an
 // endpoint.
 type counters struct {
-	of [hookid.Count]hookCounters
+	of [vernemq.HookCount]hookCounters
 	// failures: no usable answer. refusals: the answer was no. skipped: not asked, because
 	// the endpoint is away.
 	failures, refusals, skipped, dropped *metrics.Counter
@@ -29,14 +29,14 @@ func newCounters(m *metrics.Registry, p *Plugin) *counters {
 		skipped:  m.Counter("webhooks_endpoint_skipped", "Calls of webhook endpoints that were not made, because the endpoint had failed several times in a row."),
 		dropped:  m.Counter("webhooks_notifications_dropped", "Notifications for webhook endpoints that were dropped, because vmq_webhooks.max_notifications or max_notification_bytes waited already."),
 	}
-	for h := range hookid.Count {
+	for h := range vernemq.HookCount {
 		name := "webhooks_" + h.String()
 		c.of[h] = hookCounters{
 			requests: m.Counter(name+"_requests", "Calls of webhook endpoints for "+h.String()+"."),
 			errors:   m.Counter(name+"_errors", "Calls of webhook endpoints for "+h.String()+" that failed or were answered with a refusal."),
 			sent:     m.Counter(name+"_bytes_sent", "Bytes in the bodies of requests to webhook endpoints for "+h.String()+"."),
 		}
-		if h == hookid.AuthOnRegister || h == hookid.AuthOnRegister5 {
+		if h == vernemq.AuthOnRegister || h == vernemq.AuthOnRegister5 {
 			c.of[h].cancelled = m.Counter(name+"_cancelled", "Calls for "+h.String()+" that were given up, because the client hung up.")
 			c.of[h].timeouts = m.Counter(name+"_timeouts", "Calls for "+h.String()+" that were not answered in time.")
 			c.of[h].elapsed = m.Counter(name+"_elapsed_ms", "Milliseconds that calls for "+h.String()+" took, in all.")
@@ -67,7 +67,7 @@ func (p *Plugin) countAway() int64 {
 }
 
 // called counts a call that has ended.
-func (c *counters) called(h hookid.ID, size int, took time.Duration, f *fault) {
+func (c *counters) called(h vernemq.Hook, size int, took time.Duration, f *fault) {
 	of := &c.of[h]
 	of.requests.Inc()
 	of.sent.Add(size)

@@ -6,15 +6,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
-	"github.com/mqadmin/mqadmin/internal/plugin/modifier"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // AuthOnRegister implements hook.AuthOnRegister.
 func (p *Plugin) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.RegisterModifiers, hook.Result) {
 	version := r.Client.Version
 	q := question{
-		hook: hookid.AuthOnRegister.Of(version), client: &r.Client, gone: r.Gone, failed: packet.ServerUnavailable,
+		hook: vernemq.AuthOnRegister.Of(version), client: &r.Client, gone: r.Gone, failed: packet.ServerUnavailable,
 		// VerneMQ's codes: 5 for MQTT 3, 0x86 for MQTT 5.
 		refused: packet.NotAuthorized,
 		body:    func(*endpoint) any { return registering(r) },
@@ -30,13 +29,13 @@ func (p *Plugin) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 		if len(a.modifiers) == 0 {
 			return nil, nil // nothing is changed
 		}
-		return modifier.Register(a.modifiers, version, e.options())
+		return vernemq.ParseRegister(a.modifiers, version, e.options())
 	})
 }
 
 // AuthOnPublish implements hook.AuthOnPublish.
 func (p *Plugin) AuthOnPublish(ctx context.Context, r *hook.Publish) (*hook.PublishModifiers, hook.Result) {
-	at := hookid.AuthOnPublish.Of(r.Client.Version)
+	at := vernemq.AuthOnPublish.Of(r.Client.Version)
 	list := p.table.Load()[at]
 	if len(list) == 0 {
 		return nil, passFrom(at)
@@ -50,7 +49,7 @@ func (p *Plugin) AuthOnPublish(ctx context.Context, r *hook.Publish) (*hook.Publ
 	return p.askPublish(ctx, at, r, sum)
 }
 
-func (p *Plugin) askPublish(ctx context.Context, at hookid.ID, r *hook.Publish, sum fingerprint) (*hook.PublishModifiers, hook.Result) {
+func (p *Plugin) askPublish(ctx context.Context, at vernemq.Hook, r *hook.Publish, sum fingerprint) (*hook.PublishModifiers, hook.Result) {
 	q := question{
 		hook: at, client: &r.Client, sum: sum, patient: !r.Will, failed: packet.NotAuthorized, refused: packet.NotAuthorized,
 		body: func(e *endpoint) any { return publishing(r, e.Base64, e.NoPayload) },
@@ -60,7 +59,7 @@ func (p *Plugin) askPublish(ctx context.Context, at hookid.ID, r *hook.Publish, 
 		if len(a.modifiers) == 0 {
 			return nil, nil // nothing is changed
 		}
-		return modifier.Publish(a.modifiers, version, e.options())
+		return vernemq.ParsePublish(a.modifiers, version, e.options())
 	})
 }
 
@@ -68,7 +67,7 @@ func (p *Plugin) askPublish(ctx context.Context, at hookid.ID, r *hook.Publish, 
 func (p *Plugin) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.SubscribeModifiers, hook.Result) {
 	version := s.Client.Version
 	q := question{
-		hook: hookid.AuthOnSubscribe.Of(version), client: &s.Client, patient: true, failed: packet.NotAuthorized, refused: packet.NotAuthorized,
+		hook: vernemq.AuthOnSubscribe.Of(version), client: &s.Client, patient: true, failed: packet.NotAuthorized, refused: packet.NotAuthorized,
 		body: func(*endpoint) any { return subscribing(s, false) },
 	}
 	if !p.has(q.hook) {
@@ -80,18 +79,18 @@ func (p *Plugin) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.
 		if err != nil || len(topics) == 0 {
 			return nil, err
 		}
-		return modifier.Subscribe(topics, version)
+		return vernemq.ParseSubscribe(topics, version)
 	})
 }
 
 // OnAuth implements hook.OnAuth.
 func (p *Plugin) OnAuth(ctx context.Context, a *hook.Auth) (hook.AuthAnswer, hook.Result) {
 	q := question{
-		hook: hookid.OnAuth5, client: &a.Client, failed: packet.ServerUnavailable, refused: packet.NotAuthorized,
+		hook: vernemq.OnAuth5, client: &a.Client, failed: packet.ServerUnavailable, refused: packet.NotAuthorized,
 		body: func(*endpoint) any { return authenticating(a) },
 	}
 	return ask(ctx, p, &q, func(e *endpoint, a *answer) (hook.AuthAnswer, error) {
-		return modifier.Auth(a.modifiers, e.options())
+		return vernemq.ParseAuth(a.modifiers, e.options())
 	})
 }
 
@@ -99,21 +98,21 @@ func (p *Plugin) OnAuth(ctx context.Context, a *hook.Auth) (hook.AuthAnswer, hoo
 func (p *Plugin) OnDeliver(ctx context.Context, d *hook.Deliver) (*hook.DeliverModifiers, hook.Result) {
 	version := d.Client.Version
 	q := question{
-		hook: hookid.OnDeliver.Of(version), client: &d.Client,
+		hook: vernemq.OnDeliver.Of(version), client: &d.Client,
 		body: func(e *endpoint) any { return delivering(d, e.Base64) },
 	}
 	return ask(ctx, p, &q, func(e *endpoint, a *answer) (*hook.DeliverModifiers, error) {
 		if len(a.modifiers) == 0 {
 			return nil, nil // nothing is changed
 		}
-		return modifier.Deliver(a.modifiers, version, e.options())
+		return vernemq.ParseDeliver(a.modifiers, version, e.options())
 	})
 }
 
 // OnUnsubscribe implements hook.OnUnsubscribe.
 func (p *Plugin) OnUnsubscribe(ctx context.Context, u *hook.Unsubscribe) ([]string, hook.Result) {
 	q := question{
-		hook: hookid.OnUnsubscribe.Of(u.Client.Version), client: &u.Client,
+		hook: vernemq.OnUnsubscribe.Of(u.Client.Version), client: &u.Client,
 		body: func(*endpoint) any { return unsubscribing(u) },
 	}
 	return ask(ctx, p, &q, func(_ *endpoint, a *answer) ([]string, error) {
@@ -121,59 +120,59 @@ func (p *Plugin) OnUnsubscribe(ctx context.Context, u *hook.Unsubscribe) ([]stri
 		if err != nil || len(topics) == 0 {
 			return nil, err
 		}
-		return modifier.Unsubscribe(topics)
+		return vernemq.ParseUnsubscribe(topics)
 	})
 }
 
 // OnRegister implements hook.OnRegister.
 func (p *Plugin) OnRegister(r *hook.Register) {
-	p.notify(hookid.OnRegister.Of(r.Client.Version), r.Client.ID, func(*endpoint) any { return registered(r) })
+	p.notify(vernemq.OnRegister.Of(r.Client.Version), r.Client.ID, func(*endpoint) any { return registered(r) })
 }
 
 // OnPublish implements hook.OnPublish.
 func (p *Plugin) OnPublish(r *hook.Publish) {
-	p.notify(hookid.OnPublish.Of(r.Client.Version), r.Client.ID, func(e *endpoint) any { return publishing(r, e.Base64, false) })
+	p.notify(vernemq.OnPublish.Of(r.Client.Version), r.Client.ID, func(e *endpoint) any { return publishing(r, e.Base64, false) })
 }
 
 // OnSubscribe implements hook.OnSubscribe.
 func (p *Plugin) OnSubscribe(s *hook.Subscribe) {
-	p.notify(hookid.OnSubscribe.Of(s.Client.Version), s.Client.ID, func(*endpoint) any { return subscribing(s, true) })
+	p.notify(vernemq.OnSubscribe.Of(s.Client.Version), s.Client.ID, func(*endpoint) any { return subscribing(s, true) })
 }
 
 // OnOfflineMessage implements hook.OnOfflineMessage.
 func (p *Plugin) OnOfflineMessage(m *hook.Message) {
-	p.notify(hookid.OnOfflineMessage, m.Session, func(e *endpoint) any { return stored(m, e.Base64) })
+	p.notify(vernemq.OnOfflineMessage, m.Session, func(e *endpoint) any { return stored(m, e.Base64) })
 }
 
 // OnClientWakeup implements hook.OnClientWakeup.
-func (p *Plugin) OnClientWakeup(id message.SessionID) { p.tellOf(hookid.OnClientWakeup, id) }
+func (p *Plugin) OnClientWakeup(id message.SessionID) { p.tellOf(vernemq.OnClientWakeup, id) }
 
 // OnClientOffline implements hook.OnClientOffline.
-func (p *Plugin) OnClientOffline(id message.SessionID) { p.tellOf(hookid.OnClientOffline, id) }
+func (p *Plugin) OnClientOffline(id message.SessionID) { p.tellOf(vernemq.OnClientOffline, id) }
 
 // OnClientGone implements hook.OnClientGone.
-func (p *Plugin) OnClientGone(id message.SessionID) { p.tellOf(hookid.OnClientGone, id) }
+func (p *Plugin) OnClientGone(id message.SessionID) { p.tellOf(vernemq.OnClientGone, id) }
 
 // OnSessionExpired implements hook.OnSessionExpired.
-func (p *Plugin) OnSessionExpired(id message.SessionID) { p.tellOf(hookid.OnSessionExpired, id) }
+func (p *Plugin) OnSessionExpired(id message.SessionID) { p.tellOf(vernemq.OnSessionExpired, id) }
 
 // tellOf notifies the endpoints of a hook that is about a session and nothing else.
-func (p *Plugin) tellOf(at hookid.ID, id message.SessionID) {
+func (p *Plugin) tellOf(at vernemq.Hook, id message.SessionID) {
 	p.notify(at, id, func(*endpoint) any { return sessionFields{id.Mountpoint, id.ClientID} })
 }
 
 // notify notifies all endpoints of a hook. It makes the body before it returns, as its data is
 // valid only during the call.
-func (p *Plugin) notify(at hookid.ID, id message.SessionID, body func(*endpoint) any) {
+func (p *Plugin) notify(at vernemq.Hook, id message.SessionID, body func(*endpoint) any) {
 	for _, e := range p.table.Load()[at] {
 		p.notices.add(e, id, encode(body(e)))
 	}
 }
 
 // has reports whether an endpoint is registered for the hook.
-func (p *Plugin) has(at hookid.ID) bool { return len(p.table.Load()[at]) > 0 }
+func (p *Plugin) has(at vernemq.Hook) bool { return len(p.table.Load()[at]) > 0 }
 
 // options returns the format of modifiers for the endpoint.
-func (e *endpoint) options() modifier.Options {
-	return modifier.Options{Base64: true, PlainPayload: !e.Base64, Replace: true}
+func (e *endpoint) options() vernemq.Format {
+	return vernemq.Format{Base64: true, PlainPayload: !e.Base64, Replace: true}
 }

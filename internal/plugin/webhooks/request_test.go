@@ -17,7 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // update makes the tests write the golden files.
@@ -25,7 +25,7 @@ var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 // TestRequests compares the complete request of every hook with that of VerneMQ.
 func TestRequests(t *testing.T) {
-	requests := make(chan string, 2*int(hookid.Count))
+	requests := make(chan string, 2*int(vernemq.HookCount))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		requests <- fmt.Sprintf("%s\n%s %s\nContent-Type: %s\nAuthorization: %s\nvernemq-hook: %s\n\n%s\n", r.Header.Get("vernemq-hook"),
@@ -34,7 +34,7 @@ func TestRequests(t *testing.T) {
 	}))
 	defer server.Close()
 	f := newFixture(t, testConfig())
-	f.register("http://broker:pw@"+server.Listener.Addr().String()+"/mqtt?node=1", hookid.Names()...)
+	f.register("http://broker:pw@"+server.Listener.Addr().String()+"/mqtt?node=1", vernemq.HookNames()...)
 	for _, version := range []byte{packet.V311, packet.V5} {
 		callAll(t, f.chain, version)
 	}
@@ -44,7 +44,7 @@ func TestRequests(t *testing.T) {
 	f.chain.OnOfflineMessage(&hook.Message{
 		Session: message.SessionID{ClientID: "dev7"}, QoS: 1, Message: &message.Message{Topic: "lab/t", Payload: []byte{0xff, 'h', 'i'}, QoS: 2, Retain: true},
 	})
-	for range hookid.Count {
+	for range vernemq.HookCount {
 		select {
 		case got := <-requests:
 			compareGolden(t, got)

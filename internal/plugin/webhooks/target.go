@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/serial"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // target is one URL, which may be registered for several hooks. Its circuit is open after
@@ -62,7 +62,7 @@ func newTarget(u *url.URL, spawn func(run func())) *target {
 }
 
 // header returns that of requests for a hook.
-func (t *target) header(h hookid.ID) http.Header {
+func (t *target) header(h vernemq.Hook) http.Header {
 	header := http.Header{
 		"Content-Type": {"application/json"}, "vernemq-hook": {h.String()}, "User-Agent": {"mqadmin"},
 		"Idempotency-Key": nil, // is not sent: on a connection that the endpoint has just closed, it is asked again on another
@@ -132,7 +132,7 @@ func (t *target) openFault() *fault {
 const complainInterval = time.Minute
 
 // complain logs a failure: for an endpoint of many clients once, not for each of them.
-func (t *target) complain(log *slog.Logger, h hookid.ID, f *fault) {
+func (t *target) complain(log *slog.Logger, h vernemq.Hook, f *fault) {
 	if f.skipped {
 		return
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
-	"github.com/mqadmin/mqadmin/internal/plugin/hookid"
+	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
 // Name is that of the plugin in settings, logs and metrics.
@@ -72,12 +72,12 @@ type Plugin struct {
 
 // table has the endpoints of each hook in the order in which they are called. It is
 // replaced, never changed.
-type table [hookid.Count][]*endpoint
+type table [vernemq.HookCount][]*endpoint
 
 // endpoint is an Endpoint that is registered.
 type endpoint struct {
 	Endpoint
-	hook   hookid.ID
+	hook   vernemq.Hook
 	target *target
 	// hits and misses are those of the cache.
 	hits, misses atomic.Uint64
@@ -136,7 +136,7 @@ func (p *Plugin) Run(ctx context.Context) {
 
 // Register adds an endpoint behind those that the hook has.
 func (p *Plugin) Register(e Endpoint) error {
-	h, ok := hookid.Parse(e.Hook)
+	h, ok := vernemq.ParseHook(e.Hook)
 	if !ok {
 		return fmt.Errorf("%w: there is no hook %q", ErrEndpoint, e.Hook)
 	}
@@ -166,7 +166,7 @@ func (p *Plugin) Register(e Endpoint) error {
 // Deregister removes an endpoint, and its cached answers. The URL is that of Register, or of
 // Endpoints.
 func (p *Plugin) Deregister(hookName, address string) error {
-	h, ok := hookid.Parse(hookName)
+	h, ok := vernemq.ParseHook(hookName)
 	if !ok {
 		return fmt.Errorf("%w: there is no hook %q", ErrEndpoint, hookName)
 	}
@@ -224,7 +224,7 @@ func (p *Plugin) Endpoints() []Endpoint {
 // Uses implements hook.Selective.
 func (p *Plugin) Uses(at hook.Point) bool {
 	for h, list := range p.table.Load() {
-		if len(list) > 0 && hookid.ID(h).Point() == at {
+		if len(list) > 0 && vernemq.Hook(h).Point() == at {
 			return true
 		}
 	}

@@ -1,4 +1,4 @@
-package modifier
+package vernemq
 
 import (
 	"encoding/json"
@@ -39,14 +39,14 @@ func TestRegister(t *testing.T) {
 		MaxDrainTime: new(20 * time.Millisecond), MaxMsgsPerDrainStep: new(3),
 		AllowRegister: new(true), AllowPublish: new(false), AllowSubscribe: new(true), AllowUnsubscribe: new(false),
 	}
-	got, err := Register(all, 4, Options{})
+	got, err := ParseRegister(all, 4, Format{})
 	if d := cmp.Diff(want, got); err != nil || d != "" {
 		t.Errorf("MQTT 3: %v\n%s", err, d)
 	}
 	all["properties"] = table(t, `{"p_user_property":[{"val":"Yg==","key":"YQ=="}],"p_session_expiry_interval":3600}`)
 	want.CleanStart, want.MaxInflightMessages, want.RetryInterval = nil, nil, nil
 	want.User, want.SessionExpiry = []message.UserProperty{{Name: "a", Value: "b"}}, new(uint32(3600))
-	got, err = Register(all, 5, Options{Base64: true})
+	got, err = ParseRegister(all, 5, Format{Base64: true})
 	if d := cmp.Diff(want, got); err != nil || d != "" {
 		t.Errorf("MQTT 5: %v\n%s", err, d)
 	}
@@ -64,12 +64,12 @@ func TestMessages(t *testing.T) {
 		Topic: new("a/b"), Payload: new([]byte("hi")), QoS: new(byte(1)), Retain: new(true), Mountpoint: new("m"),
 		Throttle: new(250 * time.Millisecond), PropertyModifiers: properties, MessageExpiry: new(uint32(9)), WillDelay: new(uint32(8)),
 	}
-	got, err := Publish(answer, 5, Options{Base64: true, Replace: true})
+	got, err := ParsePublish(answer, 5, Format{Base64: true, Replace: true})
 	if d := cmp.Diff(want, got); err != nil || d != "" {
 		t.Errorf("publish: %v\n%s", err, d)
 	}
 	answer = table(t, `{"topic":"a/b","payload":"aGk=","properties":{"p_content_type":""}}`)
-	d5, err := Deliver(answer, 5, Options{Base64: true, PlainPayload: true})
+	d5, err := ParseDeliver(answer, 5, Format{Base64: true, PlainPayload: true})
 	if d := cmp.Diff(&hook.DeliverModifiers{
 		Topic: new("a/b"), Payload: new([]byte("aGk=")), PropertyModifiers: hook.PropertyModifiers{ContentType: new("")},
 	}, d5); err != nil || d != "" {
@@ -78,7 +78,7 @@ func TestMessages(t *testing.T) {
 }
 
 func TestFilters(t *testing.T) {
-	got, err := Subscribe(list(t, `[{"topic":"a","qos":1},{"topic":"b","qos":128},{"topic":"c","qos":3}]`), 4)
+	got, err := ParseSubscribe(list(t, `[{"topic":"a","qos":1},{"topic":"b","qos":128},{"topic":"c","qos":3}]`), 4)
 	want := &hook.SubscribeModifiers{Topics: []hook.TopicModifier{
 		{Subscription: message.Subscription{Filter: "a", QoS: 1}},
 		{Subscription: message.Subscription{Filter: "b"}, Refuse: packet.UnspecifiedError},
@@ -87,7 +87,7 @@ func TestFilters(t *testing.T) {
 	if d := cmp.Diff(want, got); err != nil || d != "" {
 		t.Errorf("MQTT 3: %v\n%s", err, d)
 	}
-	got, err = Subscribe(list(t, `[{"topic":"a","qos":2,"no_local":true,"rap":true,"retain_handling":"dont_send"},{"topic":"b","qos":135}]`), 5)
+	got, err = ParseSubscribe(list(t, `[{"topic":"a","qos":2,"no_local":true,"rap":true,"retain_handling":"dont_send"},{"topic":"b","qos":135}]`), 5)
 	want = &hook.SubscribeModifiers{Topics: []hook.TopicModifier{
 		{Subscription: message.Subscription{Filter: "a", QoS: 2, NoLocal: true, RetainAsPublished: true, RetainHandling: 2}},
 		{Subscription: message.Subscription{Filter: "b"}, Refuse: packet.NotAuthorized},
@@ -95,17 +95,17 @@ func TestFilters(t *testing.T) {
 	if d := cmp.Diff(want, got); err != nil || d != "" {
 		t.Errorf("MQTT 5: %v\n%s", err, d)
 	}
-	if got, err := Unsubscribe(list(t, `["a","b/#"]`)); err != nil || strings.Join(got, " ") != "a b/#" {
+	if got, err := ParseUnsubscribe(list(t, `["a","b/#"]`)); err != nil || strings.Join(got, " ") != "a b/#" {
 		t.Errorf("UNSUBSCRIBE: %q, %v", got, err)
 	}
 }
 
 func TestAuth(t *testing.T) {
-	got, err := Auth(table(t, `{"reason_code":24,"properties":{"p_authentication_method":"X","p_authentication_data":"aGk="}}`), Options{Base64: true})
+	got, err := ParseAuth(table(t, `{"reason_code":24,"properties":{"p_authentication_method":"X","p_authentication_data":"aGk="}}`), Format{Base64: true})
 	if d := cmp.Diff(hook.AuthAnswer{Continue: true, Data: []byte("hi")}, got); err != nil || d != "" {
 		t.Errorf("%v\n%s", err, d)
 	}
-	if got, err = Auth(table(t, `{"username":"anna"}`), Options{}); err != nil || got.Continue || got.Username != "anna" {
+	if got, err = ParseAuth(table(t, `{"username":"anna"}`), Format{}); err != nil || got.Continue || got.Username != "anna" {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
@@ -127,11 +127,11 @@ func TestErrors(t *testing.T) {
 		`{"properties":{"p_user_property":[{"key":"YQ=="}]}}`: "properties: p_user_property: [0].val: want a string, not null",
 		`{"properties":{"p_user_property":[{"key":"%"}]}}`:    "[0].key: want base64",
 	} {
-		if _, err := Register(table(t, answer), 5, Options{Base64: true}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := ParseRegister(table(t, answer), 5, Format{Base64: true}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", answer, err, want)
 		}
 	}
-	if _, err := Register(table(t, `{"properties":{}}`), 4, Options{}); err == nil {
+	if _, err := ParseRegister(table(t, `{"properties":{}}`), 4, Format{}); err == nil {
 		t.Error("MQTT 3 has no properties")
 	}
 	for topics, want := range map[string]string{
@@ -141,7 +141,7 @@ func TestErrors(t *testing.T) {
 		`[{"topic":"a","qos":5}]`:  "topics[0].qos: 5 is no QoS",
 		`[{"topic":"a","qos":[]}]`: "topics[0].qos: want a number, not a list",
 	} {
-		if _, err := Subscribe(list(t, topics), 5); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := ParseSubscribe(list(t, topics), 5); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", topics, err, want)
 		}
 	}
@@ -151,7 +151,7 @@ func BenchmarkPublish(b *testing.B) {
 	t := Table{"topic": "a/b", "qos": int64(1)}
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := Publish(t, 4, Options{}); err != nil {
+		if _, err := ParsePublish(t, 4, Format{}); err != nil {
 			b.Fatal(err)
 		}
 	}

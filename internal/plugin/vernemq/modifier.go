@@ -1,8 +1,4 @@
-// Package modifier turns the modifiers of VerneMQ's webhooks and scripts, which are
-// tables with keys such as max_message_size, into those of package hook. An unknown key
-// or a value of another type is an error that names the key; numbers with fractions
-// are rounded. Whether a value is possible (a topic, a range) is checked by hook.Chain.
-package modifier
+package vernemq
 
 import (
 	"errors"
@@ -18,8 +14,8 @@ import (
 // Tables. An empty Table is also an empty list, as scripts cannot distinguish them.
 type Table = map[string]any
 
-// Options describe the format of an answer. The zero value is for scripts.
-type Options struct {
+// Format describes the encoding of an answer. The zero value is for scripts.
+type Format struct {
 	// Base64: payload, user properties and authentication data are in base64.
 	Base64 bool
 	// PlainPayload: the payload is never in base64, whatever Base64 is.
@@ -32,8 +28,8 @@ type Options struct {
 // mqtt5 is the protocol level with the hooks that end in _m5.
 const mqtt5 = 5
 
-// Register reads the modifiers of auth_on_register, of its _m5 variant if version is 5.
-func Register(t Table, version byte, o Options) (*hook.RegisterModifiers, error) {
+// ParseRegister reads the modifiers of auth_on_register, of its _m5 variant if version is 5.
+func ParseRegister(t Table, version byte, o Format) (*hook.RegisterModifiers, error) {
 	_, client := t["client_id"]
 	if _, mountpoint := t["mountpoint"]; client != mountpoint {
 		return nil, errors.New("client_id and mountpoint: one of them is missing, they change only together")
@@ -41,8 +37,8 @@ func Register(t Table, version byte, o Options) (*hook.RegisterModifiers, error)
 	return read(t, o, pick(version, register, register5))
 }
 
-// Publish reads the modifiers of auth_on_publish.
-func Publish(t Table, version byte, o Options) (*hook.PublishModifiers, error) {
+// ParsePublish reads the modifiers of auth_on_publish.
+func ParsePublish(t Table, version byte, o Format) (*hook.PublishModifiers, error) {
 	m, err := read(t, o, pick(version, publish, publish5))
 	if _, ok := t["properties"]; ok && err == nil {
 		m.Replace = o.Replace
@@ -50,8 +46,8 @@ func Publish(t Table, version byte, o Options) (*hook.PublishModifiers, error) {
 	return m, err
 }
 
-// Deliver reads the modifiers of on_deliver.
-func Deliver(t Table, version byte, o Options) (*hook.DeliverModifiers, error) {
+// ParseDeliver reads the modifiers of on_deliver.
+func ParseDeliver(t Table, version byte, o Format) (*hook.DeliverModifiers, error) {
 	m, err := read(t, o, pick(version, deliver, deliver5))
 	if _, ok := t["properties"]; ok && err == nil {
 		m.Replace = o.Replace
@@ -59,9 +55,9 @@ func Deliver(t Table, version byte, o Options) (*hook.DeliverModifiers, error) {
 	return m, err
 }
 
-// Auth reads the modifiers of on_auth. A reason_code of 24 asks the client for another
+// ParseAuth reads the modifiers of on_auth. A reason_code of 24 asks the client for another
 // step; 0, which is also the default, completes the authentication.
-func Auth(t Table, o Options) (hook.AuthAnswer, error) {
+func ParseAuth(t Table, o Format) (hook.AuthAnswer, error) {
 	a, err := read(t, o, auth)
 	if err != nil {
 		return hook.AuthAnswer{}, err
@@ -69,10 +65,10 @@ func Auth(t Table, o Options) (hook.AuthAnswer, error) {
 	return *a, nil
 }
 
-// Subscribe reads the filters that replace those of a SUBSCRIBE:
+// ParseSubscribe reads the filters that replace those of a SUBSCRIBE:
 // [{topic, qos, no_local, rap, retain_handling}], of which MQTT 3 has the first two. Scripts and ACLs write a filter as
 // a pair: ["a/b", 1] or ["a/b", [1, {"rap": true}]].
-func Subscribe(topics []any, version byte) (*hook.SubscribeModifiers, error) {
+func ParseSubscribe(topics []any, version byte) (*hook.SubscribeModifiers, error) {
 	out := &hook.SubscribeModifiers{Topics: make([]hook.TopicModifier, len(topics))}
 	for i, v := range topics {
 		s, err := subscription(v, version)
@@ -84,11 +80,11 @@ func Subscribe(topics []any, version byte) (*hook.SubscribeModifiers, error) {
 	return out, nil
 }
 
-// Unsubscribe reads the filters that replace those of an UNSUBSCRIBE.
-func Unsubscribe(topics []any) ([]string, error) {
+// ParseUnsubscribe reads the filters that replace those of an UNSUBSCRIBE.
+func ParseUnsubscribe(topics []any) ([]string, error) {
 	out := make([]string, len(topics))
 	for i, v := range topics {
-		s, err := text(v, Options{})
+		s, err := text(v, Format{})
 		if err != nil {
 			return nil, fmt.Errorf("topics[%d]: %w", i, err)
 		}
@@ -112,7 +108,7 @@ func subscription(v any, version byte) (hook.TopicModifier, error) {
 	if !ok {
 		return hook.TopicModifier{}, fmt.Errorf(": want an object with topic and qos, not %s", kind(v))
 	}
-	r, err := read(t, Options{}, pick(version, subscribe, subscribe5))
+	r, err := read(t, Format{}, pick(version, subscribe, subscribe5))
 	switch {
 	case err != nil:
 		return hook.TopicModifier{}, fmt.Errorf(".%w", err)

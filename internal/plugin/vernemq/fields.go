@@ -1,4 +1,4 @@
-package modifier
+package vernemq
 
 import (
 	"fmt"
@@ -13,10 +13,10 @@ import (
 type fields[M any] map[string]field[M]
 
 // field writes a value into m.
-type field[M any] func(m *M, v any, o Options) error
+type field[M any] func(m *M, v any, o Format) error
 
 // read brings a table into an M.
-func read[M any](t Table, o Options, known fields[M]) (*M, error) {
+func read[M any](t Table, o Format, known fields[M]) (*M, error) {
 	m := new(M)
 	if err := known.fill(m, t, o); err != nil {
 		return nil, err
@@ -26,7 +26,7 @@ func read[M any](t Table, o Options, known fields[M]) (*M, error) {
 
 // fill writes a table into m. Of several errors it returns that of the first key in the
 // alphabet, so that one answer always gives the same.
-func (f fields[M]) fill(m *M, t Table, o Options) (err error) {
+func (f fields[M]) fill(m *M, t Table, o Format) (err error) {
 	first := ""
 	for key, v := range t {
 		if err != nil && key > first {
@@ -44,7 +44,7 @@ func (f fields[M]) fill(m *M, t Table, o Options) (err error) {
 
 // nested is a table within the table.
 func nested[M, N any](at func(*M) *N, known fields[N]) field[M] {
-	return func(m *M, v any, o Options) error {
+	return func(m *M, v any, o Format) error {
 		t, ok := v.(Table)
 		if list, isList := v.([]any); isList && len(list) == 0 { // how PHP writes an object without members
 			return nil
@@ -57,8 +57,8 @@ func nested[M, N any](at func(*M) *N, known fields[N]) field[M] {
 }
 
 // to is the field that at points to.
-func to[M, T any](at func(*M) **T, parse func(any, Options) (T, error)) field[M] {
-	return func(m *M, v any, o Options) error {
+func to[M, T any](at func(*M) **T, parse func(any, Format) (T, error)) field[M] {
+	return func(m *M, v any, o Format) error {
 		x, err := parse(v, o)
 		if err != nil {
 			return err
@@ -69,16 +69,16 @@ func to[M, T any](at func(*M) **T, parse func(any, Options) (T, error)) field[M]
 }
 
 // into is as to, for fields without a pointer.
-func into[M, T any](at func(*M) *T, parse func(any, Options) (T, error)) field[M] {
-	return func(m *M, v any, o Options) (err error) {
+func into[M, T any](at func(*M) *T, parse func(any, Format) (T, error)) field[M] {
+	return func(m *M, v any, o Format) (err error) {
 		*at(m), err = parse(v, o)
 		return err
 	}
 }
 
 // unused is a field that is checked and has no effect.
-func unused[M, T any](parse func(any, Options) (T, error)) field[M] {
-	return func(_ *M, v any, o Options) error {
+func unused[M, T any](parse func(any, Format) (T, error)) field[M] {
+	return func(_ *M, v any, o Format) error {
 		_, err := parse(v, o)
 		return err
 	}
@@ -170,7 +170,7 @@ func publishProperties() fields[publishM] {
 		"p_will_delay_interval":     to(func(m *publishM) **uint32 { return &m.WillDelay }, seconds),
 	}
 	for key, set := range properties {
-		out[key] = func(m *publishM, v any, o Options) error { return set(&m.PropertyModifiers, v, o) }
+		out[key] = func(m *publishM, v any, o Format) error { return set(&m.PropertyModifiers, v, o) }
 	}
 	return out
 }

@@ -1,4 +1,4 @@
-package modifier
+package vernemq
 
 import (
 	"encoding/base64"
@@ -14,7 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-func text(v any, _ Options) (string, error) {
+func text(v any, _ Format) (string, error) {
 	s, ok := v.(string)
 	if !ok {
 		return "", wanted("a string", v)
@@ -22,7 +22,7 @@ func text(v any, _ Options) (string, error) {
 	return s, nil
 }
 
-func flag(v any, _ Options) (bool, error) {
+func flag(v any, _ Format) (bool, error) {
 	b, ok := v.(bool)
 	if !ok {
 		return false, wanted("true or false", v)
@@ -41,8 +41,8 @@ var (
 )
 
 // number is a whole number; fractions are rounded.
-func number[T ~int | ~uint8 | ~uint32 | ~int64](lowest, highest float64) func(any, Options) (T, error) {
-	return func(v any, _ Options) (T, error) {
+func number[T ~int | ~uint8 | ~uint32 | ~int64](lowest, highest float64) func(any, Format) (T, error) {
+	return func(v any, _ Format) (T, error) {
 		var f float64
 		switch v := v.(type) {
 		case float64:
@@ -60,17 +60,17 @@ func number[T ~int | ~uint8 | ~uint32 | ~int64](lowest, highest float64) func(an
 }
 
 // duration is a number of units.
-func duration(unit time.Duration) func(any, Options) (time.Duration, error) {
+func duration(unit time.Duration) func(any, Format) (time.Duration, error) {
 	parse := number[int64](0, float64(math.MaxInt64/int64(unit)/2))
-	return func(v any, o Options) (time.Duration, error) {
+	return func(v any, o Format) (time.Duration, error) {
 		n, err := parse(v, o)
 		return time.Duration(n) * unit, err
 	}
 }
 
 // word is one of several.
-func word(words ...string) func(any, Options) (string, error) {
-	return func(v any, o Options) (string, error) {
+func word(words ...string) func(any, Format) (string, error) {
+	return func(v any, o Format) (string, error) {
 		s, err := text(v, o)
 		if err == nil && !slices.Contains(words, s) {
 			err = fmt.Errorf("%.100q is none of %s", s, strings.Join(words, ", "))
@@ -84,7 +84,7 @@ var (
 	handlings = []string{"send_retain", "send_if_new_sub", "dont_send"}
 )
 
-func payloadFormat(v any, o Options) (byte, error) {
+func payloadFormat(v any, o Format) (byte, error) {
 	s, err := formats(v, o)
 	if s == "utf8" {
 		return 1, err
@@ -92,13 +92,13 @@ func payloadFormat(v any, o Options) (byte, error) {
 	return 0, err
 }
 
-func retainHandling(v any, o Options) (byte, error) {
+func retainHandling(v any, o Format) (byte, error) {
 	s, err := word(handlings...)(v, o)
 	return byte(max(slices.Index(handlings, s), 0)), err
 }
 
 // continues reads whether the client has to go on.
-func continues(v any, o Options) (bool, error) {
+func continues(v any, o Format) (bool, error) {
 	switch n, err := stepReason(v, o); {
 	case err != nil:
 		return false, err
@@ -110,12 +110,12 @@ func continues(v any, o Options) (bool, error) {
 	return false, nil
 }
 
-func raw(v any, o Options) ([]byte, error) {
+func raw(v any, o Format) ([]byte, error) {
 	s, err := text(v, o)
 	return []byte(s), err
 }
 
-func encoded(v any, o Options) ([]byte, error) {
+func encoded(v any, o Format) ([]byte, error) {
 	s, err := text(v, o)
 	if err != nil || !o.Base64 {
 		return []byte(s), err
@@ -127,13 +127,13 @@ func encoded(v any, o Options) ([]byte, error) {
 	return b, nil
 }
 
-func payload(v any, o Options) ([]byte, error) {
+func payload(v any, o Format) ([]byte, error) {
 	o.Base64 = o.Base64 && !o.PlainPayload
 	return encoded(v, o)
 }
 
 // userProperties reads [{key, val}], and the forms of scripts and ACLs: [{name: value}] and {name: value}.
-func userProperties(v any, o Options) ([]message.UserProperty, error) {
+func userProperties(v any, o Format) ([]message.UserProperty, error) {
 	list, ok := v.([]any)
 	if t, isTable := v.(Table); isTable && (len(t) == 0 || !o.Base64) {
 		ok = true
