@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/textfile"
-
 	"github.com/mqadmin/mqadmin/internal/base/redact"
+	"github.com/mqadmin/mqadmin/internal/base/spelling"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 // Warning is about a setting that was given but does nothing (yet), or that
@@ -201,7 +201,7 @@ func (e *entry) nameHint() string {
 	last := len(e.set.words) - 1
 	if strings.HasPrefix(e.set.words[last], "$") {
 		for _, near := range nearest(e.key, 8) {
-			if settings().literal[near] != nil && distance(near, e.key) <= 2 {
+			if settings().literal[near] != nil && spelling.Distance(near, e.key) <= 2 {
 				return "; did you mean " + near + "?"
 			}
 		}

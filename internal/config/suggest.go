@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/base/spelling"
 )
 
 // suggestions is how many known keys an error about an unknown one names.
@@ -43,7 +45,7 @@ func nearest(key string, n int) []string {
 				if strings.HasPrefix(w, "$") {
 					filled[i] = words[i]
 				} else {
-					off += distance(w, words[i])
+					off += spelling.Distance(w, words[i])
 				}
 			}
 			if off > mostOff {
@@ -51,7 +53,7 @@ func nearest(key string, n int) []string {
 			}
 			k = strings.Join(filled, ".")
 		}
-		if d := distance(key, k); !seen[k] && d <= len(key)*2/5 {
+		if d := spelling.Distance(key, k); !seen[k] && d <= len(key)*2/5 {
 			seen[k] = true
 			all = append(all, candidate{k, d})
 		}
@@ -64,26 +66,4 @@ func nearest(key string, n int) []string {
 		out = append(out, c.key)
 	}
 	return out
-}
-
-// distance is Levenshtein's: inserts, deletes and replacements of bytes.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			next := min(row[j]+1, row[j+1]+1)
-			if a[i] == b[j] {
-				next = min(next, diagonal)
-			} else {
-				next = min(next, diagonal+1)
-			}
-			diagonal, row[j+1] = row[j+1], next
-		}
-	}
-	return row[len(b)]
 }

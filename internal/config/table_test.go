@@ -271,17 +271,6 @@ func TestDocumentationIsCurrent(t *testing.T) {
 	golden(t, filepath.Join("..", "..", "docs", "reference", "configuration.md"), Markdown())
 }
 
-func TestDistance(t *testing.T) {
-	for _, tt := range []struct {
-		a, b string
-		want int
-	}{{"", "", 0}, {"a", "", 1}, {"", "ab", 2}, {"kitten", "sitting", 3}, {"flaw", "lawn", 2}} {
-		if got := distance(tt.a, tt.b); got != tt.want {
-			t.Errorf("%q %q: %d, want %d", tt.a, tt.b, got, tt.want)
-		}
-	}
-}
-
 func FuzzParse(f *testing.F) {
 	seed, err := os.ReadFile("testdata/seed/node-123.conf")
 	if err != nil {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/mqadmin/mqadmin/internal/base/spelling"
 )
 
 // Normalize rewrites a command line before cobra parses it: "--user foo" of an
@@ -120,34 +122,9 @@ func Suggest(word string, candidates []string) string {
 // Misspelt returns the number of mistakes between word and meant. ok: they are few enough for a
 // typing error.
 func Misspelt(word, meant string) (mistakes int, ok bool) {
-	d := distance(strings.ToLower(word), strings.ToLower(meant))
+	d := spelling.Distance(strings.ToLower(word), strings.ToLower(meant))
 	if len(word) >= 3 && strings.HasPrefix(meant, word) {
 		d = min(d, 1)
 	}
 	return d, d <= len(word)/3+1 // one error in three letters, plus one
-}
-
-// distance is the number of letters to insert, drop, replace or swap.
-func distance(a, b string) int {
-	before := make([]int, len(b)+1)
-	prev := make([]int, len(b)+1)
-	for j := range prev {
-		prev[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		row := make([]int, len(b)+1)
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			row[j] = min(prev[j]+1, row[j-1]+1, prev[j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-		before, prev = prev, row
-	}
-	return prev[len(b)]
 }
