@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -37,7 +38,7 @@ func (c *Cluster) locateMembers() {
 			continue
 		}
 		addresses = c.greetSeeds(addresses)
-		pause = min(2*pause, maxLocatePause)
+		pause = backoff.Next(pause, firstLocatePause, maxLocatePause)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -177,7 +178,7 @@ func (c *Cluster) tryWill(id message.SessionID, w *queue.Will, waited time.Durat
 	c.cfg.PublishWill(id, *w, func(err error) {
 		defer c.unrecordedEnds.Add(-1)
 		if !c.isWillFinished(id, w, err) {
-			retry(min(max(2*waited, time.Second), maxWillPause))
+			retry(backoff.Next(waited, time.Second, maxWillPause))
 			return
 		}
 		c.WithdrawWill(id, w)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -108,7 +109,7 @@ func (t *transfer) end() {
 // registration.
 func (t *transfer) run(ctx context.Context) {
 	defer t.reportAsked(firstAnswers{})
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	for pause := firstPause; ; pause = backoff.Next(pause, firstPause, maxPause) {
 		s, ok := t.r.cfg.Metadata.Session(t.id)
 		if !ok || s.Owner != t.r.cfg.Self || !s.HasEpoch(t.epoch) {
 			return

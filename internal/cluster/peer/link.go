@@ -3,11 +3,11 @@ package peer
 import (
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
@@ -237,7 +237,7 @@ func (l *link) run() {
 			l.p.log.Warn("link to a node is down", slog.String("node", l.name()), slog.String("error", text))
 		}
 		l.waitToRetry(pause)
-		pause = min(2*pause, maxBackoff)
+		pause = backoff.Next(pause, minBackoff, maxBackoff)
 	}
 }
 
@@ -251,7 +251,7 @@ func (l *link) name() string {
 // same moment. It returns early when the member may be reachable.
 func (l *link) waitToRetry(d time.Duration) {
 	select {
-	case <-time.After(d*3/4 + rand.N(d/2+1)):
+	case <-time.After(backoff.Jitter(d)):
 	case <-l.retryNow:
 	case <-l.ctx.Done():
 	}

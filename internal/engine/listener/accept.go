@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
@@ -55,7 +56,7 @@ func (a *acceptor) Accept() (net.Conn, error) {
 			return nil, net.ErrClosed
 		case <-time.After(pause):
 		}
-		pause = min(2*pause, maxPause)
+		pause = backoff.Next(pause, minPause, maxPause)
 	}
 }
 

@@ -6,13 +6,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"os"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -122,9 +122,9 @@ func (p *Pusher) step(ctx context.Context, s Settings) {
 		}
 		p.failed.Inc()
 		p.close()
-		pause := min(s.ReconnectTimeout, maxPause) << min(p.tries, maxDoublings)
+		first := min(s.ReconnectTimeout, maxPause)
 		p.tries++
-		p.next = time.Now().Add(pause*3/4 + rand.N(pause/2+1)) // not all nodes at one moment
+		p.next = time.Now().Add(backoff.Jitter(backoff.After(p.tries, first, first<<maxDoublings)))
 		if text := err.Error(); text != p.said {
 			p.said = text // once for as long as the reason is the same
 			p.cfg.Logger.Warn("metrics cannot be pushed to Graphite", "address", p.address, "error", text)

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 )
 
 // Syslog says where records go besides the files.
@@ -124,7 +126,7 @@ func (s *syslogger) run(ctx context.Context) {
 // block all later ones.
 func (s *syslogger) deliver(ctx context.Context, conn net.Conn, line []byte) net.Conn {
 	refusals := 0
-	for wait := minBackoff; ; wait = min(2*wait, maxBackoff) {
+	for wait := minBackoff; ; wait = backoff.Next(wait, minBackoff, maxBackoff) {
 		var err error
 		if conn == nil {
 			conn, err = s.cfg.Dial(ctx)

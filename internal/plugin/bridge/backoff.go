@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -29,8 +30,8 @@ const (
 	rateSlack = 10 * time.Millisecond
 )
 
-// backoff is what a flow has learned about its destination. It outlives the connections.
-type backoff struct {
+// pacing controls how fast a flow sends, based on how its destination has responded. It outlives the connections.
+type pacing struct {
 	maxAttempts int           // 0: no message is ever given up
 	interval    time.Duration // between two messages; 0 for no limit
 	nextAt      time.Time     // earliest time of the next message at that rate
@@ -59,7 +60,7 @@ func intervalOf(rate int) time.Duration {
 
 // pauseAfter returns the pause that follows a number of failures in a row.
 func pauseAfter(failures int) time.Duration {
-	return min(firstPause<<min(max(failures-1, 0), 10), longestPause)
+	return backoff.After(failures, firstPause, longestPause)
 }
 
 // isFinal reports whether a refused message would be refused again.

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -126,7 +127,7 @@ type memory struct {
 	expectsLate bool
 	hasRelayed  bool
 
-	outBackoff, inBackoff backoff
+	outBackoff, inBackoff pacing
 	subscriptions         []*subscription
 	retained              retainedState
 	echoes                *echoes // nil unless the remote broker sends messages back
@@ -135,7 +136,7 @@ type memory struct {
 func newMemory(c *Config) *memory {
 	return &memory{
 		level: c.levels()[0], unanswered: map[level]bool{}, subscriptions: newSubscriptions(c),
-		outBackoff: backoff{maxAttempts: c.MaxAttempts, interval: intervalOf(c.MaxRate)},
+		outBackoff: pacing{maxAttempts: c.MaxAttempts, interval: intervalOf(c.MaxRate)},
 	}
 }
 
@@ -164,7 +165,7 @@ func (b *bridge) run(ctx context.Context) {
 			b.reportFailure(err)
 			b.enter(Waits, "")
 			cadence.Pause(ctx, wait)
-			wait = min(2*wait, b.cfg.firstWait())
+			wait = backoff.Next(wait, shortWait, b.cfg.firstWait())
 		}
 	}
 }
@@ -199,7 +200,7 @@ func (b *bridge) own(ctx context.Context) error {
 			continue
 		}
 		b.reportFailure(end.err)
-		pause, wait = shortWait+rand.N(wait/2+1), min(2*wait, b.cfg.longestWait())
+		pause, wait = shortWait+rand.N(wait/2+1), b.cfg.nextWait(wait)
 	}
 }
 
@@ -223,7 +224,7 @@ func (b *bridge) connect(ctx context.Context, pause time.Duration, wait *time.Du
 		}
 		b.reportFailure(err)
 		b.memory.outBackoff.isProbeDue = false // the last failure was not that of a message
-		pause, *wait = shortWait+*wait/2+rand.N(*wait/2+1), min(2**wait, b.cfg.longestWait())
+		pause, *wait = shortWait+*wait/2+rand.N(*wait/2+1), b.cfg.nextWait(*wait)
 	}
 }
 

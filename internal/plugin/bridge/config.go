@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -69,6 +70,10 @@ func (c *Config) Session() message.SessionID {
 // firstWait and longestWait are the bounds of the wait between attempts to connect or to subscribe.
 func (c *Config) firstWait() time.Duration   { return max(c.Retry, shortWait) }
 func (c *Config) longestWait() time.Duration { return 20 * c.firstWait() }
+
+func (c *Config) nextWait(last time.Duration) time.Duration {
+	return backoff.Next(last, c.firstWait(), c.longestWait())
+}
 
 // chooseWindow returns how many messages may be unfinished at the remote broker. With QoS 2 the bridge uses half of
 // that broker's window: if a node dies, its unfinished messages occupy the other half until it returns.

@@ -139,7 +139,7 @@ func TestCrossing(t *testing.T) {
 		for _, version := range []byte{packet.V311, packet.V5} {
 			t.Run(fmt.Sprintf("QoS %d, level %d", qos, version), func(t *testing.T) {
 				c := &crossing{qos: qos, receives: 20, count: 20_000, problem: make(chan error, 10), complete: make(chan struct{})}
-				cfg := config("b", listen(t, "127.0.0.1:0", c.take))
+				cfg := testConfig("b", listen(t, "127.0.0.1:0", c.take))
 				cfg.Version, cfg.Rules = version, []Rule{{Pattern: "#", Out: true, QoS: qos, Remote: "far"}}
 				s, _ := newSet(c)
 				s.Configure([]*Config{cfg})

@@ -13,7 +13,7 @@ import (
 type flow struct {
 	r        *relay
 	from, to *end
-	*backoff // outlives the connections
+	*pacing  // outlives the connections
 
 	all  []*transfer // in the order of arrival; may have finished ones
 	next int         // no transfer before this index waits
@@ -37,8 +37,8 @@ type flow struct {
 	routes   routeCache
 }
 
-func newFlow(r *relay, from, to *end, window int, b *backoff) *flow {
-	f := &flow{r: r, from: from, to: to, window: window, backoff: b, byID: map[uint16]*transfer{}, own: map[uint16]*transfer{}}
+func newFlow(r *relay, from, to *end, window int, b *pacing) *flow {
+	f := &flow{r: r, from: from, to: to, window: window, pacing: b, byID: map[uint16]*transfer{}, own: map[uint16]*transfer{}}
 	b.carried = slices.DeleteFunc(b.carried, func(t *transfer) bool {
 		if t.isOwn { // no source repeats it
 			t.stage, t.serial = stageWaiting, 0

@@ -156,7 +156,7 @@ func run(t *testing.T, list ...*Config) (s *Set, log *journal, stop func()) {
 	return s, log, func() { cancel(); <-done }
 }
 
-func config(name, addr string) *Config {
+func testConfig(name, addr string) *Config {
 	return &Config{
 		Name: name, Network: "tcp4", Address: addr, Version: packet.V311, Retry: 10 * time.Millisecond, KeepAlive: time.Minute,
 		AnswerTimeout: time.Minute, MaxAttempts: 5,
@@ -181,9 +181,9 @@ func TestWrongRemotes(t *testing.T) {
 		}), "not MQTT"},
 		"away": {closed, "refused"},
 	}
-	list := []*Config{config("good", listen(t, "127.0.0.1:0", func(nc net.Conn) { serveClient(nc, accept) }))}
+	list := []*Config{testConfig("good", listen(t, "127.0.0.1:0", func(nc net.Conn) { serveClient(nc, accept) }))}
 	for name, w := range wrong {
-		list = append(list, config(name, w.addr))
+		list = append(list, testConfig(name, w.addr))
 	}
 	s, log, stop := run(t, list...)
 	defer stop()
@@ -215,7 +215,7 @@ func TestWrongRemotes(t *testing.T) {
 // TestTwins: two bridges with one client id end each other's connections, which the log explains.
 func TestTwins(t *testing.T) {
 	remote := listen(t, "127.0.0.1:0", func(nc net.Conn) { serveClient(nc, accept) })
-	a, b, other := config("a", remote), config("b", remote), config("other", remote)
+	a, b, other := testConfig("a", remote), testConfig("b", remote), testConfig("other", remote)
 	a.ClientID, b.ClientID, other.ClientID = "plant", "plant", "office"
 	_, log, stop := run(t, a, b, other)
 	stop()
@@ -228,7 +228,7 @@ func TestTwins(t *testing.T) {
 func TestRemoteIsGoneForADay(t *testing.T) {
 	closed := closedPort(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := config("b", closed)
+		c := testConfig("b", closed)
 		c.Retry = 10 * time.Second
 		s, log, stop := run(t, c)
 		defer stop()
@@ -246,7 +246,7 @@ func TestRemoteIsGoneForADay(t *testing.T) {
 // with an unreachable remote broker.
 func TestAwaitSubscribed(t *testing.T) {
 	closed := closedPort(t)
-	s, _, stop := run(t, config("a", closed), config("b", closed))
+	s, _, stop := run(t, testConfig("a", closed), testConfig("b", closed))
 	defer stop()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -267,7 +267,7 @@ func TestTLSHelloHasProtocolAndName(t *testing.T) {
 			return nil, net.ErrClosed
 		}}).Handshake()
 	}))
-	c := config("b", "localhost:"+port)
+	c := testConfig("b", "localhost:"+port)
 	c.TLS = &clienttls.Options{ALPN: "x-amzn-mqtt-ca"}
 	_, _, stop := run(t, c)
 	defer stop()

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
@@ -89,7 +90,7 @@ func (r *relay) onSubscribeFailed(s *subscription, problem string, now time.Time
 	if problem != s.problem {
 		r.b.log.Warn("a subscription of a bridge failed and will be tried again", "filter", s.Filter, "error", problem)
 	}
-	s.retryAt = now.Add(min(r.b.cfg.firstWait()<<min(s.failures, 5), r.b.cfg.longestWait()))
+	s.retryAt = now.Add(backoff.After(s.failures+1, r.b.cfg.firstWait(), r.b.cfg.longestWait()))
 	s.problem = problem
 	s.failures++
 	r.b.setError(fmt.Sprintf("subscription to %s: %s", s.Filter, problem))

@@ -6,7 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/circuit"
 )
 
 const (
@@ -37,8 +39,8 @@ type link struct {
 	ctx          context.Context // ends with close
 	end          context.CancelFunc
 	probes       sync.WaitGroup
-	mu           sync.Mutex // guards the fields below
-	away         *Error     // nil while the database answers
+	breaker      circuit.Breaker // open while the database is down; changed under mu
+	mu           sync.Mutex      // guards the fields below
 	probing      bool
 	closed       bool
 	withheld     int       // places that shrinkPool has taken
@@ -68,7 +70,7 @@ func (l *link) close() {
 // the server has refused a new connection is repeated. Errors are of type *Error, or ctx's.
 func (l *link) do(ctx context.Context, call func(ctx context.Context) error) error {
 	for {
-		if err := l.isAway(); err != nil {
+		if err := l.outage(); err != nil {
 			return err
 		}
 		select {
@@ -91,7 +93,7 @@ func (l *link) usePlace(ctx context.Context, call func(ctx context.Context) erro
 			<-l.places
 		}
 	}()
-	if err := l.isAway(); err != nil { // noticed while this call waited
+	if err := l.outage(); err != nil { // noticed while this call waited
 		return true, err
 	}
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.timeout)
@@ -111,7 +113,7 @@ func (l *link) usePlace(ctx context.Context, call func(ctx context.Context) erro
 		}
 		return false, nil
 	case e.Kind == Slow || e.Kind.isAway():
-		l.suspect(e)
+		l.startProbing(e)
 	}
 	return true, e
 }
@@ -165,24 +167,21 @@ func (l *link) problem(err error) *Error {
 	return &Error{Kind: Away, Err: err}
 }
 
-// isAway returns why the database is away, nil if it is not.
-func (l *link) isAway() error {
+// outage returns why the database is down, or nil if it is up.
+func (l *link) outage() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		return &Error{Kind: Away, Err: errClosed}
 	}
-	if l.away != nil {
-		return l.away
-	}
-	return nil
+	return l.breaker.Err()
 }
 
-// suspect tries the database until it answers. Until then it is away, but for a call
-// that took too long: a single query may be slow.
-func (l *link) suspect(e *Error) {
+// startProbing probes the database until it responds. It counts as down meanwhile, unless e is a timeout: a single
+// query may be slow.
+func (l *link) startProbing(e *Error) {
 	if e.Kind.isAway() {
-		l.setAway(e)
+		l.markDown(e)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -193,12 +192,13 @@ func (l *link) suspect(e *Error) {
 	l.probes.Go(l.probe)
 }
 
-// setAway records the error of an unreachable database, and reports it if it is a new one.
-func (l *link) setAway(e *Error) {
+// markDown records the error of an unreachable database, and reports it if it is a new one.
+func (l *link) markDown(e *Error) {
 	l.mu.Lock()
-	isNew := !l.closed && (l.away == nil || l.away.Kind != e.Kind)
+	previous, wasDown := errors.AsType[*Error](l.breaker.Err())
+	isNew := !l.closed && (!wasDown || previous.Kind != e.Kind)
 	if !l.closed {
-		l.away = e
+		l.breaker.RecordFailure(e, 1)
 	}
 	l.mu.Unlock()
 	if isNew {
@@ -232,11 +232,11 @@ func (l *link) probe() {
 			running--
 			e := l.findOutage(err)
 			if e == nil {
-				l.back()
+				l.markUp()
 				return
 			}
-			l.setAway(e)
-			if pause = min(2*pause, maxHandshakePause); e.Kind != Handshake {
+			l.markDown(e)
+			if pause = backoff.Next(pause, probeInterval, maxHandshakePause); e.Kind != Handshake {
 				pause = probeInterval
 			}
 			next.Reset(pause)
@@ -253,7 +253,7 @@ func (l *link) findOutage(err error) *Error {
 	switch e := l.problem(err); {
 	case e.Kind == Slow:
 		return &Error{Kind: Away, Err: e.Err}
-	case e.Kind == ConnectionLimit && l.isAway() == nil: // slow calls occupy the connections
+	case e.Kind == ConnectionLimit && l.outage() == nil: // slow calls occupy the connections
 		return nil
 	case e.Kind.isAway():
 		return e
@@ -261,13 +261,13 @@ func (l *link) findOutage(err error) *Error {
 	return nil
 }
 
-// back notes that the database answers.
-func (l *link) back() {
+// markUp records that the database responds again.
+func (l *link) markUp() {
 	l.mu.Lock()
-	was := l.away
-	l.away, l.probing, l.refusedSince = nil, false, time.Time{}
+	wasDown := l.breaker.RecordSuccess()
+	l.probing, l.refusedSince = false, time.Time{}
 	l.mu.Unlock()
-	if was != nil {
+	if wasDown {
 		l.onChange(nil)
 	}
 }

@@ -73,7 +73,7 @@ func (p *Plugin) fail(e *endpoint, q *question, err error) hook.Result {
 		if !f.counted && !f.skipped {
 			p.count.of[q.hook].errors.Inc()
 		}
-		e.target.complain(p.log, e.hook, f)
+		e.target.logFailure(p.log, e.hook, f)
 	}
 	return hook.Deny(q.failed, "").Because("webhook " + e.target.shown + ": " + err.Error()).AsUndecided()
 }
@@ -128,7 +128,7 @@ func (p *Plugin) attempt(ctx context.Context, e *endpoint, body []byte) (*answer
 // call makes one request, unless the endpoint's circuit is open.
 func (p *Plugin) call(ctx context.Context, e *endpoint, body []byte) (*reply, *fault) {
 	c := p.client.Load()
-	if !e.target.enter(c.RetryInterval) {
+	if !e.target.breaker.Allow(c.RetryInterval) {
 		p.count.skipped.Inc()
 		return nil, e.target.openFault()
 	}
@@ -137,15 +137,15 @@ func (p *Plugin) call(ctx context.Context, e *endpoint, body []byte) (*reply, *f
 	p.count.called(e.hook, len(body), time.Since(started), f)
 	switch {
 	case f == nil, !f.away && !f.left: // it answers, be it nonsense
-		if e.target.succeed() {
+		if e.target.recordSuccess() {
 			p.log.Info("webhook endpoint answers again", "endpoint", e.target.shown)
 		}
-	case f.away && e.target.fail(c.MaxFailures):
+	case f.away && e.target.breaker.RecordFailure(f, c.MaxFailures):
 		p.log.Warn("webhook endpoint has failed several times in a row: until it answers, it is tried now and then, clients that need it are refused at once, and notifications wait",
 			"endpoint", e.target.shown, "failures", c.MaxFailures)
 	}
 	if f != nil && !f.left {
-		e.target.complain(p.log, e.hook, f)
+		e.target.logFailure(p.log, e.hook, f)
 	}
 	return r, f
 }

@@ -59,7 +59,7 @@ func (p *Plugin) countAway() int64 {
 	defer p.mu.Unlock()
 	n := int64(0)
 	for _, t := range p.targets {
-		if t.isAway() {
+		if t.breaker.Err() != nil {
 			n++
 		}
 	}

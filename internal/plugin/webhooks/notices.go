@@ -83,7 +83,7 @@ func (n *notices) dispatch(id message.SessionID, b *backlog) {
 // drop counts a notification for which there is no room; n.mu is held.
 func (n *notices) drop(e *endpoint) {
 	n.p.count.dropped.Inc()
-	if now := time.Now(); now.Sub(n.fullSaid) >= complainInterval {
+	if now := time.Now(); now.Sub(n.fullSaid) >= logInterval {
 		n.fullSaid = now
 		n.p.log.Error("notifications for webhook endpoints are dropped, because too many wait: make the endpoint faster, or raise "+Name+".max_notifications and "+Name+".max_notification_bytes",
 			"endpoint", e.target.shown, "waiting", n.count, "bytes", n.bytes)

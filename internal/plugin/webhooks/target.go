@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/circuit"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
@@ -32,14 +33,11 @@ type target struct {
 	// removed: no hook has it, so nothing waits for it.
 	removed atomic.Bool
 
-	mu sync.Mutex // guards the fields below
-	// failures in a row, the first of them at since.
-	failures int
-	since    time.Time
-	isOpen   bool
-	next     time.Time // when the next call may begin although it is open
-	last     string    // the last logged problem and its time
-	lastAt   time.Time
+	breaker circuit.Breaker
+
+	mu     sync.Mutex // guards the fields below
+	last   string     // the failure that was logged last
+	lastAt time.Time
 }
 
 // newTarget returns the target for a URL. spawn starts the goroutines of its lanes.
@@ -73,71 +71,41 @@ func (t *target) header(h vernemq.Hook) http.Header {
 	return header
 }
 
-// enter reports whether a call may begin.
-func (t *target) enter(retry time.Duration) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	now := time.Now()
-	if t.isOpen && now.Before(t.next) {
+// recordSuccess closes the circuit and reports whether the previous call had failed.
+func (t *target) recordSuccess() bool {
+	if !t.breaker.RecordSuccess() {
 		return false
 	}
-	t.next = now.Add(retry)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.last = ""
 	return true
 }
 
-// fail notes that the endpoint was not there, and reports whether that opens the circuit.
-func (t *target) fail(limit int) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.failures++; t.failures == 1 {
-		t.since = time.Now()
-	}
-	opens := !t.isOpen && limit > 0 && t.failures >= limit
-	t.isOpen = t.isOpen || opens
-	return opens
-}
-
-// succeed notes an answer, and reports whether the endpoint had been complained of.
-func (t *target) succeed() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.failures == 0 {
-		return false
-	}
-	t.failures, t.isOpen, t.last = 0, false, ""
-	return true
-}
-
-// isOutageShorterThan reports whether the failures in a row began less than d ago.
+// isOutageShorterThan reports whether the consecutive failures began less than d ago.
 func (t *target) isOutageShorterThan(d time.Duration) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.failures == 0 || time.Since(t.since) < d
+	since, isFailing := t.breaker.FailingSince()
+	return !isFailing || time.Since(since) < d
 }
 
-func (t *target) isAway() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.isOpen
-}
-
-// openFault is the failure of a call that was not made.
+// openFault is the failure of a call that was skipped because the circuit is open.
 func (t *target) openFault() *fault {
+	since, _ := t.breaker.FailingSince()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return &fault{away: true, skipped: true, text: "not asked, because it has failed since " + t.since.Format(time.TimeOnly) + ": " + t.last}
+	return &fault{away: true, skipped: true, text: "not asked, because it has failed since " + since.Format(time.TimeOnly) + ": " + t.last}
 }
 
-// complainInterval is how often the same failure is logged.
-const complainInterval = time.Minute
+// logInterval is how often the same failure is logged.
+const logInterval = time.Minute
 
-// complain logs a failure: for an endpoint of many clients once, not for each of them.
-func (t *target) complain(log *slog.Logger, h vernemq.Hook, f *fault) {
+// logFailure logs a failure once per logInterval, not once for each client.
+func (t *target) logFailure(log *slog.Logger, h vernemq.Hook, f *fault) {
 	if f.skipped {
 		return
 	}
 	t.mu.Lock()
-	isNew := f.text != t.last || time.Since(t.lastAt) >= complainInterval
+	isNew := f.text != t.last || time.Since(t.lastAt) >= logInterval
 	if isNew {
 		t.last, t.lastAt = f.text, time.Now()
 	}

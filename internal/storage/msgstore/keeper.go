@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 )
 
 // errFull is the error of a batch that adds data while the disk is nearly full.
@@ -81,7 +83,7 @@ func (s *Store) reopen() *instance {
 				return in
 			}
 			s.log.Debug("message store cannot be opened yet", "dir", s.c.Dir, "error", err)
-			pause = min(2*pause, maxBackoff*s.c.RetryInterval)
+			pause = backoff.Next(pause, s.c.RetryInterval, maxBackoff*s.c.RetryInterval)
 			retry.Reset(pause)
 		}
 	}

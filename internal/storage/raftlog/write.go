@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
@@ -104,7 +105,7 @@ func (l *Log) reopen(old *pebbledb.DB) *pebbledb.DB {
 			db.Abandon()
 		}
 		l.c.Logger.Debug("raft log cannot be opened yet", "dir", l.c.Dir, "error", err)
-		pause = min(2*pause, maxBackoff*l.c.RetryInterval)
+		pause = backoff.Next(pause, l.c.RetryInterval, maxBackoff*l.c.RetryInterval)
 		retry.Reset(pause)
 	}
 }
