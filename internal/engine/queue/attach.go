@@ -54,7 +54,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	a.epoch = q.epoch
 	q.att = a
 	q.groups.stop()
-	q.handover.stage, q.handover.hadConnection = stageNormal, true
+	q.transfer.Attach()
 	imported := !q.absence.since.IsZero() // imported with the history of a former owner
 	q.absence.since, q.absence.reason = time.Time{}, ""
 	err := q.loadHead()
@@ -116,6 +116,6 @@ func (q *Queue) setOptions(o Options) {
 	}
 	if order != q.backlog.order {
 		q.backlog.order = order
-		q.backlog.rewind(q.sequence.next)
+		q.backlog.rewind(q.transfer.NextSeq())
 	}
 }

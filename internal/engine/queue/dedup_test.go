@@ -8,9 +8,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
+
+const ownBase = transfer.OwnBase
 
 // foreign delivers a QoS 2 message of another node.
 func (r *rig) foreign(id message.ID, d Delivery) {
@@ -134,8 +137,8 @@ func TestDedupKeepsRecentMessages(t *testing.T) {
 		}
 		time.Sleep(defaultDedupTime + time.Second)
 		send(n+1, n)
-		if ring := r.m.Get(sid).dedup.rings[0]; len(ring.keys) != n {
-			t.Errorf("%d are remembered, want %d", len(ring.keys), n)
+		if keys := r.m.Get(sid).transfer.ExportKeys(nil); len(keys) != n {
+			t.Errorf("%d are remembered, want %d", len(keys), n)
 		}
 		r.certain()
 		send(2*n+1, n)
@@ -144,71 +147,6 @@ func TestDedupKeepsRecentMessages(t *testing.T) {
 			t.Errorf("%d messages wait after the client's return, want %d", got, 3*n)
 		}
 	})
-}
-
-// TestLongDedupRing: the cost of a key that arrives out of order, as all those of a
-// former owner may, does not grow with the length of the ring. The index follows changes of
-// the ring.
-func TestLongDedupRing(t *testing.T) {
-	r := newRig(t, false)
-	defer r.stop()
-	q := r.open(unlimited(), false)
-	id := func(line, n int) message.ID { return message.ID{Origin: message.NodeID(line), Sequence: uint64(n)} }
-	give := func(line, n int) { q.recordKey(nil, id(line, n), dedupKey(id(line, n), "", ""), untilImported) }
-	has := func(line, n int) bool {
-		has, _ := q.dedup.findKey(id(line, n), dedupKey(id(line, n), "", ""))
-		return has
-	}
-	// fastest returns the shortest time of 20 calls: other processes do not lengthen all of them.
-	fastest := func(fn func()) time.Duration {
-		best := time.Hour
-		for range 20 {
-			began := time.Now()
-			fn()
-			best = min(best, time.Since(began))
-		}
-		return best
-	}
-	measure := func(line, keys int) (adding, searching time.Duration) {
-		added := 0
-		add := func(n int) {
-			for range n {
-				added++
-				give(line, 2*added)
-			}
-		}
-		add(keys - 20*100)
-		adding = fastest(func() { add(100) })
-		searching = fastest(func() {
-			for i := range 100 {
-				if has(line, 2*i+1) || !has(line, 2*i+2) {
-					t.Fatalf("line %d, around %d: not as it was given", line, 2*i+1)
-				}
-			}
-		})
-		return adding, searching
-	}
-	addShort, searchShort := measure(1, 2_400)
-	addLong, searchLong := measure(2, 60_000)
-	if addLong > 10*addShort {
-		t.Errorf("additions took %v to a short ring, %v to a long one", addShort, addLong)
-	}
-	if searchLong > 10*searchShort {
-		t.Errorf("searches took %v in a short ring, %v in a long one", searchShort, searchLong)
-	}
-	q.dedup.removeKey(q, id(2, 8), dedupKey(id(2, 8), "", ""))
-	give(2, 7)
-	q.dedup.unpinKeys(0)
-	give(2, 9) // replaces another key
-	left := 0
-	for i := range 60_000 {
-		if has(2, 2*i+2) {
-			left++
-		}
-	}
-	if has(2, 8) || !has(2, 7) || !has(2, 9) || left != 60_000-2 {
-		t.Errorf("8: %v, 7: %v, 9: %v, and %d others", has(2, 8), has(2, 7), has(2, 9), left)
-	}
 }
 
 // TestDedupKeysOfFormerOwner: a message that the session received on its former node is

@@ -118,7 +118,7 @@ func (q *Queue) receiveMessage(d *Delivery, now int64, b *msgstore.Batch) (e *en
 		q.recordDelivery(d, nil)
 		return e, false, nil
 	}
-	e.seq = q.sequence.assignNext()
+	e.seq = q.transfer.AssignSeq()
 	q.placeEntry(e)
 	b.Enqueue(q.id, e.seq, e.msg, e.record())
 	if d.DeletePrevious != nil {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -161,7 +162,7 @@ func (q *Queue) recordDelivery(d *Delivery, b *msgstore.Batch) {
 		}
 	}
 	if (d.MayRepeat || d.Redispatched) && d.QoS == 2 && !d.Message.ID.IsZero() {
-		q.recordKey(b, d.Message.ID, dedupKey(d.Message.ID, d.Group, d.Filter), q.m.keepUntil())
+		q.writeKey(b, q.transfer.Receive(transfer.KeyOf(d.Message.ID, d.Group, d.Filter), q.m.transferEnv()))
 	}
 }
 
@@ -179,7 +180,7 @@ func (q *Queue) revokeDelivery(e *entry, redispatched bool) {
 			return
 		}
 	}
-	q.dedup.removeKey(q, id, dedupKey(id, e.group, e.filter))
+	q.writeKeyLater(q.transfer.Revoke(transfer.KeyOf(id, e.group, e.filter)))
 }
 
 // rememberDelivered adds dedup keys for a message to the sessions in its destination list.
@@ -193,10 +194,8 @@ func (m *Manager) rememberDelivered(id message.ID) {
 			continue
 		}
 		q.commit(func(b *msgstore.Batch) func(error) {
-			err := q.loadExtent()
-			key := dedupKey(id, "", "")
-			if has, _ := q.dedup.findKey(id, key); err == nil && !has && !q.closed {
-				q.recordKey(b, id, key|keyElsewhere, untilImported) // another node may hand it over, if the message has moved there with the queue
+			if err := q.loadExtent(); err == nil && !q.closed {
+				q.writeKey(b, q.transfer.RecordRouted(transfer.KeyOf(id, "", ""), m.transferEnv()))
 			}
 			return nil
 		})
@@ -210,7 +209,7 @@ func (m *Manager) HasReceived(id message.SessionID, msg message.ID) bool {
 		return true
 	}
 	q := m.Get(id)
-	return q != nil && q.hasReceived(msg, dedupKey(msg, "", ""))
+	return q != nil && q.hasReceived(transfer.KeyOf(msg, "", ""))
 }
 
 // HasGroupReceived reports whether a member of the shared subscription on this node has received a
@@ -222,7 +221,7 @@ func (m *Manager) HasGroupReceived(id message.ID, group, filter string, members 
 		return true
 	}
 	for _, sid := range members {
-		if q := m.Get(sid); q != nil && q.hasReceived(id, dedupKey(id, group, filter)) {
+		if q := m.Get(sid); q != nil && q.hasReceived(transfer.KeyOf(id, group, filter)) {
 			return true
 		}
 	}
@@ -230,14 +229,13 @@ func (m *Manager) HasGroupReceived(id message.ID, group, filter string, members 
 }
 
 // hasReceived reports whether the session has a dedup key for the message.
-func (q *Queue) hasReceived(id message.ID, key uint64) bool {
+func (q *Queue) hasReceived(k transfer.Key) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if err := q.loadExtent(); err != nil {
 		q.m.logCommit(err)
 	}
-	has, _ := q.dedup.findKey(id, key)
-	return has
+	return q.transfer.HasReceived(k)
 }
 
 // restoreDestinations reads the destination lists from the store. It deletes entries whose

@@ -3,8 +3,8 @@ package queue
 import (
 	"context"
 	"fmt"
-	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -29,9 +29,8 @@ type Part struct {
 	History History
 }
 
-// PartSize is the number of messages handed over at once. Each part costs both nodes a wait for
-// the disk.
-const PartSize = 2000
+// PartSize is the number of messages handed over at once.
+const PartSize = transfer.PartSize
 
 // partBytes bounds the size of one part, except for a single larger message.
 const partBytes = 2 << 20
@@ -59,7 +58,7 @@ func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confir
 		q.mu.Unlock()
 		return Part{}, ErrNotOwner
 	}
-	q.handover.stage = stageDraining
+	q.transfer.Drain()
 	a := q.detachConsumer()
 	q.stopTimers()
 	q.mu.Unlock()
@@ -102,7 +101,7 @@ func (q *Queue) readPart(from uint64, limit int) (h Part, err error) {
 		}
 	}
 	for _, s := range h.Entries {
-		if q.unconfirmedAt(s.Seq) != nil {
+		if q.transfer.IsWithheld(s.Seq) {
 			h.Unconfirmed = append(h.Unconfirmed, s.Seq)
 		}
 	}
@@ -121,18 +120,19 @@ func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func(
 		case upTo > 0 && (q.closed || !isTheirs()):
 			return ErrNotOwner
 		case upTo > 0:
+			env := q.m.transferEnv()
 			err = q.eachStored(0, func(s Stored) bool {
 				if s.Seq < upTo && !q.backlog.isDeleted(s.Seq) {
 					q.deleteStored(s.Seq)
-					q.forgetHandedOver(b, s)
+					q.forgetHandedOver(b, s, env)
 				}
 				return s.Seq < upTo
 			})
-			if len(q.handover.unconfirmed) > 0 {
+			if q.transfer.HasUnconfirmed() {
 				q.saveUnconfirmed(b)
 			}
 		}
-		keys = q.dedupRecords()
+		keys = q.transfer.ExportKeys(q.m.destinations.messagesOf(destinationSession + q.id.Key()))
 		return err
 	})
 	return keys, err
@@ -140,17 +140,14 @@ func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func(
 
 // forgetHandedOver removes a message that the new owner has stored from memory and counts.
 // q.mu is held.
-func (q *Queue) forgetHandedOver(b *msgstore.Batch, s Stored) {
-	q.recordElsewhere(b, s)
+func (q *Queue) forgetHandedOver(b *msgstore.Batch, s Stored, env transfer.Env) {
+	w, wasWithheld := q.transfer.HandOver(s, env)
+	q.writeKey(b, w)
 	if e := q.inflight.byID.find(s.Entry.PacketID); e != nil && e.seq == s.Seq {
 		q.inflight.removeEntry(e)
-		return
+	} else if !wasWithheld {
+		q.backlog.uncountStored()
 	}
-	if u := q.unconfirmedAt(s.Seq); u != nil {
-		u.Seqs = slices.DeleteFunc(u.Seqs, func(seq uint64) bool { return seq == s.Seq })
-		return
-	}
-	q.backlog.uncountStored()
 }
 
 // DeleteMoved deletes the queue of a session that has another owner, which does not fetch it: the client has begun a
@@ -176,21 +173,6 @@ func (m *Manager) DeleteDrained(id message.SessionID, isTheirs func() bool) bool
 		return !remaining && isTheirs()
 	}, packet.SessionTakenOver, cause)
 	return !remaining
-}
-
-// EndImport ends the import for a client that is offline: every source has handed over its messages, or
-// is not waited for any longer. Messages of its shared groups go to other members.
-func (m *Manager) EndImport(id message.SessionID) {
-	q := m.Get(id)
-	if q == nil {
-		return
-	}
-	q.mu.Lock()
-	if q.handover.stage == stageImporting {
-		q.handover.stage = stageNormal
-	}
-	q.mu.Unlock()
-	q.redispatchOffline()
 }
 
 // wakeConsumer wakes the connection of the queue, if there is one.

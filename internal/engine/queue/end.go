@@ -3,6 +3,7 @@ package queue
 import (
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -90,8 +91,8 @@ func (q *Queue) deleteRecord(unreleased map[uint16]msgstore.Inbound, redispatchI
 		for _, in := range unreleased {
 			q.m.destinations.closeList(in.ID, b)
 		}
-		if len(q.handover.unconfirmed) > 0 || !q.extentLoaded {
-			b.PutMeta(q.unconfirmedKey(), nil)
+		if q.transfer.HasUnconfirmed() || !q.extentLoaded {
+			b.PutMeta(transfer.UnconfirmedKey(q.id), nil)
 		}
 		if redispatchID.ClientID == "" {
 			b.DeleteSession(q.id)
@@ -140,7 +141,7 @@ func (q *Queue) endMessages(redispatched bool) (forOthers []Delivery) {
 // reportStoredLosses counts and reports the messages that are only on disk. It reads the topics of one
 // page and counts the rest, so that a queue of any length is deleted at once. q.mu is held.
 func (q *Queue) reportStoredLosses() {
-	remaining := q.backlog.onDisk + q.countWithheld()
+	remaining := q.backlog.onDisk + q.transfer.CountWithheld()
 	q.m.unhandled.Add(remaining)
 	var page []Stored
 	if remaining > 0 {

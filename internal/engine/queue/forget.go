@@ -48,7 +48,7 @@ func (q *Queue) unloadWindow() {
 		q.inflight.removeEntry(e)
 		q.backlog.addStored(e.seq)
 	}
-	q.backlog.rewind(q.sequence.next)
+	q.backlog.rewind(q.transfer.NextSeq())
 }
 
 // resetDelivery returns e as if its message had never been sent to the client.

@@ -119,7 +119,7 @@ func (q *Queue) applyMaxOnline() {
 		return
 	}
 	b.onDisk -= over
-	b.surplus = surplus{count: b.surplus.count + over, keep: b.onDisk, end: q.sequence.next}
+	b.surplus = surplus{count: b.surplus.count + over, keep: b.onDisk, end: q.transfer.NextSeq()}
 }
 
 // dropEntry drops a waiting message that exceeds a limit. q.mu is held.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -20,17 +21,18 @@ func (q *Queue) loadExtent() error {
 	if err != nil {
 		return fmt.Errorf("reading the extent of a queue: %w", err)
 	}
-	q.sequence.next, q.sequence.nextImport = max(next, ownBase), 1
-	if n > 0 && first < ownBase { // an import was interrupted by a restart
+	var lastImported uint64
+	if n > 0 && first < transfer.OwnBase { // an import was interrupted by a restart
 		var last []Stored
-		if last, err = q.m.cfg.Store.ReadQueueBelow(q.id, ownBase, 1); len(last) > 0 {
-			q.sequence.nextImport = last[0].Seq + 1
+		if last, err = q.m.cfg.Store.ReadQueueBelow(q.id, transfer.OwnBase, 1); len(last) > 0 {
+			lastImported = last[0].Seq
 		}
 	}
-	if err := errors.Join(err, q.loadDedup(), q.loadUnconfirmed()); err != nil {
+	q.transfer.RestoreSequence(next, lastImported)
+	if err := errors.Join(err, q.loadKeys(), q.loadUnconfirmed()); err != nil {
 		return err
 	}
-	q.extentLoaded, q.backlog.onDisk = true, n-q.countWithheld()
+	q.extentLoaded, q.backlog.onDisk = true, n-q.transfer.CountWithheld()
 	return nil
 }
 
@@ -62,7 +64,7 @@ func (q *Queue) loadInFlight() error {
 	var seqs []uint64
 	err := q.m.cfg.Store.InFlight(q.id, func(pid uint16, seq uint64) {
 		q.inflight.reserveID(pid)
-		if q.handover.stage != stageImporting || seq < ownBase { // else imported messages have to be sent before it
+		if q.transfer.Stage() != transfer.Importing || seq < transfer.OwnBase { // else imported messages have to be sent before it
 			seqs = append(seqs, seq)
 		}
 	})
@@ -71,7 +73,7 @@ func (q *Queue) loadInFlight() error {
 	}
 	list, err := q.readMessages(seqs)
 	for _, s := range list {
-		if q.inflight.byID.find(s.Entry.PacketID) == nil && q.unconfirmedAt(s.Seq) == nil { // else it waits, see placeStored
+		if q.inflight.byID.find(s.Entry.PacketID) == nil && !q.transfer.IsWithheld(s.Seq) { // else it waits, see placeStored
 			q.backlog.uncountStored()
 			q.backlog.skipUntilSynced(s.Seq)
 			q.inflight.addEntry(entryOf(s))
@@ -122,7 +124,7 @@ func (q *Queue) placePage(page []Stored, skip map[uint64]*entry) {
 	for _, s := range page {
 		b.position = b.order.place(s.Seq)
 		switch {
-		case skip[s.Seq] != nil || q.unconfirmedAt(s.Seq) != nil:
+		case skip[s.Seq] != nil || q.transfer.IsWithheld(s.Seq):
 		case s.Entry.PacketID == 0 && b.surplus.excludeNext(s.Seq):
 			q.dropEntry(entryOf(s))
 		default:

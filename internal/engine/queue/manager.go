@@ -145,7 +145,8 @@ func (m *Manager) restore() error {
 			ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, UpperHalf: r.UpperHalf,
 			Options: m.cfg.Defaults(),
 		})
-		q.absence.since, q.absence.reason, q.handover.hadConnection = time.Now(), brokerEnded, true
+		q.absence.since, q.absence.reason = time.Now(), brokerEnded
+		q.transfer.Restart()
 		if r.OfflineSince != 0 {
 			q.absence.since, q.absence.reason = time.UnixMilli(r.OfflineSince), unique.Make(r.OfflineReason).Value()
 		}

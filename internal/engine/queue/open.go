@@ -19,10 +19,11 @@ func (m *Manager) newQueue(r OpenRequest) *Queue {
 // applyRequest assigns the queue to a registration. q.mu is held.
 func (q *Queue) applyRequest(r OpenRequest) {
 	q.setOptions(r.Options)
-	q.epoch, q.expiry, q.inflight.upperHalf, q.handover.stage = r.Epoch, r.Expiry, r.UpperHalf, stageNormal
+	q.epoch, q.expiry, q.inflight.upperHalf = r.Epoch, r.Expiry, r.UpperHalf
+	q.transfer.Open(r.Importing)
 	q.absence.hasDefaultExpiry = false
 	if r.Importing {
-		q.inflight.idOffset, q.handover.stage = firstIDOffset(r.Epoch), stageImporting
+		q.inflight.idOffset = firstIDOffset(r.Epoch)
 	}
 }
 
@@ -70,7 +71,7 @@ func (m *Manager) Open(r OpenRequest) (*Queue, error) {
 		if err := q.createRecord(); err != nil {
 			return nil, err
 		}
-		if err := q.reserveBetween(); err != nil {
+		if err := q.prepareReturn(); err != nil {
 			return nil, err
 		}
 		if !m.registerQueue(q) {

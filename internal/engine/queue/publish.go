@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -35,7 +36,7 @@ func (q *Queue) StoreInbound(pid uint16, id message.ID, done func(error)) {
 	q.commit(func(b *msgstore.Batch) func(error) {
 		// A new session with this id would inherit the identifier. The next owner of a draining queue would lack it,
 		// and route the message a second time when the client repeats it there.
-		if closed = q.closed || q.handover.stage == stageDraining; closed {
+		if closed = q.closed || q.transfer.Stage() == transfer.Draining; closed {
 			return nil
 		}
 		b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, HasDestinationList: true})

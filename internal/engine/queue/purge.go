@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -48,7 +49,7 @@ func (q *Queue) purgeMessages(ctx context.Context) (int, error) {
 	if !q.stored {
 		return deleted, nil
 	}
-	isConfirmed := func(s Stored) bool { return q.unconfirmedAt(s.Seq) == nil }
+	isConfirmed := func(s Stored) bool { return !q.transfer.IsWithheld(s.Seq) }
 	if err := q.takeMessages(ctx, isConfirmed, func(_ *msgstore.Batch, s Stored) { report(s.Message) }); err != nil {
 		return deleted, err
 	}
@@ -78,7 +79,7 @@ func (q *Queue) removeUnstored(report func(*message.Message)) {
 // the store refuses. The error is ErrMoving if the queue is being handed over.
 func (q *Queue) takeMessages(ctx context.Context, accept func(Stored) bool, onTaken func(*msgstore.Batch, Stored)) error {
 	check := func() error {
-		if q.closed || q.handover.stage != stageNormal {
+		if q.closed || q.transfer.Stage() != transfer.Settled {
 			return ErrMoving
 		}
 		return ctx.Err()
@@ -89,7 +90,7 @@ func (q *Queue) takeMessages(ctx context.Context, accept func(Stored) bool, onTa
 			return err
 		}
 		err := q.loadHead()
-		end = q.sequence.next
+		end = q.transfer.NextSeq()
 		return err
 	})
 	for from := uint64(0); err == nil && from < end; {
@@ -154,7 +155,7 @@ func (q *Queue) onTaken(taken []Stored, err error) {
 		q.backlog.addStored(s.Seq)
 		q.groups.addWaiting(s.Entry.Group, s.Entry.Filter)
 		if s.Entry.QoS == 2 && !s.Message.ID.IsZero() {
-			q.recordKeyLater(s.Message.ID, dedupRecord(s).Mark, 0)
+			q.writeKeyLater(q.transfer.Reinstate(transfer.KeyOfStored(s), q.m.transferEnv()))
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -68,19 +69,17 @@ type Queue struct {
 	backlog  backlog
 	inflight inflight
 	inbound  inbound
-	sequence sequence // places on disk
-	dedup    dedup    // QoS 2 messages that the session has received
+	transfer transfer.State // sequence numbers, QoS 2 duplicates, and moves between nodes
 
 	// The session.
 	epoch        message.Epoch       // of its registration
 	expiry       uint32              // seconds; 0: the session ends with its connection
 	closed       bool                // the session has ended here
-	extentLoaded bool                // sequence, dedup and unconfirmed have been read from the store
+	extentLoaded bool                // transfer has been read from the store
 	windowLoaded bool                // inflight and inbound have been read from the store
 	unregistered latch.Latch         // closed once the queue has left the manager's table
 	subs         storedSubscriptions // copy of its subscriptions in the message store
 	groups       groups              // shared subscriptions whose messages other members may get
-	handover     handover            // from and to other nodes
 	startedAt    int64               // Unix nanoseconds
 	drops        dropCounter
 

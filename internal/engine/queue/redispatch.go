@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -24,22 +25,21 @@ type redispatcher struct {
 	mu         sync.Mutex   // guards recent
 	// recent are the QoS 2 messages that members here gave up recently. HasGroupReceived needs them
 	// when the publisher's node does not know which member got a message.
-	recent dedup
+	recent transfer.Keys
 }
 
 // recordRedispatch records that a QoS 2 message is redispatched.
 func (m *Manager) recordRedispatch(id message.ID, group, filter string) {
 	m.redispatcher.mu.Lock()
 	defer m.redispatcher.mu.Unlock()
-	m.redispatcher.recent.putKey(id, dedupKey(id, group, filter), m.keepUntil(), m.cfg.Dedup)
+	m.redispatcher.recent.Add(transfer.KeyOf(id, group, filter), m.transferEnv())
 }
 
 // hasMessage reports whether a message was redispatched recently.
 func (r *redispatcher) hasMessage(id message.ID, group, filter string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	has, _ := r.recent.findKey(id, dedupKey(id, group, filter))
-	return has
+	return r.recent.Has(transfer.KeyOf(id, group, filter))
 }
 
 // redispatchMessage sends a message of a shared group to another member.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -142,7 +143,7 @@ func (q *Queue) moveGroupMessages() {
 		if _, known := online[key]; !known {
 			online[key] = q.m.cfg.HasOnlineMember(q.sessionID(), key.group, key.filter)
 		}
-		if !online[key] || q.unconfirmedAt(s.Seq) != nil {
+		if !online[key] || q.transfer.IsWithheld(s.Seq) {
 			q.groups.addWaiting(key.group, key.filter)
 			return false
 		}
@@ -156,7 +157,7 @@ func (q *Queue) moveGroupMessages() {
 		}
 		b.Enqueue(target, s.Seq, s.Message, resetDelivery(s.Entry))
 		if s.Entry.QoS == 2 { // the session may get the message again if it is the only member left
-			q.dedup.removeKey(q, s.Message.ID, dedupRecord(s).Mark)
+			q.writeKeyLater(q.transfer.Revoke(transfer.KeyOfStored(s)))
 			q.m.recordRedispatch(s.Message.ID, s.Entry.Group, s.Entry.Filter)
 		}
 	})

@@ -152,7 +152,7 @@ func (ss *sharedSession) addQueue(b *Queue) error {
 	for _, older := range ss.queues {
 		older.mu.Lock()
 		err := older.loadExtent()
-		sharedFrom[older] = older.sequence.next
+		sharedFrom[older] = older.transfer.NextSeq()
 		older.mu.Unlock()
 		if err != nil {
 			return err

@@ -61,7 +61,7 @@ func (q *Queue) mergePage(b *msgstore.Batch, page []Stored, known map[message.ID
 			s.Entry = resetDelivery(s.Entry)
 		}
 		q.groups.addWaiting(s.Entry.Group, s.Entry.Filter)
-		seq := q.sequence.assignNext()
+		seq := q.transfer.AssignSeq()
 		b.Enqueue(q.id, seq, s.Message, s.Entry)
 		q.backlog.addStored(seq)
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -121,11 +122,11 @@ func (q *Queue) ownInfo() Info {
 	defer q.mu.Unlock()
 	i := Info{
 		ID: q.id, Epoch: q.epoch, State: Online, Durable: q.expiry > 0,
-		Pending: q.countWaiting() + q.countWithheld(), Inflight: q.inflight.len() - q.inflight.preassigned.messages, Inbound: q.inbound.len(), StartedAt: time.Unix(0, q.startedAt),
+		Pending: q.countWaiting() + q.transfer.CountWithheld(), Inflight: q.inflight.len() - q.inflight.preassigned.messages, Inbound: q.inbound.len(), StartedAt: time.Unix(0, q.startedAt),
 		InflightBytes: q.inflight.bytes - q.inflight.preassigned.bytes, History: q.history(),
 	}
 	switch {
-	case q.handover.stage == stageDraining:
+	case q.transfer.Stage() == transfer.Draining:
 		i.State = Drain
 	case q.att == nil:
 		i.State = Offline

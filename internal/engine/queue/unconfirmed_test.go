@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"encoding/json"
 	"runtime"
 	"slices"
 	"sync/atomic"
@@ -243,24 +242,6 @@ func TestReturnToUnconfirmedImport(t *testing.T) {
 	}
 }
 
-// TestUnconfirmedFormat: a record of a former version can be read, and an unknown one is refused.
-func TestUnconfirmedFormat(t *testing.T) {
-	const golden = `{"Format":1,"Doubts":[{"Source":7,"Epoch":{"Cluster":1,"Generation":2,"Index":3},"Seqs":[4,5]}]}`
-	list := []*unconfirmedImport{{Source: 7, Epoch: message.Epoch{Cluster: 1, Generation: 2, Index: 3}, Seqs: []uint64{4, 5}}}
-	if v, err := json.Marshal(unconfirmedRecord{unconfirmedFormat, list}); string(v) != golden || err != nil {
-		t.Errorf("%s, %v", v, err)
-	}
-	got, err := parseUnconfirmed([]byte(golden))
-	if diff := cmp.Diff(list, got, cmp.AllowUnexported(unconfirmedImport{})); diff != "" || err != nil {
-		t.Errorf("%v: %s", err, diff)
-	}
-	for _, bad := range []string{"", "[]", `{"Format":2}`, `{"Format":1,"Doubts":[null]}`} {
-		if _, err := parseUnconfirmed([]byte(bad)); err == nil {
-			t.Errorf("%q is accepted", bad)
-		}
-	}
-}
-
 // TestCertainIsRefused: withheld messages are sent although the store refuses to record that their
 // source has deleted them.
 func TestCertainIsRefused(t *testing.T) {
@@ -418,23 +399,6 @@ func TestRedispatchAfterImport(t *testing.T) {
 	r.m.EndImport(sid)
 	if got := o.await(3); !slices.Equal(got, numberRange(1, 3)) {
 		t.Errorf("others got %v", got)
-	}
-}
-
-// TestMessagesOfSeveralSourcesAreBounded: the memory for duplicates between sources has a
-// limit, and a counter for messages beyond it.
-func TestMessagesOfSeveralSourcesAreBounded(t *testing.T) {
-	r := newRig(t, false)
-	defer r.stop()
-	q := r.open(unlimited(), false)
-	m := func(n uint64) Stored {
-		return Stored{Message: &message.Message{ID: message.ID{Sequence: n}}, Entry: msgstore.Entry{QoS: 2}}
-	}
-	for n := range uint64(maxImportedIDs + 3) {
-		q.recordImported(m(n))
-	}
-	if n := r.metric("queue_given_forgotten"); len(q.handover.importedIDs) != maxImportedIDs || n != 3 || !q.recordImported(m(7)) {
-		t.Errorf("%d are remembered, %d forgotten", len(q.handover.importedIDs), n)
 	}
 }
 
