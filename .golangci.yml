@@ -54,6 +54,13 @@ linters:
             - {pkg: log/slog, desc: the state machine returns errors}
             - {pkg: github.com/hashicorp/raft, desc: package meta replicates the state machine}
             - {pkg: github.com/mqadmin/mqadmin/internal/cluster/meta$, desc: package meta replicates the state machine}
+        transfer: # transitions return decisions and writes; package queue applies them
+          files: ['**/internal/engine/transfer/*.go', '!$test']
+          deny:
+            - {pkg: time$, desc: the time is in Env}
+            - {pkg: sync, desc: package queue holds the lock}
+            - {pkg: context$, desc: transitions do not wait}
+            - {pkg: os$, desc: transitions do no I/O}
         # A folder of internal/ imports only the folders below it: docs/project-layout.md.
         layer-cli:
           files: ['**/internal/cli/**', '!$test']
