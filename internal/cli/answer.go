@@ -14,8 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
-// patience is how long a command may go on that ends when it is interrupted.
-const patience = "10s"
+// httpStreamLimit ends commands that would otherwise run until they are interrupted.
+const httpStreamLimit = "10s"
 
 // Answer runs a line of vmq-admin for a caller of the broker's HTTP API: on conn, without the
 // environment and the files of this process. out gets the result in VerneMQ's JSON. Only the commands
@@ -39,7 +39,7 @@ func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, 
 			return err
 		}
 		if fl := cmd.Flag("for"); fl != nil && !fl.Changed && fl.DefValue == "0s" {
-			_ = fl.Value.Set(patience) // it is a time
+			_ = fl.Value.Set(httpStreamLimit) // it is a time
 		}
 		f.Format = string(output.JSON) // also if the line has another format
 		return check(cmd, words)
@@ -85,6 +85,6 @@ const notOverHTTP = "NOT_OVER_HTTP"
 
 func refuseOverHTTP(subject string) error {
 	return &command.Failure{
-		Code: command.ExitUsage, Reason: notOverHTTP, Message: subject + " is not available over HTTP", Hint: "use the program mqadmin for it",
+		Code: command.ExitUsage, Reason: notOverHTTP, Message: subject + " is not available over HTTP", Hint: "run it with the mqadmin program instead",
 	}
 }

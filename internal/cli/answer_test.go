@@ -42,7 +42,7 @@ func TestAnswer(t *testing.T) {
 		{line: "metrics show", out: `{"type":"text","text":"counter.a = 1\ngauge.b = 2"}`},
 		{line: "session disconnect client-id=x --cleanup", out: `{"type":"text","text":"Done"}`},
 		{line: "session disconnect client-id=refused", status: 403, message: "session disconnect: no"},
-		{line: "session", out: `{"type":"text","text":"Sessions of all members`},
+		{line: "session", out: `{"type":"text","text":"These commands cover`},
 		{line: "session show --help", out: `{"type":"text","text":"`},
 		{line: "metrics show --socket=/run/other", status: 400, message: "--socket is not available over HTTP"},
 		{line: "metrics show --watch", status: 400, message: "--watch is not available over HTTP"},

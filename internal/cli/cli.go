@@ -1,5 +1,5 @@
-// Package cli is mqadmin, the command line of the cluster. It accepts vmq-admin's lines and sends
-// them to a broker over the admin API, its only source of data.
+// Package cli implements mqadmin, the command line of the cluster. It accepts the commands of vmq-admin and translates
+// them into calls of a broker's admin API.
 package cli
 
 import (
@@ -134,9 +134,10 @@ func newRoot(f *command.Factory) *cobra.Command {
 }
 
 func newTree(f *command.Factory) *cobra.Command {
-	root := command.NewGroup(f.Name, "Run a cluster of MQTT brokers",
-		"Watches and steers a cluster of MQTT brokers through one of its members: the one on this host, or that of\n"+
-			"--address. Arguments are written key=value, flags as usual; both may be mixed.",
+	root := command.NewGroup(f.Name, "Manage a cluster of MQTT brokers",
+		"Inspects and manages a cluster of MQTT brokers. By default, mqadmin connects to the broker on this\n"+
+			"host. Use --address or --context to connect to another one.\n\n"+
+			"Arguments have the form key=value and can be mixed with flags.",
 		"  mqadmin cluster show\n  mqadmin session show",
 		newCommands(f)...)
 	root.SilenceErrors, root.SilenceUsage = true, true
@@ -151,7 +152,7 @@ func newTree(f *command.Factory) *cobra.Command {
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		f.TimeoutSet = root.PersistentFlags().Changed("timeout")
 		if f.TimeoutSet && f.Timeout <= 0 {
-			return command.Usage("--timeout must be a positive time, such as 30s")
+			return command.Usage("--timeout must be a positive duration, such as 30s")
 		}
 		if f.Color != "" && !slices.Contains(command.Colours(), f.Color) {
 			return command.Usage("--color %q: valid values are {%s}", f.Color, strings.Join(command.Colours(), "|"))
@@ -169,19 +170,19 @@ func newTree(f *command.Factory) *cobra.Command {
 
 func globals(f *command.Factory, root *cobra.Command) {
 	fs := root.PersistentFlags()
-	fs.StringVarP(&f.Format, "format", "o", string(output.Human), "{"+strings.Join(output.Formats(), "|")+"}")
-	fs.StringVar(&f.Color, "color", "auto", "{"+strings.Join(command.Colours(), "|")+"}")
+	fs.StringVarP(&f.Format, "format", "o", string(output.Human), "output format {"+strings.Join(output.Formats(), "|")+"}")
+	fs.StringVar(&f.Color, "color", "auto", "when to use color {"+strings.Join(command.Colours(), "|")+"}")
 	fs.StringVar(&f.Socket, "socket", "", "path of the broker's admin socket (or "+command.SocketEnv+")")
-	fs.StringVar(&f.Address, "address", "", "host:port of a broker's admin listener, with a certificate or an API key")
-	fs.StringVar(&f.CACert, "cacert", "", "file with the authority that signed the broker's certificate; without it, the system's")
-	fs.StringVar(&f.Cert, "cert", "", "file with the client certificate")
-	fs.StringVar(&f.Key, "key", "", "file with its key")
-	fs.StringVar(&f.ContextName, "context", "", "name of the context that says where the broker is (or "+command.ContextEnv+")")
+	fs.StringVar(&f.Address, "address", "", "host:port of a broker's admin listener; requires a client certificate or an API key")
+	fs.StringVar(&f.CACert, "cacert", "", "CA certificate file for verifying the broker (default: the system's CAs)")
+	fs.StringVar(&f.Cert, "cert", "", "client certificate file")
+	fs.StringVar(&f.Key, "key", "", "private key file for the client certificate")
+	fs.StringVar(&f.ContextName, "context", "", "name of the saved connection settings to use (or "+command.ContextEnv+")")
 	kv.CompleteFlag(root, "context", command.Complete(f.ContextNames))
-	fs.StringVar(&f.TokenFile, "token-file", "", "file with an API key (or "+command.TokenFileEnv+", or the key itself in "+command.TokenEnv+")")
-	fs.StringVar(&f.ServerName, "server-name", "", "name in the broker's certificate, when it is not the host of --address")
-	fs.DurationVar(&f.Timeout, "timeout", command.DefaultTimeout, "how long a call may take")
-	fs.BoolVarP(&f.Yes, "yes", "y", false, "do not ask")
+	fs.StringVar(&f.TokenFile, "token-file", "", "file that contains an API key (or "+command.TokenFileEnv+", or the key itself in "+command.TokenEnv+")")
+	fs.StringVar(&f.ServerName, "server-name", "", "name to expect in the broker's certificate (default: the host of --address)")
+	fs.DurationVar(&f.Timeout, "timeout", command.DefaultTimeout, "maximum time to wait for the broker")
+	fs.BoolVarP(&f.Yes, "yes", "y", false, "do not ask for confirmation")
 	kv.CompleteFlag(root, "format", func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 		return append(output.Formats(), command.Formats(cmd)...), cobra.ShellCompDirectiveNoFileComp
 	})
@@ -191,8 +192,8 @@ func globals(f *command.Factory, root *cobra.Command) {
 func newVersion(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "version",
-		Short:   "Print the program's version",
-		Long:    "Prints the version of this program; cluster show has those of the brokers.",
+		Short:   "Print the version of this program",
+		Long:    "Prints the version of this program. To see the versions of the brokers, run \"cluster show --wide\".",
 		Example: "  mqadmin version",
 		Args:    kv.NoWords,
 		RunE: func(*cobra.Command, []string) error {
@@ -207,7 +208,7 @@ func newVersion(f *command.Factory) *cobra.Command {
 func newExitCodes() *cobra.Command {
 	return &cobra.Command{
 		Use:   "exit-codes",
-		Short: "What the exit codes mean",
+		Short: "Exit codes and their meanings",
 		Long:  "Exit codes:\n" + command.ExitCodes,
 	}
 }
@@ -216,24 +217,24 @@ func newExitCodes() *cobra.Command {
 func newEnvironment() *cobra.Command {
 	return &cobra.Command{
 		Use:   "environment",
-		Short: "Which environment variables count",
-		Long: "Environment variables; flags go before them, they before the context:\n" +
-			"  " + command.SocketEnv + "      path of the broker's admin socket, as --socket\n" +
-			"  " + command.AddressEnv + "     host:port of a broker's admin listener, as --address\n" +
-			"  " + command.TokenFileEnv + "  file with an API key, as --token-file\n" +
+		Short: "Environment variables that this program reads",
+		Long: "Flags override environment variables, and environment variables override the context.\n\n" +
+			"  " + command.SocketEnv + "      path of the broker's admin socket, like --socket\n" +
+			"  " + command.AddressEnv + "     host:port of a broker's admin listener, like --address\n" +
+			"  " + command.TokenFileEnv + "  file that contains an API key, like --token-file\n" +
 			"  " + command.TokenEnv + "       an API key\n" +
-			"  " + command.ContextEnv + "     name of a context, as --context\n" +
-			"  XDG_CONFIG_HOME     where mqadmin/config.yaml with the contexts is; ~/.config if not set\n" +
+			"  " + command.ContextEnv + "     name of a context, like --context\n" +
+			"  XDG_CONFIG_HOME     directory that contains mqadmin/config.yaml, the file of contexts (default ~/.config)\n" +
 			"  NO_COLOR, FORCE_COLOR, CLICOLOR_FORCE, TERM=dumb\n" +
-			"                      whether --color=auto colours",
+			"                      control whether --color=auto uses color",
 	}
 }
 
 func newHelp(root *cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "help [command]...",
-		Short:   "Explain a command or topic",
-		Long:    "Explains a command, or a topic: exit-codes, environment.",
+		Short:   "Show help for a command or topic",
+		Long:    "Shows help for a command, or for one of the topics exit-codes and environment.",
 		Example: "  mqadmin help cluster join\n  mqadmin help exit-codes",
 		RunE: func(_ *cobra.Command, words []string) error {
 			cmd, rest, err := root.Find(words)
@@ -252,7 +253,7 @@ func newHelp(root *cobra.Command) *cobra.Command {
 
 // flagValues describes the values of flags by their type.
 var flagValues = map[string]string{
-	"bool": "true or false", "duration": "a time such as 30s or 5m", "int": "a number", "uint32": "a number that is not negative",
+	"bool": "true or false", "duration": "a duration such as 30s or 5m", "int": "a number", "uint32": "a number that is not negative",
 }
 
 // flagError describes a mistake in a flag, with the probable correction of an unknown one.

@@ -30,8 +30,8 @@ var noCompletion = map[string][2]string{
 	},
 }
 
-// addCompletion adds cobra's command completion with its scripts mended: those of
-// zsh and fish take the end of client-id= for a flag besides.
+// addCompletion adds cobra's completion command and patches its scripts. It inserts the guards of noCompletion, and
+// stops zsh and fish from mistaking the end of client-id= for a flag.
 func addCompletion(root *cobra.Command) {
 	var script bytes.Buffer
 	out := root.OutOrStdout()

@@ -37,7 +37,8 @@ func page(cmd *cobra.Command, w io.Writer) {
 	}
 	fmt.Fprintf(w, "\nUsage:\n  %s\n", usageLine(cmd))
 	if len(cmd.Aliases) > 0 {
-		fmt.Fprintf(w, "\nAlso:\n  %s\n", strings.Join(cmd.Aliases, ", "))
+		fmt.Fprintf(w, "\nAliases:\n"+
+			"  %s\n", strings.Join(cmd.Aliases, ", "))
 	}
 	if cmd.Example != "" {
 		fmt.Fprintf(w, "\nExamples:\n%s\n", strings.ReplaceAll(cmd.Example, "  mqadmin ", "  "+program+" "))
@@ -49,10 +50,10 @@ func page(cmd *cobra.Command, w io.Writer) {
 		return f.Annotations[kv.KeyFlag] == nil && !isField(f) && f.Name != "help"
 	})
 	if cmd.HasParent() {
-		fmt.Fprintf(w, "\nFlags of all commands, such as --format and --timeout: %s --help\n", program)
+		fmt.Fprintf(w, "\nFor global flags, such as --format and --timeout, see: %s --help\n", program)
 		return
 	}
-	section(w, "Flags of all commands", cmd.PersistentFlags(), func(f *pflag.Flag) bool { return f.Name != "help" })
+	section(w, "Global flags", cmd.PersistentFlags(), func(f *pflag.Flag) bool { return f.Name != "help" })
 }
 
 // nouns returns the commands of the first page by their objects. All others are in the group
@@ -62,9 +63,9 @@ func nouns() []nounGroup {
 		{"Commands for the cluster", []string{"cluster", "node", "metrics", "top", "events"}},
 		{"Commands for clients and messages", []string{"session", "subscriptions", "routes", "retain", "trace", "queue", "losses"}},
 		{"Commands for settings and plugins", nil},
-		{"Commands for access", []string{"api-key", "audit", "ban", "tls"}},
-		{"Commands of this program", []string{"completion", "context", "version"}},
-		{"Commands as in emqttd_ctl", []string{"clients", "sessions", "status", "topics"}},
+		{"Commands for access control", []string{"api-key", "audit", "ban", "tls"}},
+		{"Commands for this program", []string{"completion", "context", "version"}},
+		{"Commands compatible with emqttd_ctl", []string{"clients", "sessions", "status", "topics"}},
 	}
 }
 
@@ -120,7 +121,7 @@ func subcommands(w io.Writer, cmd *cobra.Command) {
 	} else {
 		groups(w, commands)
 	}
-	columns(w, "Topics", topics)
+	columns(w, "Help topics", topics)
 }
 
 func section(w io.Writer, title string, flags *pflag.FlagSet, keep func(*pflag.Flag) bool) {

@@ -74,7 +74,7 @@ func TestMigration(t *testing.T) {
 		if diff := cmp.Diff(all, rows); diff != "" {
 			t.Errorf("%v (-want +got):\n%s", more, diff)
 		}
-		if !strings.Contains(notes, "500 messages wait in VerneMQ for 500 clients") {
+		if !strings.Contains(notes, "500 messages are queued in VerneMQ for 500 clients") {
 			t.Errorf("%v: %s", more, notes)
 		}
 	}

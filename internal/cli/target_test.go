@@ -56,12 +56,12 @@ func TestNodeAndAll(t *testing.T) {
 		{
 			line: "node ping -a -o json", absent: "b@h", code: 3,
 			stdout: `{"type":"table","table":[{"Node":"a@h","Result":"pong"},{"Node":"c@h","Result":"pong"}]}` + "\n",
-			stderr: `{"error":{"code":"PARTIAL","message":"node ping: 1 of 3 members failed: b@h (the broker went away: b@h is away)"}}` + "\n",
+			stderr: `{"error":{"code":"PARTIAL","message":"node ping: 1 of 3 nodes failed: b@h (lost the connection to the broker: b@h is away)"}}` + "\n",
 		},
-		{line: "node ping -a", absent: "all", code: 5, stderr: "error: node ping: the broker went away: a@h is away\n"},
+		{line: "node ping -a", absent: "all", code: 5, stderr: "error: node ping: lost the connection to the broker: a@h is away\n"},
 		{
 			line: "node ping -a -n b@h", code: 2,
-			stderr: "error: node ping: --all and --node exclude each other\nhint: run \"mqadmin node ping --help\"\n",
+			stderr: "error: node ping: --all and --node cannot be used together\nhint: run \"mqadmin node ping --help\"\n",
 		},
 		{line: "version --node x", code: 2, stderr: "error: version: unknown flag: --node\nhint: run \"mqadmin version --help\"\n"},
 	} {

@@ -37,13 +37,13 @@ func TestRemoteBrokerNeedsMutualTLS(t *testing.T) {
 	}{
 		"allowed":          {"metrics reset --server-name localhost --cacert " + ca.File + " --cert " + goodCert + " --key " + goodKey, 0, ""},
 		"role too low":     {"cluster join a@h --server-name localhost --cacert " + ca.File + " --cert " + goodCert + " --key " + goodKey, 4, "certificate ops has the role operator, and this needs admin"},
-		"no role":          {"node ping --server-name localhost --cacert " + ca.File + " --cert " + noneCert + " --key " + noneKey, 4, "organizational unit is viewer"},
+		"no role":          {"node ping --server-name localhost --cacert " + ca.File + " --cert " + noneCert + " --key " + noneKey, 4, "use an API key with the role viewer"},
 		"other authority":  {"node ping --server-name localhost --cacert " + ca.File + " --cert " + badCert + " --key " + badKey, 5, "error: node ping: "},
 		"wrong broker":     {"node ping --server-name localhost --cacert " + stranger.File + " --cert " + goodCert + " --key " + goodKey, 5, "unknown authority"},
 		"wrong name":       {"node ping --cacert " + ca.File + " --cert " + goodCert + " --key " + goodKey, 5, "cannot reach a broker at 127.0.0.1:"},
 		"without any":      {"node ping", 2, "or an API key (--token-file, MQADMIN_TOKEN)"},
-		"socket as well":   {"node ping --socket x", 2, "exclude each other"},
-		"not an authority": {"node ping --cacert " + goodKey + " --cert " + goodCert + " --key " + goodKey, 2, "no certificate in"},
+		"socket as well":   {"node ping --socket x", 2, "cannot be used together"},
+		"not an authority": {"node ping --cacert " + goodKey + " --cert " + goodCert + " --key " + goodKey, 2, "no usable certificate"},
 	} {
 		var stdout, stderr bytes.Buffer
 		args := append([]string{"mqadmin", "--address", l.Addr().String()}, strings.Fields(tc.line)...)

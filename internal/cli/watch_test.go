@@ -58,10 +58,10 @@ func TestWatchShowsNotesBelowTheResult(t *testing.T) {
 		}
 		return &pb.ShowClusterResponse{Node: "n1@h", Members: []*pb.Member{{Node: "n1@h", Running: true}}}, nil
 	})
-	if !strings.Contains(drawn[0], "| n1@h") || !strings.Contains(drawn[0], "\nwarning: n1@h sees no majority") {
+	if !strings.Contains(drawn[0], "| n1@h") || !strings.Contains(drawn[0], "\nwarning: n1@h cannot reach a majority") {
 		t.Errorf("the first round has drawn\n%s", drawn[0])
 	}
-	if !strings.Contains(drawn[1], "| n1@h") || !strings.Contains(drawn[1], "\nerror: the broker went away: restarting") {
+	if !strings.Contains(drawn[1], "| n1@h") || !strings.Contains(drawn[1], "\nerror: lost the connection to the broker: restarting") {
 		t.Errorf("the round that failed has drawn\n%s", drawn[1])
 	}
 }

@@ -95,7 +95,7 @@ func renderHelp(cmd *cobra.Command) (string, error) {
 	text := string(out)
 	if cmd.HasParent() {
 		text, _, _ = strings.Cut(text, "\nGlobal Flags:")
-		text, _, _ = strings.Cut(text, "\nFlags of all commands")
+		text, _, _ = strings.Cut(text, "\nFor global flags")
 	}
 	return strings.TrimSpace(text), err
 }

@@ -1,4 +1,4 @@
-// Package apikeycmd has the commands that make, list and delete API keys.
+// Package apikeycmd implements the commands that create, list and revoke API keys.
 package apikeycmd
 
 import (
@@ -15,9 +15,10 @@ import (
 
 // New returns the command "api-key".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("api-key", "Make, list and delete API keys",
-		"API keys open this API over TLS (scope mgmt) and modules of HTTP listeners. The cluster keeps their hashes: a\n"+
-			"key is shown when it is made, and never again.",
+	return command.NewGroup("api-key", "Create, list and revoke API keys",
+		"An API key grants access to the admin API over TLS (scope mgmt), or to one module of the HTTP\n"+
+			"listeners. The cluster stores only a hash of each key, so a key is shown only once, when it is\n"+
+			"created.",
 		"  mqadmin api-key show",
 		newCreate(f, nil), newAdd(f, nil), newDelete(f, nil), newShow(f, nil))
 }
@@ -46,15 +47,15 @@ func (o *createOptions) parse() error {
 			return nil
 		}
 	}
-	return command.Usage("expires=%s is no time such as 2027-01-31T23:59:59 (local time) or 2027-01-31T23:59:59Z", o.expires)
+	return command.Usage("expires=%s is not a valid time; use 2027-01-31T23:59:59 for local time or 2027-01-31T23:59:59Z for UTC", o.expires)
 }
 
 // lifeArgs are the keys that create and add share.
 func (o *createOptions) lifeArgs() []kv.Arg {
 	return []kv.Arg{
-		{Key: "scope", Usage: "what it opens", Value: &o.scope, Enum: scopes()},
-		{Key: "role", Usage: "what it may do, in the scope mgmt", Value: &o.role, Enum: roles()},
-		{Key: "expires", Usage: "when it ends, such as 2027-01-31T23:59:59", Value: &o.expires},
+		{Key: "scope", Usage: "the API that the key is valid for", Value: &o.scope, Enum: scopes()},
+		{Key: "role", Usage: "permissions of a key with the scope mgmt", Value: &o.role, Enum: roles()},
+		{Key: "expires", Usage: "expiry time, such as 2027-01-31T23:59:59", Value: &o.expires},
 	}
 }
 
@@ -62,10 +63,12 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 	var o createOptions
 	cmd := &cobra.Command{
 		Use:   "create",
-		Short: "Make a key and print it, this once",
-		Long: "Prints a random key. By default it has the scope mgmt and the role admin, as in VerneMQ: it may do everything\n" +
-			"over the admin listener. Give it a role when less will do, and an expiry. Keys of other scopes open modules of\n" +
-			"HTTP listeners. expires= is local time unless it ends in Z or an offset.",
+		Short: "Create a random API key and print it",
+		Long: "Creates a random API key and prints it. The key cannot be shown again.\n\n" +
+			"As in VerneMQ, the default is the scope mgmt with the role admin, which allows every command on the\n" +
+			"admin listener. Prefer the lowest role that is sufficient, and set an expiry time. Keys with other\n" +
+			"scopes grant access to modules of the HTTP listeners. expires= is in local time unless it ends with\n" +
+			"Z or a UTC offset.",
 		Example: "  mqadmin api-key create\n" +
 			"  mqadmin api-key create role=viewer expires=2099-01-31T23:59:59\n" +
 			"  mqadmin api-key create scope=metrics",
@@ -87,10 +90,11 @@ func newAdd(f *command.Factory, runF func(context.Context, createOptions) error)
 	var o createOptions
 	cmd := &cobra.Command{
 		Use:   "add",
-		Short: "Enter a key that exists elsewhere",
-		Long: "For keys that are in use with another cluster. The key stands in the shell's history and in the list of\n" +
-			"processes: api-key create is better. It must have min_apikey_length characters, and one that can be guessed\n" +
-			"is worth nothing.",
+		Short: "Add an existing API key",
+		Long: "Adds a key that you already use elsewhere, for example with another cluster. The key must have at\n" +
+			"least min_apikey_length characters and should be hard to guess.\n\n" +
+			"Prefer \"api-key create\" for new keys, because a key on the command line is visible in the shell\n" +
+			"history and in the process list.",
 		Example: "  mqadmin api-key add key=4Rw1mB3xN8uQ5tYk scope=metrics",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.parse(); err != nil {
@@ -102,7 +106,7 @@ func newAdd(f *command.Factory, runF func(context.Context, createOptions) error)
 			return create(cmd.Context(), f, o)
 		},
 	}
-	kv.Bind(cmd, append([]kv.Arg{{Key: "key", Usage: "the key", Value: &o.secret, Required: true}}, o.lifeArgs()...)...)
+	kv.Bind(cmd, append([]kv.Arg{{Key: "key", Usage: "the API key to add", Value: &o.secret, Required: true}}, o.lifeArgs()...)...)
 	return cmd
 }
 
@@ -118,7 +122,7 @@ func create(ctx context.Context, f *command.Factory, o createOptions) error {
 	if o.secret != "" {
 		return f.Done("ok")
 	}
-	f.Note("note: this key is shown only now; its id is %s", resp.GetKey().GetId())
+	f.Note("note: save this key now, because it cannot be shown again; its id is %s", resp.GetKey().GetId())
 	return f.Done(resp.GetSecret())
 }
 
@@ -128,9 +132,10 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 	var o deleteOptions
 	cmd := &cobra.Command{
 		Use:   "delete",
-		Short: "Strike a key, on all members",
-		Long: "Whoever uses the key is refused from then on; calls that are running go on. The key is named by itself or by\n" +
-			"its id, which api-key show prints, and by its scope if that is not mgmt.",
+		Short: "Revoke an API key on all nodes",
+		Long: "Revokes an API key. New requests with the key are rejected; requests that are already running\n" +
+			"continue. Give either the key itself or the id that \"api-key show\" prints. Also give scope= unless\n" +
+			"the scope is mgmt.",
 		Example: "  mqadmin api-key delete key=7d865e959b2466f9\n" +
 			"  mqadmin api-key delete scope=metrics key=7d865e959b2466f9",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -141,14 +146,14 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "key", Usage: "the key or its id", Value: &o.key, Required: true, Complete: keyIDs(f)},
-		kv.Arg{Key: "scope", Usage: "what it opens", Value: &o.scope, Enum: scopes()})
+		kv.Arg{Key: "key", Usage: "the API key or its id", Value: &o.key, Required: true, Complete: keyIDs(f)},
+		kv.Arg{Key: "scope", Usage: "the API that the key is valid for", Value: &o.scope, Enum: scopes()})
 	command.MarkDestructive(cmd)
 	return cmd
 }
 
 func remove(ctx context.Context, f *command.Factory, o deleteOptions) error {
-	if err := f.Confirm("Whoever uses this key is refused from then on. Go on?"); err != nil {
+	if err := f.Confirm("New requests with this key will be rejected. Continue?"); err != nil {
 		return err
 	}
 	return command.Do(ctx, f, "ok", pb.NewApiKeyServiceClient, pb.ApiKeyServiceClient.DeleteApiKey, &pb.DeleteApiKeyRequest{Key: o.key, Scope: o.scope})
@@ -171,9 +176,10 @@ func newShow(f *command.Factory, runF func(context.Context, string) error) *cobr
 	cmd := &cobra.Command{
 		Use:     "show",
 		Aliases: []string{"list"},
-		Short:   "List the keys by their ids",
-		Long: "One row per key, ordered by scope and id. Key is the id: the beginning of the key's hash, because the key\n" +
-			"itself is kept nowhere. Without scope= or with scope=all, those of all scopes.",
+		Short:   "List API keys",
+		Long: "Lists API keys, sorted by scope and id. The Key column shows the id, which is the start of the key's\n" +
+			"hash; the cluster does not store the key itself. By default, and with scope=all, the list includes\n" +
+			"all scopes.",
 		Example: "  mqadmin api-key show\n  mqadmin api-key show scope=mgmt",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {
@@ -182,7 +188,7 @@ func newShow(f *command.Factory, runF func(context.Context, string) error) *cobr
 			return show(cmd.Context(), f, scope)
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "scope", Usage: "only keys that open this", Value: &scope, Enum: append(scopes(), "all")})
+	kv.Bind(cmd, kv.Arg{Key: "scope", Usage: "show only keys with this scope", Value: &scope, Enum: append(scopes(), "all")})
 	command.MarkReading(cmd)
 	command.MarkWide(cmd, "Created (UTC)", "Created by")
 	return cmd
@@ -210,7 +216,7 @@ func show(ctx context.Context, f *command.Factory, scope string) error {
 			return err
 		}
 	}
-	return f.CloseTable(t, "there are no API keys; "+f.Name+" api-key create makes one")
+	return f.CloseTable(t, "there are no API keys; to create one, run: "+f.Name+" api-key create")
 }
 
 func utc(t *timestamppb.Timestamp) string { return t.AsTime().UTC().Format(time.RFC3339) }

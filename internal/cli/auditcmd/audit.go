@@ -1,4 +1,4 @@
-// Package auditcmd has the command that reads the audit log.
+// Package auditcmd implements the command that reads the audit log.
 package auditcmd
 
 import (
@@ -18,8 +18,9 @@ import (
 
 // New returns the command "audit".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("audit", "See who did what",
-		"The audit log has every call that changed something or was refused: who, what, and how it ended.",
+	return command.NewGroup("audit", "Read the audit log",
+		"The audit log records every admin API call that changed something or was denied, with the caller and\n"+
+			"the result.",
 		"  mqadmin audit show",
 		newShow(f, nil))
 }
@@ -36,8 +37,9 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "Print the newest entries of the audit log",
-		Long: "One row per call, oldest first, from the log of the node that answers and its rotated files; --all merges those\n" +
-			"of all members. Secrets among the arguments are ***. What is written down is told by log.audit, log.audit.reads.",
+		Long: "Prints one row per call, oldest first, from the audit log of the connected node, including its\n" +
+			"rotated files. Use --all to merge the logs of all nodes. Secrets in arguments appear as ***. The\n" +
+			"settings log.audit and log.audit.reads control which calls are recorded.",
 		Example: "  mqadmin audit show\n" +
 			"  mqadmin audit show --since=24h --caller=root --failed\n" +
 			"  mqadmin audit show --method=LeaveCluster --limit=10",
@@ -47,7 +49,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			case o.limit == 0:
 				return command.Usage("--limit must be a positive number of rows")
 			case o.since < 0:
-				return command.Usage("--since must be a positive time, such as 24h")
+				return command.Usage("--since must be a positive duration, such as 24h")
 			}
 			if runF != nil {
 				return runF(cmd.Context(), o)
@@ -56,11 +58,11 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 		},
 	}
 	fs := cmd.Flags()
-	fs.Uint32Var(&o.limit, "limit", 100, "most rows to print, the newest")
-	fs.DurationVar(&o.since, "since", 0, "only calls of that last time, such as 24h")
-	fs.StringVar(&o.caller, "caller", "", "only callers whose name contains this")
-	fs.StringVar(&o.method, "method", "", "only calls whose name contains this")
-	fs.BoolVar(&o.failed, "failed", false, "only calls that failed")
+	fs.Uint32Var(&o.limit, "limit", 100, "maximum number of rows; the newest are shown")
+	fs.DurationVar(&o.since, "since", 0, "show only calls within this period, such as 24h")
+	fs.StringVar(&o.caller, "caller", "", "show only callers whose name contains this text")
+	fs.StringVar(&o.method, "method", "", "show only API methods whose name contains this text")
+	fs.BoolVar(&o.failed, "failed", false, "show only calls that failed")
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
 	command.MarkWide(cmd, "For", "Remote", "Target", "Error", "Took")
@@ -92,7 +94,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 			t = f.Table("Node", "Time", "Caller", "For", "Remote", "Method", "Arguments", "Target", "Code", "Error", "Took")
 		}
 		if err != nil {
-			return f.CloseTable(t, "the audit log has no such entry")
+			return f.CloseTable(t, "no audit log entries match")
 		}
 		for _, e := range resp.GetEntries() {
 			if err := t.Row(row(e)...); err != nil {

@@ -1,4 +1,4 @@
-// Package bancmd has the commands that keep clients out.
+// Package bancmd implements the commands that add, delete and list bans.
 package bancmd
 
 import (
@@ -16,8 +16,9 @@ import (
 
 // New returns the command "ban".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("ban", "Keep clients out",
-		"By client id, by user, or by address. Bans hold on all members, and over restarts, until they end or are deleted.",
+	return command.NewGroup("ban", "Ban clients from connecting",
+		"Bans clients by client id, user name or IP address. A ban applies on all nodes and survives\n"+
+			"restarts. It lasts until it expires or you delete it.",
 		"  mqadmin ban add client-id=alpha --for 2h\n  mqadmin ban show",
 		newAdd(f, nil), newDelete(f, nil), newShow(f))
 }
@@ -27,10 +28,10 @@ type target struct{ client, user, address, mountpoint string }
 
 func (t *target) args() []kv.Arg {
 	return []kv.Arg{
-		{Key: "client-id", Usage: "the client with this id", Value: &t.client},
-		{Key: "user", Usage: "the clients of this user", Value: &t.user},
-		{Key: "address", Usage: "the clients of an address, or of a range such as 192.0.2.0/24", Value: &t.address},
-		{Key: "mountpoint", Usage: "namespace of the client or user", Value: &t.mountpoint},
+		{Key: "client-id", Usage: "client id", Value: &t.client},
+		{Key: "user", Usage: "user name", Value: &t.user},
+		{Key: "address", Usage: "IP address, or a range such as 192.0.2.0/24", Value: &t.address},
+		{Key: "mountpoint", Usage: "mountpoint of the client id or user", Value: &t.mountpoint},
 	}
 }
 
@@ -43,9 +44,9 @@ func (t *target) check() error {
 	}
 	switch {
 	case given != 1:
-		return command.Usage("name the clients by one of client-id=, user= and address=")
+		return command.Usage("give exactly one of client-id=, user= and address=")
 	case t.address != "" && t.mountpoint != "":
-		return command.Usage("an address has no mountpoint")
+		return command.Usage("mountpoint= cannot be used with address=")
 	}
 	return nil
 }
@@ -60,9 +61,11 @@ func newAdd(f *command.Factory, runF func(context.Context, addOptions) error) *c
 	var o addOptions
 	cmd := &cobra.Command{
 		Use:   "add",
-		Short: "Refuse clients and disconnect those that are connected",
-		Long: "They are refused with the code Banned, or Not authorized in MQTT 3, until the ban ends or is deleted. Their sessions\n" +
-			"stay, with the messages that wait for them; session disconnect -c deletes these. A ban of the same clients is replaced.",
+		Short: "Ban clients and disconnect them",
+		Long: "Disconnects the matching clients and refuses their connections until the ban expires or is deleted.\n" +
+			"MQTT 5 clients get the reason code Banned, and MQTT 3 clients get Not authorized. A new ban replaces\n" +
+			"an existing ban of the same clients.\n\n" +
+			"Sessions and queued messages are kept. To delete them, use \"session disconnect -c\".",
 		Example: "  mqadmin ban add client-id=alpha --for 2h --reason=flood\n" +
 			"  mqadmin ban add user=guest\n" +
 			"  mqadmin ban add address=192.0.2.0/24 --for 24h",
@@ -71,7 +74,7 @@ func newAdd(f *command.Factory, runF func(context.Context, addOptions) error) *c
 				return err
 			}
 			if o.duration < 0 || o.duration == 0 && cmd.Flags().Changed("for") {
-				return command.Usage("--for must be a positive time, such as 2h")
+				return command.Usage("--for must be a positive duration, such as 2h")
 			}
 			if runF != nil {
 				return runF(cmd.Context(), o)
@@ -79,14 +82,14 @@ func newAdd(f *command.Factory, runF func(context.Context, addOptions) error) *c
 			return add(cmd.Context(), f, o)
 		},
 	}
-	kv.Bind(cmd, append(o.args(), kv.Arg{Key: "reason", Usage: "why, for those who read the list; clients are not told", Value: &o.reason})...)
-	cmd.Flags().DurationVar(&o.duration, "for", 0, "how long; otherwise until it is deleted")
+	kv.Bind(cmd, append(o.args(), kv.Arg{Key: "reason", Usage: "a note for \"ban show\"; it is not sent to clients", Value: &o.reason})...)
+	cmd.Flags().DurationVar(&o.duration, "for", 0, "duration of the ban (default: until it is deleted)")
 	command.MarkDestructive(cmd)
 	return cmd
 }
 
 func add(ctx context.Context, f *command.Factory, o addOptions) error {
-	if err := f.Confirm("Ban " + o.client + o.user + o.address + "? Clients that are connected are disconnected."); err != nil {
+	if err := f.Confirm("Ban " + o.client + o.user + o.address + "? Matching clients will be disconnected."); err != nil {
 		return err
 	}
 	req := &pb.AddBanRequest{ClientId: o.client, User: o.user, Address: o.address, Mountpoint: o.mountpoint, Reason: o.reason}
@@ -98,7 +101,7 @@ func add(ctx context.Context, f *command.Factory, o addOptions) error {
 		return err
 	}
 	if resp.GetReplaced() {
-		f.Note("note: there was a ban of the same clients, which this one replaces")
+		f.Note("note: this ban replaces an existing ban of the same clients")
 	}
 	return f.Done("Done")
 }
@@ -107,8 +110,8 @@ func newDelete(f *command.Factory, runF func(context.Context, target) error) *co
 	var t target
 	cmd := &cobra.Command{
 		Use:     "delete",
-		Short:   "Let clients connect again",
-		Long:    "Names the ban as it was added.",
+		Short:   "Delete a ban",
+		Long:    "Deletes a ban, so that its clients can connect again. Use the same arguments as for \"ban add\".",
 		Example: "  mqadmin ban delete client-id=alpha\n  mqadmin ban delete address=192.0.2.0/24",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := t.check(); err != nil {
@@ -128,8 +131,8 @@ func newDelete(f *command.Factory, runF func(context.Context, target) error) *co
 func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "show",
-		Short:   "List the bans in force",
-		Long:    "Those of the whole cluster, with who added them and when they end.",
+		Short:   "List active bans",
+		Long:    "Lists the bans of the whole cluster and their expiry times. Use --wide to see who added them.",
 		Example: "  mqadmin ban show",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return show(cmd.Context(), f) },
@@ -146,10 +149,11 @@ func show(ctx context.Context, f *command.Factory) error {
 	}
 	t := f.Table("client_id", "user", "address", "mountpoint", "reason", "expires_at", "created_at", "created_by")
 	for _, b := range resp.GetBans() {
-		if err := t.Row(output.OrNone(b.GetClientId()), output.OrNone(b.GetUser()), output.OrNone(b.GetAddress()), b.GetMountpoint(), output.OrNone(b.GetReason()), output.Time(b.GetExpiresAt()),
+		if err := t.Row(output.OrNone(b.GetClientId()), output.OrNone(b.GetUser()), output.OrNone(b.GetAddress()), b.GetMountpoint(),
+			output.OrNone(b.GetReason()), output.Time(b.GetExpiresAt()),
 			output.Time(b.GetCreatedAt()), output.OrNone(b.GetCreatedBy())); err != nil {
 			return err
 		}
 	}
-	return f.CloseTable(t, "nobody is banned")
+	return f.CloseTable(t, "there are no bans")
 }

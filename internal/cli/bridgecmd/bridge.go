@@ -1,4 +1,4 @@
-// Package bridgecmd has the commands about bridges to other brokers.
+// Package bridgecmd implements the commands that show, start and stop bridges to other brokers.
 package bridgecmd
 
 import (
@@ -19,9 +19,9 @@ import (
 // New returns the command "bridge".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("bridge", "Show, start and stop bridges to other brokers",
-		"A bridge sends messages to another broker and takes messages from there. All members of a cluster may have the same one\n"+
-			"in their configuration: one of them runs it. Bridges are set up with vmq_bridge.tcp.NAME and vmq_bridge.ssl.NAME, in the\n"+
-			"configuration file or with set.",
+		"A bridge exchanges messages with another broker. If several nodes have the same bridge in their\n"+
+			"configuration, one of them runs it. Define bridges with the settings vmq_bridge.tcp.NAME and\n"+
+			"vmq_bridge.ssl.NAME, in the configuration file or with the \"set\" command.",
 		"  mqadmin bridge show\n  mqadmin bridge stop name=hq",
 		newShow(f), newStart(f), newStop(f))
 }
@@ -40,10 +40,16 @@ func names(f *command.Factory) func(context.Context) []string {
 func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "Tell how they are",
-		Long: "State is connected, stalled (connected, but one side accepts no messages), connecting, waiting (until the next attempt),\n" +
-			"standby (another member runs the bridge, see Node) or stopped. Buffer size counts the messages that wait for the remote\n" +
-			"broker; only the member that runs the bridge knows it. Each member counts the messages that it has dropped since its start.",
+		Short: "List bridges and their states",
+		Long: "Lists the bridges of the connected node. A bridge has one of these states:\n\n" +
+			"  connected   the bridge is working\n" +
+			"  stalled     the bridge is connected, but one side is not accepting messages\n" +
+			"  connecting  a connection attempt is in progress\n" +
+			"  waiting     the bridge is waiting for its next connection attempt\n" +
+			"  standby     another node, shown in the node column, runs the bridge\n" +
+			"  stopped     the bridge was stopped\n\n" +
+			"\"buffer size\" is the number of messages queued for the remote broker; only the node that runs the\n" +
+			"bridge reports it. Each node counts the messages that it has dropped since it started.",
 		Example: "  mqadmin bridge show\n  mqadmin bridge show --all",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return show(cmd.Context(), f) },
@@ -104,14 +110,15 @@ func newStart(f *command.Factory) *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use:     "start",
-		Short:   "Connect anew",
-		Long:    "Lets all bridges of this member connect anew, or only one; those that were stopped, too.",
+		Short:   "Start or reconnect bridges",
+		Long:    "Reconnects all bridges of this node, or only the named one. Stopped bridges are started again.",
 		Example: "  mqadmin bridge start\n  mqadmin bridge start name=hq",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return command.Do(cmd.Context(), f, "VerneMQ Bridges restarted.", pb.NewBridgeServiceClient, pb.BridgeServiceClient.StartBridge, &pb.StartBridgeRequest{Name: name})
+			return command.Do(cmd.Context(), f, "VerneMQ Bridges restarted.", pb.NewBridgeServiceClient, pb.BridgeServiceClient.StartBridge,
+				&pb.StartBridgeRequest{Name: name})
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "only this one", Complete: names(f)})
+	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "name of the bridge (default: all bridges)", Complete: names(f)})
 	command.MarkPerNode(cmd)
 	return cmd
 }
@@ -120,15 +127,16 @@ func newStop(f *command.Factory) *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use:   "stop",
-		Short: "End one",
-		Long: "Ends a bridge on this member until it is started again or the broker stops. Another member that has it in its\n" +
-			"configuration takes it over: --all stops it on all. Messages wait meanwhile.",
+		Short: "Stop a bridge",
+		Long: "Stops a bridge on this node until you start it again or restart the broker. If another node has the\n" +
+			"same bridge in its configuration, that node takes over; use --all to stop the bridge everywhere.\n" +
+			"Messages are queued while the bridge is stopped.",
 		Example: "  mqadmin bridge stop name=hq --all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return command.Do(cmd.Context(), f, "Done", pb.NewBridgeServiceClient, pb.BridgeServiceClient.StopBridge, &pb.StopBridgeRequest{Name: name})
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "the bridge", Required: true, Complete: names(f)})
+	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "name of the bridge", Required: true, Complete: names(f)})
 	command.MarkPerNode(cmd)
 	return cmd
 }

@@ -1,4 +1,4 @@
-// Package clustercmd has the commands that show and change the set of members.
+// Package clustercmd implements the commands that list, add and remove the nodes of a cluster.
 package clustercmd
 
 import (
@@ -9,9 +9,9 @@ import (
 
 // New returns the command "cluster".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("cluster", "Show and change the members",
-		"Brokers that form a cluster share sessions, subscriptions and retained messages.\n"+
-			"Any member answers for all of them.",
+	return command.NewGroup("cluster", "List, add and remove nodes",
+		"The nodes of a cluster share sessions, subscriptions and retained messages. You can run these\n"+
+			"commands on any node, except \"cluster join\", which runs on the node that joins.",
 		"  mqadmin cluster show",
 		newShow(f, nil), newJoin(f, nil), newLeave(f, nil), newForceLeave(f))
 }

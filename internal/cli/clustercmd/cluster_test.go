@@ -31,8 +31,8 @@ func TestShow(t *testing.T) {
 			t.Fatal(err)
 		}
 		clitest.Golden(t, "show."+format, out.String())
-		if stderr.String() != "4096 bytes of messages wait for n3 on the other members, until it is back or removed\n"+
-			"warning: n1 sees no majority of the members; it serves alone as the allow_*_during_netsplit settings permit\n" {
+		if stderr.String() != "the other nodes keep 4096 bytes of messages for n3 until it comes back or is removed\n"+
+			"warning: n1 cannot reach a majority of the nodes; it serves clients only as far as the allow_*_during_netsplit settings permit\n" {
 			t.Errorf("stderr %q", stderr)
 		}
 	}
@@ -172,7 +172,7 @@ func TestCheckAcceptsNonVotersOfLargeCluster(t *testing.T) {
 		for range voters {
 			resp.Members = append(resp.Members, &pb.Member{Running: true, Role: pb.MemberRole_MEMBER_ROLE_VOTER})
 		}
-		if why := trouble(resp); (why == "") != isWell {
+		if why := findProblems(resp); (why == "") != isWell {
 			t.Errorf("with %d voters: %q", voters, why)
 		}
 	}

@@ -20,11 +20,12 @@ func newJoin(f *command.Factory, runF func(context.Context, joinOptions) error) 
 	var o joinOptions
 	cmd := &cobra.Command{
 		Use:   "join",
-		Short: "Make this node a member of another node's cluster",
-		Long: "Run it on the node that joins, and name any member of the cluster. The two must have the same\n" +
-			"distributed_cookie. Sessions, subscriptions and retained messages of this node come along; its settings\n" +
-			"and keys give way to the cluster's. Do not run it on a node that has other members: it is refused.\n" +
-			"A join that fails leaves both sides as they were.",
+		Short: "Add this node to a cluster",
+		Long: "Adds the connected node to a cluster. Run the command on the new node, and give the name of any node\n" +
+			"in the cluster. Both nodes must have the same distributed_cookie.\n\n" +
+			"The new node keeps its sessions, subscriptions and retained messages. Its cluster-wide settings and\n" +
+			"API keys are replaced by those of the cluster. A node that is already in a cluster with other nodes\n" +
+			"cannot join a different one. If the join fails, neither side is changed.",
 		Example: "  mqadmin cluster join discovery-node=VerneMQ@192.168.100.124\n" +
 			"  mqadmin cluster join discovery-node=VerneMQ@192.168.100.124:44053\n" +
 			"  mqadmin cluster join VerneMQ@192.168.100.124",
@@ -36,7 +37,7 @@ func newJoin(f *command.Factory, runF func(context.Context, joinOptions) error) 
 		},
 	}
 	kv.Bind(cmd, kv.Arg{
-		Key: "discovery-node", Usage: "a member of the cluster, name@host or name@host:port",
+		Key: "discovery-node", Usage: "any node in the cluster, as name@host or name@host:port",
 		Value: &o.discovery, Required: true, Bare: true,
 	})
 	return cmd
@@ -58,7 +59,7 @@ func join(ctx context.Context, f *command.Factory, o joinOptions) error {
 	for {
 		resp, err := stream.Recv()
 		if err != nil {
-			return cut(err)
+			return explainEOF(err)
 		}
 		if p := resp.GetProgress(); p != nil {
 			report.Report(joinLine(p), joinBars(p)...)
@@ -66,15 +67,15 @@ func join(ctx context.Context, f *command.Factory, o joinOptions) error {
 		if r := resp.GetResult(); r != nil {
 			report.Close()
 			if d := r.GetDropped(); len(d) > 0 {
-				f.Note("replaced by the cluster's: %s", strings.Join(d, ", "))
+				f.Note("replaced by the cluster's values: %s", strings.Join(d, ", "))
 			}
 			return f.Done("Done")
 		}
 	}
 }
 
-// cut gives the end of a stream that came too early its meaning.
-func cut(err error) error {
+// explainEOF turns the end of a stream that had no result into an error that says so.
+func explainEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return errors.New("the broker ended the call without a result")
 	}

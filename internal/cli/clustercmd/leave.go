@@ -29,14 +29,18 @@ func newLeave(f *command.Factory, runF func(context.Context, leaveOptions) error
 	var o leaveOptions
 	cmd := &cobra.Command{
 		Use:   "leave",
-		Short: "Take a member out of service and out of the cluster",
-		Long: "Takes the member node= out of service, or the one that answers if none is named, in two steps. Without -k it takes no\n" +
-			"new connections and stays a member; --cancel takes that back. With -k its clients are sent to the other members,\n" +
-			"its queues move there, and it leaves the cluster and stops. A member that cannot be reached is removed, and its\n" +
-			"durable sessions go on elsewhere. Do not use it to restart a node: that is broker restart.\n\n" +
-			"If so many members are gone for good that the others are no majority, --accept-risk=quorum-loss lets these go on\n" +
-			"without all that cannot be reached. It shows first what may be lost. A member that comes back after all serves\n" +
-			"nobody until it has joined again.",
+		Short: "Take a node out of service, or remove it from the cluster",
+		Long: "Takes a node out of service. The default is the connected node. To restart a node, use \"broker\n" +
+			"restart\" instead.\n\n" +
+			"Without -k, the node is cordoned: it accepts no new connections, but stays in the cluster. Use\n" +
+			"--cancel to undo this. A restart of the node also undoes it.\n\n" +
+			"With -k, the node disconnects its clients, moves its queues to the other nodes, leaves the cluster\n" +
+			"and stops.\n\n" +
+			"If the node is unreachable, it is removed from the cluster permanently, even without -k. Its durable\n" +
+			"sessions continue on other nodes.\n\n" +
+			"If so many nodes are permanently lost that the rest have no majority, use --accept-risk=quorum-loss.\n" +
+			"The command shows what may be lost, and then removes all unreachable nodes. If a removed node comes\n" +
+			"back, it refuses clients until it joins the cluster again.",
 		Example: "  mqadmin cluster leave\n" +
 			"  mqadmin cluster leave node=VerneMQ@192.168.100.124\n" +
 			"  mqadmin cluster leave node=VerneMQ@192.168.100.124 -k -i 5 -t 60\n" +
@@ -53,10 +57,10 @@ func newLeave(f *command.Factory, runF func(context.Context, leaveOptions) error
 		},
 	}
 	kv.Bind(cmd, kv.Arg{
-		Key: "node", Usage: "the member that leaves", Value: &o.node, Complete: f.NodeNames(),
+		Key: "node", Usage: "name of the node that leaves", Value: &o.node, Complete: f.NodeNames(),
 	})
-	cmd.Flags().BoolVarP(&o.killSessions, "kill_sessions", "k", false, "close its sessions, move its queues and remove it")
-	cmd.Flags().BoolVar(&o.cancel, "cancel", false, "take a leave without -k back: the member takes connections again")
+	cmd.Flags().BoolVarP(&o.killSessions, "kill_sessions", "k", false, "disconnect the node's clients, move its queues and remove it from the cluster")
+	cmd.Flags().BoolVar(&o.cancel, "cancel", false, "undo a leave without -k, so that the node accepts connections again")
 	o.bind(cmd)
 	return cmd
 }
@@ -66,9 +70,9 @@ func newForceLeave(f *command.Factory) *cobra.Command {
 	o := leaveOptions{killSessions: true}
 	cmd := &cobra.Command{
 		Use:   "force-leave",
-		Short: "Take a member out of the cluster",
-		Long: "The same as cluster leave node=<node> -k: a node that can be reached hands over its queues, one that cannot is\n" +
-			"removed.",
+		Short: "Remove a node from the cluster",
+		Long: "This is the same as \"cluster leave node=<node> -k\". If the node is reachable, it moves its queues to\n" +
+			"the other nodes before it is removed.",
 		Example: "  mqadmin cluster force-leave VerneMQ@192.168.100.124",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.validate(); err != nil {
@@ -77,7 +81,7 @@ func newForceLeave(f *command.Factory) *cobra.Command {
 			return leave(cmd.Context(), f, o)
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "node", Usage: "the member that leaves", Value: &o.node, Required: true, Bare: true, Complete: f.NodeNames()})
+	kv.Bind(cmd, kv.Arg{Key: "node", Usage: "name of the node that leaves", Value: &o.node, Required: true, Bare: true, Complete: f.NodeNames()})
 	o.bind(cmd)
 	return cmd
 }
@@ -85,9 +89,9 @@ func newForceLeave(f *command.Factory) *cobra.Command {
 func (o *leaveOptions) bind(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	o.interval, o.timeout = 5, 60
-	fs.VarP(command.InSeconds(&o.interval), "summary-interval", "i", "time between two reports of progress")
-	fs.VarP(command.InSeconds(&o.timeout), "timeout", "t", "how long to wait for its sessions to go offline")
-	fs.StringVar(&o.acceptRisk, "accept-risk", "", "go on although this may happen: {quorum-loss}")
+	fs.VarP(command.InSeconds(&o.interval), "summary-interval", "i", "interval between progress reports")
+	fs.VarP(command.InSeconds(&o.timeout), "timeout", "t", "maximum time to wait for the node's clients to disconnect")
+	fs.StringVar(&o.acceptRisk, "accept-risk", "", "continue despite this risk: {quorum-loss}")
 	kv.CompleteFlag(cmd, "accept-risk", cobra.FixedCompletions([]string{riskQuorumLoss}, cobra.ShellCompDirectiveNoFileComp))
 	command.MarkDestructive(cmd)
 }
@@ -95,7 +99,7 @@ func (o *leaveOptions) bind(cmd *cobra.Command) {
 func (o leaveOptions) validate() error {
 	switch {
 	case o.cancel && o.killSessions:
-		return command.Usage("--cancel takes a leave without -k back; -k cannot be given with it")
+		return command.Usage("--cancel and -k cannot be used together: only a leave without -k can be undone")
 	case o.interval <= 0:
 		return command.Usage("--summary-interval must be a positive number of seconds")
 	case o.timeout <= 0:
@@ -122,14 +126,14 @@ func (o leaveOptions) request() *pb.LeaveClusterRequest {
 
 func (o leaveOptions) question() string {
 	if o.killSessions {
-		return fmt.Sprintf("%s closes its sessions, hands over its queues and leaves the cluster. Go on?", o.node)
+		return fmt.Sprintf("%s will disconnect its clients, move its queues and leave the cluster. Continue?", o.node)
 	}
-	return fmt.Sprintf("%s takes no new connections any more. Go on?", o.node)
+	return fmt.Sprintf("%s will stop accepting new connections, or be removed if it is unreachable. Continue?", o.node)
 }
 
 func leave(ctx context.Context, f *command.Factory, o leaveOptions) error {
 	if o.node == "" {
-		name, err := answering(ctx, f)
+		name, err := readNodeName(ctx, f)
 		if err != nil {
 			return err
 		}
@@ -138,7 +142,7 @@ func leave(ctx context.Context, f *command.Factory, o leaveOptions) error {
 	question := o.question()
 	if o.acceptRisk == riskQuorumLoss && !o.cancel {
 		var err error
-		if question, err = recovery(ctx, f, o.node); err != nil {
+		if question, err = showRecoveryPlan(ctx, f, o.node); err != nil {
 			return err
 		}
 	}
@@ -162,7 +166,7 @@ func leave(ctx context.Context, f *command.Factory, o leaveOptions) error {
 	for {
 		resp, err := stream.Recv()
 		if err != nil {
-			return cut(err)
+			return explainEOF(err)
 		}
 		if p := resp.GetProgress(); p != nil {
 			report.Report(leaveLine(p), leaveBars(p)...)
@@ -199,7 +203,7 @@ func leaveLine(p *pb.LeaveProgress) string {
 		return fmt.Sprintf("Migrated %d/%d queues and %d/%d messages",
 			p.GetQueuesDone(), p.GetQueuesTotal(), p.GetMessagesDone(), p.GetMessagesTotal())
 	case pb.LeavePhase_LEAVE_PHASE_REMOVE:
-		return "Removing the member"
+		return "Removing the node"
 	default:
 		return "Leaving"
 	}
@@ -216,8 +220,8 @@ func leaveBars(p *pb.LeaveProgress) []command.Bar {
 	}
 }
 
-// answering returns the name of the node that answers.
-func answering(ctx context.Context, f *command.Factory) (string, error) {
+// readNodeName returns the name of the node that answers.
+func readNodeName(ctx context.Context, f *command.Factory) (string, error) {
 	ctx, cancel := f.Context(ctx)
 	defer cancel()
 	conn, err := f.Conn(ctx)

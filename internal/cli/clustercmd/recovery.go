@@ -10,9 +10,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
 
-// recovery shows the consequences of continuing without a majority, and returns the question for
+// showRecoveryPlan shows the consequences of continuing without a majority, and returns the question for
 // confirmation.
-func recovery(ctx context.Context, f *command.Factory, node string) (question string, err error) {
+func showRecoveryPlan(ctx context.Context, f *command.Factory, node string) (question string, err error) {
 	ctx, cancel := f.Context(ctx)
 	defer cancel()
 	conn, err := f.Conn(ctx)
@@ -29,21 +29,21 @@ func recovery(ctx context.Context, f *command.Factory, node string) (question st
 		f.Note("%s", lostLine(m))
 	}
 	if plan.GetComplete() {
-		f.Note("the metadata is complete: every change that the cluster has agreed on is known here")
+		f.Note("the metadata is complete: the remaining nodes have every change that the cluster committed")
 	} else {
-		f.Note("the metadata may lack the latest changes: those that only members which are gone had agreed on")
+		f.Note("the metadata may lack the latest changes, if only the unreachable nodes had stored them")
 	}
-	return fmt.Sprintf("%s will go on without %s. Go on?", strings.Join(plan.GetMembers(), ", "), strings.Join(lost, ", ")), nil
+	return fmt.Sprintf("The cluster will consist of %s, without %s. Continue?", strings.Join(plan.GetMembers(), ", "), strings.Join(lost, ", ")), nil
 }
 
 // lostLine describes the data that is lost with a member, unless its disk comes back.
 func lostLine(m *pb.LostMember) string {
-	line := m.GetNode() + " cannot be reached"
+	line := m.GetNode() + " has been unreachable"
 	if at := m.GetLastContact(); at != nil {
 		line += " since " + at.AsTime().UTC().Format(time.RFC3339)
 	}
 	if n := m.GetSessions(); n != 1 {
-		return fmt.Sprintf("%s; what it has queued for %d durable sessions is lost unless its disk comes back", line, n)
+		return fmt.Sprintf("%s; the messages that it queued for %d durable sessions are lost unless you recover its disk", line, n)
 	}
-	return line + "; what it has queued for 1 durable session is lost unless its disk comes back"
+	return line + "; the messages that it queued for 1 durable session are lost unless you recover its disk"
 }

@@ -22,14 +22,20 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	cmd := &cobra.Command{
 		Use:     "show",
 		Aliases: []string{"status"},
-		Short:   "List the members and what they are",
-		Long: "One row per member, ordered by name. Running means that it answers; State says if it takes no clients (not ready,\n" +
-			"cordoned) or has diverged. Sessions counts those that it owns; Since is when it started, or when it went away.\n" +
-			"With --wide: Applied is the last change of the shared metadata that the member has made its own, Lag how many it\n" +
-			"misses; Queued counts waiting messages, Spooled the bytes that wait for it on the disks of the others.\n\n" +
-			"For scripts, all is well when there is a majority, every member runs, takes clients and has not diverged, and all\n" +
-			"members vote (five of them in a larger cluster).\n" +
-			"--check exits with 8 when it is not, --wait-ready waits for it as long as --timeout, and then exits with 8.",
+		Short:   "List the nodes and their states",
+		Long: "Lists the nodes of the cluster, sorted by name. The main columns are:\n\n" +
+			"  Running   whether the node responds\n" +
+			"  State     empty if the node accepts clients; otherwise not ready, cordoned or diverged\n" +
+			"  Sessions  number of sessions that the node owns\n" +
+			"  Since     when the node started, or when it became unreachable\n" +
+			"  Applied   index of the last metadata change that the node has applied (--wide)\n" +
+			"  Lag       number of metadata changes that the node has not applied yet (--wide)\n" +
+			"  Queued    number of messages in the node's queues (--wide)\n" +
+			"  Spooled   bytes of messages that other nodes have stored on disk for the node (--wide)\n\n" +
+			"The cluster is healthy if it has a majority, every node is running, accepts clients and has not\n" +
+			"diverged, and all nodes are voters (five in a larger cluster). --check exits with 8 if the cluster\n" +
+			"is not healthy. --wait-ready waits until it is healthy, and exits with 8 if --timeout passes first.\n" +
+			"Neither flag looks at Lag.",
 		Example: "  mqadmin cluster show\n  mqadmin cluster show --check --format json\n  mqadmin cluster show --wait-ready --timeout 60s",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -39,8 +45,8 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			return show(cmd.Context(), f, o)
 		},
 	}
-	cmd.Flags().BoolVar(&o.check, "check", false, "exit with 8 unless all is well, see above")
-	cmd.Flags().BoolVar(&o.wait, "wait-ready", false, "wait until all is well, as long as --timeout")
+	cmd.Flags().BoolVar(&o.check, "check", false, "exit with 8 if the cluster is not healthy")
+	cmd.Flags().BoolVar(&o.wait, "wait-ready", false, "wait until the cluster is healthy, at most for --timeout")
 	command.MarkReading(cmd)
 	command.MarkWide(cmd, "Applied", "Lag", "Version", "Address", "Queued", "Spooled")
 	return cmd
@@ -52,7 +58,7 @@ const waitInterval = 200 * time.Millisecond
 func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	ctx, cancel := f.Context(ctx)
 	defer cancel()
-	resp, err := members(ctx, f, o)
+	resp, err := fetchMembers(ctx, f, o)
 	if err != nil {
 		return err
 	}
@@ -69,7 +75,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	}
 	for _, m := range resp.GetMembers() {
 		if !m.GetRunning() && m.GetSpooledBytes() > 0 {
-			f.Note("%d bytes of messages wait for %s on the other members, until it is back or removed", m.GetSpooledBytes(), m.GetNode())
+			f.Note("the other nodes keep %d bytes of messages for %s until it comes back or is removed", m.GetSpooledBytes(), m.GetNode())
 		}
 	}
 	givenUp := false
@@ -78,9 +84,9 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		givenUp = givenUp || p.GetNode() == resp.GetNode()
 	}
 	if !resp.GetHasQuorum() && !givenUp {
-		f.Note("warning: %s sees no majority of the members; it serves alone as the allow_*_during_netsplit settings permit", resp.GetNode())
+		f.Note("warning: %s cannot reach a majority of the nodes; it serves clients only as far as the allow_*_during_netsplit settings permit", resp.GetNode())
 	}
-	if why := trouble(resp); why != "" && (o.check || o.wait) {
+	if why := findProblems(resp); why != "" && (o.check || o.wait) {
 		return &command.Failure{Code: command.ExitCheck, Reason: "CHECK_FAILED", Message: why}
 	}
 	return nil
@@ -90,17 +96,18 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 func partedLine(p *pb.PartedNode) string {
 	join := "mqadmin cluster join discovery-node=" + p.GetDiscoveryNode()
 	if p.GetDiscoveryNode() == "" {
-		join = "mqadmin cluster join discovery-node=<a member>"
+		join = "mqadmin cluster join discovery-node=<node>"
 	}
 	if p.GetKind() == pb.PartingKind_PARTING_KIND_DIVERGED {
-		return fmt.Sprintf("warning: %s went on without this cluster, and this cluster without it; to make them one again, run on that node: %s", p.GetNode(), join)
+		return fmt.Sprintf("warning: %s and this cluster have diverged: each continued without the other; to merge them, run this on that node: %s", p.GetNode(),
+			join)
 	}
-	return fmt.Sprintf("warning: the cluster went on without %s, which serves nobody until it joins again; run on that node: %s", p.GetNode(), join)
+	return fmt.Sprintf("warning: %s was removed by a forced recovery and refuses clients until it joins again; run this on that node: %s", p.GetNode(), join)
 }
 
-// members lists the members, with --wait until all are well. Members without an answer are queried
+// fetchMembers lists the members, with --wait until all are well. Members without an answer are queried
 // again; at the end of the time the last result is returned.
-func members(ctx context.Context, f *command.Factory, o showOptions) (*pb.ShowClusterResponse, error) {
+func fetchMembers(ctx context.Context, f *command.Factory, o showOptions) (*pb.ShowClusterResponse, error) {
 	ask := func() (*pb.ShowClusterResponse, error) {
 		conn, err := f.Conn(ctx)
 		if err != nil {
@@ -111,22 +118,22 @@ func members(ctx context.Context, f *command.Factory, o showOptions) (*pb.ShowCl
 	resp, err := ask()
 	tick := time.NewTicker(waitInterval)
 	defer tick.Stop()
-	for o.wait && (err != nil || trouble(resp) != "") {
+	for o.wait && (err != nil || findProblems(resp) != "") {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return resp, err
 		}
-		if next, e := ask(); !over(ctx) {
+		if next, e := ask(); !isExpired(ctx) {
 			resp, err = next, e
 		}
 	}
 	return resp, err
 }
 
-// over reports that the time of ctx is up. A dial that ends then may see it a
+// isExpired reports that the time of ctx is up. A dial that ends then may see it a
 // moment before ctx does.
-func over(ctx context.Context) bool {
+func isExpired(ctx context.Context) bool {
 	end, ok := ctx.Deadline()
 	return ctx.Err() != nil || ok && !time.Now().Before(end)
 }
@@ -134,13 +141,13 @@ func over(ctx context.Context) bool {
 // maxVoters is the number of members that vote in a large cluster. Further members are non-voters by design.
 const maxVoters = 5
 
-// trouble returns the problem for the exit code, "" without one.
-func trouble(resp *pb.ShowClusterResponse) string {
+// findProblems returns the problem for the exit code, "" without one.
+func findProblems(resp *pb.ShowClusterResponse) string {
 	if slices.ContainsFunc(resp.GetParted(), func(p *pb.PartedNode) bool { return p.GetNode() == resp.GetNode() }) {
-		return "the cluster went on without " + resp.GetNode()
+		return "a forced recovery removed " + resp.GetNode()
 	}
 	if !resp.GetHasQuorum() {
-		return resp.GetNode() + " sees no majority of the members"
+		return resp.GetNode() + " cannot reach a majority of the nodes"
 	}
 	voters := 0
 	for _, m := range resp.GetMembers() {
@@ -152,15 +159,15 @@ func trouble(resp *pb.ShowClusterResponse) string {
 	for _, m := range resp.GetMembers() {
 		switch {
 		case !m.GetRunning():
-			away = append(away, m.GetNode()+" does not run")
+			away = append(away, m.GetNode()+" is down")
 		case m.Ready != nil && !m.GetReady():
 			away = append(away, m.GetNode()+" is not ready for clients")
 		case m.GetCordoned():
-			away = append(away, m.GetNode()+" is cordoned: it takes no new clients")
+			away = append(away, m.GetNode()+" is cordoned and accepts no new clients")
 		case m.GetDiverged():
 			away = append(away, m.GetNode()+" has diverged")
 		case m.GetRole() == pb.MemberRole_MEMBER_ROLE_NON_VOTER && voters < maxVoters:
-			away = append(away, m.GetNode()+" does not vote yet")
+			away = append(away, m.GetNode()+" is not a voter yet")
 		}
 	}
 	return strings.Join(away, ", ")

@@ -1,6 +1,5 @@
-// Package command has the common parts of mqadmin's commands: the streams, the connection, which is
-// made on demand, and the explanation of errors. A command gets a *Factory and no other input, so a
-// test replaces all of it.
+// Package command contains the code that all mqadmin commands share: the standard streams, the connection to the broker
+// and error reporting. A command gets all of these from a *Factory, so a test can replace them.
 package command
 
 import (
@@ -104,8 +103,8 @@ func (f *Factory) Context(ctx context.Context) (context.Context, context.CancelF
 	return context.WithTimeout(ctx, d)
 }
 
-// LongContext is for operations that take as long as they take and report
-// progress: only an explicit --timeout ends them.
+// LongContext returns the context for a long operation that reports progress. It has a deadline only if --timeout was
+// given.
 func (f *Factory) LongContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if f.TimeoutSet {
 		return f.Context(ctx)
@@ -134,7 +133,7 @@ func (f *Factory) Table(columns ...string) *output.Table {
 	return f.newTable(columns...)
 }
 
-// CloseTable ends a table. In place of an empty one a person gets the line none.
+// CloseTable closes a table. If the table is empty, the human format gets the note none instead.
 func (f *Factory) CloseTable(t *output.Table, none string) error {
 	if err := t.Close(); err != nil {
 		return err
@@ -161,8 +160,7 @@ func (f *Factory) newTable(columns ...string) *output.Table {
 	return t
 }
 
-// Lines prints a result that is no table, for people. With --all the member's
-// name stands before.
+// Lines prints a human-readable result that is not a table. With --all, the node's name precedes it.
 func (f *Factory) Lines(write func(io.Writer)) error {
 	w := bufio.NewWriter(f.IO.Out)
 	if f.merged != nil {
@@ -184,10 +182,10 @@ func (f *Factory) Note(format string, args ...any) {
 }
 
 // ErrRefused is returned by Confirm when the answer at the prompt was no.
-var ErrRefused = errors.New("refused at the prompt; nothing was changed")
+var ErrRefused = errors.New("canceled at the prompt; nothing was changed")
 
-// Confirm asks before something is ended or deleted, but only a person: without
-// a terminal on both sides it goes on, as vmq-admin does.
+// Confirm asks the user to confirm a destructive action. Unless both stdin and stdout are terminals it does not ask, so
+// scripts written for vmq-admin never hang.
 func (f *Factory) Confirm(question string) error {
 	if f.Yes || !f.IO.InTTY || !f.IO.OutTTY {
 		return nil

@@ -80,8 +80,8 @@ func TestHintsComeFromTheReason(t *testing.T) {
 		meta   map[string]string
 		want   string
 	}{
-		{"NODE_UNKNOWN", nil, "the members are listed by: vmq-admin cluster show"},
-		{"RISK_NOT_ACCEPTED", map[string]string{"command": "do it"}, "if that is what you want: do it"},
+		{"NODE_UNKNOWN", nil, "to list the nodes, run: vmq-admin cluster show"},
+		{"RISK_NOT_ACCEPTED", map[string]string{"command": "do it"}, "to accept the risk, run: do it"},
 		{"RISK_NOT_ACCEPTED", nil, ""},
 		{"NEWER_THAN_THIS_PROGRAM", nil, ""},
 	} {
@@ -225,7 +225,7 @@ func TestTimeoutOfEitherSide(t *testing.T) {
 	}
 	here := Explain(t.Context(), context.DeadlineExceeded, "mqadmin", "")
 	there := Explain(t.Context(), st.Err(), "mqadmin", "")
-	if *here != *there || here.Code != ExitTimeout || !strings.HasPrefix(here.Message, "no answer in time") {
+	if *here != *there || here.Code != ExitTimeout || !strings.HasPrefix(here.Message, "timed out waiting for the broker") {
 		t.Errorf("%+v and %+v", here, there)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
-// Environment variables that stand for flags, and the one for an API key, which
-// is no flag: the list of processes shows those.
+// Environment variables that replace flags. An API key has no flag, because other users can see flags in the process
+// list.
 const (
 	SocketEnv    = "MQADMIN_SOCKET"
 	AddressEnv   = "MQADMIN_ADDRESS"
@@ -28,11 +28,11 @@ const (
 	TokenFileEnv = "MQADMIN_TOKEN_FILE"
 )
 
-// dialTimeout is how long a connection may take to come about.
+// dialTimeout limits the time to connect.
 const dialTimeout = 2 * time.Second
 
-// maxResponse is the longest message accepted from a broker, in bytes: some
-// rows with the largest payloads that MQTT allows would not fit, a few do.
+// maxResponse is the largest response accepted from a broker, in bytes. It has room for a row with the largest MQTT
+// payload.
 const maxResponse = 512 << 20
 
 // Connect sets f.Dial and f.Close to reach a real broker.
@@ -63,7 +63,7 @@ func Connect(f *Factory) {
 
 func (f *Factory) dial(ctx context.Context) (*grpc.ClientConn, error) {
 	if f.Address != "" && f.Socket != "" {
-		return nil, Usage("--address and --socket exclude each other")
+		return nil, Usage("--address and --socket cannot be used together")
 	}
 	if err := f.resolve(); err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (f *Factory) dial(ctx context.Context) (*grpc.ClientConn, error) {
 		return f.dialTLS(ctx, address)
 	}
 	if f.CACert+f.Cert+f.Key+f.ServerName+f.TokenFile != "" {
-		return nil, Usage("--cacert, --cert, --key, --token-file and --server-name need --address")
+		return nil, Usage("--cacert, --cert, --key, --token-file and --server-name require --address")
 	}
 	path, err := f.socket()
 	if err != nil {
@@ -131,12 +131,12 @@ func socketError(path string, err error) error {
 	f := &Failure{
 		Code: ExitUnreachable, Reason: "UNREACHABLE",
 		Message: fmt.Sprintf("cannot reach a broker at %s: %v", path, err),
-		Hint:    "start it (broker start), or name another socket: --socket PATH or " + SocketEnv,
+		Hint:    "start the broker with \"broker start\", or select another socket with --socket PATH or " + SocketEnv,
 	}
 	if errors.Is(err, fs.ErrPermission) {
 		f.Code, f.Reason = ExitNotAllowed, "NOT_ALLOWED"
-		f.Message = fmt.Sprintf("not allowed to open %s", path)
-		f.Hint = "run it as root (sudo) or as the broker's user"
+		f.Message = fmt.Sprintf("permission denied for the socket %s", path)
+		f.Hint = "run the command as root (sudo) or as the user that runs the broker"
 	}
 	return f
 }
@@ -156,10 +156,10 @@ func (f *Factory) dialTLS(ctx context.Context, address string) (*grpc.ClientConn
 		return nil, err
 	}
 	if (f.Cert == "") != (f.Key == "") {
-		return nil, Usage("--cert and --key belong together")
+		return nil, Usage("--cert and --key must be used together")
 	}
 	if f.Cert == "" && token == "" {
-		return nil, Usage("--address needs a client certificate (--cert, --key) or an API key (--token-file, %s)", TokenEnv)
+		return nil, Usage("--address requires a client certificate (--cert, --key) or an API key (--token-file, %s)", TokenEnv)
 	}
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -183,7 +183,7 @@ func (f *Factory) dialTLS(ctx context.Context, address string) (*grpc.ClientConn
 			return nil, &Failure{
 				Code: ExitUnreachable, Reason: "UNREACHABLE",
 				Message: fmt.Sprintf("cannot reach a broker at %s: %v", address, err),
-				Hint:    "the address and the certificate files must be those of the broker's admin listener",
+				Hint:    "check that the address is the broker's admin.listener, and that --cacert has the CA of the broker's certificate",
 			}
 		}
 		return c, nil
@@ -222,13 +222,13 @@ func (f *Factory) token() (string, error) {
 	}
 	token := strings.TrimSpace(string(b))
 	if token == "" || len(b) > maxToken || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", Usage("--token-file: %s does not hold one API key", path)
+		return "", Usage("--token-file: %s must contain exactly one API key", path)
 	}
 	return token, nil
 }
 
-// clientTLS reads the files; without caFile the system's authorities count,
-// without certFile there is no client certificate.
+// clientTLS loads the certificate files. Without caFile it trusts the system's CAs; without certFile it sends no client
+// certificate.
 func clientTLS(caFile, certFile, keyFile, serverName string) (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: serverName, NextProtos: []string{"h2"}}
 	if certFile != "" {
@@ -246,7 +246,7 @@ func clientTLS(caFile, certFile, keyFile, serverName string) (*tls.Config, error
 		return nil, fmt.Errorf("--cacert: %w", err)
 	}
 	if cfg.RootCAs, err = textfile.Pool(data); err != nil {
-		return nil, fmt.Errorf("--cacert: no certificate in %s can be used: %w", caFile, err)
+		return nil, fmt.Errorf("--cacert: %s contains no usable certificate: %w", caFile, err)
 	}
 	return cfg, nil
 }

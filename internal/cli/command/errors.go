@@ -30,15 +30,15 @@ const (
 )
 
 // ExitCodes is the text of mqadmin help exit-codes.
-const ExitCodes = `  0    done, or there was nothing to do
+const ExitCodes = `  0    success, or there was nothing to do
   1    the operation failed
-  2    wrong usage: unknown command, key, flag or value
-  3    partly done: some nodes or items failed
-  4    not allowed
-  5    the broker cannot be reached, or the cluster has no leader
-  6    timed out; the work may go on
-  7    refused at the prompt
-  8    a check came out false
+  2    usage error: unknown command, key, flag or value
+  3    partial success: some nodes or items failed
+  4    authentication failed, or permission denied
+  5    the broker is unreachable, or the cluster has no leader
+  6    timed out; the operation may still be running
+  7    canceled at the confirmation prompt
+  8    a check failed
   130  interrupted (SIGINT)
   143  terminated (SIGTERM)`
 
@@ -134,9 +134,9 @@ func fromStatus(st *status.Status, program string) *Failure {
 	}
 	switch f.Reason {
 	case "DEADLINE_EXCEEDED":
-		f.Message, f.Hint = "no answer in time; the work may go on", "a longer time can be given: --timeout 60s"
+		f.Message, f.Hint = "timed out waiting for the broker; the operation may still be running", "allow more time, for example with --timeout 60s"
 	case "UNAVAILABLE":
-		f.Message = "the broker went away: " + f.Message
+		f.Message = "lost the connection to the broker: " + f.Message
 	}
 	return f
 }

@@ -45,7 +45,7 @@ func (f *Factory) ProfileFile() (string, error) {
 			home = f.Getenv("USERPROFILE")
 		}
 		if home == "" {
-			return "", errors.New("neither XDG_CONFIG_HOME nor HOME is set, so there is no place for contexts")
+			return "", errors.New("cannot save contexts: neither XDG_CONFIG_HOME nor HOME is set")
 		}
 		dir = filepath.Join(home, ".config")
 	}
@@ -69,7 +69,7 @@ func (f *Factory) LoadProfiles() (*Profiles, error) {
 	}
 	if info.Mode().Perm()&0o022 != 0 && runtime.GOOS != "windows" {
 		return nil, &Failure{
-			Code: ExitUsage, Reason: "USAGE", Message: fmt.Sprintf("%s can be written by others", path), Hint: "chmod 600 " + path,
+			Code: ExitUsage, Reason: "USAGE", Message: fmt.Sprintf("%s is writable by other users", path), Hint: "chmod 600 " + path,
 		}
 	}
 	b, err := os.ReadFile(path)
@@ -149,7 +149,7 @@ func (f *Factory) resolve() error {
 	if !ok {
 		return &Failure{
 			Code: ExitUsage, Reason: "USAGE", Message: fmt.Sprintf("there is no context %q", name),
-			Hint: "they are listed by: " + f.Name + " context list",
+			Hint: "to list the contexts, run: " + f.Name + " context list",
 		}
 	}
 	if !elsewhere {

@@ -24,7 +24,7 @@ func (p places) socket() (string, error) {
 		if exists(p.installed) {
 			return p.installed, nil
 		}
-		return "", unreachable("the broker of "+p.config+" does not run: there is no "+p.installed, "start it (broker start)")
+		return "", unreachable("the broker configured in "+p.config+" is not running: there is no socket "+p.installed, "start it with \"broker start\"")
 	}
 	foreign := false
 	if info, err := os.Stat(p.local); err == nil {
@@ -37,9 +37,9 @@ func (p places) socket() (string, error) {
 	case exists(p.installed):
 		return p.installed, nil
 	case foreign:
-		return "", unreachable(p.local+" belongs to another user, who would see what you send", "start a broker of your own (broker console)")
+		return "", unreachable(p.local+" belongs to another user, who could read your commands", "start your own broker with \"broker console\"")
 	}
-	return "", unreachable("no broker runs here: there is neither "+p.local+" nor "+p.installed, "start one (broker console)")
+	return "", unreachable("no broker is running on this host: found no socket at "+p.local+" or "+p.installed, "start a broker with \"broker console\"")
 }
 
 // exists reports whether there is such a file, perhaps one that cannot be seen.
@@ -51,6 +51,6 @@ func exists(path string) bool {
 func unreachable(message, hint string) error {
 	return &Failure{
 		Code: ExitUnreachable, Reason: "UNREACHABLE", Message: message,
-		Hint: hint + ", or name its socket: --socket PATH or " + SocketEnv,
+		Hint: hint + ", or select a socket with --socket PATH or " + SocketEnv,
 	}
 }

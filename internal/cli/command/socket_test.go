@@ -15,12 +15,12 @@ func TestWhichSocketIsMeant(t *testing.T) {
 		foreign bool     // local belongs to another user
 		want    string   // the file, or the text of the error
 	}{
-		"nothing":                     {want: "neither"},
+		"nothing":                     {want: "found no socket"},
 		"a clone":                     {files: []string{"local"}, want: "local"},
 		"a clone beside an installed": {files: []string{"local", "installed"}, want: "local"},
 		"elsewhere":                   {files: []string{"installed"}, want: "installed"},
 		"installed with its file":     {files: []string{"config", "local", "installed"}, want: "installed"},
-		"installed and stopped":       {files: []string{"config", "local"}, want: "does not run"},
+		"installed and stopped":       {files: []string{"config", "local"}, want: "is not running"},
 		"somebody's":                  {files: []string{"local"}, foreign: true, want: "another user"},
 		"somebody's beside installed": {files: []string{"local", "installed"}, foreign: true, want: "installed"},
 	} {

@@ -17,7 +17,7 @@ func Subcommand(cmd *cobra.Command, words []string) error {
 	}
 	e := &kv.Error{
 		Message: fmt.Sprintf("unknown command %q", words[0]),
-		Hint:    fmt.Sprintf("run %q for the list", cmd.CommandPath()+" --help"),
+		Hint:    fmt.Sprintf("run %q to list the commands", cmd.CommandPath()+" --help"),
 	}
 	if s := suggest(cmd, words[0]); s != "" {
 		e.Message += fmt.Sprintf(" (did you mean %q?)", s)

@@ -83,9 +83,9 @@ func Complete(candidates func(context.Context) []string) cobra.CompletionFunc {
 	}
 }
 
-// Equip gives every command below root the flags of its kind, --node, --all and
-// --watch, and runs it as they say. It is called once, when the tree is
-// complete. A flag or letter that a command has itself stays the command's.
+// Equip adds --node, --all, --watch and --wide to the commands below root, according to their marks, and wraps their
+// run functions to implement these flags. Call it once, on the complete tree. It never replaces a flag or shorthand
+// that a command defines itself.
 func (f *Factory) Equip(root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		f.Equip(cmd)
@@ -99,18 +99,18 @@ func (f *Factory) Equip(root *cobra.Command) {
 func (f *Factory) equip(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	if fs.Lookup("node") == nil {
-		fs.StringVarP(&f.Node, "node", freeLetter(cmd, "n"), "", "the member that does it, instead of the one that is connected to")
+		fs.StringVarP(&f.Node, "node", freeLetter(cmd, "n"), "", "run the command on this node instead of the connected one")
 	}
 	kv.CompleteFlag(cmd, "node", Complete(f.NodeNames()))
 	if cmd.Annotations[perNode] != "" && fs.Lookup("all") == nil {
-		fs.BoolVarP(&f.All, "all", freeLetter(cmd, "a"), false, "do it on every member")
+		fs.BoolVarP(&f.All, "all", freeLetter(cmd, "a"), false, "run the command on every node")
 	}
 	if cmd.Annotations[reading] != "" && fs.Lookup("watch") == nil {
-		fs.DurationVar(&f.Watch, "watch", 0, "repeat it until Ctrl-C, every 2s or as often as is said")
+		fs.DurationVar(&f.Watch, "watch", 0, "repeat the command at this interval until you press Ctrl-C")
 		kv.Optional(fs.Lookup("watch"), DefaultWatch.String())
 	}
 	if cmd.Annotations[wide] != "" {
-		fs.BoolVar(&f.Wide, "wide", false, "all columns, also "+strings.ReplaceAll(cmd.Annotations[wide], ",", ", "))
+		fs.BoolVar(&f.Wide, "wide", false, "also show the columns "+strings.ReplaceAll(cmd.Annotations[wide], ",", ", "))
 	}
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, words []string) error {
@@ -118,11 +118,11 @@ func (f *Factory) equip(cmd *cobra.Command) {
 		once := func() error { return run(cmd, words) }
 		switch {
 		case f.All && f.Node != "":
-			return Usage("--all and --node exclude each other")
+			return Usage("--all and --node cannot be used together")
 		case f.Watch < 0:
-			return Usage("--watch must be a positive time, such as 2s")
+			return Usage("--watch must be a positive duration, such as 2s")
 		case f.All:
-			once = func() error { return f.everywhere(cmd.Context(), func() error { return run(cmd, words) }) }
+			once = func() error { return f.runOnAllNodes(cmd.Context(), func() error { return run(cmd, words) }) }
 		}
 		if f.Watch > 0 {
 			return f.watch(cmd.Context(), once)
@@ -175,9 +175,9 @@ func (m *merged) heading(w io.Writer) {
 	fmt.Fprintf(w, "Node: %s\n", output.Escape(m.node))
 }
 
-// everywhere runs a command on one member after the other and merges the output. It names failed
-// members at the end. If all failed, it returns the first error.
-func (f *Factory) everywhere(ctx context.Context, run func() error) error {
+// runOnAllNodes runs a command on each node in turn and merges the output. Its error names the nodes that failed. If
+// all of them failed, it returns the first error.
+func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 	names, err := f.Members(ctx)
 	if err != nil {
 		return err
@@ -213,5 +213,5 @@ func (f *Factory) everywhere(ctx context.Context, run func() error) error {
 	if failed == nil {
 		return nil
 	}
-	return Partial("%d of %d members failed: %s", len(failed), len(names), strings.Join(failed, ", "))
+	return Partial("%d of %d nodes failed: %s", len(failed), len(names), strings.Join(failed, ", "))
 }

@@ -46,7 +46,7 @@ func (t Times) Set(s string) error {
 	}
 	d, err := time.ParseDuration(s)
 	if err != nil || d%t.unit != 0 {
-		return errors.New("expected " + t.Type() + ", or a time such as 30s")
+		return errors.New("expected " + t.Type() + ", or a duration such as 30s")
 	}
 	*t.n = int(d / t.unit)
 	return nil

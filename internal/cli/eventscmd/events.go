@@ -1,4 +1,4 @@
-// Package eventscmd has the command that shows events of clients, members and listeners.
+// Package eventscmd implements the command that shows recent events of clients, nodes and listeners.
 package eventscmd
 
 import (
@@ -35,11 +35,12 @@ func newEvents(f *command.Factory, runF func(context.Context, *pb.WatchEventsReq
 	var o options
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "See who came and went, and why",
-		Long: "Prints the latest events of all members in the order of their time, and with --follow those that happen, until it is\n" +
-			"interrupted. Keys leave those that have all of these values. The types, of which there may be several with commas\n" +
-			"between, are\n  " + wrapped(typeNames()) + ".\n" +
-			"Each member remembers events.kept of them, until it stops.",
+		Short: "Show recent events, such as connects and disconnects",
+		Long: "Prints the recent events of all nodes, oldest first. With --follow, it also prints new events until\n" +
+			"you press Ctrl-C. If you give several filters, an event must match all of them.\n\n" +
+			"type= accepts a comma-separated list of these types:\n" +
+			"  " + wrapped(typeNames()) + "\n\nEach node keeps its recent events in memory, so they are lost when it stops. The setting events.kept\n" +
+			"controls how many it keeps.",
 		Example: "  mqadmin events\n" +
 			"  mqadmin events --follow type=client_refused,client_disconnected\n" +
 			"  mqadmin events client-id=alpha --since 10m --format jsonl",
@@ -55,16 +56,16 @@ func newEvents(f *command.Factory, runF func(context.Context, *pb.WatchEventsReq
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "type", Usage: "only events of these types", Value: &o.types, Complete: func(context.Context) []string { return typeNames() }},
-		kv.Arg{Key: "client-id", Usage: "only events of this client", Value: &o.client},
-		kv.Arg{Key: "mountpoint", Usage: "its namespace", Value: &o.mountpoint},
-		kv.Arg{Key: "user", Usage: "only events of clients of this user", Value: &o.user},
-		kv.Arg{Key: "node", Usage: "only what this member has told, or what is about it", Value: &o.node, Complete: f.NodeNames()})
+		kv.Arg{Key: "type", Usage: "show only events of these types", Value: &o.types, Complete: func(context.Context) []string { return typeNames() }},
+		kv.Arg{Key: "client-id", Usage: "show only events of this client", Value: &o.client},
+		kv.Arg{Key: "mountpoint", Usage: "mountpoint of the client", Value: &o.mountpoint},
+		kv.Arg{Key: "user", Usage: "show only events of this user's clients", Value: &o.user},
+		kv.Arg{Key: "node", Usage: "show only events that this node reported or that concern it", Value: &o.node, Complete: f.NodeNames()})
 	fs := cmd.Flags()
-	fs.BoolVarP(&o.follow, "follow", "f", false, "go on with what happens")
-	fs.Uint32Var(&o.limit, "limit", 0, "of the former events only so many, the newest")
-	fs.DurationVar(&o.since, "since", 0, "only events of that last time, such as 10m")
-	fs.DurationVar(&o.duration, "for", 0, "end after this time; otherwise when interrupted")
+	fs.BoolVarP(&o.follow, "follow", "f", false, "keep printing new events")
+	fs.Uint32Var(&o.limit, "limit", 0, "maximum number of past events; the newest are shown")
+	fs.DurationVar(&o.since, "since", 0, "show only events within this period, such as 10m")
+	fs.DurationVar(&o.duration, "for", 0, "stop after this duration (default: when interrupted)")
 	return cmd
 }
 
@@ -107,7 +108,7 @@ func (o *options) request(limited bool) (*pb.WatchEventsRequest, error) {
 		for name := range strings.SplitSeq(o.types, ",") {
 			t := pb.EventType(pb.EventType_value[typePrefix+strings.ToUpper(strings.TrimSpace(name))])
 			if t == pb.EventType_EVENT_TYPE_UNSPECIFIED {
-				text := "there is no event " + name
+				text := "unknown event type " + name
 				if s := kv.Suggest(name, typeNames()); s != "" {
 					text += ` (did you mean "` + s + `"?)`
 				}
@@ -118,11 +119,11 @@ func (o *options) request(limited bool) (*pb.WatchEventsRequest, error) {
 	}
 	switch {
 	case o.since < 0:
-		return nil, command.Usage("--since must be a positive time, such as 10m")
+		return nil, command.Usage("--since must be a positive duration, such as 10m")
 	case o.duration < 0:
-		return nil, command.Usage("--for must be a positive time, such as 1m")
+		return nil, command.Usage("--for must be a positive duration, such as 1m")
 	case o.mountpoint != "" && o.client == "":
-		return nil, command.Usage("mountpoint= goes with client-id=")
+		return nil, command.Usage("mountpoint= requires client-id=")
 	}
 	if o.client != "" {
 		req.Mountpoint = &o.mountpoint
@@ -170,11 +171,11 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 		case ended:
 			err = nil
 		case r.GetLost() > 0:
-			f.Note("warning: %d events are missing here: they came faster than they were read", r.GetLost())
+			f.Note("warning: %d events were skipped because they arrived faster than they were read", r.GetLost())
 		case r.GetOutdated() && req.GetFollow():
 			f.Note("warning: the events of %s are missing until it is upgraded", r.GetMissingNode())
 		case r.GetMissingNode() != "" && req.GetFollow():
-			f.Note("warning: the events of %s are missing until it can be reached", r.GetMissingNode())
+			f.Note("warning: the events of %s are missing while it is unreachable", r.GetMissingNode())
 		case r.GetMissingNode() != "":
 			missing.Add(r.GetMissingNode(), r.GetOutdated())
 		case r.GetEvent() != nil:
@@ -189,7 +190,7 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 		}
 	}
 	if isEmpty && !req.GetFollow() {
-		f.Note("the members remember no such event")
+		f.Note("no events match")
 	}
 	return missing.Err()
 }

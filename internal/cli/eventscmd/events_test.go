@@ -32,7 +32,7 @@ func TestOutput(t *testing.T) {
 			t.Error(err)
 		}
 		clitest.Golden(t, "events."+format, stdout.String())
-		if !strings.Contains(stderr.String(), "3 events are missing") {
+		if !strings.Contains(stderr.String(), "3 events were skipped") {
 			t.Errorf("%s", stderr)
 		}
 	}

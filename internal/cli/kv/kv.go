@@ -1,6 +1,5 @@
-// Package kv adds vmq-admin's grammar of arguments to cobra: key=value words are another form of
-// flags, and columns are flags with an optional value. An unknown argument is an error with the
-// probable correction.
+// Package kv adds vmq-admin's argument syntax to cobra. A key=value argument is another way to write a flag, and a
+// column is a flag with an optional value. An unknown argument is an error that suggests a correction.
 package kv
 
 import (

@@ -1,6 +1,5 @@
-// Package legacycmd has the command lines of emqttd_ctl that mean something here.
-// Each is another spelling of a command elsewhere, for people and scripts that
-// come from there; arguments are words, in emqttd_ctl's order.
+// Package legacycmd implements the emqttd_ctl commands that apply to this broker, so that existing scripts keep
+// working. Each one is an alias of another command, with positional arguments in emqttd_ctl's order.
 package legacycmd
 
 import (
@@ -23,21 +22,22 @@ func New(f *command.Factory) []*cobra.Command {
 
 func newStatus(f *command.Factory) *cobra.Command {
 	cmd := nodecmd.Status(f)
-	cmd.Long = "The same as node status."
+	cmd.Long = "This is the same as \"node status\"."
 	cmd.Example = "  mqadmin status"
 	return cmd
 }
 
 func newClients(f *command.Factory) *cobra.Command {
 	return command.NewGroup("clients", "Show and disconnect connected clients",
-		"emqttd_ctl's words for session show and session disconnect.",
+		"These are the emqttd_ctl names for \"session show\" and \"session disconnect\".",
 		"  mqadmin clients list",
 		newSessionList(f, listing{
-			use: "list", short: "List connected clients", is: "session show --is_online=true", example: "  mqadmin clients list\n  mqadmin clients list --limit=1000",
+			use: "list", short: "List connected clients", is: "\"session show --is_online=true\"",
+			example: "  mqadmin clients list\n  mqadmin clients list --limit=1000",
 			columns: clientColumns, wide: wideClientColumns, filters: []*pb.Filter{equal("is_online", "true")},
 		}),
 		newSessionList(f, listing{
-			use: "show", short: "Show one client", is: "session show --client_id=<client id>, with more columns", example: "  mqadmin clients show sensor-17",
+			use: "show", short: "Show one client", is: "\"session show --client_id=<client id>\", with more columns", example: "  mqadmin clients show sensor-17",
 			columns: clientColumns, wide: wideClientColumns, one: true,
 		}),
 		newKick(f))
@@ -45,30 +45,35 @@ func newClients(f *command.Factory) *cobra.Command {
 
 func newSessions(f *command.Factory) *cobra.Command {
 	all := newSessionList(f, listing{
-		use: "list", short: "List sessions, connected or not", is: "session show with other columns", example: "  mqadmin sessions list\n  mqadmin sessions list persistent",
+		use: "list", short: "List online and offline sessions", is: "\"session show\", with different columns",
+		example: "  mqadmin sessions list\n  mqadmin sessions list persistent",
 		columns: sessionColumns, wide: wideSessionColumns, kinds: true,
 	})
 	return command.NewGroup("sessions", "Show sessions",
-		"emqttd_ctl's words for session show.",
+		"These are the emqttd_ctl names for \"session show\".",
 		"  mqadmin sessions list",
 		all,
 		newSessionList(f, listing{
-			use: "show", short: "Show the session of one client", is: "session show --client_id=<client id>, with more columns", example: "  mqadmin sessions show sensor-17",
+			use: "show", short: "Show the session of one client", is: "\"session show --client_id=<client id>\", with more columns",
+			example: "  mqadmin sessions show sensor-17",
 			columns: sessionColumns, wide: wideSessionColumns, one: true,
 		}))
 }
 
 func newSubscriptions(f *command.Factory) *cobra.Command {
 	return command.NewGroup("subscriptions", "Show and change subscriptions of clients",
-		"emqttd_ctl's words for session show with the columns of subscriptions, and for session unsubscribe.",
+		"These commands list, add and remove subscriptions, with the syntax of emqttd_ctl.",
 		"  mqadmin subscriptions list",
 		newSessionList(f, listing{
-			use: "list", short: "List the subscriptions of all clients, or those that get a topic's messages",
-			is: "session show --client_id --topic --qos '--topic=~.'. With topic= only subscriptions\nthat a message on this topic matches; of a shared group one member gets it", example: "  mqadmin subscriptions list\n  mqadmin subscriptions list topic=sensors/17/temperature",
+			use: "list", short: "List all subscriptions, or those that match a topic",
+			is: "\"session show --client_id --topic --qos '--topic=~.'\".\n\n" +
+				"With topic=, it lists only the subscriptions that match that topic. In a shared subscription, only one\n" +
+				"client of the group receives each message", example: "  mqadmin subscriptions list\n  mqadmin subscriptions list topic=sensors/17/temperature",
 			columns: subscriptionColumns, filters: []*pb.Filter{{Field: "topic", Operator: pb.Filter_OPERATOR_MATCH}}, topics: true,
 		}),
 		newSessionList(f, listing{
-			use: "show", short: "List the subscriptions of one client", is: "session show --client_id=<client id> --topic --qos", example: "  mqadmin subscriptions show sensor-17",
+			use: "show", short: "List the subscriptions of one client", is: "\"session show --client_id=<client id> --topic --qos\"",
+			example: "  mqadmin subscriptions show sensor-17",
 			columns: subscriptionColumns, one: true, filters: []*pb.Filter{{Field: "topic", Operator: pb.Filter_OPERATOR_MATCH}},
 		}),
 		newAdd(f), newDel(f))
@@ -76,8 +81,10 @@ func newSubscriptions(f *command.Factory) *cobra.Command {
 
 // The columns of the lists.
 var (
-	clientColumns       = []string{"node", "mountpoint", "client_id", "clean_session", "user", "peer_host", "peer_port", "protocol", "session_started_at"}
-	sessionColumns      = []string{"node", "mountpoint", "client_id", "is_online", "offline_messages", "online_messages", "clean_session", "queue_started_at", "waiting_acks"}
+	clientColumns  = []string{"node", "mountpoint", "client_id", "clean_session", "user", "peer_host", "peer_port", "protocol", "session_started_at"}
+	sessionColumns = []string{
+		"node", "mountpoint", "client_id", "is_online", "offline_messages", "online_messages", "clean_session", "queue_started_at", "waiting_acks",
+	}
 	subscriptionColumns = []string{"client_id", "mountpoint", "topic", "qos"}
 	// Those that people see with --wide only.
 	wideClientColumns  = []string{"mountpoint", "clean_session", "protocol"}
@@ -102,16 +109,16 @@ type listing struct {
 func newSessionList(f *command.Factory, l listing) *cobra.Command {
 	var client, kind, topic string
 	o := &list.Options{}
-	cmd := &cobra.Command{Use: l.use, Short: l.short, Long: "The same as " + l.is + ".", Example: l.example}
+	cmd := &cobra.Command{Use: l.use, Short: l.short, Long: "This is the same as " + l.is + ".", Example: l.example}
 	switch {
 	case l.one:
 		kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &client, Required: true, Bare: true, Search: sessioncmd.ClientIDs(f)})
 	case l.kinds:
-		kv.Bind(cmd, kv.Arg{Key: "kind", Usage: "{persistent|transient}", Value: &kind, Bare: true, Complete: func(context.Context) []string {
+		kv.Bind(cmd, kv.Arg{Key: "kind", Usage: "type of session {persistent|transient}", Value: &kind, Bare: true, Complete: func(context.Context) []string {
 			return []string{"persistent", "transient"}
 		}})
 	case l.topics:
-		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of a message", Value: &topic, Bare: true})
+		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "show only subscriptions that match this topic", Value: &topic, Bare: true})
 	default:
 		cmd.Args = kv.NoWords
 	}
@@ -149,7 +156,7 @@ func newKick(f *command.Factory) *cobra.Command {
 	var client, mountpoint string
 	cmd := &cobra.Command{
 		Use: "kick", Short: "Close the connection of a client",
-		Long:    "The same as session disconnect client-id=<client id>.",
+		Long:    "This is the same as \"session disconnect client-id=<client id>\".",
 		Example: "  mqadmin clients kick sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return sessioncmd.Disconnect(cmd.Context(), f, client, mountpoint, false)
@@ -165,8 +172,9 @@ func newAdd(f *command.Factory) *cobra.Command {
 	var client, topic, qos, mountpoint string
 	cmd := &cobra.Command{
 		Use: "add", Short: "Subscribe a client to a topic",
-		Long: "As if the client had sent SUBSCRIBE, whether it is connected or not; no plugin is asked whether it may. It gets\n" +
-			"retained messages. There is no such line in vmq-admin.",
+		Long: "Adds a subscription as if the client had sent SUBSCRIBE, and delivers the matching retained\n" +
+			"messages. The client can be online or offline. The client's permissions are not checked. vmq-admin\n" +
+			"has no such command.",
 		Example: "  mqadmin subscriptions add sensor-17 commands/# 1",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return sessioncmd.Subscribe(cmd.Context(), f, client, mountpoint, topic, qos)
@@ -175,7 +183,7 @@ func newAdd(f *command.Factory) *cobra.Command {
 	kv.Bind(cmd,
 		kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &client, Required: true, Bare: true, Search: sessioncmd.ClientIDs(f)},
 		kv.Arg{Key: "topic", Usage: "topic filter", Value: &topic, Required: true, Bare: true},
-		kv.Arg{Key: "qos", Usage: "{0|1|2}", Value: &qos, Required: true, Bare: true, Complete: func(context.Context) []string {
+		kv.Arg{Key: "qos", Usage: "QoS of the subscription {0|1|2}", Value: &qos, Required: true, Bare: true, Complete: func(context.Context) []string {
 			return []string{"0", "1", "2"}
 		}})
 	cmd.Flags().StringVarP(&mountpoint, "mountpoint", "m", "", "mountpoint of the client")
@@ -186,7 +194,7 @@ func newDel(f *command.Factory) *cobra.Command {
 	req := &pb.UnsubscribeSessionRequest{Plugin: true}
 	cmd := &cobra.Command{
 		Use: "del", Short: "Remove a subscription of a client",
-		Long:    "The same as session unsubscribe client-id=<client id> topic=<topic> -p.",
+		Long:    "This is the same as \"session unsubscribe client-id=<client id> topic=<topic> -p\".",
 		Example: "  mqadmin subscriptions del sensor-17 commands/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return sessioncmd.Unsubscribe(cmd.Context(), f, req)
@@ -194,7 +202,7 @@ func newDel(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd,
 		kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &req.ClientId, Required: true, Bare: true, Search: sessioncmd.ClientIDs(f)},
-		kv.Arg{Key: "topic", Usage: "topic filter as the client subscribed to it", Value: &req.Topic, Required: true, Bare: true})
+		kv.Arg{Key: "topic", Usage: "topic filter, exactly as the client subscribed to it", Value: &req.Topic, Required: true, Bare: true})
 	cmd.Flags().StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	command.MarkDestructive(cmd)
 	return cmd

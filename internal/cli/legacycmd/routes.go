@@ -18,10 +18,10 @@ import (
 // newRoutes returns the command routes or topics, which are the same: in emqttd a topic is a filter
 // with subscribers.
 func newRoutes(f *command.Factory, use string) *cobra.Command {
-	short := map[string]string{"routes": "Show which nodes have subscribers of which topic filters", "topics": "Show the topic filters that have subscribers"}[use]
+	short := map[string]string{"routes": "Show which nodes have subscribers for each topic filter", "topics": "Show the topic filters that have subscribers"}[use]
 	return command.NewGroup(use, short,
-		"One row for each topic filter and node that has subscribers of it; a shared group has rows of its own. Every member\n"+
-			"knows all of them.",
+		"Shows one row for each topic filter and each node that has subscribers for it. Shared subscriptions\n"+
+			"have separate rows for each group. Every node knows the topic filters of the whole cluster.",
 		"  mqadmin "+use+" list",
 		newRouteList(f, use, "list", false), newRouteList(f, use, "show", true))
 }
@@ -34,12 +34,12 @@ func newRouteList(f *command.Factory, noun, use string, one bool) *cobra.Command
 		Example: "  mqadmin " + noun + " list\n  mqadmin " + noun + " list --topic --node --group --topic=~^sensors/",
 	}
 	if one {
-		cmd.Short = "Show where messages on a topic go"
-		cmd.Long = "The topic filters that a message on this topic matches, and the nodes of their subscribers; of a shared group one\n" +
-			"member gets it. subscriptions list topic=<topic> names the clients. A topic filter with wildcards is looked up as it\n" +
-			"was subscribed to."
+		cmd.Short = "Show which nodes receive the messages of a topic"
+		cmd.Long = "Lists the topic filters that match a topic, and the nodes of their subscribers. In a shared\n" +
+			"subscription, only one client of the group receives each message. To see the clients, use\n" +
+			"\"subscriptions list topic=<topic>\". An argument with wildcards finds only that exact topic filter."
 		cmd.Example = "  mqadmin " + noun + " show topic=sensors/17/temperature\n  mqadmin " + noun + " show sensors/#"
-		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of a message, or a topic filter", Value: &topic, Required: true, Bare: true})
+		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic name or topic filter", Value: &topic, Required: true, Bare: true})
 		o.BindPaging(cmd, []string{"topic", "node", "group"})
 	} else {
 		o.Bind(cmd, list.Columns[*pb.RouteRow](), []string{"topic", "node"})

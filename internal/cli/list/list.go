@@ -1,6 +1,5 @@
-// Package list is what the commands that list rows share: the flags of columns
-// and filters, paging, and how what came is told. A command brings its columns
-// and the call that fetches a page.
+// Package list implements column flags, filters and paging for the commands that list rows. Each command supplies its
+// columns and a function that fetches one page.
 package list
 
 import (
@@ -25,12 +24,14 @@ import (
 )
 
 // Grammar explains columns and filters in the help of a command.
-const Grammar = "A field's flag alone adds its column. field=value, with or without -- in front, is a filter: only rows whose field\n" +
-	"equals it. =~ leaves those where it contains a match of the regular expression (RE2), !~ those where it contains\n" +
-	"none; !=, >, >=, <, <= compare (quote them), and == is for values that begin with one of these. All must pass."
+const Grammar = "To show a field as a column, give its flag without a value, such as --topic. To filter the rows, compare\n" +
+	"a field with a value. A row is shown if it matches all filters.\n\n" +
+	"  field=value      equal; write field==value if the value starts with an operator\n" +
+	"  field=~regexp    contains a match of the regular expression (RE2); !~ means no match\n" +
+	"  'field!=value'   not equal; >, >=, < and <= also work and need quotes in a shell\n"
 
 // Times explains fields with a time in the help of a command.
-const Times = "Times are shown and understood as 2027-01-31T23:59:59Z; in JSON and CSV they are Unix ms."
+const Times = "Times are written like 2027-01-31T23:59:59Z. JSON and CSV output has them in Unix milliseconds."
 
 // Column is one field of a row, its name and usage, in the order in which columns are printed.
 type Column [2]string
@@ -129,10 +130,10 @@ func (o *Options) BindPaging(cmd *cobra.Command, columns []string) {
 func (o *Options) bindPaging(cmd *cobra.Command) {
 	o.cmd = cmd
 	fs := cmd.Flags()
-	fs.Uint32Var(&o.limit, "limit", defaultLimit, "most rows to print")
-	fs.BoolVar(&o.all, "all", false, "print all rows")
-	fs.StringVar(&o.token, "page-token", "", "go on behind the rows of a former call, which has told this")
-	fs.StringVar(&o.orderBy, "order-by", "", "fields by which to order, with commas between; the greatest first with - in front")
+	fs.Uint32Var(&o.limit, "limit", defaultLimit, "maximum number of rows")
+	fs.BoolVar(&o.all, "all", false, "print all rows, without a limit")
+	fs.StringVar(&o.token, "page-token", "", "continue a list; the previous command prints this token when there are more rows")
+	fs.StringVar(&o.orderBy, "order-by", "", "comma-separated fields to sort by; prefix a field with - for descending order")
 	names := make([]string, 0, 2*len(o.columns))
 	for _, c := range o.columns {
 		names = append(names, c[0], "-"+c[0])
@@ -194,7 +195,7 @@ func (o *Options) Check() error {
 	case o.limit == 0:
 		return command.Usage("--limit must be a positive number of rows")
 	case o.all && o.cmd.Flags().Changed("limit"):
-		return command.Usage("--all and --limit exclude each other")
+		return command.Usage("--all and --limit cannot be used together")
 	}
 	var sorted, known []string
 	for _, c := range o.columns {
@@ -232,7 +233,7 @@ type Page struct {
 	Token string
 }
 
-// Summary ends the rows of a call. The summaries of the API are some.
+// Summary follows the rows of a page. The summary messages of the API implement it.
 type Summary interface {
 	GetShown() uint64
 	GetTotal() uint64
@@ -274,14 +275,14 @@ type (
 	expiring interface{ GetExpired() uint64 }
 )
 
-// told has the remarks about all calls of a list.
-type told struct {
+// listSummary combines the summaries of all pages of a list.
+type listSummary struct {
 	first, shown, total, skipped, expired uint64
 	next                                  string
 	failures                              []*pb.NodeFailure
 }
 
-func (t *told) add(s Summary) {
+func (t *listSummary) add(s Summary) {
 	if t.shown == 0 {
 		t.first = s.GetBefore()
 	}
@@ -314,7 +315,7 @@ func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, 
 	}
 	var t *output.Table // begun with the first answer, so that an error leaves stdout empty
 	cells := newCells[R](o.Fields, f.OutputFormat())
-	all := told{next: o.token}
+	all := listSummary{next: o.token}
 	for more := true; more; more = all.next != "" && left > 0 {
 		next, err := fetch(ctx, conn, Page{uint32(min(left, math.MaxUint32)), all.next})
 		if err != nil {
@@ -363,20 +364,20 @@ func each[R proto.Message](next Stream[R], fn func(R) error) (Summary, error) {
 }
 
 // report writes to stderr which part of the whole list the rows are.
-func (t *told) report(f *command.Factory) error {
+func (t *listSummary) report(f *command.Factory) error {
 	if t.first > 0 && t.shown > 0 {
 		f.Note("showing %d-%d of %d", t.first+1, t.first+t.shown, t.total)
 	} else {
 		f.Note("showing %d of %d", t.shown, t.total)
 	}
 	if t.next != "" {
-		f.Note("the next ones: --page-token=%s", t.next)
+		f.Note("for the next page, add --page-token=%s", t.next)
 	}
 	if t.skipped > 0 {
-		f.Note("warning: %d sessions took too long to read and are left out; --rowtimeout gives them more time", t.skipped)
+		f.Note("warning: %d sessions are missing because reading them timed out; increase --rowtimeout", t.skipped)
 	}
 	if t.expired > 0 {
-		f.Note("%d expired messages are not shown; %s retain delete-expired removes them", t.expired, f.Name)
+		f.Note("%d expired messages are not shown; to delete them, run: %s retain delete-expired", t.expired, f.Name)
 	}
 	if len(t.failures) == 0 {
 		return nil

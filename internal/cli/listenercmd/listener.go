@@ -1,4 +1,4 @@
-// Package listenercmd has the commands that open, stop and show listeners.
+// Package listenercmd implements the commands that start, stop and list listeners.
 package listenercmd
 
 import (
@@ -18,9 +18,9 @@ import (
 
 // New returns the command "listener".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("listener", "Open, stop and show listeners",
-		"Where clients connect. What is started, stopped or deleted here is so until the broker stops: what shall stay belongs\n"+
-			"into the configuration file.",
+	return command.NewGroup("listener", "Start, stop and list listeners",
+		"A listener is an address on which the broker accepts connections. Changes made with these commands\n"+
+			"last until the broker stops. To make a change permanent, edit the configuration file.",
 		"  mqadmin listener show",
 		newShow(f, nil), newStart(f, nil), newStop(f, nil), newRestart(f, nil), newDelete(f, nil))
 }
@@ -42,8 +42,8 @@ func (p *place) args(f *command.Factory) []kv.Arg {
 		}
 	}
 	return []kv.Arg{
-		{Key: "address", Usage: "an IP address, or local:/path of a unix socket", Value: &p.address, Required: true, Complete: all((*pb.Listener).GetAddress)},
-		{Key: "port", Usage: "the port; not for a unix socket", Value: &p.port, Complete: all(func(l *pb.Listener) string {
+		{Key: "address", Usage: "IP address, or local:/path for a Unix socket", Value: &p.address, Required: true, Complete: all((*pb.Listener).GetAddress)},
+		{Key: "port", Usage: "port number; omit it for a Unix socket", Value: &p.port, Complete: all(func(l *pb.Listener) string {
 			return strconv.FormatUint(uint64(l.GetPort()), 10)
 		})},
 	}
@@ -63,7 +63,7 @@ func (p *place) parse() (*pb.ListenerAddress, error) {
 	}
 	switch {
 	case unix && p.port != "" && p.port != "0":
-		return nil, command.Usage("a unix socket has no port: leave port= out")
+		return nil, command.Usage("a Unix socket has no port; omit port=")
 	case unix:
 		return &pb.ListenerAddress{Address: p.address}, nil
 	case p.port == "":
@@ -71,7 +71,7 @@ func (p *place) parse() (*pb.ListenerAddress, error) {
 	}
 	n, err := strconv.ParseUint(p.port, 10, 16)
 	if err != nil || n == 0 {
-		return nil, command.Usage("port=%s is no number from 1 to 65535", p.port)
+		return nil, command.Usage("port=%s is not a number from 1 to 65535", p.port)
 	}
 	return &pb.ListenerAddress{Address: p.address, Port: uint32(n)}, nil
 }
@@ -111,7 +111,7 @@ func (c on) command(f *command.Factory, runF func(context.Context, options) erro
 	}
 	kv.Bind(cmd, p.args(f)...)
 	if c.kill {
-		cmd.Flags().BoolVarP(&o.kill, "kill_sessions", "k", false, "close its connections, too")
+		cmd.Flags().BoolVarP(&o.kill, "kill_sessions", "k", false, "also disconnect the listener's clients")
 	}
 	command.MarkPerNode(cmd)
 	if c.question != "" {
@@ -122,21 +122,24 @@ func (c on) command(f *command.Factory, runF func(context.Context, options) erro
 
 func newStop(f *command.Factory, runF func(context.Context, options) error) *cobra.Command {
 	return on{
-		use: "stop", short: "Accept no new connections",
-		long: "Suspends a listener: clients that are connected stay. With -k they are disconnected and the listener is stopped.\n" +
-			"listener restart opens it again.",
+		use: "stop", short: "Stop accepting new connections on a listener",
+		long: "Suspends a listener, so that it accepts no new connections. Existing connections stay open. With -k,\n" +
+			"the command also disconnects the clients and stops the listener. Use \"listener restart\" to resume\n" +
+			"it.",
 		example:  "  mqadmin listener stop address=127.0.0.1 port=1883\n  mqadmin listener stop address=127.0.0.1 port=1883 -k",
-		question: "All connections of the listener on %s are closed. Go on?", kill: true,
+		question: "All connections of the listener on %s will be closed. Continue?", kill: true,
 		call: func(ctx context.Context, f *command.Factory, o options) error {
-			return command.Do(ctx, f, "Done", pb.NewListenerServiceClient, pb.ListenerServiceClient.StopListener, &pb.StopListenerRequest{Address: o.at, KillSessions: o.kill})
+			return command.Do(ctx, f, "Done", pb.NewListenerServiceClient, pb.ListenerServiceClient.StopListener,
+				&pb.StopListenerRequest{Address: o.at, KillSessions: o.kill})
 		},
 	}.command(f, runF)
 }
 
 func newRestart(f *command.Factory, runF func(context.Context, options) error) *cobra.Command {
 	return on{
-		use: "restart", short: "Open one that was stopped",
-		long:    "Opens a suspended or stopped listener again, with the options that it had. One that runs is left as it is.",
+		use: "restart", short: "Resume a suspended or stopped listener",
+		long: "Resumes a suspended or stopped listener with its previous options. A running listener is not\n" +
+			"affected.",
 		example: "  mqadmin listener restart address=127.0.0.1 port=1883",
 		call: func(ctx context.Context, f *command.Factory, o options) error {
 			return command.Do(ctx, f, "Done", pb.NewListenerServiceClient, pb.ListenerServiceClient.RestartListener, &pb.RestartListenerRequest{Address: o.at})
@@ -146,11 +149,11 @@ func newRestart(f *command.Factory, runF func(context.Context, options) error) *
 
 func newDelete(f *command.Factory, runF func(context.Context, options) error) *cobra.Command {
 	return on{
-		use: "delete", short: "Stop one and forget it",
-		long: "Closes a listener and its connections and forgets it, so that another one can be started on its address. One of the\n" +
-			"configuration file is back at the next start of the broker.",
+		use: "delete", short: "Stop and remove a listener",
+		long: "Closes a listener and its connections and removes it, so that you can start another listener on its\n" +
+			"address. If the configuration file defines the listener, it comes back when the broker restarts.",
 		example:  "  mqadmin listener delete address=127.0.0.1 port=1883",
-		question: "The listener on %s is closed with all its connections. Go on?",
+		question: "The listener on %s and all its connections will be closed. Continue?",
 		call: func(ctx context.Context, f *command.Factory, o options) error {
 			return command.Do(ctx, f, "Done", pb.NewListenerServiceClient, pb.ListenerServiceClient.DeleteListener, &pb.DeleteListenerRequest{Address: o.at})
 		},

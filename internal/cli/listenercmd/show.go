@@ -19,9 +19,9 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	var o showOptions
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "List them with their connections",
-		Long: "One row per listener, the cluster port among them, ordered by type, address and port. status is running,\n" +
-			"suspended (no new connections) or stopped.",
+		Short: "List listeners and their connection counts",
+		Long: "Lists the listeners of the connected node, including the cluster port, sorted by type, address and\n" +
+			"port. The status is running, suspended (no new connections are accepted) or stopped.",
 		Example: "  mqadmin listener show\n  mqadmin listener show --tls --mqtt --format json",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -31,8 +31,8 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			return show(cmd.Context(), f, o)
 		},
 	}
-	cmd.Flags().BoolVarP(&o.tls, "tls", "t", false, "with the TLS options")
-	cmd.Flags().BoolVarP(&o.mqtt, "mqtt", "m", false, "with the MQTT options")
+	cmd.Flags().BoolVarP(&o.tls, "tls", "t", false, "also show the TLS options")
+	cmd.Flags().BoolVarP(&o.mqtt, "mqtt", "m", false, "also show the MQTT options")
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
 	return cmd

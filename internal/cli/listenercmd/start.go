@@ -18,37 +18,37 @@ var startFlags = []struct {
 	name, usage string
 	flag        bool // on or off
 }{
-	{"max_connections", "how many connections may be open, or infinity", false},
-	{"nr_of_acceptors", "no effect here", false},
+	{"max_connections", "maximum number of open connections, or infinity", false},
+	{"nr_of_acceptors", "ignored; accepted for compatibility with vmq-admin", false},
 	{"proxy_protocol", "expect a PROXY protocol header", true},
-	{"proxy_protocol_use_cn_as_username", "take the user name from the certificate in that header; on unless =false", true},
-	{"proxy_xff_support", "believe X-Forwarded-For of trusted proxies", true},
-	{"proxy_xff_trusted_intermediate", "addresses of these proxies, separated by commas", false},
-	{"proxy_xff_use_cn_as_username", "take the user name from the proxy's header", true},
-	{"proxy_xff_cn_header", "that header's name", false},
-	{"allowed_protocol_versions", "CONNECT levels, separated by commas: 3,4,5,131,132", false},
-	{"max_connection_lifetime", "seconds after which a connection is closed", false},
-	{"buffer_sizes", "of the socket: sndbuf,recbuf,buffer", false},
-	{"tls_handshake_timeout", "milliseconds that a TLS handshake may take", false},
-	{"cafile", "certificates of the authorities of clients", false},
-	{"certfile", "certificate (PEM), a file of the broker's host", false},
-	{"keyfile", "private key (PEM)", false},
-	{"crlfile", "revoked client certificates", false},
-	{"pskfile", "pre-shared keys: refused, there are none here", false},
-	{"ciphers", "of TLS 1.2", false},
-	{"eccs", "curves", false},
-	{"depth", "intermediate certificates that are accepted", false},
+	{"proxy_protocol_use_cn_as_username", "use the certificate's common name in the PROXY header as the user name (on unless set to false)", true},
+	{"proxy_xff_support", "accept the X-Forwarded-For header from trusted proxies", true},
+	{"proxy_xff_trusted_intermediate", "comma-separated addresses of the trusted proxies", false},
+	{"proxy_xff_use_cn_as_username", "take the user name from an HTTP header that the proxy sets", true},
+	{"proxy_xff_cn_header", "name of the HTTP header that contains the user name", false},
+	{"allowed_protocol_versions", "comma-separated MQTT protocol versions: 3,4,5,131,132", false},
+	{"max_connection_lifetime", "close each connection after this many seconds", false},
+	{"buffer_sizes", "socket buffer sizes: sndbuf,recbuf,buffer", false},
+	{"tls_handshake_timeout", "timeout of the TLS handshake, in milliseconds", false},
+	{"cafile", "CA certificates for verifying client certificates", false},
+	{"certfile", "server certificate file (PEM) on the broker's host", false},
+	{"keyfile", "private key file (PEM) on the broker's host", false},
+	{"crlfile", "certificate revocation list for client certificates", false},
+	{"pskfile", "rejected, because pre-shared keys are not supported", false},
+	{"ciphers", "cipher suites for TLS 1.2", false},
+	{"eccs", "elliptic curves for the TLS key exchange", false},
+	{"depth", "maximum number of intermediate certificates in a client's chain", false},
 	{"tls_version", "tlsv1.2, tlsv1.3 or both, separated by commas", false},
-	{"require_certificate", "clients must have a certificate", true},
-	{"use_identity_as_username", "the certificate's common name is the user name", true},
-	{"psk_support", "pre-shared keys: refused, there are none here", true},
-	{"forward_connection_opts", "plugins see the connection", true},
-	{"allow_anonymous_override", "accept anonymous clients whatever allow_anonymous says", true},
-	{"auth_plugins", "plugins that authenticate, [a,b]", false},
-	{"authz_plugins", "plugins that authorize, [a,b]", false},
-	{"http_modules", "what an HTTP listener serves, [a,b]", false},
-	{"config_mod", "no effect here", false},
-	{"config_fun", "no effect here", false},
+	{"require_certificate", "require a client certificate", true},
+	{"use_identity_as_username", "use the common name of the client certificate as the user name", true},
+	{"psk_support", "rejected, because pre-shared keys are not supported", true},
+	{"forward_connection_opts", "pass details of the connection to plugins", true},
+	{"allow_anonymous_override", "accept anonymous clients even if allow_anonymous is off", true},
+	{"auth_plugins", "authentication plugins, written as [a,b]", false},
+	{"authz_plugins", "authorization plugins, written as [a,b]", false},
+	{"http_modules", "modules that an HTTP listener serves, written as [a,b]", false},
+	{"config_mod", "ignored; accepted for compatibility with vmq-admin", false},
+	{"config_fun", "ignored; accepted for compatibility with vmq-admin", false},
 }
 
 type startOptions struct {
@@ -64,9 +64,10 @@ func newStart(f *command.Factory, runF func(context.Context, startOptions) error
 	var o startOptions
 	cmd := &cobra.Command{
 		Use:   "start",
-		Short: "Open a new one",
-		Long: "Opens a listener until the broker stops: for MQTT over TCP, or as --ssl, --websocket and --http say. Options that\n" +
-			"are not given are those of the settings. Files are those of the broker's host.",
+		Short: "Start a new listener",
+		Long: "Starts a listener that runs until the broker stops. By default it serves MQTT over TCP; use --ssl,\n" +
+			"--websocket and --http for other types. Options that you omit are taken from the broker's settings.\n" +
+			"File paths refer to the broker's host.",
 		Example: "  mqadmin listener start address=127.0.0.1 port=1884\n" +
 			"  mqadmin listener start address=127.0.0.1 port=8883 --ssl --certfile=/etc/broker/cert.pem --keyfile=/etc/broker/key.pem\n" +
 			"  mqadmin listener start address=127.0.0.1 port=8080 --websocket --max_connections=100 -m tenant1",
@@ -75,7 +76,7 @@ func newStart(f *command.Factory, runF func(context.Context, startOptions) error
 				return err
 			}
 			if o.http && o.websocket {
-				return command.Usage("--http and --websocket exclude each other")
+				return command.Usage("--http and --websocket cannot be used together")
 			}
 			o.options = given(cmd.Flags())
 			if runF != nil {
@@ -90,9 +91,9 @@ func newStart(f *command.Factory, runF func(context.Context, startOptions) error
 	}
 	kv.Bind(cmd, args...)
 	fs := cmd.Flags()
-	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "namespace of its clients")
-	fs.BoolVar(&o.ssl, "ssl", false, "speak TLS")
-	fs.BoolVar(&o.websocket, "websocket", false, "speak MQTT over WebSocket")
+	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the listener's clients")
+	fs.BoolVar(&o.ssl, "ssl", false, "use TLS")
+	fs.BoolVar(&o.websocket, "websocket", false, "serve MQTT over WebSocket")
 	fs.BoolVar(&o.http, "http", false, "serve metrics, health and status")
 	fs.StringVar(&o.keypasswd, "keypasswd", "", "passphrase of the private key")
 	for _, s := range startFlags {

@@ -1,4 +1,4 @@
-// Package logcmd has the commands for the broker's logs.
+// Package logcmd implements the commands that show and change log levels.
 package logcmd
 
 import (
@@ -17,8 +17,8 @@ var levels = []string{"debug", "info", "notice", "warning", "error", "critical",
 
 // New returns the command "log".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("log", "Show and change what is logged",
-		"Where the broker's log records go, and which of them.",
+	return command.NewGroup("log", "Show and change log levels",
+		"These commands show where the broker writes its logs, and change the level of each logger.",
 		"  mqadmin log show config",
 		newShow(f), newLevel(f, nil))
 }
@@ -35,7 +35,7 @@ func newShowConfig(f *command.Factory, runF func(context.Context) error) *cobra.
 	cmd := &cobra.Command{
 		Use:     "config",
 		Short:   "List the loggers with their levels",
-		Long:    "One row for each place that records go to. A logger without a level writes whatever is meant for it.",
+		Long:    "Lists each log destination with its level. A logger without a level writes all of its records.",
 		Example: "  mqadmin log show config",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -70,9 +70,9 @@ func newLevel(f *command.Factory, runF func(context.Context, levelOptions) error
 	var o levelOptions
 	cmd := &cobra.Command{
 		Use:   "level",
-		Short: "Change what a logger writes",
-		Long: "From now on the logger writes records of this level and worse, until the broker stops. That of the console is the\n" +
-			"setting log.console.level.",
+		Short: "Change the level of a logger",
+		Long: "Makes a logger write only records of this level or a more severe one. The change lasts until the\n" +
+			"broker stops. For the console logger, this is the same as changing the setting log.console.level.",
 		Example: "  mqadmin log level logger=console level=debug",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {
@@ -82,8 +82,14 @@ func newLevel(f *command.Factory, runF func(context.Context, levelOptions) error
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "logger", Usage: "as in log show config", Value: &o.logger, Required: true, Complete: func(ctx context.Context) []string { return loggers(ctx, f) }},
-		kv.Arg{Key: "level", Usage: "debug, info, notice, warning, error, critical, alert or emergency", Value: &o.level, Required: true, Complete: func(context.Context) []string { return levels }})
+		kv.Arg{
+			Key: "logger", Usage: "name of the logger, as listed by \"log show\"", Value: &o.logger, Required: true,
+			Complete: func(ctx context.Context) []string { return loggers(ctx, f) },
+		},
+		kv.Arg{
+			Key: "level", Usage: "debug, info, notice, warning, error, critical, alert or emergency", Value: &o.level, Required: true,
+			Complete: func(context.Context) []string { return levels },
+		})
 	command.MarkPerNode(cmd)
 	return cmd
 }

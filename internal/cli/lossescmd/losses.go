@@ -1,4 +1,4 @@
-// Package lossescmd has the command that shows lost messages and their causes.
+// Package lossescmd implements the command that counts lost messages by their cause.
 package lossescmd
 
 import (
@@ -20,8 +20,9 @@ import (
 
 // New returns the command "losses".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("losses", "See which messages did not arrive, and why",
-		"Messages are lost for a limit, an expiry, a full queue, a refused publish, or because a session has ended.",
+	return command.NewGroup("losses", "Show how many messages were lost, and why",
+		"The broker drops a message when a limit is exceeded, the message expires, a queue is full, the\n"+
+			"publish is refused, or the session ends. Each node counts these losses.",
 		"  mqadmin losses show",
 		newShow(f, nil))
 }
@@ -41,10 +42,10 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesReques
 	var o showOptions
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "Count them by reason, client, topic or node",
-		Long: "Adds up what all members have counted in the last time, an hour unless --since says otherwise, and a day at most.\n" +
-			"Clients and topics with the most losses have a row of their own; those of the rest are summed in the last one.\n" +
-			"A member counts in memory: what it lost before its last start is not known.",
+		Short: "Count lost messages by reason, client, topic or node",
+		Long: "Adds up the losses of all nodes during the last hour. Use --since for another period, up to 24h. The\n" +
+			"clients and topics with the most losses have their own rows, and the last row sums up the rest. The\n" +
+			"counts are kept in memory, so a node forgets them when it restarts.",
 		Example: "  mqadmin losses show\n" +
 			"  mqadmin losses show --by client --since 24h\n" +
 			"  mqadmin losses show by=topic since=10m --limit=10\n" +
@@ -61,13 +62,13 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesReques
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "by", Usage: "what has a row", Value: &o.by, Enum: []string{"reason", "client", "topic", "node"}},
-		kv.Arg{Key: "since", Usage: "the time that counts, such as 10m or 24h", Value: &o.since},
-		kv.Arg{Key: "client-id", Usage: "only losses of this client, by reason or node", Value: &o.client},
-		kv.Arg{Key: "mountpoint", Usage: "its namespace", Value: &o.mountpoint})
+		kv.Arg{Key: "by", Usage: "how to group the losses", Value: &o.by, Enum: []string{"reason", "client", "topic", "node"}},
+		kv.Arg{Key: "since", Usage: "period to report, such as 10m or 24h (default 1h)", Value: &o.since},
+		kv.Arg{Key: "client-id", Usage: "show only the losses of this client", Value: &o.client},
+		kv.Arg{Key: "mountpoint", Usage: "mountpoint of the client", Value: &o.mountpoint})
 	fs := cmd.Flags()
-	fs.Uint32Var(&o.limit, "limit", 100, "most rows to print, the largest")
-	fs.BoolVarP(&o.all, "all", "a", true, "the whole cluster; with --node only that member")
+	fs.Uint32Var(&o.limit, "limit", 100, "maximum number of rows; the largest losses are shown")
+	fs.BoolVarP(&o.all, "all", "a", true, "include all nodes, unless --node selects one")
 	command.MarkReading(cmd)
 	command.MarkWide(cmd, "mountpoint", "partial", "last")
 	return cmd
@@ -78,11 +79,11 @@ func (o *showOptions) request(single bool) (*pb.ShowLossesRequest, error) {
 	since, err := time.ParseDuration(cmp.Or(o.since, "1h"))
 	switch {
 	case err != nil || since <= 0 || since > 24*time.Hour:
-		return nil, command.Usage("since must be a time up to 24h, such as 10m")
+		return nil, command.Usage("since must be a duration of at most 24h, such as 10m")
 	case o.limit == 0:
 		return nil, command.Usage("--limit must be a positive number of rows")
 	case o.client != "" && (o.by == "client" || o.by == "topic"):
-		return nil, command.Usage("the losses of one client are counted by reason or node")
+		return nil, command.Usage("client-id= can only be combined with by=reason or by=node")
 	}
 	return &pb.ShowLossesRequest{
 		By: keys[cmp.Or(o.by, "reason")], Since: durationpb.New(since), Limit: o.limit, ClientId: o.client, Mountpoint: o.mountpoint,
@@ -106,9 +107,9 @@ func show(ctx context.Context, f *command.Factory, req *pb.ShowLossesRequest) er
 			return err
 		}
 	}
-	disks, empty := resp.GetLostDisks(), "no message was lost since "
+	disks, empty := resp.GetLostDisks(), "no messages were lost since "
 	if len(disks) > 0 {
-		empty = "no loss was counted since "
+		empty = "no losses were counted since "
 	}
 	if len(disks) > 0 && req.GetBy() == pb.LossKey_LOSS_KEY_REASON && req.GetClientId() == "" {
 		if err := t.Row(diskRow(f, disks)...); err != nil {

@@ -1,4 +1,4 @@
-// Package metricscmd has the commands that print and reset a node's counters.
+// Package metricscmd implements the commands that print and reset metrics.
 package metricscmd
 
 import (
@@ -19,8 +19,8 @@ import (
 
 // New returns the command "metrics".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("metrics", "Print and reset counters",
-		"Counters and gauges of the node that answers, under VerneMQ's names.",
+	return command.NewGroup("metrics", "Print and reset metrics",
+		"Each node has its own counters, gauges and histograms. They use the same names as in VerneMQ.",
 		"  mqadmin metrics show",
 		newShow(f, nil), newReset(f, nil))
 }
@@ -43,11 +43,13 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	o := showOptions{labels: map[string]*string{}}
 	cmd := &cobra.Command{
 		Use:   "show [<name>]...",
-		Short: "Print values, all or those that you name",
-		Long: "One line per metric, ordered by name: type.name = value. A name may have * for any letters (quote it). Metrics of\n" +
-			"equal names are summed, unless --aggregate=false prints one line per combination of labels. A label with a value\n" +
-			"leaves only the metrics that have exactly that label; several labels must all be there. --format prometheus prints\n" +
-			"what /metrics serves, whatever --aggregate says.",
+		Short: "Print all metrics, or the named ones",
+		Long: "Prints the metrics of the connected node as \"type.name = value\", sorted by name. In a name, *\n" +
+			"matches any characters; put such a name in quotes.\n\n" +
+			"Series with the same name but different labels are added up, unless you set --aggregate=false. Label\n" +
+			"filters select the series that have all of the given label values. --format prometheus prints the\n" +
+			"same text as the /metrics endpoint and ignores --aggregate.\n\n" +
+			"In this command, -a means --aggregate. To see every node, write --all.",
 		Example: "  mqadmin metrics show\n" +
 			"  mqadmin metrics show mqtt_publish_received mqtt_publish_sent\n" +
 			"  mqadmin metrics show 'queue_message_*'\n" +
@@ -66,14 +68,14 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 		},
 	}
 	fs := cmd.Flags()
-	fs.BoolVarP(&o.descriptions, "with-descriptions", "d", false, "print what each metric counts")
+	fs.BoolVarP(&o.descriptions, "with-descriptions", "d", false, "print the description of each metric")
 	fs.BoolVar(&o.descriptions, "describe", false, "the same as --with-descriptions")
-	fs.BoolVarP(&o.aggregate, "aggregate", "a", true, "sum metrics of equal names")
+	fs.BoolVarP(&o.aggregate, "aggregate", "a", true, "add up series that differ only in their labels")
 	kv.Optional(fs.Lookup("aggregate"), "true")
 	for _, l := range labelNames() {
-		o.labels[l] = fs.String(l, "", "only metrics with this label")
+		o.labels[l] = fs.String(l, "", "show only series that have this value for the label")
 	}
-	fs.StringArrayVar(&o.more, "label", nil, "only metrics with this label, name=value; may be repeated")
+	fs.StringArrayVar(&o.more, "label", nil, "show only series with this label, written as name=value; can be repeated")
 	command.MoreFormats(cmd, string(prometheus))
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
@@ -83,7 +85,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	format := f.OutputFormat()
 	if format == prometheus && f.All {
-		return command.Usage("--format prometheus is of one node at a time: use --node NAME, or have each node scraped")
+		return command.Usage("--format prometheus works for one node at a time; use --node NAME, or scrape each node")
 	}
 	req := &pb.ShowMetricsRequest{Aggregate: o.aggregate && format != prometheus}
 	for _, name := range labelNames() {
@@ -216,8 +218,8 @@ func newReset(f *command.Factory, runF func(context.Context) error) *cobra.Comma
 	cmd := &cobra.Command{
 		Use:   "reset",
 		Short: "Set the counters to zero",
-		Long: "Sets the broker's counters of this node to zero. Gauges and the figures of the runtime stay. Do not use it\n" +
-			"where a monitoring system computes rates.",
+		Long: "Sets the counters of the connected node to zero. Gauges and Go runtime metrics are not affected.\n" +
+			"Avoid this command if a monitoring system computes rates from the counters.",
 		Example: "  mqadmin metrics reset",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -45,7 +45,7 @@ func isNamed(m *pb.Metric, name string) bool {
 }
 
 func unknown(metrics []*pb.Metric, name string) error {
-	e := &kv.Error{Message: fmt.Sprintf("there is no metric %q", name), Hint: "their names are listed by: mqadmin metrics show"}
+	e := &kv.Error{Message: fmt.Sprintf("there is no metric %q", name), Hint: "to list the metrics, run: mqadmin metrics show"}
 	var known []string
 	for _, m := range metrics {
 		known = append(known, m.GetName())

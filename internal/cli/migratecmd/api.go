@@ -90,12 +90,11 @@ func (s *source) retainedTopics(ctx context.Context) (topics []string, err error
 }
 
 // errBadRequest: VerneMQ does not know the command or one of its flags.
-var errBadRequest = errors.New("VerneMQ does not know the request")
+var errBadRequest = errors.New("VerneMQ does not support the request")
 
-const apiHint = "name its address with api=http://host:port; VerneMQ listens on 127.0.0.1:" + apiPort + " only, unless listener.http.default says otherwise"
+const apiHint = "give its address with api=http://host:port; by default, VerneMQ listens only on 127.0.0.1:" + apiPort + " (see listener.http.default)"
 
-const slowHint = "VerneMQ gives up on a list that takes over a minute, and smaller parts did not help: try again when it has less load, " +
-	"and check that api= is its HTTP listener"
+const slowHint = "VerneMQ aborts requests that take over a minute, and splitting the list did not help; try again when its load is lower, and check api="
 
 // table asks for a list and calls fn with each of its rows as they come.
 func table[T any](ctx context.Context, s *source, path string, fields []string, fn func(*T)) error {
@@ -121,12 +120,14 @@ func table[T any](ctx context.Context, s *source, path string, fields []string, 
 	case http.StatusBadRequest:
 		return fmt.Errorf("%w: %s at %s", errBadRequest, path, s.o.api)
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return refused("VerneMQ's HTTP API at "+s.o.api+" does not accept the API key", "make one with vmq-admin api-key create scope=mgmt, and set "+apiKeyEnv+" or api-key in the file of --credentials")
+		return refused("VerneMQ's HTTP API at "+s.o.api+" rejected the API key",
+			"create a key with \"vmq-admin api-key create scope=mgmt\", and put it in "+apiKeyEnv+" or in the --credentials file")
 	default:
-		return unreachable("VerneMQ's HTTP API at "+s.o.api, errors.New(resp.Status), "a member of VerneMQ's cluster that is away makes it fail; start it, or take it out of the cluster")
+		return unreachable("VerneMQ's HTTP API at "+s.o.api, errors.New(resp.Status),
+			"this request fails while a VerneMQ node is down; start that node, or remove it from its cluster")
 	}
 	if err := rows(resp.Body, fn); err != nil {
-		return unreachable("reading the answer of "+s.o.api, err, "")
+		return unreachable("reading the response of "+s.o.api, err, "")
 	}
 	return nil
 }
@@ -166,7 +167,7 @@ func rows[T any](r io.Reader, fn func(*T)) error {
 				return err
 			}
 			if name == "text" || name == "alert" {
-				return fmt.Errorf("it answers: %.200v", other)
+				return fmt.Errorf("VerneMQ responded: %.200v", other)
 			}
 			continue
 		}
@@ -208,7 +209,7 @@ func (t *text) UnmarshalJSON(b []byte) error {
 		for _, c := range x {
 			n, ok := c.(float64)
 			if !ok {
-				return fmt.Errorf("%s is no text", b)
+				return fmt.Errorf("%s is not a string", b)
 			}
 			s = utf8.AppendRune(s, rune(n))
 		}

@@ -23,7 +23,7 @@ func (in *importer) dropOwnBridges(ctx context.Context, sessions []*session) ([]
 		id := s.id.ClientID
 		isOwn := slices.Contains(ids, id) || strings.HasPrefix(id, in.clusterID+".") // client_id = auto
 		if isOwn {
-			in.notes = append(in.notes, fmt.Sprintf("note: the session %q is skipped, as it belongs to a bridge of this cluster", id))
+			in.notes = append(in.notes, fmt.Sprintf("note: skipped the session %q, because it belongs to a bridge of this cluster", id))
 		}
 		return isOwn
 	}), nil

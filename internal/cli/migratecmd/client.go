@@ -20,7 +20,7 @@ import (
 )
 
 // errClosed is the cause of errors after the connection has ended.
-var errClosed = errors.New("the connection has ended")
+var errClosed = errors.New("the connection was closed")
 
 // client is an MQTT connection to VerneMQ that receives retained messages.
 type client struct {
@@ -154,7 +154,7 @@ func (c *client) request(ctx context.Context, p packet.Packet) ([]packet.Reason,
 // explainClose returns the error of a connection that has ended.
 func (c *client) explainClose() error {
 	return newCausedFailure(fmt.Errorf("%w: %w", errClosed, c.err), "reading the retained messages of VerneMQ",
-		"VerneMQ's log has the reason, such as max_message_size; the command can be repeated")
+		"look for the cause in VerneMQ's log, such as max_message_size; it is safe to repeat the command")
 }
 
 // limitToPacket returns the first filters that fit into one SUBSCRIBE, and at least one.
@@ -180,14 +180,14 @@ func (c *client) subscribe(ctx context.Context, filters []string) (granted int, 
 		return 0, err
 	}
 	if len(reasons) != len(filters) {
-		return 0, errors.New("VerneMQ does not answer a SUBSCRIBE as it should")
+		return 0, errors.New("VerneMQ sent a SUBACK with the wrong number of reason codes")
 	}
 	switch i := slices.IndexFunc(reasons, packet.Reason.Failed); i {
 	case -1:
 		return len(filters), nil
 	case 0:
-		return 0, refused("VerneMQ refuses the subscription to "+strconv.Quote(filters[0]),
-			"give the user of "+usernameEnv+" the right to subscribe to it, for instance with these lines in vmq.acl: user NAME, topic read #")
+		return 0, refused("VerneMQ refused the subscription to "+strconv.Quote(filters[0]),
+			"allow the user in "+usernameEnv+" to subscribe to this topic, for example with the lines \"user NAME\" and \"topic read #\" in vmq.acl")
 	default:
 		return i, nil
 	}

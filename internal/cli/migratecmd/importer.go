@@ -22,8 +22,8 @@ const (
 	// workers is how many imports are under way at once: they share the entries of the
 	// metadata's log.
 	workers = 64
-	// told limits the failures of each kind that are printed one by one.
-	told = 10
+	// maxListedFailures limits how many failures of each kind are printed individually.
+	maxListedFailures = 10
 	// reportInterval is the time between two lines about the progress.
 	reportInterval = 2 * time.Second
 )
@@ -130,7 +130,7 @@ func (in *importer) count(t *tally, name string, outcome pb.ImportOutcome, err e
 func (in *importer) countFailure(t *tally, name, reason string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if t.failed++; t.failed <= told {
+	if t.failed++; t.failed <= maxListedFailures {
 		in.notes = append(in.notes, fmt.Sprintf("warning: %s, %q: %s", t.kind, name, reason))
 	}
 }
@@ -208,17 +208,17 @@ func (in *importer) summarize(o *options, sessions []*session) error {
 		in.f.Note("%s", n)
 	}
 	if o.dryRun {
-		in.f.Note("nothing was changed; this is what would be done")
+		in.f.Note("this was a dry run; nothing was changed")
 	}
 	if kept > 0 {
-		in.f.Note("note: %d were kept as clients here have them", kept)
+		in.f.Note("note: %d items were not overwritten, because clients have changed them in this cluster", kept)
 	}
 	in.noteWaiting(sessions)
 	if failed > 0 {
-		return command.Partial("%d could not be imported; the command can be repeated", failed)
+		return command.Partial("%d items could not be imported; it is safe to repeat the command", failed)
 	}
 	if in.isUnverified {
-		return command.Partial("retained messages may be missing, as VerneMQ's list of them could not be read; repeat the command with access to its HTTP API")
+		return command.Partial("retained messages may be missing, because VerneMQ's list of them could not be read; repeat the command with access to its HTTP API")
 	}
 	return nil
 }
@@ -236,8 +236,8 @@ func (in *importer) noteWaiting(sessions []*session) {
 	if clients == 0 {
 		return
 	}
-	in.f.Note("note: %s in VerneMQ for %s, and cannot come along; let these clients connect there once more before they move",
-		command.Count(messages, "message waits", "messages wait"), command.Count(clients, "client", "clients"))
-	in.f.Note("note: they are listed by: vmq-admin session show --client_id --offline_messages --is_online=false")
-	in.f.Note("note: a bridge joins the two brokers meanwhile: docs/getting-started/migrate.md")
+	in.f.Note("note: %s queued in VerneMQ for %s and cannot be imported; let these clients connect to VerneMQ once more before they move",
+		command.Count(messages, "message is", "messages are"), command.Count(clients, "client", "clients"))
+	in.f.Note("note: to list these clients, run: vmq-admin session show --client_id --offline_messages --is_online=false")
+	in.f.Note("note: you can connect the two brokers with a bridge while clients move; see docs/getting-started/migrate.md")
 }

@@ -41,14 +41,16 @@ func newMigrate(f *command.Factory, runF func(context.Context, *options) error) 
 	o := &options{}
 	cmd := &cobra.Command{
 		Use:   "migrate",
-		Short: "Bring retained messages and sessions here from a running VerneMQ",
-		Long: "Copies retained messages, and durable sessions with their subscriptions, so that messages wait here for clients\n" +
-			"that have not moved yet. VerneMQ keeps all that it has. It can be repeated: what has changed there since is brought\n" +
-			"up to date, and what clients have changed here stays. Messages that wait in VerneMQ cannot come along; the\n" +
-			"summary says how many there are.\n\n" +
-			"Credentials come from the environment or from a file with lines such as username = admin:\n" +
-			"  " + usernameEnv + ", " + passwordEnv + "  of a user who may subscribe to everything\n" +
-			"  " + apiKeyEnv + "  of the scope mgmt (vmq-admin api-key create scope=mgmt)",
+		Short: "Import retained messages and sessions from a running VerneMQ",
+		Long: "Copies retained messages, and durable sessions with their subscriptions, from a running VerneMQ.\n" +
+			"This cluster then queues messages for clients that have not moved yet. Nothing is deleted from\n" +
+			"VerneMQ. Messages that are queued in VerneMQ cannot be imported; the summary reports their number.\n\n" +
+			"You can repeat the command. It updates what has changed in VerneMQ, and keeps what clients have\n" +
+			"changed in this cluster.\n\n" +
+			"Give the credentials in a file (--credentials) with lines such as \"username = admin\", or in these\n" +
+			"environment variables:\n" +
+			"  " + usernameEnv + ", " + passwordEnv + "  an MQTT user who may subscribe to all topics\n" +
+			"  " + apiKeyEnv + "  an API key, from \"vmq-admin api-key create scope=mgmt\"",
 		Example: "  mqadmin migrate vernemq=192.168.100.123:1883 --dry-run\n" +
 			"  mqadmin migrate vernemq=192.168.100.123:1883 api=http://192.168.100.123:8888 --credentials=old.conf\n" +
 			"  mqadmin migrate vernemq=192.168.100.123:1883 --only=retained --topic=sensors/#",
@@ -63,16 +65,16 @@ func newMigrate(f *command.Factory, runF func(context.Context, *options) error) 
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "vernemq", Usage: "host:port of an MQTT listener of VerneMQ; mqtts://host:port for TLS", Value: &o.vernemq, Required: true},
-		kv.Arg{Key: "api", Usage: "URL of its HTTP API; http://host:" + apiPort + " if left out", Value: &o.api},
-		kv.Arg{Key: "client-id", Usage: "client id for the connection to VerneMQ, if its logins depend on it; random if left out", Value: &o.clientID})
+		kv.Arg{Key: "vernemq", Usage: "host:port of an MQTT listener of VerneMQ, or mqtts://host:port for TLS", Value: &o.vernemq, Required: true},
+		kv.Arg{Key: "api", Usage: "URL of VerneMQ's HTTP API (default http://host:" + apiPort + ")", Value: &o.api},
+		kv.Arg{Key: "client-id", Usage: "client id for connecting to VerneMQ (default: a random id)", Value: &o.clientID})
 	fs := cmd.Flags()
-	fs.StringVar(&o.only, "only", "", "{"+onlyRetained+"|"+onlySessions+"}")
-	fs.StringArrayVar(&o.topics, "topic", []string{"#"}, "filter of the topics whose retained messages come along; may be given several times")
-	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of that listener, whose retained messages these are")
-	fs.StringVar(&o.credentials, "credentials", "", "file with username, password and api-key")
-	fs.StringVar(&o.ca, "vernemq-cacert", "", "file with the authority that signed VerneMQ's certificate; without it, the system's")
-	fs.BoolVar(&o.dryRun, "dry-run", false, "change nothing, tell what would be done")
+	fs.StringVar(&o.only, "only", "", "import only this kind of data {"+onlyRetained+"|"+onlySessions+"}")
+	fs.StringArrayVar(&o.topics, "topic", []string{"#"}, "import only retained messages that match this topic filter; can be repeated")
+	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the VerneMQ listener; retained messages are imported into it")
+	fs.StringVar(&o.credentials, "credentials", "", "file that contains username, password and api-key")
+	fs.StringVar(&o.ca, "vernemq-cacert", "", "CA certificate file for verifying VerneMQ (default: the system's CAs)")
+	fs.BoolVar(&o.dryRun, "dry-run", false, "report what would be imported, without changing anything")
 	kv.CompleteFlag(cmd, "only", cobra.FixedCompletions([]string{onlyRetained, onlySessions}, cobra.ShellCompDirectiveNoFileComp))
 	kv.CompleteFlag(cmd, "topic", cobra.NoFileCompletions)
 	kv.CompleteFlag(cmd, "mountpoint", cobra.NoFileCompletions)
@@ -101,7 +103,7 @@ func (o *options) check() error {
 		return command.Usage("api=%s is not a URL such as http://192.168.100.123:%s", o.api, apiPort)
 	}
 	if u.User != nil {
-		return command.Usage("api: the key belongs into %s or --credentials: the list of processes shows this", apiKeyEnv)
+		return command.Usage("api= must not contain the key, because it would be visible in the process list; use %s or --credentials", apiKeyEnv)
 	}
 	o.api = strings.TrimSuffix(o.api, "/")
 	return nil

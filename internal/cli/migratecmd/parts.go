@@ -12,7 +12,7 @@ import (
 // digits of a column.
 
 // errNoAnswer is the error of a request that VerneMQ has received and not answered.
-var errNoAnswer = errors.New("it closed the connection without an answer")
+var errNoAnswer = errors.New("the server closed the connection without a response")
 
 // maxDigits is how many digits select a part at most.
 const maxDigits = 3

@@ -28,7 +28,8 @@ const (
 )
 
 // errNotSent is the failure of a retained message that never arrives.
-var errNotSent = errors.New("VerneMQ lists it but does not send it; check that vernemq= is a listener of this mountpoint, and that the user may read the topic")
+var errNotSent = errors.New("VerneMQ lists this message but does not send it; check that vernemq= is a listener of this " +
+	"mountpoint, and that the user may read the topic")
 
 // importRetained imports the retained messages of a listener's mountpoint. VerneMQ sends only so
 // many at a subscription, so it is asked for them in batches, by the list of its HTTP API.
@@ -56,7 +57,8 @@ func (in *importer) importRetained(ctx context.Context, src *source) error {
 	case err != nil:
 	case listErr != nil:
 		in.isUnverified = true
-		in.notes = append(in.notes, fmt.Sprintf("warning: %v; without it VerneMQ sends no more than max_online_messages, 1000 by default, of each --topic", listErr))
+		in.notes = append(in.notes,
+			fmt.Sprintf("warning: %v; without the API, VerneMQ sends at most max_online_messages (default 1000) messages for each --topic", listErr))
 		err = r.fetchFilters(ctx, src.o.topics)
 	default:
 		missing, err = r.fetchTopics(ctx, topics)

@@ -23,7 +23,7 @@ const (
 	apiKeyEnv   = "VERNEMQ_API_KEY"
 )
 
-// dialTimeout is how long a connection to VerneMQ may take to come about.
+// dialTimeout limits the time to connect to VerneMQ.
 const dialTimeout = 10 * time.Second
 
 // source is a running VerneMQ.
@@ -64,7 +64,7 @@ func readPool(path string) (*x509.CertPool, error) {
 	}
 	pool, err := textfile.Pool(data)
 	if err != nil {
-		return nil, fmt.Errorf("no certificate in %s can be used: %w", path, err)
+		return nil, fmt.Errorf("%s contains no usable certificate: %w", path, err)
 	}
 	return pool, nil
 }
@@ -86,7 +86,7 @@ func (s *source) readCredentials(path string) error {
 		name = strings.ReplaceAll(strings.ToLower(strings.TrimSpace(name)), "_", "-")
 		into := map[string]*string{"username": &s.username, "password": &s.password, "api-key": &s.apiKey}[name]
 		if !ok || into == nil {
-			return fmt.Errorf("%s:%d: expected username, password or api-key, =, and its value", path, n)
+			return fmt.Errorf("%s:%d: expected a line of the form name = value, where name is username, password or api-key", path, n)
 		}
 		*into = strings.TrimSpace(value)
 	}

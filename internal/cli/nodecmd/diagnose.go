@@ -34,17 +34,18 @@ func newProfile(f *command.Factory, runF func(context.Context, diagnosis) error)
 	var o diagnosis
 	cmd := &cobra.Command{
 		Use:   "profile",
-		Short: "Measure the broker's process, into a file",
-		Long: "cpu shows where the processors' time goes, heap what holds memory, goroutines what all of them do or wait for. Prints\n" +
-			"the name of the file, which go tool pprof reads; goroutines is text. The broker goes on meanwhile, a little slower.",
+		Short: "Save a CPU, heap or goroutine profile of the broker",
+		Long: "Saves a profile of the broker's process and prints the file name. cpu shows where CPU time is spent,\n" +
+			"and heap shows what uses memory; read both with \"go tool pprof\". goroutines is a text file with the\n" +
+			"stack of every goroutine. The broker keeps running, slightly slower, while it is profiled.",
 		Example: "  mqadmin node profile cpu --for 10s\n" +
 			"  mqadmin node profile heap file=heap.pprof",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("for") && o.kind != "cpu" {
-				return command.Usage("--for is for cpu only: %s is of one moment", o.kind)
+				return command.Usage("--for applies only to cpu profiles; %s is a snapshot", o.kind)
 			}
 			if o.duration <= 0 || o.duration > maxDuration {
-				return command.Usage("--for must be a positive time, one hour at most")
+				return command.Usage("--for must be a positive duration of at most 1h")
 			}
 			if runF != nil {
 				return runF(cmd.Context(), o)
@@ -53,9 +54,9 @@ func newProfile(f *command.Factory, runF func(context.Context, diagnosis) error)
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "kind", Usage: "what to measure", Value: &o.kind, Required: true, Bare: true, Enum: []string{"cpu", "heap", "goroutines"}},
-		kv.Arg{Key: "file", Usage: "the file to write, - for standard output; otherwise one named after kind and time", Value: &o.file})
-	cmd.Flags().DurationVar(&o.duration, "for", 30*time.Second, "how long to measure cpu")
+		kv.Arg{Key: "kind", Usage: "type of profile", Value: &o.kind, Required: true, Bare: true, Enum: []string{"cpu", "heap", "goroutines"}},
+		kv.Arg{Key: "file", Usage: "output file, or - for standard output (default: a name with the type and time)", Value: &o.file})
+	cmd.Flags().DurationVar(&o.duration, "for", 30*time.Second, "duration of a cpu profile")
 	return cmd
 }
 
@@ -84,15 +85,17 @@ func newReport(f *command.Factory, runF func(context.Context, diagnosis) error) 
 	var o diagnosis
 	cmd := &cobra.Command{
 		Use:   "report",
-		Short: "Gather what a bug report needs, into one archive",
-		Long: "Settings without secrets, versions, the states of the cluster and its metadata, the ends of the log files, metrics, and\n" +
-			"profiles of one node. Prints the name of the archive. The log names clients, users, addresses and topics: look into\n" +
-			"it before you give it to others.",
+		Short: "Collect diagnostics for a bug report",
+		Long: "Saves an archive with diagnostics of one node and prints its file name. The archive contains the\n" +
+			"settings without secrets, versions, the state of the cluster and its metadata, the last part of each\n" +
+			"log file, metrics and profiles.\n\n" +
+			"Review the archive before you share it, because the logs contain client ids, user names, addresses\n" +
+			"and topics.",
 		Example: "  mqadmin node report\n" +
 			"  mqadmin node report file=n1.tar.gz --for 30s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.duration < 0 || o.duration > maxDuration {
-				return command.Usage("--for must be a time, one hour at most")
+				return command.Usage("--for must be a duration of at most 1h")
 			}
 			if runF != nil {
 				return runF(cmd.Context(), o)
@@ -100,8 +103,8 @@ func newReport(f *command.Factory, runF func(context.Context, diagnosis) error) 
 			return report(cmd.Context(), f, o)
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "file", Usage: "the archive to write, - for standard output; otherwise one named after the time", Value: &o.file})
-	cmd.Flags().DurationVar(&o.duration, "for", 5*time.Second, "how long to measure where the processors' time goes; 0 leaves it out")
+	kv.Bind(cmd, kv.Arg{Key: "file", Usage: "output file, or - for standard output (default: a name with the time)", Value: &o.file})
+	cmd.Flags().DurationVar(&o.duration, "for", 5*time.Second, "duration of the CPU profile; 0 omits it")
 	return cmd
 }
 
@@ -137,8 +140,7 @@ func receive[T interface{ GetData() []byte }](w io.Writer, next func() (T, error
 	}
 }
 
-// save has a file written, and prints its name. It is there whole or not at all, and only
-// its owner can read it.
+// save writes a file atomically and prints its name. Only the owner can read the file.
 func save(ctx context.Context, f *command.Factory, name, otherwise string, write func(context.Context, io.Writer) error) error {
 	ctx, cancel := f.LongContext(ctx)
 	defer cancel()

@@ -1,4 +1,4 @@
-// Package nodecmd has the commands about the node that answers.
+// Package nodecmd implements the commands that inspect, diagnose and stop a single node.
 package nodecmd
 
 import (
@@ -14,8 +14,8 @@ import (
 
 // New returns the command "node".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("node", "Look after the node that answers",
-		"Figures and liveness of one broker: the one whose socket or address is used.",
+	return command.NewGroup("node", "Inspect or stop a single node",
+		"These commands apply to the connected node, or to the node that you select with --node.",
 		"  mqadmin node status",
 		newStatus(f, nil), newPing(f, nil), newProfile(f, nil), newReport(f, nil), newStop(f, nil), newStart(f, nil), newUpgrade(nil))
 }
@@ -25,9 +25,10 @@ func Status(f *command.Factory) *cobra.Command { return newStatus(f, nil) }
 
 func newStatus(f *command.Factory, runF func(context.Context) error) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "status",
-		Short:   "Print the main figures",
-		Long:    "Sessions, messages, queues, subscriptions and retained messages of this node since it started.",
+		Use:   "status",
+		Short: "Print the main statistics of a node",
+		Long: "Prints the node's numbers of sessions, subscriptions and retained messages, and its message and\n" +
+			"queue counters since it started.",
 		Example: "  mqadmin node status",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -75,9 +76,10 @@ func status(ctx context.Context, f *command.Factory) error {
 
 func newPing(f *command.Factory, runF func(context.Context) error) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "ping",
-		Short:   "Ask whether the broker lives",
-		Long:    "Prints pong when the broker answers, ready for clients or not; exits with 5 when nothing answers.",
+		Use:   "ping",
+		Short: "Check that the broker is running",
+		Long: "Prints pong if the broker responds, even if it is not ready for clients. Exits with 5 if the broker\n" +
+			"does not respond.",
 		Example: "  mqadmin node ping",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

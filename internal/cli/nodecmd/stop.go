@@ -14,10 +14,11 @@ import (
 func newStop(f *command.Factory, runF func(context.Context) error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stop",
-		Short: "End the broker's process",
-		Long: "Disconnects its clients, keeps what they wait for, and ends the process, as broker stop does. The node stays a member\n" +
-			"with its identity, and the others wait for it: to take it out of the cluster use cluster leave. It is started again\n" +
-			"on its host: broker start.",
+		Short: "Stop the broker",
+		Long: "Disconnects the node's clients, keeps their queued messages and stops the process, like \"broker\n" +
+			"stop\". To start the node again, run \"broker start\" on its host.\n\n" +
+			"The node stays in the cluster, and the other nodes expect it to come back. To remove it, use\n" +
+			"\"cluster leave\".",
 		Example: "  mqadmin node stop",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -43,7 +44,7 @@ func stop(ctx context.Context, f *command.Factory) error {
 	if err != nil {
 		return err
 	}
-	if err := f.Confirm(fmt.Sprintf("%s disconnects %d clients and ends. Go on?", st.GetNode(), st.GetNumOnline())); err != nil {
+	if err := f.Confirm(fmt.Sprintf("%s will disconnect %d clients and stop. Continue?", st.GetNode(), st.GetNumOnline())); err != nil {
 		return err
 	}
 	if _, err := client.StopNode(ctx, &pb.StopNodeRequest{}); err != nil {
@@ -55,9 +56,9 @@ func stop(ctx context.Context, f *command.Factory) error {
 func newStart(f *command.Factory, runF func(context.Context) error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start",
-		Short: "See to it that the broker runs",
-		Long: "A broker that answers runs already, which is all that there is to do. One whose process has ended is started on its\n" +
-			"host: broker start.",
+		Short: "Confirm that the broker is running (for vmq-admin scripts)",
+		Long: "Succeeds if the broker is already running. This command cannot start a stopped broker; for that, run\n" +
+			"\"broker start\" on its host.",
 		Example: "  mqadmin node start",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -75,7 +76,7 @@ func start(ctx context.Context, f *command.Factory) error {
 	if err != nil {
 		return err
 	}
-	f.Note("note: %s runs already", p.GetNode())
+	f.Note("note: %s is already running", p.GetNode())
 	return f.Done("Done")
 }
 
@@ -83,9 +84,9 @@ func start(ctx context.Context, f *command.Factory) error {
 func newUpgrade(runF func() error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Why there is no hot upgrade",
-		Long: "A running process is not upgraded. Install the new version, then restart one member after the other: clients go to the\n" +
-			"others meanwhile, and nothing that was acknowledged is lost.",
+		Short: "Not supported; explains how to upgrade",
+		Long: "A running broker cannot be upgraded in place. Install the new version, then restart the nodes one at\n" +
+			"a time. Clients reconnect to the other nodes, and no acknowledged message is lost.",
 		Example: "  mqadmin node upgrade --help",
 		Args:    kv.NoWords,
 		RunE: func(*cobra.Command, []string) error {
@@ -94,13 +95,13 @@ func newUpgrade(runF func() error) *cobra.Command {
 			}
 			return &command.Failure{
 				Code: command.ExitFailed, Reason: "UNSUPPORTED", Message: "a running broker cannot be upgraded",
-				Hint: "install the new version, then, one member after the other: broker restart",
+				Hint: "install the new version, then run \"broker restart\" on one node at a time",
 			}
 		},
 	}
 	fs := cmd.Flags()
-	fs.Bool("upgrade-now", false, "as without it")
-	fs.String("instruction-file", "", "names Erlang's instructions; there are none")
+	fs.Bool("upgrade-now", false, "ignored; accepted for compatibility with vmq-admin")
+	fs.String("instruction-file", "", "ignored; accepted for compatibility with vmq-admin")
 	command.MarkOffline(cmd)
 	return cmd
 }

@@ -107,14 +107,14 @@ func fit(columns []column, room int) {
 		if c := &columns[i]; target[i] < c.width {
 			c.width = target[i]
 			for n := range c.cells {
-				c.cells[n] = broken(c.cells[n], c.width)
+				c.cells[n] = wrapCell(c.cells[n], c.width)
 			}
 		}
 	}
 }
 
-// broken puts a text on lines of a width.
-func broken(s string, room int) string {
+// wrapCell breaks a text into lines of the given width.
+func wrapCell(s string, room int) string {
 	var b strings.Builder
 	used := 0
 	for _, r := range s {

@@ -2,7 +2,7 @@ package output
 
 import "google.golang.org/protobuf/types/known/timestamppb"
 
-// OrNone is a cell that has no value when s is empty.
+// OrNone returns s as a cell, or an empty cell if s is empty.
 func OrNone(s string) any {
 	if s == "" {
 		return nil
@@ -10,7 +10,7 @@ func OrNone(s string) any {
 	return s
 }
 
-// Time is a cell that has no value without a time.
+// Time returns t as a cell, or an empty cell if t is nil.
 func Time(t *timestamppb.Timestamp) any {
 	if t == nil {
 		return nil
@@ -18,7 +18,7 @@ func Time(t *timestamppb.Timestamp) any {
 	return t.AsTime()
 }
 
-// Value is a cell that has no value when v is nil.
+// Value returns *v as a cell, or an empty cell if v is nil.
 func Value[T any](v *T) any {
 	if v == nil {
 		return nil

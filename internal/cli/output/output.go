@@ -1,5 +1,5 @@
-// Package output writes results in the formats that scripts and people rely
-// on. The look is defined by golden files, not by the library that draws it.
+// Package output prints tables and messages in the formats of --format. Golden files define the exact output, so an
+// update of a library cannot change it unnoticed.
 package output
 
 import (

@@ -1,4 +1,4 @@
-// Package plugincmd has the commands about the broker's plugins.
+// Package plugincmd implements the commands that list, enable and disable plugins.
 package plugincmd
 
 import (
@@ -14,9 +14,9 @@ import (
 
 // New returns the command "plugin".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("plugin", "Show plugins and turn them on and off",
-		"Plugins are built into the broker. What is turned on or off here is so until the broker stops; plugins.NAME in the\n"+
-			"configuration file decides at the start.",
+	return command.NewGroup("plugin", "List, enable and disable plugins",
+		"All plugins are built into the broker. Changes made with these commands last until the broker stops.\n"+
+			"To make a change permanent, set plugins.NAME in the configuration file.",
 		"  mqadmin plugin show",
 		newShow(f, nil), newSwitch(f, true, nil), newSwitch(f, false, nil))
 }
@@ -53,9 +53,9 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	var o showOptions
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "List those that are turned on",
-		Long: "A row for each plugin and hook, in the order in which plugins are asked. --internal shows those that are turned off,\n" +
-			"too, and what is no plugin of the settings.",
+		Short: "List enabled plugins",
+		Long: "Prints one row for each plugin and hook, in the order in which the broker calls the plugins. Use\n" +
+			"--internal to include disabled plugins and the broker's internal hooks.",
 		Example: "  mqadmin plugin show\n  mqadmin plugin show --hook=auth_on_register",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -66,9 +66,9 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&o.plugin, "plugin", "", "only this one")
-	fs.StringVar(&o.hook, "hook", "", "only those that have this hook")
-	fs.BoolVar(&o.internal, "internal", false, "with those that are turned off, and built-in ones")
+	fs.StringVar(&o.plugin, "plugin", "", "show only this plugin")
+	fs.StringVar(&o.hook, "hook", "", "show only plugins that implement this hook")
+	fs.BoolVar(&o.internal, "internal", false, "include disabled plugins and internal hooks")
 	kv.CompleteFlag(cmd, "plugin", names(f))
 	kv.CompleteFlag(cmd, "hook", hooks(f))
 	command.MarkPerNode(cmd)
@@ -83,7 +83,10 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	}
 	list := resp.GetPlugins()
 	if o.plugin != "" && !slices.ContainsFunc(list, func(p *pb.Plugin) bool { return p.GetPlugin() == o.plugin }) {
-		return &command.Failure{Code: command.ExitFailed, Reason: "PLUGIN_UNKNOWN", Message: "there is no plugin " + o.plugin, Hint: "they are listed by: " + f.Name + " plugin show --internal"}
+		return &command.Failure{
+			Code: command.ExitFailed, Reason: "PLUGIN_UNKNOWN", Message: "there is no plugin " + o.plugin,
+			Hint: "to list the plugins, run: " + f.Name + " plugin show --internal",
+		}
 	}
 	t := f.Table("Plugin", "Type", "Hook(s)", "M:F/A")
 	for _, p := range list {
@@ -118,14 +121,14 @@ type switchOptions struct {
 }
 
 func (o switchOptions) check() error {
-	foreign := "plugins of other makers cannot be loaded: --name takes a built-in one"
+	foreign := "external plugins cannot be loaded; use --name with a built-in plugin"
 	switch {
 	case o.module != "" || o.function != "" || o.hook != "" || o.arity != 0:
 		return command.Usage("%s", foreign)
 	case o.path != "":
 		return command.Usage("--path: %s", foreign)
 	case o.name == "":
-		return command.Usage("no plugin is named: --name=vmq_acl")
+		return command.Usage("--name is missing; for example: --name=vmq_acl")
 	}
 	return nil
 }
@@ -133,16 +136,15 @@ func (o switchOptions) check() error {
 func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOptions) error) *cobra.Command {
 	var o switchOptions
 	cmd := &cobra.Command{
-		Use: "disable", Short: "Turn one off",
-		Long: "The plugin is asked no more, until the broker stops. Without any plugin that authenticates or authorizes, nothing is\n" +
-			"allowed but what allow_anonymous says.",
+		Use: "disable", Short: "Disable a plugin",
+		Long: "Disables a plugin until the broker stops. If no authentication or authorization plugin remains\n" +
+			"enabled, the broker denies everything that allow_anonymous does not permit.",
 		Example: "  mqadmin plugin disable --name=vmq_passwd",
 		Args:    kv.NoWords,
 	}
 	if on {
-		cmd.Use, cmd.Short = "enable", "Turn one on"
-		cmd.Long = "The plugin is asked from now on, until the broker stops. Only built-in plugins can be turned on; Erlang modules and\n" +
-			"paths are refused."
+		cmd.Use, cmd.Short = "enable", "Enable a plugin"
+		cmd.Long = "Enables a built-in plugin until the broker stops. Erlang modules and plugin paths are not supported."
 		cmd.Example = "  mqadmin plugin enable --name=vmq_acl"
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -155,12 +157,12 @@ func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOpt
 		return turn(cmd.Context(), f, o.name, on)
 	}
 	fs := cmd.Flags()
-	fs.StringVarP(&o.name, "name", "n", "", "the plugin")
-	fs.StringVarP(&o.path, "path", "p", "", "refused: there are built-in plugins only")
-	fs.StringVarP(&o.module, "module", "m", "", "refused, as --path")
-	fs.StringVarP(&o.function, "function", "f", "", "refused, as --path")
-	fs.IntVarP(&o.arity, "arity", "a", 0, "refused, as --path")
-	fs.StringVar(&o.hook, "hook", "", "refused, as --path")
+	fs.StringVarP(&o.name, "name", "n", "", "name of the plugin")
+	fs.StringVarP(&o.path, "path", "p", "", "rejected, because only built-in plugins are supported")
+	fs.StringVarP(&o.module, "module", "m", "", "rejected, because only built-in plugins are supported")
+	fs.StringVarP(&o.function, "function", "f", "", "rejected, because only built-in plugins are supported")
+	fs.IntVarP(&o.arity, "arity", "a", 0, "rejected, because only built-in plugins are supported")
+	fs.StringVar(&o.hook, "hook", "", "rejected, because only built-in plugins are supported")
 	kv.CompleteFlag(cmd, "name", names(f))
 	command.MarkPerNode(cmd)
 	if !on {
@@ -171,7 +173,7 @@ func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOpt
 
 func turn(ctx context.Context, f *command.Factory, name string, on bool) error {
 	if !on {
-		if err := f.Confirm("Clients that only " + name + " lets in are refused from now on. Go on?"); err != nil {
+		if err := f.Confirm("Clients that depend on " + name + " for access will be refused. Continue?"); err != nil {
 			return err
 		}
 	}
@@ -191,7 +193,7 @@ func turn(ctx context.Context, f *command.Factory, name string, on bool) error {
 	}
 	if !changed {
 		state := map[bool]string{true: "on", false: "off"}[on]
-		f.Note("note: %s was %s already", name, state)
+		f.Note("note: %s was already %s", name, state)
 	}
 	return f.Done("Done")
 }

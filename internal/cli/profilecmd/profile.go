@@ -1,4 +1,4 @@
-// Package profilecmd has the commands for contexts: named ways to reach a broker.
+// Package profilecmd implements the commands that manage contexts, which are saved connection settings.
 package profilecmd
 
 import (
@@ -15,10 +15,12 @@ import (
 
 // New returns the command "context".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("context", "Name the brokers that you talk to",
-		"A context is a name for an address and what is needed there. The current one, or that of --context, counts\n"+
-			"unless flags or the environment name a broker. They stand in mqadmin/config.yaml below $XDG_CONFIG_HOME, or\n"+
-			"~/.config. Keys and certificates stay in files of their own.",
+	return command.NewGroup("context", "Save connection settings under a name",
+		"A context saves the address of a broker and the paths of the credentials, so that you need not\n"+
+			"repeat them. Commands use the current context, or the one given with --context, unless a flag or an\n"+
+			"environment variable selects a broker.\n\n"+
+			"Contexts are stored in mqadmin/config.yaml under $XDG_CONFIG_HOME, or under ~/.config. Keys and\n"+
+			"certificates stay in their own files.",
 		"  mqadmin context list",
 		newAdd(f), newList(f), newShow(f), newUse(f), newRemove(f))
 }
@@ -28,22 +30,23 @@ func newAdd(f *command.Factory) *cobra.Command {
 	var p command.Profile
 	cmd := &cobra.Command{
 		Use:   "add",
-		Short: "Enter a context, or replace it",
-		Long: "Names the socket or the address of a broker, and the files that are needed there. The first context becomes the\n" +
-			"current one. An API key is never written into the file: name the file that holds it.",
+		Short: "Add or replace a context",
+		Long: "Saves the socket or address of a broker, and the paths of the credential files. The first context\n" +
+			"that you add becomes the current one. The context stores only the path of an API key file, never the\n" +
+			"key.",
 		Example: "  mqadmin context add prod address=mqtt1.example.com:8443 cacert=/etc/mq/ca.pem token-file=/etc/mq/token\n" +
 			"  mqadmin context add name=local socket=/run/mqadmin/admin.sock",
 		RunE: func(*cobra.Command, []string) error { return add(f, name, p) },
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "name", Usage: "its name", Value: &name, Required: true, Bare: true},
+		kv.Arg{Key: "name", Usage: "name of the context", Value: &name, Required: true, Bare: true},
 		kv.Arg{Key: "socket", Usage: "path of an admin socket", Value: &p.Socket},
 		kv.Arg{Key: "address", Usage: "host:port of an admin listener", Value: &p.Address},
-		kv.Arg{Key: "cacert", Usage: "file with the authority of the broker's certificate", Value: &p.CACert},
-		kv.Arg{Key: "cert", Usage: "file with the client certificate", Value: &p.Cert},
-		kv.Arg{Key: "key", Usage: "file with its key", Value: &p.Key},
-		kv.Arg{Key: "token-file", Usage: "file with an API key", Value: &p.TokenFile},
-		kv.Arg{Key: "server-name", Usage: "name in the broker's certificate", Value: &p.ServerName})
+		kv.Arg{Key: "cacert", Usage: "CA certificate file for verifying the broker", Value: &p.CACert},
+		kv.Arg{Key: "cert", Usage: "client certificate file", Value: &p.Cert},
+		kv.Arg{Key: "key", Usage: "private key file for the client certificate", Value: &p.Key},
+		kv.Arg{Key: "token-file", Usage: "file that contains an API key", Value: &p.TokenFile},
+		kv.Arg{Key: "server-name", Usage: "name to expect in the broker's certificate", Value: &p.ServerName})
 	command.MarkOffline(cmd)
 	return cmd
 }
@@ -51,11 +54,11 @@ func newAdd(f *command.Factory) *cobra.Command {
 func add(f *command.Factory, name string, p command.Profile) error {
 	switch {
 	case (p.Socket == "") == (p.Address == ""):
-		return command.Usage("a context has either socket= or address=")
+		return command.Usage("give exactly one of socket= and address=")
 	case p.Socket != "" && p != (command.Profile{Socket: p.Socket}):
-		return command.Usage("a context with socket= needs nothing else")
+		return command.Usage("socket= cannot be combined with certificates, an API key or server-name=")
 	case (p.Cert == "") != (p.Key == ""):
-		return command.Usage("cert= and key= belong together")
+		return command.Usage("cert= and key= must be used together")
 	}
 	for _, path := range []*string{&p.Socket, &p.CACert, &p.Cert, &p.Key, &p.TokenFile} {
 		if *path == "" {
@@ -86,7 +89,7 @@ func newList(f *command.Factory) *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List the contexts",
-		Long:    "One row per context, ordered by name.",
+		Long:    "Lists the contexts, sorted by name.",
 		Example: "  mqadmin context list",
 		Args:    kv.NoWords,
 		RunE: func(*cobra.Command, []string) error {
@@ -117,7 +120,7 @@ func table(f *command.Factory, all *command.Profiles, names []string) error {
 			return err
 		}
 	}
-	return f.CloseTable(t, "there are no contexts; "+f.Name+" context add makes one")
+	return f.CloseTable(t, "there are no contexts; to add one, run: "+f.Name+" context add")
 }
 
 // named returns a command about one context.
@@ -137,7 +140,7 @@ func named(f *command.Factory, cmd *cobra.Command, required bool, run func(all *
 		return run(all, name)
 	}
 	kv.Bind(cmd, kv.Arg{
-		Key: "name", Usage: "its name", Value: &name, Required: required, Bare: true,
+		Key: "name", Usage: "name of the context", Value: &name, Required: required, Bare: true,
 		Complete: f.ContextNames,
 	})
 	command.MarkOffline(cmd)
@@ -148,16 +151,17 @@ func newShow(f *command.Factory) *cobra.Command {
 	return named(f, &cobra.Command{
 		Use:     "show",
 		Short:   "Print one context, by default the current one",
-		Long:    "Prints what the context says; files are named, not read.",
+		Long:    "Prints the settings of a context. It shows the paths of credential files, not their contents.",
 		Example: "  mqadmin context show\n  mqadmin context show prod",
 	}, false, func(all *command.Profiles, name string) error { return table(f, all, []string{name}) })
 }
 
 func newUse(f *command.Factory) *cobra.Command {
 	return named(f, &cobra.Command{
-		Use:     "use",
-		Short:   "Make a context the current one",
-		Long:    "From then on it counts for every command that names no broker. MQADMIN_CONTEXT does the same for one shell.",
+		Use:   "use",
+		Short: "Make a context the current one",
+		Long: "Selects the context for all commands that do not specify a broker. To select a context for one shell\n" +
+			"only, set MQADMIN_CONTEXT instead.",
 		Example: "  mqadmin context use prod",
 	}, true, func(all *command.Profiles, name string) error {
 		all.Current = name
@@ -172,11 +176,12 @@ func newRemove(f *command.Factory) *cobra.Command {
 	cmd := named(f, &cobra.Command{
 		Use:     "remove",
 		Aliases: []string{"rm"},
-		Short:   "Forget a context",
-		Long:    "The files that it names stay. If it is the current one, there is none afterwards.",
+		Short:   "Remove a context",
+		Long: "Removes a context, but not its credential files. If you remove the current context, no context is\n" +
+			"current afterwards.",
 		Example: "  mqadmin context remove prod",
 	}, true, func(all *command.Profiles, name string) error {
-		if err := f.Confirm(fmt.Sprintf("The context %s is forgotten. Go on?", name)); err != nil {
+		if err := f.Confirm(fmt.Sprintf("The context %s will be removed. Continue?", name)); err != nil {
 			return err
 		}
 		delete(all.Contexts, name)

@@ -1,4 +1,4 @@
-// Package queuecmd has the commands that show and delete the messages that wait for one client.
+// Package queuecmd implements the commands that list and delete the queued messages of a client.
 package queuecmd
 
 import (
@@ -17,8 +17,9 @@ import (
 
 // New returns the command "queue".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("queue", "Show and delete the messages that wait for a client",
-		"Each session has one queue, on the member that has the session. Any member answers.",
+	return command.NewGroup("queue", "List and delete the queued messages of a client",
+		"Each session has one queue, which is stored on the node that owns the session. You can run these\n"+
+			"commands on any node.",
 		"  mqadmin queue show client-id=sensor-17",
 		newShow(f, nil), newPurge(f, nil))
 }
@@ -38,12 +39,12 @@ func request(o *list.Options) (*pb.ShowQueueRequest, error) {
 			continue
 		}
 		if f.GetOperator() != pb.Filter_OPERATOR_EQUAL || *name != "" {
-			return nil, command.Usage("%s: a queue belongs to one client: client-id=<id>", f.GetField())
+			return nil, command.Usage("%s must have exactly one value, because a queue belongs to one client; use client-id=<id>", f.GetField())
 		}
 		*name = f.GetValue()
 	}
 	if req.GetClientId() == "" {
-		return nil, command.Usage("client-id is missing: client-id=<id>")
+		return nil, command.Usage("client-id is missing; use client-id=<id>")
 	}
 	return req, nil
 }
@@ -52,9 +53,9 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowQueueRequest
 	o := &list.Options{Complete: map[string]func(context.Context, string) []string{"client_id": sessioncmd.ClientIDs(f)}}
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "List the messages of a client's queue, with the columns and filters that you name",
-		Long: list.Grammar + "\nWithout a column: state, qos, topic, payload.\n\nMessages are in the order in which they are sent; those in flight have been sent and wait for the client's\n" +
-			"acknowledgement.\n" + list.Times,
+		Short: "List the queued messages of a client",
+		Long: list.Grammar + "\nThe default columns are state, qos, topic and payload. Messages are listed in delivery order. A message\n" +
+			"that is in flight has been sent, but the client has not acknowledged it yet.\n\n" + list.Times,
 		Example: "  mqadmin queue show client-id=sensor-17\n" +
 			"  mqadmin queue show client-id=sensor-17 topic=~^alarms/ --topic --payload_size --limit=1000",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -87,9 +88,10 @@ func newPurge(f *command.Factory, runF func(context.Context, *pb.PurgeQueueReque
 	req := &pb.PurgeQueueRequest{}
 	cmd := &cobra.Command{
 		Use:   "purge",
-		Short: "Delete the messages that wait for a client",
-		Long: "The session and its subscriptions stay. Messages that the client has been sent and has not acknowledged stay too, and\n" +
-			"so do those that come meanwhile. To end the session as well: session disconnect client-id=<id> --cleanup",
+		Short: "Delete the queued messages of a client",
+		Long: "Deletes the messages that are waiting to be sent to a client. The session and its subscriptions are\n" +
+			"kept, as are messages in flight and messages that arrive during the purge. To delete the whole\n" +
+			"session, use \"session disconnect client-id=<id> --cleanup\".",
 		Example: "  mqadmin queue purge client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {
@@ -105,7 +107,7 @@ func newPurge(f *command.Factory, runF func(context.Context, *pb.PurgeQueueReque
 }
 
 func purge(ctx context.Context, f *command.Factory, req *pb.PurgeQueueRequest) error {
-	if err := f.Confirm(fmt.Sprintf("The messages that wait for %q are deleted. Go on?", req.GetClientId())); err != nil {
+	if err := f.Confirm(fmt.Sprintf("The queued messages of %q will be deleted. Continue?", req.GetClientId())); err != nil {
 		return err
 	}
 	ctx, cancel := f.LongContext(ctx)

@@ -1,4 +1,4 @@
-// Package retaincmd has the commands that show and delete retained messages.
+// Package retaincmd implements the commands that list and delete retained messages.
 package retaincmd
 
 import (
@@ -19,7 +19,8 @@ import (
 // New returns the command "retain".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("retain", "Show and delete retained messages",
-		"The last message of each topic that was published with the retain flag. Every member has all of them.",
+		"For each topic, the broker keeps the last message that was published with the retain flag. Every\n"+
+			"node stores all retained messages.",
 		"  mqadmin retain show",
 		newShow(f, nil), newDelete(f, nil), newDeleteExpired(f))
 }
@@ -56,9 +57,10 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowRetainedRequ
 	o := &showOptions{}
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "List retained messages, with the columns and filters that you name",
-		Long: list.Grammar + "\nThe value of topic is a topic filter. Without a column: payload, topic; without mountpoint=… those of the\n" +
-			"default mountpoint, with 'mountpoint=~.*' those of all.\n\nRows are ordered by mountpoint and topic. Messages that have expired are not shown.\n" + list.Times,
+		Short: "List retained messages",
+		Long: list.Grammar + "\ntopic= takes a topic filter, which can have wildcards. The default columns are payload and topic. Only\n" +
+			"the default mountpoint is listed; use 'mountpoint=~.*' for all mountpoints. Rows are sorted by\n" +
+			"mountpoint and topic. Expired messages are not shown.\n\n" + list.Times,
 		Example: "  mqadmin retain show\n" +
 			"  mqadmin retain show topic=sensors/#\n" +
 			"  mqadmin retain show --topic=sensors/# --topic --payload --limit=1000\n" +
@@ -83,7 +85,7 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowRetainedRequ
 	}
 	o.Complete = map[string]func(context.Context, string) []string{"topic": Topics(f)}
 	o.Bind(cmd, list.Columns[*pb.RetainedRow](), []string{"payload", "topic"})
-	cmd.Flags().IntVar(&o.rowTimeout, "rowtimeout", 100, "accepted for vmq-admin's sake: no row takes time")
+	cmd.Flags().IntVar(&o.rowTimeout, "rowtimeout", 100, "ignored; accepted for compatibility with vmq-admin")
 	command.MarkReading(cmd)
 	return cmd
 }
@@ -104,16 +106,17 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 	var o deleteOptions
 	cmd := &cobra.Command{
 		Use:   "delete",
-		Short: "Delete the retained message of a topic, or of all that match a filter",
-		Long: "Clients that subscribe from now on do not get it; those that have it are not told. A topic without one is no\n" +
-			"error. A filter with wildcards deletes all that match, and without a terminal needs --yes.",
+		Short: "Delete retained messages by topic or topic filter",
+		Long: "Deletes the retained message of a topic, so that new subscribers no longer receive it. Current\n" +
+			"subscribers are not notified. It is not an error if the topic has no retained message.\n\n" +
+			"A topic filter with wildcards deletes all matching messages. In a script, that requires --yes.",
 		Example: "  mqadmin retain delete --topic=sensors/17\n" +
 			"  mqadmin retain delete -t sensors/# --dry-run\n" +
 			"  mqadmin retain delete -t sensors/# --yes",
 		Args: kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.topic == "" {
-				return command.Usage("no topic was given: --topic=<topic>")
+				return command.Usage("--topic is missing; use --topic=<topic>")
 			}
 			if runF != nil {
 				return runF(cmd.Context(), o)
@@ -122,9 +125,9 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVarP(&o.topic, "topic", "t", "", "topic, or filter with wildcards")
-	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint")
-	fs.BoolVar(&o.dryRun, "dry-run", false, "change nothing, tell how many it would be")
+	fs.StringVarP(&o.topic, "topic", "t", "", "topic, or topic filter with wildcards")
+	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the topic")
+	fs.BoolVar(&o.dryRun, "dry-run", false, "report how many messages would be deleted, without deleting them")
 	kv.CompleteFlag(cmd, "mountpoint", cobra.NoFileCompletions)
 	kv.CompleteFlag(cmd, "topic", func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		return kv.Candidates(Topics(f)(cmd.Context(), typed)), cobra.ShellCompDirectiveNoFileComp
@@ -137,9 +140,9 @@ func remove(ctx context.Context, f *command.Factory, o deleteOptions) error {
 	wild := strings.ContainsAny(o.topic, "+#")
 	if !o.dryRun {
 		if wild && !f.Yes && (!f.IO.InTTY || !f.IO.OutTTY) {
-			return command.Usage("%q may match many topics: --yes is required when nobody can be asked", o.topic)
+			return command.Usage("%q may match many topics, so --yes is required when there is no terminal to confirm on", o.topic)
 		}
-		if err := f.Confirm(fmt.Sprintf("The retained messages of %q are deleted. Go on?", o.topic)); err != nil {
+		if err := f.Confirm(fmt.Sprintf("The retained messages that match %q will be deleted. Continue?", o.topic)); err != nil {
 			return err
 		}
 	}
@@ -173,13 +176,14 @@ func remove(ctx context.Context, f *command.Factory, o deleteOptions) error {
 
 func newDeleteExpired(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "delete-expired",
-		Short:   "Delete retained messages whose expiry has passed",
-		Long:    "No client gets them any more; deleting them frees the memory that they take. Those of all mountpoints are meant.",
+		Use:   "delete-expired",
+		Short: "Delete expired retained messages",
+		Long: "Deletes the expired retained messages of all mountpoints to free their memory. Expired messages are\n" +
+			"never delivered, even before they are deleted.",
 		Example: "  mqadmin retain delete-expired",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := f.Confirm("Expired retained messages are deleted. Go on?"); err != nil {
+			if err := f.Confirm("All expired retained messages will be deleted. Continue?"); err != nil {
 				return err
 			}
 			ctx, cancel := f.LongContext(cmd.Context())

@@ -1,4 +1,4 @@
-// Package scriptcmd has the commands about Lua scripts.
+// Package scriptcmd implements the commands that list, load and unload Lua scripts.
 package scriptcmd
 
 import (
@@ -14,8 +14,9 @@ import (
 // New returns the command "script".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("script", "Show, load and unload Lua scripts",
-		"Scripts decide about clients, or hear of what they do. Those of the configuration file (vmq_diversity.script_dir and\n"+
-			"vmq_diversity.NAME.file) are there at each start; what is changed here holds on one member until it stops.",
+		"Lua scripts can authenticate and authorize clients, and react to events. The broker loads the\n"+
+			"scripts in vmq_diversity.script_dir and vmq_diversity.NAME.file when it starts. Changes made with\n"+
+			"these commands apply to one node and last until it stops.",
 		"  mqadmin script show",
 		newShow(f, nil), newLoad(f, nil), newReload(f, nil), newUnload(f, nil))
 }
@@ -31,9 +32,9 @@ func newChange(f *command.Factory, cmd *cobra.Command, loaded bool, runF, change
 		}
 		return change(cmd.Context(), o)
 	}
-	path := kv.Arg{Key: "path", Usage: "the file, on the broker's machine", Value: &o.path, Required: true}
+	path := kv.Arg{Key: "path", Usage: "path of the script on the broker's host", Value: &o.path, Required: true}
 	if loaded {
-		path.Usage, path.Complete = "the file, as script show has it", paths(f)
+		path.Usage, path.Complete = "path of the script, as listed by \"script show\"", paths(f)
 	}
 	kv.Bind(cmd, path)
 	command.MarkPerNode(cmd)
@@ -42,9 +43,10 @@ func newChange(f *command.Factory, cmd *cobra.Command, loaded bool, runF, change
 
 func newLoad(f *command.Factory, runF func(context.Context, pathOptions) error) *cobra.Command {
 	return newChange(f, &cobra.Command{
-		Use: "load", Short: "Run a script and ask its hooks",
-		Long: "The hooks of the script are asked after those of the scripts that are there. It stays loaded until the broker stops:\n" +
-			"vmq_diversity.NAME.file in the configuration file loads it at each start.",
+		Use: "load", Short: "Load a script",
+		Long: "Loads a script until the broker stops. Its hooks are called after those of the scripts that are\n" +
+			"already loaded. To load a script at every start, set vmq_diversity.NAME.file in the configuration\n" +
+			"file.",
 		Example: "  mqadmin script load path=/etc/mqadmin/lua/users.lua",
 	}, false, runF, func(ctx context.Context, o pathOptions) error {
 		return command.Do(ctx, f, "Script successfully loaded!", pb.NewScriptServiceClient, pb.ScriptServiceClient.LoadScript, &pb.LoadScriptRequest{Path: o.path})
@@ -53,25 +55,28 @@ func newLoad(f *command.Factory, runF func(context.Context, pathOptions) error) 
 
 func newReload(f *command.Factory, runF func(context.Context, pathOptions) error) *cobra.Command {
 	return newChange(f, &cobra.Command{
-		Use: "reload", Short: "Read a changed script again",
-		Long:    "Clients that connect meanwhile wait for nothing. If the new version has a mistake, the one before stays.",
+		Use: "reload", Short: "Reload a script from its file",
+		Long: "Reloads a script without delaying clients that are connecting. If the new version fails to load, the\n" +
+			"previous version stays active.",
 		Example: "  mqadmin script reload path=/etc/mqadmin/lua/users.lua",
 	}, true, runF, func(ctx context.Context, o pathOptions) error {
-		return command.Do(ctx, f, "Script successfully reloaded!", pb.NewScriptServiceClient, pb.ScriptServiceClient.ReloadScript, &pb.ReloadScriptRequest{Path: o.path})
+		return command.Do(ctx, f, "Script successfully reloaded!", pb.NewScriptServiceClient, pb.ScriptServiceClient.ReloadScript,
+			&pb.ReloadScriptRequest{Path: o.path})
 	})
 }
 
 func newUnload(f *command.Factory, runF func(context.Context, pathOptions) error) *cobra.Command {
 	cmd := newChange(f, &cobra.Command{
-		Use: "unload", Short: "Remove a script",
-		Long: "What only this script decided is left to the next script or plugin; without one it is refused. Tables that the script\n" +
-			"has in kv are gone.",
+		Use: "unload", Short: "Unload a script",
+		Long: "Unloads a script and deletes its kv tables. The requests that it handled go to the next script or\n" +
+			"plugin. If there is none, they are denied.",
 		Example: "  mqadmin script unload path=/etc/mqadmin/lua/users.lua",
 	}, true, runF, func(ctx context.Context, o pathOptions) error {
-		if err := f.Confirm("Clients that only this script lets in are refused from now on. Go on?"); err != nil {
+		if err := f.Confirm("Clients that depend on this script for access will be refused. Continue?"); err != nil {
 			return err
 		}
-		return command.Do(ctx, f, "Script successfully unloaded!", pb.NewScriptServiceClient, pb.ScriptServiceClient.UnloadScript, &pb.UnloadScriptRequest{Path: o.path})
+		return command.Do(ctx, f, "Script successfully unloaded!", pb.NewScriptServiceClient, pb.ScriptServiceClient.UnloadScript,
+			&pb.UnloadScriptRequest{Path: o.path})
 	})
 	command.MarkDestructive(cmd)
 	return cmd

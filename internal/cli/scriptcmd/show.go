@@ -13,10 +13,11 @@ import (
 
 func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "show", Short: "List the scripts with the time of their hooks",
-		Long: "A table for each script, in the order in which they are asked. It has a column for each hook that was called, with the\n" +
-			"mean time in microseconds of the last calls, 100 at most, the wait for a state included. With --all, and in formats for\n" +
-			"programs, it is one table with a row for each hook.",
+		Use: "show", Short: "List scripts and the run times of their hooks",
+		Long: "Prints a table for each script, in the order in which the scripts are called. Each hook that has\n" +
+			"been called has a column with its mean run time in microseconds. The mean covers the last 100 calls\n" +
+			"and includes the wait for a free Lua interpreter.\n\n" +
+			"With --all, and in machine-readable formats, the output is a single table with one row per hook.",
 		Example: "  mqadmin script show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -30,14 +30,14 @@ func newClients(f *command.Factory, runF func(context.Context, *pb.DisconnectSes
 	o := &batchOptions{}
 	cmd := &cobra.Command{
 		Use:   "clients",
-		Short: "Close the connections of several clients",
-		Long: "As session disconnect does, for each of the client ids, which have commas between them. A client that does not\n" +
-			"exist is no error. An id with a comma in it is for session disconnect.",
+		Short: "Disconnect a list of clients",
+		Long: "Works like \"session disconnect\" for each client id in a comma-separated list. Unknown client ids are\n" +
+			"not an error. If a client id contains a comma, use \"session disconnect\" instead.",
 		Example: "  mqadmin session disconnect clients client-ids=sensor-17,sensor-18\n" +
 			"  mqadmin session disconnect clients client-ids=sensor-17,sensor-18 -c",
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), f, runF) },
 	}
-	kv.Bind(cmd, kv.Arg{Key: "client-ids", Usage: "MQTT client ids, with commas between them", Value: &o.clientIDs, Required: true})
+	kv.Bind(cmd, kv.Arg{Key: "client-ids", Usage: "comma-separated MQTT client ids", Value: &o.clientIDs, Required: true})
 	o.bind(cmd)
 	return cmd
 }
@@ -46,18 +46,20 @@ func newBatch(f *command.Factory, runF func(context.Context, *pb.DisconnectSessi
 	o := &batchOptions{}
 	cmd := &cobra.Command{
 		Use:   "batch",
-		Short: "Close the connections of some number of clients",
-		Long: "Closes that many connections, whichever they are, on all members or on those that are named: clients that come back\n" +
-			"are spread anew by the load balancer. The number is that of all members together. Clients of -f are left alone.",
+		Short: "Disconnect a given number of clients",
+		Long: "Disconnects up to count clients, so that a load balancer can redistribute them when they reconnect.\n" +
+			"The count is the total for all nodes, or for the nodes given with --node.\n\n" +
+			"The selection is not random: a repeated command can pick the same clients again. Use -f to exclude\n" +
+			"clients.",
 		Example: "  mqadmin session disconnect batch count=100\n" +
 			"  mqadmin session disconnect batch count=100 -f backend,monitor -n VerneMQ@192.168.100.124\n" +
 			"  mqadmin session disconnect batch count=100 --dry-run",
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), f, runF) },
 	}
-	kv.Bind(cmd, kv.Arg{Key: "count", Usage: "most connections to close", Value: &o.count, Required: true})
+	kv.Bind(cmd, kv.Arg{Key: "count", Usage: "maximum number of clients to disconnect", Value: &o.count, Required: true})
 	fs := cmd.Flags()
-	fs.StringSliceVarP(&o.exclude, "filter-client-ids", "f", nil, "client ids to leave alone, with commas between them")
-	fs.StringSliceVarP(&o.nodes, "node", "n", nil, "members whose connections to close, with commas between them")
+	fs.StringSliceVarP(&o.exclude, "filter-client-ids", "f", nil, "comma-separated client ids to exclude")
+	fs.StringSliceVarP(&o.nodes, "node", "n", nil, "disconnect only clients of these nodes (comma-separated)")
 	kv.CompleteFlag(cmd, "node", command.Complete(f.NodeNames()))
 	kv.CompleteFlag(cmd, "filter-client-ids", cobra.NoFileCompletions)
 	o.bind(cmd)
@@ -67,8 +69,8 @@ func newBatch(f *command.Factory, runF func(context.Context, *pb.DisconnectSessi
 func (o *batchOptions) bind(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the clients")
-	fs.BoolVarP(&o.cleanup, "cleanup", "c", false, "also delete their subscriptions and queued messages")
-	fs.BoolVar(&o.dryRun, "dry-run", false, "change nothing, tell how many it would be")
+	fs.BoolVarP(&o.cleanup, "cleanup", "c", false, "also delete the sessions, with their subscriptions and queued messages")
+	fs.BoolVar(&o.dryRun, "dry-run", false, "report how many clients would be affected, without changing anything")
 	kv.CompleteFlag(cmd, "mountpoint", cobra.NoFileCompletions)
 	command.MarkDestructive(cmd)
 }
@@ -78,7 +80,7 @@ func (o *batchOptions) request() (*pb.DisconnectSessionsRequest, error) {
 	if o.clientIDs != "" {
 		for id := range strings.SplitSeq(o.clientIDs, ",") {
 			if id == "" {
-				return nil, command.Usage("client-ids %q: there is an empty one", o.clientIDs)
+				return nil, command.Usage("client-ids %q contains an empty client id", o.clientIDs)
 			}
 			req.ClientIds = append(req.ClientIds, id)
 		}
@@ -86,7 +88,7 @@ func (o *batchOptions) request() (*pb.DisconnectSessionsRequest, error) {
 	}
 	n, err := strconv.ParseUint(o.count, 10, 32)
 	if err != nil || n == 0 {
-		return nil, command.Usage("count %q is no positive number", o.count)
+		return nil, command.Usage("count %q is not a positive number", o.count)
 	}
 	req.Count, req.ExcludeClientIds, req.Nodes = uint32(n), o.exclude, o.nodes
 	return req, nil
@@ -142,9 +144,9 @@ func question(req *pb.DisconnectSessionsRequest) string {
 		who = "up to " + command.Count(req.GetCount(), "client", "clients")
 	}
 	if req.GetCleanup() {
-		return fmt.Sprintf("The connections, subscriptions and queued messages of %s are ended and deleted. Go on?", who)
+		return fmt.Sprintf("This will disconnect %s and delete their subscriptions and queued messages. Continue?", who)
 	}
-	return fmt.Sprintf("The connections of %s are closed. Go on?", who)
+	return fmt.Sprintf("This will disconnect %s. Continue?", who)
 }
 
 // finish prints the result, and then the failures.
@@ -168,5 +170,5 @@ func (o *batchOptions) finish(f *command.Factory, r *pb.DisconnectResult) error 
 	for _, n := range r.GetFailures() {
 		why = append(why, n.GetNode()+" ("+n.GetMessage()+")")
 	}
-	return command.Partial("%d sessions could not be ended; %s", r.GetFailed(), strings.Join(why, ", "))
+	return command.Partial("%d sessions could not be disconnected; %s", r.GetFailed(), strings.Join(why, ", "))
 }

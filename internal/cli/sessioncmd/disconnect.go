@@ -22,10 +22,11 @@ func newDisconnect(f *command.Factory, runF func(context.Context, disconnectOpti
 	var o disconnectOptions
 	cmd := &cobra.Command{
 		Use:   "disconnect",
-		Short: "Close a client's connection, wherever it is",
-		Long: "MQTT 5 clients are told that it was an administrative action (0x98), and the will is published. Subscriptions\n" +
-			"and queued messages stay for the client's return, unless -c deletes them on every node. A client that does not\n" +
-			"exist is no error.",
+		Short: "Disconnect a client, or delete its session",
+		Long: "Disconnects a client on whichever node it is connected to, and publishes its will. MQTT 5 clients\n" +
+			"get the reason code 0x98 (administrative action). An unknown client id is not an error.\n\n" +
+			"Subscriptions and queued messages are kept for the client's next connection. Use -c to delete them\n" +
+			"on all nodes; this also works for a client that is offline.",
 		Example: "  mqadmin session disconnect client-id=sensor-17\n" +
 			"  mqadmin session disconnect client-id=sensor-17 -c",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -37,7 +38,7 @@ func newDisconnect(f *command.Factory, runF func(context.Context, disconnectOpti
 	}
 	kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &o.clientID, Required: true, Search: ClientIDs(f)})
 	cmd.Flags().StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the client")
-	cmd.Flags().BoolVarP(&o.cleanup, "cleanup", "c", false, "also delete its subscriptions and queued messages")
+	cmd.Flags().BoolVarP(&o.cleanup, "cleanup", "c", false, "also delete the session, with its subscriptions and queued messages")
 	command.MarkDestructive(cmd)
 	cmd.AddCommand(newClients(f, nil), newBatch(f, nil))
 	return cmd
@@ -50,7 +51,7 @@ func Disconnect(ctx context.Context, f *command.Factory, clientID, mountpoint st
 
 func disconnect(ctx context.Context, f *command.Factory, o disconnectOptions) error {
 	if o.cleanup {
-		if err := f.Confirm(fmt.Sprintf("The subscriptions and queued messages of %q are deleted. Go on?", o.clientID)); err != nil {
+		if err := f.Confirm(fmt.Sprintf("The subscriptions and queued messages of %q will be deleted. Continue?", o.clientID)); err != nil {
 			return err
 		}
 	}

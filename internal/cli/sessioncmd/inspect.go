@@ -27,9 +27,10 @@ func newInspect(f *command.Factory, runF func(context.Context, *inspection) erro
 	i := &inspection{}
 	cmd := &cobra.Command{
 		Use:   "inspect",
-		Short: "Show all that is known of one client",
-		Long: "Its connection, subscriptions, the messages that wait for it or are in flight, those that it lost within a day, and its\n" +
-			"latest events. Formats for programs have one table, a row for each value.",
+		Short: "Show the details of one client",
+		Long: "Shows a client's connection, subscriptions, queued and in-flight messages, losses of the last 24\n" +
+			"hours, and recent events. In machine-readable formats, the output is a single table with one row per\n" +
+			"value.",
 		Example: "  mqadmin session inspect client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {
@@ -162,7 +163,7 @@ func (i *inspection) subscriptions(ctx context.Context, conn grpc.ClientConnInte
 			p.Rows = append(p.Rows, []any{r.GetTopic(), r.GetQos()})
 		}
 	}
-	p.cut(total)
+	p.markTruncated(total)
 	return p, err
 }
 
@@ -178,7 +179,7 @@ func (i *inspection) messages(ctx context.Context, conn grpc.ClientConnInterface
 			p.Rows = append(p.Rows, []any{r.GetState(), r.GetQos(), r.GetTopic(), r.GetPayload()})
 		}
 		if sum := resp.GetSummary(); sum != nil {
-			p.cut(sum.GetTotal())
+			p.markTruncated(sum.GetTotal())
 			return p, nil
 		}
 	}
@@ -186,7 +187,7 @@ func (i *inspection) messages(ctx context.Context, conn grpc.ClientConnInterface
 }
 
 func (i *inspection) losses(ctx context.Context, conn grpc.ClientConnInterface) (part, error) {
-	p := newPart("losses", "Lost within a day", "reason", "messages")
+	p := newPart("losses", "Lost in the last 24 hours", "reason", "messages")
 	resp, err := pb.NewLossServiceClient(conn).ShowLosses(ctx, &pb.ShowLossesRequest{
 		By: pb.LossKey_LOSS_KEY_REASON, Since: durationpb.New(24 * time.Hour), ClientId: i.clientID, Mountpoint: i.mountpoint,
 	})
@@ -199,7 +200,8 @@ func (i *inspection) losses(ctx context.Context, conn grpc.ClientConnInterface) 
 
 func (i *inspection) events(ctx context.Context, conn grpc.ClientConnInterface) (part, error) {
 	p := newPart("events", "Latest events", "time", "event", "node", "address", "reason")
-	stream, err := pb.NewEventServiceClient(conn).WatchEvents(ctx, &pb.WatchEventsRequest{ClientId: i.clientID, Mountpoint: &i.mountpoint, Limit: new(uint32(latest))})
+	stream, err := pb.NewEventServiceClient(conn).WatchEvents(ctx,
+		&pb.WatchEventsRequest{ClientId: i.clientID, Mountpoint: &i.mountpoint, Limit: new(uint32(latest))})
 	for err == nil {
 		var resp *pb.WatchEventsResponse
 		if resp, err = stream.Recv(); err != nil {
@@ -220,8 +222,8 @@ func (i *inspection) events(ctx context.Context, conn grpc.ClientConnInterface) 
 	return p, err
 }
 
-// cut says in the title of how many rows these are the first.
-func (p *part) cut(total uint64) {
+// markTruncated appends "the first N of M" to the title if the part has only some of the rows.
+func (p *part) markTruncated(total uint64) {
 	if n := uint64(len(p.Rows)); n > 0 && total > n {
 		p.Title += fmt.Sprintf(", the first %d of %d", n, total)
 	}

@@ -1,4 +1,4 @@
-// Package sessioncmd has the commands that show and end MQTT sessions.
+// Package sessioncmd implements the commands that list, inspect, change and disconnect MQTT sessions.
 package sessioncmd
 
 import (
@@ -9,8 +9,8 @@ import (
 
 // New returns the command "session".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("session", "Show, change and end MQTT sessions",
-		"Sessions of all members, online and offline.",
+	return command.NewGroup("session", "List, inspect and disconnect MQTT sessions",
+		"These commands cover the online and offline sessions of all nodes.",
 		"  mqadmin session show",
 		newShow(f, nil), newInspect(f, nil), newDisconnect(f, nil), newUnsubscribe(f, nil), newReauthorize(f, nil))
 }

@@ -28,10 +28,12 @@ func newShow(f *command.Factory, runF func(context.Context, *showOptions) error)
 	o := &showOptions{}
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "List sessions, with the columns and filters that you name",
-		Long: list.Grammar + "\nWithout a column: " +
-			strings.Join(defaultColumns(), ", ") + ".\n\nRows are ordered by mountpoint, client id and node. " +
-			"One row per session; per subscription when one of its fields\nis asked for; per queued message likewise.\n" + list.Times,
+		Short: "List sessions",
+		Long: list.Grammar + "\nThe default columns are " +
+			strings.Join(defaultColumns(), ", ") + ".\n" +
+			"Rows are sorted by mountpoint, client id and node. There is one row per session. If you select a field\n" +
+			"of subscriptions or messages, there is one row per subscription or queued message instead.\n" +
+			"An offline session has no user or address, so a filter such as user=ann does not match it.\n\n" + list.Times,
 		Example: "  mqadmin session show\n" +
 			"  mqadmin session show client-id=sensor-17\n" +
 			"  mqadmin session show --client_id --is_online --offline_messages --is_online=false\n" +
@@ -54,7 +56,7 @@ func newShow(f *command.Factory, runF func(context.Context, *showOptions) error)
 	o.Bind(cmd, list.Columns[*pb.SessionRow](), defaultColumns())
 	fs := cmd.Flags()
 	o.rowTimeout = 100
-	fs.Var(command.InMilliseconds(&o.rowTimeout), "rowtimeout", "how long reading one session may take")
+	fs.Var(command.InMilliseconds(&o.rowTimeout), "rowtimeout", "timeout for reading one session")
 	command.MarkReading(cmd)
 	return cmd
 }

@@ -17,8 +17,8 @@ func newUnsubscribe(f *command.Factory, runF func(context.Context, *pb.Unsubscri
 	cmd := &cobra.Command{
 		Use:   "unsubscribe",
 		Short: "Remove a subscription of a client",
-		Long: "Works on clients that are connected and on those that are not; the client is not told, and subscribes again when it\n" +
-			"likes. -p tells the plugins of it, as when the client had unsubscribed.",
+		Long: "Removes a subscription of an online or offline client. The client is not notified and can subscribe\n" +
+			"again. With -p, plugins are notified as if the client had unsubscribed.",
 		Example: "  mqadmin session unsubscribe client-id=sensor-17 topic=commands/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {
@@ -29,9 +29,9 @@ func newUnsubscribe(f *command.Factory, runF func(context.Context, *pb.Unsubscri
 	}
 	kv.Bind(cmd,
 		kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &req.ClientId, Required: true, Search: ClientIDs(f)},
-		kv.Arg{Key: "topic", Usage: "topic filter as the client subscribed to it", Value: &req.Topic, Required: true})
+		kv.Arg{Key: "topic", Usage: "topic filter, exactly as the client subscribed to it", Value: &req.Topic, Required: true})
 	cmd.Flags().StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the client")
-	cmd.Flags().BoolVarP(&req.Plugin, "plugin", "p", false, "tell the plugins (on_topic_unsubscribed)")
+	cmd.Flags().BoolVarP(&req.Plugin, "plugin", "p", false, "notify plugins through the on_topic_unsubscribed hook")
 	command.MarkDestructive(cmd)
 	return cmd
 }
@@ -54,7 +54,7 @@ func Subscribe(ctx context.Context, f *command.Factory, clientID, mountpoint, to
 		return err
 	}
 	if resp.GetExisted() {
-		f.Note("note: the client had a subscription to %q, which is replaced", topic)
+		f.Note("note: replaced the client's existing subscription to %q", topic)
 	}
 	return f.Done("Done")
 }
@@ -63,10 +63,10 @@ func newReauthorize(f *command.Factory, runF func(context.Context, *pb.Reauthori
 	req := &pb.ReauthorizeSessionRequest{}
 	cmd := &cobra.Command{
 		Use:   "reauthorize",
-		Short: "Ask the plugins again whether a client may have its subscriptions",
-		Long: "For each subscription of the client the plugins are asked anew (auth_on_subscribe), in the name of that user. What\n" +
-			"they refuse is removed, what they change is replaced. Use it after a change of ACLs, which else concerns new\n" +
-			"subscriptions only.",
+		Short: "Check a client's subscriptions against the current permissions",
+		Long: "Calls the auth_on_subscribe hook again for each subscription of a client, with the given user name.\n" +
+			"Subscriptions that the plugins deny are removed, and those that they modify are replaced. Use this\n" +
+			"after you change ACLs, because a change otherwise applies only to new subscriptions.",
 		Example: "  mqadmin session reauthorize username=ann client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {
@@ -76,7 +76,7 @@ func newReauthorize(f *command.Factory, runF func(context.Context, *pb.Reauthori
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "username", Usage: "user in whose name the plugins are asked", Value: &req.Username, Required: true},
+		kv.Arg{Key: "username", Usage: "user name to check the permissions for", Value: &req.Username, Required: true},
 		kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &req.ClientId, Required: true, Search: ClientIDs(f)})
 	cmd.Flags().StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	command.MarkDestructive(cmd)

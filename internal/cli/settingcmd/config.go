@@ -47,9 +47,11 @@ func newConfigShow(f *command.Factory, runF func(context.Context, configOptions)
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "List every setting that has a value",
-		Long: "A row for each setting, its value in the column of the place that decides: Env for the default, the file, the\n" +
-			"environment and the command line, Node if it was set on this member, Global if it was set on every member. Origin\n" +
-			"names the place. app= is vmq_server or the name of a plugin.",
+		Long: "Lists the settings of the connected node. Each value appears in the column of its source:\n\n" +
+			"  Env     the default, the configuration file, the environment or the command line\n" +
+			"  Node    \"set\" on this node\n" +
+			"  Global  \"set --all\"\n\n" +
+			"The Origin column gives the exact source, such as the file and line.",
 		Example: "  mqadmin config show\n" +
 			"  mqadmin config show app=vmq_acl\n" +
 			"  mqadmin config show app=vmq_server -k max_client_id_size",
@@ -60,8 +62,8 @@ func newConfigShow(f *command.Factory, runF func(context.Context, configOptions)
 			return configShow(cmd.Context(), f, o)
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "app", Usage: "only settings of the broker (vmq_server) or of a plugin", Value: &o.app, Complete: apps(f)})
-	cmd.Flags().StringVarP(&o.key, "key", "k", "", "only this setting")
+	kv.Bind(cmd, kv.Arg{Key: "app", Usage: "select the settings of the broker (vmq_server) or of one plugin", Value: &o.app, Complete: apps(f)})
+	cmd.Flags().StringVarP(&o.key, "key", "k", "", "select only this setting")
 	kv.CompleteFlag(cmd, "key", keyNames(f))
 	command.MarkReading(cmd)
 	return cmd
@@ -105,10 +107,12 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 	var o configOptions
 	cmd := &cobra.Command{
 		Use:   "reset",
-		Short: "Take back what was set at run time",
-		Long: "The values of the file, the environment and the command line hold again. What was set on every member is the\n" +
-			"cluster's, and --global takes it back there. Otherwise only what was set on the one member is taken back, with\n" +
-			"--all everything, on all of them (with --local only what was set on single ones).",
+		Short: "Undo changes made with \"set\"",
+		Long: "Undoes changes made with \"set\", so that the values from the configuration file, the environment and\n" +
+			"the command line apply again.\n\n" +
+			"By default, only the changes made on one node are reset. --global resets the changes made with \"set\n" +
+			"--all\". --all resets both kinds on every node, and --all --local resets only the per-node changes on\n" +
+			"every node.",
 		Example: "  mqadmin config reset app=vmq_server\n" +
 			"  mqadmin config reset key=max_client_id_size --local\n" +
 			"  mqadmin config reset --global",
@@ -117,7 +121,7 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 				return err
 			}
 			if o.global && (o.local || o.node != "") {
-				return command.Usage("--global is about the whole cluster: leave out --local and --node")
+				return command.Usage("--global applies to the whole cluster and cannot be used with --local or --node")
 			}
 			if runF != nil {
 				return runF(cmd.Context(), o)
@@ -126,18 +130,18 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "app", Usage: "only settings of the broker (vmq_server) or of a plugin", Value: &o.app, Complete: apps(f)},
-		kv.Arg{Key: "key", Usage: "only this setting", Value: &o.key, Complete: completeKeys(f)})
+		kv.Arg{Key: "app", Usage: "select the settings of the broker (vmq_server) or of one plugin", Value: &o.app, Complete: apps(f)},
+		kv.Arg{Key: "key", Usage: "select only this setting", Value: &o.key, Complete: completeKeys(f)})
 	fs := cmd.Flags()
-	fs.BoolVar(&o.local, "local", false, "only what was set on single members")
-	fs.BoolVar(&o.global, "global", false, "only what was set on every member")
+	fs.BoolVar(&o.local, "local", false, "reset only changes made on individual nodes")
+	fs.BoolVar(&o.global, "global", false, "reset only changes made with \"set --all\"")
 	o.bind(f, cmd)
 	command.MarkDestructive(cmd)
 	return cmd
 }
 
 func configReset(ctx context.Context, f *command.Factory, o configOptions) error {
-	if err := f.Confirm("What was set at run time is taken back. Go on?"); err != nil {
+	if err := f.Confirm("Changes made with \"set\" will be undone. Continue?"); err != nil {
 		return err
 	}
 	ctx, cancel := f.Context(ctx)
@@ -170,7 +174,7 @@ func noteShared(ctx context.Context, f *command.Factory, client pb.SettingServic
 	for _, n := range resp.GetNodes() {
 		for _, s := range n.GetSettings() {
 			if s.GetOrigin() == pb.SettingOrigin_SETTING_ORIGIN_SET_ALL {
-				f.Note("note: %s stays %q, which was set on every member; to take that back: %s config reset key=%s --global",
+				f.Note("note: %s stays %q, because it was set for the whole cluster; to undo that, run: %s config reset key=%s --global",
 					s.GetKey(), s.GetValue(), f.Name, s.GetKey())
 			}
 		}

@@ -24,10 +24,13 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 	cmd := &cobra.Command{
 		Use:   "set key=<value>... [flags]",
 		Short: "Change settings of a running broker",
-		Long: "Gives settings other values, checked as in the configuration file, all of a line or none. What needs a restart is\n" +
-			"refused. A note says whether connections that are open keep the former value. A value that is set on one member\n" +
-			"holds until that stops: what shall stay belongs into the file. With --all it holds in the cluster: also on members\n" +
-			"that are away or join later, and after restarts, until `config reset --global`.",
+		Long: "Changes settings without a restart. Values are validated as in the configuration file; if one is\n" +
+			"invalid, nothing is changed. Settings that require a restart are rejected. A note tells you when a\n" +
+			"change applies only to new connections.\n\n" +
+			"By default, a change applies to one node and lasts until that node stops. To make it permanent, also\n" +
+			"edit the configuration file.\n\n" +
+			"With --all, the change is stored in the cluster. It survives restarts, and also reaches nodes that\n" +
+			"are down or join later. It overrides the configuration file until you run \"config reset --global\".",
 		Example: "  mqadmin set max_client_id_size=50\n" +
 			"  mqadmin set allow_anonymous=off max_message_rate=100 --all\n" +
 			"  mqadmin set log.console.level=debug -n VerneMQ@192.168.100.124",
@@ -45,7 +48,7 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 		},
 	}
 	o.bind(f, cmd)
-	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "check the values and change nothing")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "validate the values without changing anything")
 	command.MarkDestructive(cmd)
 	return cmd
 }
@@ -56,7 +59,7 @@ var bridgeAddress = regexp.MustCompile(`^vmq_bridge\.(tcp|ssl)\.[^.]+$`)
 // parse reads key=value words.
 func parse(words []string) ([]*pb.SettingChange, error) {
 	if len(words) == 0 {
-		return nil, &kv.Error{Message: "no setting is named", Hint: "name one and its value, as in: mqadmin set max_client_id_size=50"}
+		return nil, &kv.Error{Message: "no setting was given", Hint: "give a setting and its value, for example: mqadmin set max_client_id_size=50"}
 	}
 	var out []*pb.SettingChange
 	seen := map[string]bool{}
@@ -64,11 +67,11 @@ func parse(words []string) ([]*pb.SettingChange, error) {
 		key, value, ok := strings.Cut(w, "=")
 		switch {
 		case !ok:
-			return nil, &kv.Error{Message: fmt.Sprintf("%q has no value", w), Hint: "write key=value; to see the value: mqadmin show " + w}
+			return nil, &kv.Error{Message: fmt.Sprintf("%q has no value", w), Hint: "write key=value; to see the current value, run: mqadmin show " + w}
 		case key == "":
-			return nil, &kv.Error{Message: fmt.Sprintf("%q names no setting", w)}
+			return nil, &kv.Error{Message: fmt.Sprintf("%q has no setting name before the =", w)}
 		case value == "" && !bridgeAddress.MatchString(key):
-			return nil, &kv.Error{Message: key + " has an empty value", Hint: "to go back to the file's value: mqadmin config reset key=" + key}
+			return nil, &kv.Error{Message: key + " has an empty value", Hint: "to restore the value from the configuration file, run: mqadmin config reset key=" + key}
 		case seen[key]:
 			return nil, &kv.Error{Message: key + " is given twice"}
 		}
@@ -80,7 +83,7 @@ func parse(words []string) ([]*pb.SettingChange, error) {
 
 func set(ctx context.Context, f *command.Factory, o setOptions) error {
 	if o.all && !o.dryRun {
-		if err := f.Confirm(fmt.Sprintf("%d settings change on every member. Go on?", len(o.changes))); err != nil {
+		if err := f.Confirm(fmt.Sprintf("%d settings will change on every node. Continue?", len(o.changes))); err != nil {
 			return err
 		}
 	}
@@ -134,7 +137,7 @@ func changed(f *command.Factory, nodes []*pb.NodeSettingsChanged, all bool, verb
 		return err
 	}
 	if failed > 0 {
-		return command.Partial("%d of %d members have not changed", failed, len(nodes))
+		return command.Partial("%d of %d nodes did not apply the change", failed, len(nodes))
 	}
 	return nil
 }
@@ -145,17 +148,17 @@ func sentence(c *pb.SettingChanged, verb string) string {
 
 // notes prints the limits of a change, once for each setting.
 func notes(f *command.Factory, nodes []*pb.NodeSettingsChanged) {
-	told := map[string]bool{}
+	noted := map[string]bool{}
 	for _, n := range nodes {
 		for _, c := range n.GetChanges() {
 			switch {
-			case told[c.GetKey()]:
+			case noted[c.GetKey()]:
 			case c.GetWarning() != "":
 				f.Note("warning: %s has no effect: %s", c.GetKey(), c.GetWarning())
 			case c.GetNewConnectionsOnly() && c.GetFormer() != c.GetValue():
-				f.Note("note: %s holds for connections made from now on; those that are open keep %q", c.GetKey(), c.GetFormer())
+				f.Note("note: %s applies to new connections; existing connections keep %q", c.GetKey(), c.GetFormer())
 			}
-			told[c.GetKey()] = true
+			noted[c.GetKey()] = true
 		}
 	}
 }

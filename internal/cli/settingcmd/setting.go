@@ -1,5 +1,4 @@
-// Package settingcmd has the commands about settings: set, show, describe, and
-// config.
+// Package settingcmd implements the commands that show, explain, change and reset settings.
 package settingcmd
 
 import (
@@ -20,7 +19,8 @@ func New(f *command.Factory) []*cobra.Command {
 	return []*cobra.Command{
 		newSet(f, nil), newShow(f, nil), newDescribe(f, nil),
 		command.NewGroup("config", "Show and reset settings",
-			"The settings of the broker that answers: from the file, the environment, the command line, or set at run time.",
+			"A node takes its settings from the configuration file, the environment, the command line, and the\n"+
+				"\"set\" command. These commands list the settings and undo changes made with \"set\".",
 			"  mqadmin config show",
 			newConfigShow(f, nil), newConfigReset(f, nil)),
 	}
@@ -34,14 +34,14 @@ type scope struct {
 
 func (s *scope) bind(f *command.Factory, cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringVarP(&s.node, "node", "n", "", "the member that is meant, instead of the one that answers")
-	fs.BoolVarP(&s.all, "all", "a", false, "every member")
+	fs.StringVarP(&s.node, "node", "n", "", "apply the command to this node instead of the connected one")
+	fs.BoolVarP(&s.all, "all", "a", false, "apply the command to every node")
 	kv.CompleteFlag(cmd, "node", command.Complete(f.NodeNames()))
 }
 
 func (s *scope) check() error {
 	if s.node != "" && s.all {
-		return command.Usage("--all and --node exclude each other")
+		return command.Usage("--all and --node cannot be used together")
 	}
 	return nil
 }
@@ -96,15 +96,17 @@ func changeWords(f *command.Factory) cobra.CompletionFunc {
 // someKeys is the Args of commands that take names of settings.
 func someKeys(cmd *cobra.Command, words []string) error {
 	if len(words) == 0 {
-		return &kv.Error{Message: "no setting is named", Hint: fmt.Sprintf("name one, as in: mqadmin %s max_client_id_size", cmd.Name())}
+		return &kv.Error{Message: "no setting was given", Hint: fmt.Sprintf("give the name of a setting, for example: mqadmin %s max_client_id_size", cmd.Name())}
 	}
 	for i, w := range words {
 		key, _, hasValue := strings.Cut(w, "=")
 		switch {
 		case hasValue: // which may be a secret
-			return &kv.Error{Message: key + ": a value is not expected here", Hint: "to change it: mqadmin set " + key + "=…"}
+			return &kv.Error{
+				Message: key + ": this command takes only the name of a setting, without a value", Hint: "to change the setting, run: mqadmin set " + key + "=…",
+			}
 		case slices.Contains(words[:i], w):
-			return &kv.Error{Message: w + " is named twice"}
+			return &kv.Error{Message: w + " is given twice"}
 		}
 	}
 	return nil

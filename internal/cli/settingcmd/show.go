@@ -20,8 +20,9 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	cmd := &cobra.Command{
 		Use:   "show <key>... [flags]",
 		Short: "Print values of settings and where they come from",
-		Long: "One row per member: its name, a column for each setting, and behind them, as KEY.origin, where each value comes\n" +
-			"from: default, the file and line, the environment, the command line, or set at run time. Secrets are hidden.",
+		Long: "Prints one row per node, with a column for each setting. The KEY.origin columns show where each\n" +
+			"value comes from: the default, a file and line, the environment, the command line, or the \"set\"\n" +
+			"command. Secrets are hidden.",
 		Example: "  mqadmin show max_client_id_size allow_anonymous\n" +
 			"  mqadmin show max_client_id_size --all --format json",
 		DisableFlagsInUseLine: true,
@@ -44,7 +45,8 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 }
 
 func show(ctx context.Context, f *command.Factory, o showOptions) error {
-	resp, err := command.Ask(ctx, f, pb.NewSettingServiceClient, pb.SettingServiceClient.ShowSettings, &pb.ShowSettingsRequest{Keys: o.keys, Node: o.node, All: o.all})
+	resp, err := command.Ask(ctx, f, pb.NewSettingServiceClient, pb.SettingServiceClient.ShowSettings,
+		&pb.ShowSettingsRequest{Keys: o.keys, Node: o.node, All: o.all})
 	if err != nil {
 		return err
 	}
@@ -74,7 +76,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		return err
 	}
 	if failed != nil {
-		return command.Partial("%d of %d members did not answer: %s", len(failed), len(resp.GetNodes()), strings.Join(failed, "; "))
+		return command.Partial("%d of %d nodes did not answer: %s", len(failed), len(resp.GetNodes()), strings.Join(failed, "; "))
 	}
 	return nil
 }
@@ -83,7 +85,8 @@ func newDescribe(f *command.Factory, runF func(context.Context, []string) error)
 	return &cobra.Command{
 		Use:   "describe <key>...",
 		Short: "Explain settings",
-		Long:  "What a setting does, what it accepts, its default, when a change takes effect, its value and where that comes from.",
+		Long: "Shows a setting's purpose, valid values and default, when a change takes effect, and the current\n" +
+			"value with its source.",
 		Example: "  mqadmin describe max_client_id_size\n" +
 			"  mqadmin describe retry_interval allow_anonymous",
 		DisableFlagsInUseLine: true,

@@ -1,4 +1,4 @@
-// Package tlscmd has the commands about certificates.
+// Package tlscmd implements the commands that list, check and reload TLS certificates.
 package tlscmd
 
 import (
@@ -15,9 +15,9 @@ import (
 
 // New returns the command "tls".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("tls", "Look after certificates",
-		"The certificates of all listeners, of the cluster port and of the admin listener. Files that change are read again by\n"+
-			"themselves.",
+	return command.NewGroup("tls", "List, check and reload TLS certificates",
+		"These commands cover the certificates of all listeners of a node, including the cluster port and the\n"+
+			"admin listener. The broker reloads certificate files automatically when they change.",
 		"  mqadmin tls show",
 		newShow(f, nil), newCheck(f, nil), newReload(f, nil))
 }
@@ -42,7 +42,7 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 	cmd := &cobra.Command{
 		Use:     "show",
 		Short:   "List the configured certificates",
-		Long:    "A row for each certificate in each configured file, as the files are now.",
+		Long:    "Lists each certificate in the configured files, as they are on disk now.",
 		Example: "  mqadmin tls show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -84,9 +84,10 @@ func newCheck(f *command.Factory, runF func(context.Context, time.Duration) erro
 	validity := defaultValidity
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "Look for certificates that expire",
-		Long: "Prints All fine when every certificate is valid now and for some time; otherwise a row for each that is not, with the\n" +
-			"seconds until it expires and until it becomes valid, and exits with 8.",
+		Short: "Check for certificates that expire soon",
+		Long: "Prints \"All fine\" if every certificate is valid now and stays valid for the period of --validity.\n" +
+			"Otherwise it lists the other certificates, with the seconds until they expire and until they become\n" +
+			"valid, and exits with 8.",
 		Example: "  mqadmin tls check\n  mqadmin tls check -v 604800",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -100,7 +101,7 @@ func newCheck(f *command.Factory, runF func(context.Context, time.Duration) erro
 			return check(cmd.Context(), f, d)
 		},
 	}
-	cmd.Flags().VarP(command.InSeconds(&validity), "validity", "v", "how long certificates must still be valid")
+	cmd.Flags().VarP(command.InSeconds(&validity), "validity", "v", "period for which the certificates must stay valid")
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
 	return cmd
@@ -143,9 +144,10 @@ func newReload(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 	cmd := &cobra.Command{
 		Use:     "clear-pem-cache",
 		Aliases: []string{"reload"},
-		Short:   "Read certificate files again",
-		Long: "Reads the certificates, keys and revocation lists of all listeners again. New connections get them; a file that cannot\n" +
-			"be used leaves the former one in force and is named, with exit code 3.",
+		Short:   "Reload the certificate files",
+		Long: "Reloads the certificates, keys and revocation lists of all listeners. They apply to new connections.\n" +
+			"If a file is invalid, the broker keeps using its previous contents, and the command reports the file\n" +
+			"and exits with 3.",
 		Example: "  mqadmin tls clear-pem-cache\n  mqadmin tls reload",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -1,4 +1,4 @@
-// Package topcmd has the command that shows the busiest members, clients and topics.
+// Package topcmd implements the command that shows the busiest nodes, clients and topics.
 package topcmd
 
 import (
@@ -61,7 +61,8 @@ func New(f *command.Factory) *cobra.Command {
 
 // measure asks for the activity of the next interval.
 func (o *options) measure(ctx context.Context, f *command.Factory) (*pb.ShowActivityResponse, error) {
-	return command.Ask(ctx, f, pb.NewActivityServiceClient, pb.ActivityServiceClient.ShowActivity, &pb.ShowActivityRequest{Period: durationpb.New(o.interval), Limit: o.limit})
+	return command.Ask(ctx, f, pb.NewActivityServiceClient, pb.ActivityServiceClient.ShowActivity,
+		&pb.ShowActivityRequest{Period: durationpb.New(o.interval), Limit: o.limit})
 }
 
 func printOnce(ctx context.Context, f *command.Factory, o *options) error {

@@ -1,4 +1,4 @@
-// Package tracecmd has the commands that show the packets of a client.
+// Package tracecmd implements the commands that trace the MQTT packets of a client.
 package tracecmd
 
 import (
@@ -23,8 +23,8 @@ import (
 
 // New returns the command "trace".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("trace", "Show packets as they come and go",
-		"For one client, on all members. A limit on packets keeps it from loading the broker.",
+	return command.NewGroup("trace", "Trace the MQTT packets of a client",
+		"A trace follows one client on all nodes. A rate limit keeps the trace from slowing down the broker.",
 		"  mqadmin trace client client-id=alpha --for 1m",
 		newClient(f, nil), newStopAll(f, nil))
 }
@@ -39,10 +39,11 @@ func newClient(f *command.Factory, runF func(context.Context, clientOptions) err
 	var o clientOptions
 	cmd := &cobra.Command{
 		Use:   "client",
-		Short: "Show those of one client",
-		Long: "Prints every packet from and to the client, on whichever member it is or will be connected, also when it is refused.\n" +
-			"Ends when it is interrupted, --for has passed, or more than --rate-max packets come within --rate-interval.\n" +
-			"Passwords are not shown.",
+		Short: "Print the packets that a client sends and receives",
+		Long: "Prints every packet that a client sends or receives, on any node. This includes later connections\n" +
+			"and refused ones. Passwords are not shown.\n\n" +
+			"The trace ends when you press Ctrl-C, when --for has passed, or when there are more than --rate-max\n" +
+			"packets within --rate-interval. If it ends with \"Trace rate limit triggered\", increase --rate-max.",
 		Example: "  mqadmin trace client client-id=alpha\n" +
 			"  mqadmin trace client client-id=alpha --rate-max=100 --trunc-payload=20 --for 30s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -56,14 +57,14 @@ func newClient(f *command.Factory, runF func(context.Context, clientOptions) err
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "client-id", Usage: "the client", Value: &o.client, Required: true},
-		kv.Arg{Key: "mountpoint", Usage: "its namespace", Value: &o.mountpoint})
+		kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &o.client, Required: true},
+		kv.Arg{Key: "mountpoint", Usage: "mountpoint of the client", Value: &o.mountpoint})
 	fs := cmd.Flags()
-	fs.IntVar(&o.rateMax, "rate-max", 10, "more packets than this within --rate-interval end the trace")
+	fs.IntVar(&o.rateMax, "rate-max", 10, "end the trace if there are more packets than this within --rate-interval")
 	o.rateInterval = 100
-	fs.Var(command.InMilliseconds(&o.rateInterval), "rate-interval", "time in which packets are counted")
-	fs.IntVar(&o.truncate, "trunc-payload", 200, "how many bytes of a payload are shown")
-	fs.DurationVar(&o.duration, "for", 0, "end after this time; otherwise when interrupted")
+	fs.Var(command.InMilliseconds(&o.rateInterval), "rate-interval", "period for --rate-max")
+	fs.IntVar(&o.truncate, "trunc-payload", 200, "maximum number of payload bytes to show")
+	fs.DurationVar(&o.duration, "for", 0, "stop after this duration (default: when interrupted)")
 	return cmd
 }
 
@@ -76,7 +77,7 @@ func (o clientOptions) check() error {
 	case o.truncate < 0 || o.truncate > math.MaxInt32:
 		return command.Usage("--trunc-payload must be a number of bytes")
 	case o.duration < 0:
-		return command.Usage("--for must be a positive time")
+		return command.Usage("--for must be a positive duration")
 	}
 	return nil
 }
@@ -187,8 +188,8 @@ func row(t *output.Table, o clientOptions, e *pb.TraceClientResponse) error {
 func newStopAll(f *command.Factory, runF func(context.Context) error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "stop_all",
-		Short:   "End the trace that runs",
-		Long:    "Whoever runs it is told. Without a trace there is nothing to do.",
+		Short:   "Stop the running trace",
+		Long:    "Stops the running trace and notifies the user who started it. It is not an error if there is none.",
 		Example: "  mqadmin trace stop_all",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

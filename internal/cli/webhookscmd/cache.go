@@ -11,8 +11,9 @@ import (
 )
 
 func newCache(f *command.Factory) *cobra.Command {
-	return command.NewGroup("cache", "Show and clear what endpoints have allowed",
-		"An endpoint that answers with Cache-Control: max-age=SECONDS is not asked the same again for so long.",
+	return command.NewGroup("cache", "Show and clear the cache of webhook responses",
+		"If an endpoint responds with the header Cache-Control: max-age=SECONDS, the broker reuses the\n"+
+			"response for identical requests during that time.",
 		"  mqadmin webhooks cache show",
 		newCacheShow(f, nil), newCacheClear(f, nil))
 }
@@ -20,9 +21,9 @@ func newCache(f *command.Factory) *cobra.Command {
 func newCacheShow(f *command.Factory, runF func(context.Context, bool) error) *cobra.Command {
 	var reset bool
 	cmd := &cobra.Command{
-		Use: "show", Short: "Count hits, misses and entries",
-		Long: "A row for each number and endpoint. hits were answered from memory, misses by the endpoint; entries are the answers\n" +
-			"that are remembered.",
+		Use: "show", Short: "Show cache hits, misses and entries",
+		Long: "Prints three statistics for each endpoint: hits are requests answered from the cache, misses are\n" +
+			"requests sent to the endpoint, and entries are the responses in the cache.",
 		Example: "  mqadmin webhooks cache show\n  mqadmin webhooks cache show --reset",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -32,7 +33,7 @@ func newCacheShow(f *command.Factory, runF func(context.Context, bool) error) *c
 			return showCache(cmd.Context(), f, reset)
 		},
 	}
-	cmd.Flags().BoolVar(&reset, "reset", false, "count hits and misses from 0 again, and print only that it is done")
+	cmd.Flags().BoolVar(&reset, "reset", false, "reset hits and misses to 0 instead of printing them")
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
 	return cmd
@@ -70,10 +71,11 @@ type clearOptions struct{ user, clientID string }
 func newCacheClear(f *command.Factory, runF func(context.Context, clearOptions) error) *cobra.Command {
 	var o clearOptions
 	cmd := &cobra.Command{
-		Use: "clear", Short: "Ask the endpoints again",
-		Long: "Forgets on all members what endpoints have allowed: to everybody, or to a user or a client id. What they allow no\n" +
-			"more is refused from the next CONNECT, PUBLISH or SUBSCRIBE on. Connections and subscriptions stay: session\n" +
-			"disconnect and session reauthorize end those.",
+		Use: "clear", Short: "Clear cached responses",
+		Long: "Clears the cached responses on all nodes, either all of them or those for one user or client id. The\n" +
+			"broker calls the endpoint again at the next CONNECT, PUBLISH or SUBSCRIBE.\n\n" +
+			"Existing connections and subscriptions are not affected. To end them, use \"session disconnect\" or\n" +
+			"\"session reauthorize\".",
 		Example: "  mqadmin webhooks cache clear\n  mqadmin webhooks cache clear user=anna\n  mqadmin webhooks cache clear client-id=meter-7",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {
@@ -82,13 +84,14 @@ func newCacheClear(f *command.Factory, runF func(context.Context, clearOptions) 
 			return clearCache(cmd.Context(), f, o)
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "user", Usage: "only what this user may do", Value: &o.user},
-		kv.Arg{Key: "client-id", Usage: "only what this client may do", Value: &o.clientID})
+	kv.Bind(cmd, kv.Arg{Key: "user", Usage: "clear only the responses for this user", Value: &o.user},
+		kv.Arg{Key: "client-id", Usage: "clear only the responses for this client", Value: &o.clientID})
 	return cmd
 }
 
 func clearCache(ctx context.Context, f *command.Factory, o clearOptions) error {
-	resp, err := command.Ask(ctx, f, pb.NewWebhookServiceClient, pb.WebhookServiceClient.ClearWebhookCache, &pb.ClearWebhookCacheRequest{User: o.user, ClientId: o.clientID})
+	resp, err := command.Ask(ctx, f, pb.NewWebhookServiceClient, pb.WebhookServiceClient.ClearWebhookCache,
+		&pb.ClearWebhookCacheRequest{User: o.user, ClientId: o.clientID})
 	if err != nil {
 		return err
 	}
@@ -96,11 +99,12 @@ func clearCache(ctx context.Context, f *command.Factory, o clearOptions) error {
 	for _, n := range resp.GetNodes() {
 		if n.GetError() != "" {
 			failed++
-			f.Note("warning: %s has not: %s", n.GetNode(), n.GetError())
+			f.Note("warning: %s did not clear its cache: %s", n.GetNode(), n.GetError())
 		}
 	}
 	if err := f.Done("Done"); err != nil || failed == 0 {
 		return err
 	}
-	return command.Partial("%d of %d members still remember; run it again when they are back, unless they have been restarted", failed, len(resp.GetNodes()))
+	return command.Partial("%d of %d nodes did not clear their cache; repeat the command when they are reachable, unless they have restarted", failed,
+		len(resp.GetNodes()))
 }

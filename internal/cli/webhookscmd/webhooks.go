@@ -1,4 +1,4 @@
-// Package webhookscmd has the commands about HTTP endpoints that hooks call.
+// Package webhookscmd implements the commands that manage webhook endpoints and their response cache.
 package webhookscmd
 
 import (
@@ -17,9 +17,10 @@ import (
 
 // New returns the command "webhooks".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("webhooks", "Show and change the HTTP endpoints that hooks call",
-		"Endpoints decide about clients, or hear of what they do. Those of the configuration file (vmq_webhooks.NAME.hook and\n"+
-			".endpoint) are there at each start; what is changed here holds on one member until it stops.",
+	return command.NewGroup("webhooks", "List, register and deregister webhooks",
+		"Webhooks are HTTP endpoints that authenticate and authorize clients, or receive events. The broker\n"+
+			"registers those in vmq_webhooks.NAME.hook and vmq_webhooks.NAME.endpoint when it starts. Changes\n"+
+			"made with these commands apply to one node and last until it stops.",
 		"  mqadmin webhooks show",
 		newShow(f, nil), newRegister(f, nil), newDeregister(f, nil), newCache(f))
 }
@@ -41,8 +42,8 @@ func hooks() []string {
 func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show", Short: "List the endpoints",
-		Long: "A row for each endpoint and hook, in the order in which the endpoints of a hook are called. response_timeout is in\n" +
-			"milliseconds. Passwords in URLs are hidden.",
+		Long: "Prints one row for each endpoint and hook, in the order in which the endpoints are called.\n" +
+			"response_timeout is in milliseconds. Passwords in URLs are hidden.",
 		Example: "  mqadmin webhooks show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -79,19 +80,20 @@ type registerOptions struct {
 
 // place are the keys that name an endpoint.
 func place(f *command.Factory, hook, endpoint *string, known bool) []kv.Arg {
-	url := kv.Arg{Key: "endpoint", Usage: "its URL", Value: endpoint, Required: true}
+	url := kv.Arg{Key: "endpoint", Usage: "URL of the endpoint", Value: endpoint, Required: true}
 	if known {
 		url.Complete = urls(f)
 	}
-	return []kv.Arg{{Key: "hook", Usage: "the hook that calls it", Value: hook, Required: true, Enum: hooks()}, url}
+	return []kv.Arg{{Key: "hook", Usage: "hook that calls the endpoint", Value: hook, Required: true, Enum: hooks()}, url}
 }
 
 func newRegister(f *command.Factory, runF func(context.Context, registerOptions) error) *cobra.Command {
 	var o registerOptions
 	cmd := &cobra.Command{
-		Use: "register", Short: "Have a hook call an endpoint",
-		Long: "The endpoint is called from now on, after those that the hook has. It gets a POST with JSON for each event and, for\n" +
-			"hooks that ask, answers with JSON. Clients of MQTT 5 have hooks of their own, which end in _m5.",
+		Use: "register", Short: "Register an endpoint for a hook",
+		Long: "Registers an endpoint, which is called after the hook's existing endpoints. For each event, the\n" +
+			"broker sends a POST request with a JSON body. For authentication and authorization hooks, the\n" +
+			"endpoint must respond with JSON. MQTT 5 clients use separate hooks, whose names end in _m5.",
 		Example: "  mqadmin webhooks register hook=auth_on_register endpoint=http://127.0.0.1:8080/mqtt\n" +
 			"  mqadmin webhooks register hook=on_publish_m5 endpoint=http://127.0.0.1:8080/log --response_timeout=2000",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -106,9 +108,9 @@ func newRegister(f *command.Factory, runF func(context.Context, registerOptions)
 	}
 	kv.Bind(cmd, place(f, &o.hook, &o.endpoint, false)...)
 	fs := cmd.Flags()
-	fs.BoolVar(&o.base64, "base64payload", true, "payloads are in base64")
+	fs.BoolVar(&o.base64, "base64payload", true, "encode payloads in base64")
 	fs.BoolVar(&o.noPayload, "no_payload", false, "leave the payload out of auth_on_publish")
-	fs.Uint32Var(&o.timeout, "response_timeout", 5000, "how long an answer may take, in milliseconds")
+	fs.Uint32Var(&o.timeout, "response_timeout", 5000, "timeout for the endpoint's response, in milliseconds")
 	command.MarkPerNode(cmd)
 	return cmd
 }
@@ -125,9 +127,10 @@ type deregisterOptions struct{ hook, endpoint string }
 func newDeregister(f *command.Factory, runF func(context.Context, deregisterOptions) error) *cobra.Command {
 	var o deregisterOptions
 	cmd := &cobra.Command{
-		Use: "deregister", Short: "Have a hook call an endpoint no more",
-		Long: "The URL is that of webhooks show. If the endpoint was the only one that decided about clients, the next plugin is\n" +
-			"asked, and without one nothing is allowed.",
+		Use: "deregister", Short: "Remove an endpoint from a hook",
+		Long: "Removes an endpoint from a hook. Give the URL as \"webhooks show\" prints it. If this was the only\n" +
+			"endpoint of an authentication or authorization hook, its requests go to the next plugin. If there is\n" +
+			"none, they are denied.",
 		Example: "  mqadmin webhooks deregister hook=auth_on_register endpoint=http://127.0.0.1:8080/mqtt",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {
@@ -144,7 +147,7 @@ func newDeregister(f *command.Factory, runF func(context.Context, deregisterOpti
 
 func deregister(ctx context.Context, f *command.Factory, o deregisterOptions) error {
 	if strings.HasPrefix(o.hook, "auth_on_") {
-		if err := f.Confirm("Clients that only this endpoint lets in are refused from now on. Go on?"); err != nil {
+		if err := f.Confirm("Clients that depend on this endpoint for access will be refused. Continue?"); err != nil {
 			return err
 		}
 	}

@@ -190,7 +190,7 @@ func returned(ctx context.Context, p *pair) outcome {
 // refuses expects that a node that was given up refuses clients and names the remedy.
 func (p *pair) refuses(ctx context.Context, n *clustertest.Node) {
 	p.t.Helper()
-	p.warns(ctx, n, "serves nobody")
+	p.warns(ctx, n, "refuses clients")
 	if c, _, err := tryDial(ctx, n.MQTT, "stranger", 5); err == nil {
 		c.nc.Close()
 		p.t.Errorf("%s was given up and takes clients", n.Name)
@@ -224,8 +224,8 @@ func diverged(ctx context.Context, p *pair) outcome {
 	p.start(ctx, p.alive)
 	f := p.clients(ctx)
 	waiting := p.queued(ctx, p.dead, p.alive)
-	p.warns(ctx, p.dead, "went on without")
-	p.warns(ctx, p.alive, "went on without")
+	p.warns(ctx, p.dead, "have diverged")
+	p.warns(ctx, p.alive, "have diverged")
 	for _, n := range p.nodes {
 		if members, err := n.Members(ctx); err != nil || len(members) != 1 {
 			p.t.Errorf("%s has the members %+v (%v)", n.Name, members, err)

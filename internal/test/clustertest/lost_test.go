@@ -136,7 +136,7 @@ func TestLostMajorityAsDocumented(t *testing.T) {
 func awaitQuorum(t *testing.T, n *clustertest.Node, want bool) {
 	t.Helper()
 	await(t, func() error {
-		alone := strings.Contains(n.Admin(t.Context(), "cluster", "show").Stderr, "no majority")
+		alone := strings.Contains(n.Admin(t.Context(), "cluster", "show").Stderr, "cannot reach a majority")
 		if alone == want {
 			return fmt.Errorf("%s has a majority: %v", n.Name, !alone)
 		}
