@@ -78,6 +78,13 @@ func (h bridgeHost) RunsElsewhere(id message.SessionID) string {
 	return ""
 }
 
+// IsCatchingUp implements bridge.Broker. During a netsplit no current metadata is on its way, and
+// allow_register_during_netsplit decides whether the bridge runs.
+func (h bridgeHost) IsCatchingUp() bool {
+	s := h.b.meta.Status()
+	return s.Provisional && s.NetsplitSince.IsZero()
+}
+
 // HasClient implements bridge.Broker.
 func (h bridgeHost) HasClient(clientID string) bool {
 	s, ok := h.b.meta.Session(message.SessionID{ClientID: clientID})

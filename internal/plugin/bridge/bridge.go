@@ -30,6 +30,8 @@ type Broker interface {
 	// RunsElsewhere returns the name of the other node on which a session is connected, ""
 	// if there is none.
 	RunsElsewhere(id message.SessionID) string
+	// IsCatchingUp reports whether this node waits for current metadata. Until it has that, RunsElsewhere may be wrong.
+	IsCatchingUp() bool
 	// HasClient reports whether a client of that id is connected to this broker's cluster.
 	HasClient(clientID string) bool
 	// Cluster names this broker's cluster, for brokers of its kind at the other end.
@@ -150,6 +152,10 @@ func (b *bridge) run(ctx context.Context) {
 	}
 	b.memory = newMemory(b.cfg)
 	for wait := shortWait; ctx.Err() == nil; {
+		if b.broker.IsCatchingUp() { // another node may have taken over while this one was down
+			cadence.Pause(ctx, shortWait)
+			continue
+		}
 		if node := b.broker.RunsElsewhere(b.session()); node != "" {
 			b.enter(Standby, node)
 			b.setSubscribed()

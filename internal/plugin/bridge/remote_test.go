@@ -34,6 +34,7 @@ func (localBroker) DialRemote(ctx context.Context, network, address string) (net
 	return (&net.Dialer{}).DialContext(ctx, network, address)
 }
 func (localBroker) RunsElsewhere(message.SessionID) string                      { return "" }
+func (localBroker) IsCatchingUp() bool                                          { return false }
 func (localBroker) HasClient(string) bool                                       { return false }
 func (localBroker) Cluster() string                                             { return "0123456789abcdef" }
 func (localBroker) Retained(context.Context, string, string) []*message.Message { return nil }

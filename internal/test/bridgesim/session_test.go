@@ -2,12 +2,15 @@ package bridgesim
 
 import (
 	"errors"
+	"fmt"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -122,4 +125,45 @@ func TestMessagesOfARemovedRuleAreCounted(t *testing.T) {
 		s.expectCrossed()
 		s.expectLost(map[string]uint64{"no_rule": 2})
 	})
+}
+
+// TestRestartedNodeLeavesTheBridgeAlone: the metadata on the disk of a restarted node still says that this node runs
+// the bridge. It must not take the bridge from the member that has replaced it.
+func TestRestartedNodeLeavesTheBridgeAlone(t *testing.T) {
+	for seed := *firstSeed; seed < *firstSeed+max(*seeds/3, 1); seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			lines := []string{fmt.Sprint(".mqtt_version=", 4+seed%2), ".topic.1=out out 2", ".topic.2=in in 2"}
+			runSite(t, simulation.Options{Seed: uint64(seed), Nodes: 3}, lines, restartFormerRunner)
+		})
+	}
+}
+
+func restartFormerRunner(s *site) {
+	s.remote.start()
+	former := s.awaitRunner()
+	former.Kill()
+	s.node = s.awaitRunner()
+	s.client = s.connect("other", s.node)
+	s.subscribe("in", 2)
+	time.Sleep(5 * time.Second)
+	connected := s.status().Since
+
+	want := numbers(300)
+	var traffic sync.WaitGroup
+	traffic.Go(func() {
+		for _, payload := range want {
+			s.client.Publish("out", payload, 2, false)
+			s.remote.publish("in", payload, 2, false)
+			time.Sleep(3 * time.Millisecond)
+		}
+	})
+	s.start(former)
+	traffic.Wait()
+	time.Sleep(20 * time.Second)
+	if now := s.status(); now.State != bridge.Connected || !now.Since.Equal(connected) {
+		s.T.Errorf("the bridge was interrupted and is %s; of %d messages each way, %d went out and %d came in",
+			now.State, len(want), len(s.remote.payloads()), len(s.client.Got()))
+	}
+	s.expectCrossed(want...)
+	s.expectReceived(want...)
 }
