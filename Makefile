@@ -98,7 +98,7 @@ soak: ## Long queues at full length: a million messages (MESSAGES) offline, and 
 	$(GO) test -count=1 -timeout 30m ./internal/storage/raftlog -torn-every 1 -rapid.checks 2000
 	$(GO) test -count=1 -v -timeout 180m -run 'RandomWorkload|Linearizable' ./internal/test/simulation -seeds $(or $(SEEDS),5000) -linear-seeds $(or $(SEEDS),1000)
 	$(GO) test -count=1 -v -timeout 60m -run LargestPackets ./internal/test/clustertest -largest 268435455
-	$(GO) test -count=1 -v -timeout 60m -run 'TestBridge$$' ./internal/test/clustertest -bridged 20000
+	$(GO) test -count=1 -v -timeout 60m -run 'TestBridge(Bursts)?$$' ./internal/test/clustertest -bridged 20000
 	$(GO) test -count=1 -v -timeout 30m ./scripts/packages -life
 	$(GO) -C scripts/image test -count=1 -timeout 30m -run ClusterOfContainers . -starts 50
 

@@ -19,7 +19,7 @@ import (
 )
 
 // bridged is the number of messages that cross a bridge in each direction; `make soak` sends 20000.
-var bridged = flag.Int("bridged", 400, "messages of TestBridge in each direction")
+var bridged = flag.Int("bridged", 400, "messages of TestBridge and TestBridgeBursts in each direction")
 
 // gathering is a durable subscriber that connects again and again.
 type gathering struct {
@@ -236,6 +236,12 @@ func TestBridgeFromTheStart(t *testing.T) {
 // does and starts it again, with the sessions that it had.
 func startMosquitto(t *testing.T) (addr string, restart func()) {
 	t.Helper()
+	return startMosquittoWith(t, "persistence true\nmax_queued_messages 0\n")
+}
+
+// startMosquittoWith is startMosquitto with the given lines of configuration instead of persistence and unlimited queues.
+func startMosquittoWith(t *testing.T, settings string) (addr string, restart func()) {
+	t.Helper()
 	program, err := exec.LookPath("mosquitto")
 	if err != nil {
 		program = "/usr/sbin/mosquitto" // not in every user's path
@@ -249,7 +255,7 @@ func startMosquitto(t *testing.T) (addr string, restart func()) {
 	host, port, _ := net.SplitHostPort(addr)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "mosquitto.conf")
-	text := fmt.Sprintf("listener %s %s\nallow_anonymous true\npersistence true\npersistence_location %s/\nmax_queued_messages 0\n", port, host, dir)
+	text := fmt.Sprintf("listener %s %s\nallow_anonymous true\npersistence_location %s/\n%s", port, host, dir, settings)
 	if os.Getuid() == 0 {
 		text += "user root\n" // or it could not write into dir
 	}
