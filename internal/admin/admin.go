@@ -8,16 +8,12 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
-	"github.com/mqadmin/mqadmin/internal/admin/search"
+	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
-	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Cluster is the set of members; *cluster.Cluster is one. Errors of the packages below get
@@ -54,29 +50,6 @@ type Node interface {
 	Ping() *pb.PingNodeResponse
 }
 
-// Sessions finds sessions whose queue is on this node. Implemented by search.Finder. This package
-// queries the other members through Peers, and merges the answers.
-type Sessions interface {
-	// Each calls fn for the sessions of this node in the order of
-	// SessionID.Key, until fn returns false. fn may block for as long as the
-	// reader of the list likes, so no lock may be held around it. Sessions
-	// outside scope may be left out; those that are not are filtered here.
-	Each(ctx context.Context, scope search.Scope, fn func(*session.Info) bool) error
-	// Locate returns the names of the members that may have sessions of
-	// scope.ClientID, which is not nil. It is false when that is not known,
-	// because the registry may be stale.
-	Locate(scope search.Scope) (nodes []string, ok bool)
-	// Subscriptions returns those of one session, in any fixed order. A
-	// session that is gone has none.
-	Subscriptions(ctx context.Context, id message.SessionID) ([]message.Subscription, error)
-	// Messages returns the stored messages of one queue, oldest first, and their payloads only
-	// if wanted: these can be large. It returns search.ErrTooLarge if they exceed maxBytes, unless that is 0.
-	Messages(ctx context.Context, id message.SessionID, withPayloads bool, maxBytes int) ([]msgstore.Stored, error)
-	// Missing returns the names of the members that had a session before and
-	// from which a part of its queue may still come, oldest first.
-	Missing(id message.SessionID) []string
-}
-
 // LocalSessions changes sessions whose queue is on this node. Implemented by session.Manager.
 type LocalSessions interface {
 	// Subscribe adds a subscription as if the client had sent SUBSCRIBE, but without authorization.
@@ -110,15 +83,8 @@ type History interface {
 	Read(now time.Time) ([]int64, []metrics.Series)
 }
 
-// Peers are the other members. Nil Peers mean that there are none.
-type Peers interface {
-	// Names returns the names of all members but this one, whether they can
-	// be reached or not.
-	Names() []string
-	// Conn returns a connection on which the member of that name serves this
-	// same API.
-	Conn(ctx context.Context, name string) (grpc.ClientConnInterface, error)
-}
+// Peers connects to the other nodes of the cluster.
+type Peers = query.Peers
 
 // APIKeys are the keys of the cluster; *apikey.Keyring is one. Its errors are
 // those of package apikey.

@@ -96,7 +96,7 @@ func (f *fake) Each(_ context.Context, s search.Scope, fn func(*session.Info) bo
 	}
 	for _, sess := range f.sessions {
 		of := sess.ID.Key() >= s.From.Key() && (s.Accept == nil || s.Accept(sess.ID))
-		if of && s.Count != nil && s.Count(max(1, len(connections(sess)))) {
+		if of && s.Count != nil && s.Count(max(1, len(sess.Connections))) {
 			continue
 		}
 		if !fn(sess) {
@@ -143,7 +143,7 @@ func (f *fake) Subscriptions(ctx context.Context, id message.SessionID) ([]messa
 	return f.subs(ctx, id)
 }
 
-func (f *fake) Messages(ctx context.Context, id message.SessionID, _ bool, _ int) ([]msgstore.Stored, error) {
+func (f *fake) Messages(ctx context.Context, id message.SessionID, _ msgstore.Inspection, _ int) ([]msgstore.Stored, error) {
 	if f.msgs == nil {
 		return nil, nil
 	}

@@ -85,7 +85,7 @@ func (s *Server) acquireSlot(ctx context.Context, of class) (*slot, error) {
 // admitRequest applies the limits that depend on the request of a call.
 func (s *Server) admitRequest(c *call, req proto.Message) error {
 	if s.roles[c.method] == pb.Role_ROLE_VIEWER {
-		if err := checkLists(req); err != nil {
+		if err := s.checkLists(req); err != nil {
 			return err
 		}
 	}
@@ -120,15 +120,12 @@ func isEndless(req proto.Message) bool {
 	return false
 }
 
-// Limits of the lists in requests that only read: fields, filters, and names of settings or metrics. Each
-// entry causes work for each row, or adds to the answer. No list has that many distinct valid entries.
-const (
-	maxListEntries = 2000
-	maxNameLength  = 1024
-)
+// maxNameLength bounds each text in the lists of a request that only reads. These texts are names of fields,
+// settings or metrics, and no valid name is that long.
+const maxNameLength = 1024
 
-// checkLists refuses a request whose lists exceed these limits.
-func checkLists(req proto.Message) (err error) {
+// checkLists refuses a request with too long a list. Each entry causes work for each row, or adds to the response.
+func (s *Server) checkLists(req proto.Message) (err error) {
 	req.ProtoReflect().Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		if !fd.IsList() {
 			return true
@@ -136,8 +133,9 @@ func checkLists(req proto.Message) (err error) {
 		refuse := func(format string, limit int) {
 			err = apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf(format, fd.Name(), limit), "argument", string(fd.Name()))
 		}
-		if v.List().Len() > maxListEntries {
-			refuse("%s has more than %d entries", maxListEntries)
+		if v.List().Len() > s.cfg.MaxListEntries {
+			s.overLimit.Inc()
+			refuse("%s has more than %d entries; send fewer, or raise admin.max_list_entries", s.cfg.MaxListEntries)
 		}
 		for i := 0; err == nil && fd.Kind() == protoreflect.StringKind && i < v.List().Len(); i++ {
 			if len(v.List().Get(i).String()) > maxNameLength {

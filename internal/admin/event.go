@@ -1,9 +1,12 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"slices"
 	"time"
+	"unsafe"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -13,12 +16,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 )
 
-// Events are those of this node; *event.Log is one.
+// Events gives access to the recent events of this node. It is implemented by event.Log.
 type Events interface {
-	// Read returns the events that are kept from a number on, and where to go on.
-	Read(from uint64) (events []event.Event, next, lost uint64)
-	// Await is Read, but waits for an event. A slow caller does not delay others: lost is the
-	// number of events that it has missed.
+	// FindLatest returns the range of numbers that has the latest n matching events.
+	FindLatest(n uint32, match func(*event.Event) bool) (from, end uint64)
+	// Read returns the first events of a range, and the number at which to continue. A slow reader delays
+	// nobody else: lost is the number of events that were discarded before it read them.
+	Read(from, end uint64) (events []event.Event, next, lost uint64)
+	// Await is like Read, but waits until there is an event.
 	Await(ctx context.Context, from uint64) (events []event.Event, next, lost uint64)
 }
 
@@ -39,15 +44,28 @@ func (v eventService) WatchEvents(req *pb.WatchEventsRequest, stream grpc.Server
 	return v.s.watchCluster(stream.Context(), req, stream.Send)
 }
 
-// watchEvents sends those of this node.
+// watchEvents sends the past events of this node, and then the new ones if the request follows them.
 func (s *Server) watchEvents(ctx context.Context, req *pb.WatchEventsRequest, send func(*pb.WatchEventsResponse) error) error {
-	events, next, _ := s.cfg.Events.Read(0)
-	list := passing(req, s.cfg.Name, events)
-	if req.Limit != nil {
-		list = list[max(len(list)-int(req.GetLimit()), 0):]
+	match := eventFilter(req, s.cfg.Name)
+	sendMatching := func(events []event.Event) error {
+		for i := range events {
+			if e := &events[i]; match(e) {
+				if err := send(&pb.WatchEventsResponse{Event: eventToProto(e, s.cfg.Name)}); err != nil {
+					return err
+				}
+			}
+		}
+		return ctx.Err()
 	}
-	for _, e := range list {
-		if err := send(&pb.WatchEventsResponse{Event: e}); err != nil {
+	limit := uint32(math.MaxUint32)
+	if req.Limit != nil {
+		limit = req.GetLimit()
+	}
+	var events []event.Event
+	next, end := s.cfg.Events.FindLatest(limit, match)
+	for next < end {
+		events, next, _ = s.cfg.Events.Read(next, end) // past events are only those that are still kept
+		if err := cmp.Or(limitsOf(ctx).Garbage.Add(ctx, len(events)*int(unsafe.Sizeof(event.Event{}))), sendMatching(events)); err != nil {
 			return err
 		}
 	}
@@ -65,10 +83,8 @@ func (s *Server) watchEvents(ctx context.Context, req *pb.WatchEventsRequest, se
 				return err
 			}
 		}
-		for _, e := range passing(req, s.cfg.Name, events) {
-			if err := send(&pb.WatchEventsResponse{Event: e}); err != nil {
-				return err
-			}
+		if err := sendMatching(events); err != nil {
+			return err
 		}
 	}
 	return ctx.Err()
@@ -95,26 +111,26 @@ var eventTypes = map[event.Type]pb.EventType{
 	event.BanEnded:           pb.EventType_EVENT_TYPE_BAN_ENDED,
 }
 
-// passing returns the events of a node that pass the filters.
-func passing(req *pb.WatchEventsRequest, node string, events []event.Event) (list []*pb.Event) {
-	since := time.Time{}
+// eventFilter returns a function that reports whether an event of a node matches the filters of a request.
+func eventFilter(req *pb.WatchEventsRequest, node string) func(*event.Event) bool {
+	var since time.Time
 	if req.GetSince() != nil {
 		since = req.GetSince().AsTime()
 	}
-	for _, e := range events {
-		switch {
-		case len(req.GetTypes()) > 0 && !slices.Contains(req.GetTypes(), eventTypes[e.Type]),
-			req.GetClientId() != "" && e.Client.ClientID != req.GetClientId(),
-			req.Mountpoint != nil && e.Client.Mountpoint != req.GetMountpoint(),
-			req.GetUser() != "" && e.User != req.GetUser(),
-			req.GetNode() != "" && node != req.GetNode() && e.Member != req.GetNode(),
-			e.Time.Before(since):
-			continue
-		}
-		list = append(list, &pb.Event{
-			Time: timestamppb.New(e.Time), Type: eventTypes[e.Type], Node: node, ClientId: e.Client.ClientID, Mountpoint: e.Client.Mountpoint,
-			User: e.User, Address: e.Place(), Reason: e.Reason, Topic: e.Topic, Member: e.Member,
-		})
+	types := slices.Compact(slices.Sorted(slices.Values(req.GetTypes())))
+	return func(e *event.Event) bool {
+		return (len(types) == 0 || slices.Contains(types, eventTypes[e.Type])) &&
+			(req.GetClientId() == "" || e.Client.ClientID == req.GetClientId()) &&
+			(req.Mountpoint == nil || e.Client.Mountpoint == req.GetMountpoint()) &&
+			(req.GetUser() == "" || e.User == req.GetUser()) &&
+			(req.GetNode() == "" || node == req.GetNode() || e.Member == req.GetNode()) &&
+			!e.Time.Before(since)
 	}
-	return list
+}
+
+func eventToProto(e *event.Event, node string) *pb.Event {
+	return &pb.Event{
+		Time: timestamppb.New(e.Time), Type: eventTypes[e.Type], Node: node, ClientId: e.Client.ClientID, Mountpoint: e.Client.Mountpoint,
+		User: e.User, Address: e.Place(), Reason: e.Reason, Topic: e.Topic, Member: e.Member,
+	}
 }

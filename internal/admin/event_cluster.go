@@ -11,17 +11,19 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/audit"
+	"github.com/mqadmin/mqadmin/internal/admin/query"
 )
 
 const (
-	// eventRetry is the interval of connection attempts to members without a stream of events.
+	// eventRetry is the interval between attempts to open a stream to a node that has none.
 	eventRetry = time.Second
-	// eventPause is how long events of members are gathered, so that they can be put in
-	// order.
-	eventPause = 100 * time.Millisecond
+	// New events are held for eventPause so that they can be sorted by time, or until they exceed maxHeldEvents bytes.
+	eventPause    = 100 * time.Millisecond
+	maxHeldEvents = 4 << 20
 )
 
-// memberReport is an answer of one member, or the end of its stream.
+// memberReport is a response of one node, or the end of its stream.
 type memberReport struct {
 	node  string
 	resp  *pb.WatchEventsResponse
@@ -29,154 +31,217 @@ type memberReport struct {
 	err   error
 }
 
-// eventWatch merges the events of all members into one stream. A caller that reads slowly delays
-// no member: the member drops events and counts them.
+// endsHistory reports whether the node has sent all its past events.
+func (r memberReport) endsHistory() bool { return r.ended || r.resp.GetLive() }
+
+// eventWatch merges the events of all nodes into one stream. A slow caller delays no node: the node
+// discards events and counts them.
 type eventWatch struct {
 	s       *Server
-	request *pb.WatchEventsRequest // for one member
-	reports chan memberReport
+	request *pb.WatchEventsRequest // for one node
+	limits  query.Limits
+	live    chan memberReport
 	wg      sync.WaitGroup
 	send    func(*pb.WatchEventsResponse) error
 
 	// The fields below belong to the goroutine of the call.
-	running map[string]bool      // members that send
-	opening map[string]bool      // members that have not sent all their former events yet
-	missing map[string]bool      // members of which the caller knows that they are missing
-	seen    map[string]time.Time // when the last event of a member was
-	waiting []*pb.Event
+	running   map[string]bool      // nodes with an open stream
+	missing   map[string]bool      // nodes that were reported to the caller as missing
+	seen      map[string]time.Time // time of each node's last event
+	held      []*pb.Event
+	heldBytes int
 }
 
-// watchCluster sends the former events of all members, in order, and with follow then those
-// that happen.
+// watchCluster sends the past events of all nodes in order, and then the new ones if the request follows them.
 func (s *Server) watchCluster(ctx context.Context, req *pb.WatchEventsRequest, send func(*pb.WatchEventsResponse) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &eventWatch{
-		s: s, request: proto.CloneOf(req), reports: make(chan memberReport), send: send,
-		running: map[string]bool{}, opening: map[string]bool{}, missing: map[string]bool{}, seen: map[string]time.Time{},
+		s: s, request: proto.CloneOf(req), limits: limitsOf(ctx), live: make(chan memberReport), send: send,
+		running: map[string]bool{}, missing: map[string]bool{}, seen: map[string]time.Time{},
 	}
 	w.request.LocalOnly = true
 	defer w.wg.Wait()
 	defer cancel() // runs first
-	w.start(ctx, s.cfg.Name)
-	for len(w.opening) > 0 {
-		if err := w.take(ctx); err != nil {
-			return err
-		}
-	}
-	if err := w.flush(req.Limit); err != nil || !req.GetFollow() {
+	if err := w.sendHistory(ctx); err != nil || !req.GetFollow() {
 		return err
 	}
 	if err := send(&pb.WatchEventsResponse{Live: true}); err != nil {
 		return err
 	}
-	return w.follow(ctx, s.cfg.Name)
+	return w.sendLive(ctx)
 }
 
-// follow sends new events in the order of their time, until the caller ends the call.
-func (w *eventWatch) follow(ctx context.Context, self string) error {
-	look := time.NewTicker(eventRetry)
-	defer look.Stop()
-	var pause <-chan time.Time
+func (w *eventWatch) nodes() []string { return append(w.s.cfg.Peers.Names(), w.s.cfg.Name) }
+
+// historyFeed has the past events of one node, oldest first.
+type historyFeed struct {
+	reports chan memberReport
+	next    *pb.Event // nil at the end
+}
+
+// sendHistory merges the past events of all nodes by time. Without a limit it holds one event per node.
+// With a limit it also holds the latest events, because only the end of the merge shows which they are.
+func (w *eventWatch) sendHistory(ctx context.Context) error {
+	var feeds []*historyFeed
+	for _, name := range w.nodes() {
+		f := &historyFeed{reports: make(chan memberReport)}
+		w.openStream(ctx, name, f.reports)
+		feeds = append(feeds, f)
+	}
+	for _, f := range feeds {
+		if err := w.advanceFeed(ctx, f); err != nil {
+			return err
+		}
+	}
+	for {
+		if feeds = slices.DeleteFunc(feeds, func(f *historyFeed) bool { return f.next == nil }); len(feeds) == 0 {
+			return w.sendHeld()
+		}
+		oldest := slices.MinFunc(feeds, func(a, b *historyFeed) int { return compareEvents(a.next, b.next) })
+		if err := w.addPastEvent(oldest.next); err != nil {
+			return err
+		}
+		if err := w.advanceFeed(ctx, oldest); err != nil {
+			return err
+		}
+	}
+}
+
+// advanceFeed waits for the next past event of a node.
+func (w *eventWatch) advanceFeed(ctx context.Context, f *historyFeed) error {
 	for {
 		select {
-		case t := <-w.reports:
-			if err := w.note(t); err != nil {
+		case r := <-f.reports:
+			if f.next = r.resp.GetEvent(); f.next != nil {
+				if err := w.limits.Garbage.Add(ctx, proto.Size(f.next)); err != nil {
+					return err
+				}
+			}
+			if err := w.applyReport(r); err != nil || f.next != nil || r.endsHistory() {
 				return err
 			}
-			if pause == nil && len(w.waiting) > 0 {
-				pause = time.After(eventPause)
-			}
-		case <-pause:
-			pause = nil
-			if err := w.flush(nil); err != nil {
-				return err
-			}
-		case <-look.C: // also those that have joined, or started, since
-			w.start(ctx, self)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// start opens a stream to each member that has none.
-func (w *eventWatch) start(ctx context.Context, self string) {
-	for _, name := range append(w.s.cfg.Peers.Names(), self) {
-		if w.running[name] {
-			continue
-		}
-		w.running[name], w.opening[name] = true, true
-		req := w.request
-		if last, again := w.seen[name]; again {
-			req = proto.CloneOf(req)
-			req.Since = timestamppb.New(last.Add(1))
-		}
-		w.wg.Go(func() {
-			send := func(r *pb.WatchEventsResponse) error { return w.deliver(ctx, memberReport{node: name, resp: r}) }
-			err := w.s.guard(ctx, "WatchEvents", func(ctx context.Context) error {
-				if name == self {
-					return w.s.watchEvents(ctx, req, send)
-				}
-				return follow(ctx, w.s, name, func(ctx context.Context, conn grpc.ClientConnInterface) (grpc.ServerStreamingClient[pb.WatchEventsResponse], error) {
-					return pb.NewEventServiceClient(conn).WatchEvents(ctx, req)
-				}, send)
-			})
-			_ = w.deliver(ctx, memberReport{node: name, ended: true, err: err}) // fails when the caller has left
-		})
+func (w *eventWatch) addPastEvent(e *pb.Event) error {
+	if w.request.Limit == nil {
+		return w.send(&pb.WatchEventsResponse{Event: e})
 	}
-}
-
-func (w *eventWatch) deliver(ctx context.Context, t memberReport) error {
-	select {
-	case w.reports <- t:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+	if w.holdEvent(e); len(w.held) > int(w.request.GetLimit()) {
+		w.heldBytes -= proto.Size(w.held[0])
+		w.held[0], w.held = nil, w.held[1:]
 	}
-}
-
-func (w *eventWatch) take(ctx context.Context) error {
-	select {
-	case t := <-w.reports:
-		return w.note(t)
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// note applies the report of a member to the state of the watch.
-func (w *eventWatch) note(t memberReport) error {
-	switch {
-	case t.ended:
-		delete(w.opening, t.node)
-		delete(w.running, t.node)
-		if (t.err != nil || w.request.GetFollow()) && !w.missing[t.node] {
-			w.missing[t.node] = true
-			return w.send(&pb.WatchEventsResponse{MissingNode: t.node, Outdated: isOutdated(t.err)})
-		}
-	case t.resp.GetLive():
-		delete(w.opening, t.node)
-		delete(w.missing, t.node)
-	case t.resp.GetEvent() != nil:
-		w.seen[t.node] = t.resp.GetEvent().GetTime().AsTime()
-		w.waiting = append(w.waiting, t.resp.GetEvent())
-	default:
-		return w.send(t.resp)
+	if w.limits.MaxBytes > 0 && w.heldBytes > w.limits.MaxBytes {
+		return w.limits.Refuse("the latest events", "request fewer events, or all of them without a limit")
 	}
 	return nil
 }
 
-// flush sends the waiting events in the order of their time; with a limit only the newest ones.
-func (w *eventWatch) flush(limit *uint32) error {
-	slices.SortStableFunc(w.waiting, func(a, b *pb.Event) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
-	if limit != nil {
-		w.waiting = w.waiting[max(len(w.waiting)-int(*limit), 0):]
+// sendLive sends new events in the order of their time, until the caller ends the call.
+func (w *eventWatch) sendLive(ctx context.Context) (err error) {
+	retry := time.NewTicker(eventRetry)
+	defer retry.Stop()
+	var pause <-chan time.Time
+	for err == nil {
+		select {
+		case r := <-w.live:
+			if err = w.applyReport(r); err == nil && r.resp.GetEvent() != nil {
+				if w.holdEvent(r.resp.GetEvent()); w.heldBytes > maxHeldEvents {
+					err = w.sendHeld()
+				} else if pause == nil {
+					pause = time.After(eventPause)
+				}
+			}
+		case <-pause:
+			pause, err = nil, w.sendHeld()
+		case <-retry.C: // also finds nodes that have joined since
+			for _, name := range w.nodes() {
+				if !w.running[name] {
+					w.openStream(ctx, name, w.live)
+				}
+			}
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
 	}
-	for _, e := range w.waiting {
+	return err
+}
+
+// openStream starts to read the events of a node. Its past events go to history, and later ones to w.live.
+func (w *eventWatch) openStream(ctx context.Context, name string, history chan<- memberReport) {
+	w.running[name] = true
+	req := w.request
+	if last, again := w.seen[name]; again {
+		req = proto.CloneOf(req)
+		req.Since = timestamppb.New(last.Add(1))
+	}
+	out := history
+	deliver := func(r memberReport) error {
+		select {
+		case out <- r:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if r.endsHistory() {
+			out = w.live
+		}
+		return nil
+	}
+	w.wg.Go(func() {
+		send := func(r *pb.WatchEventsResponse) error { return deliver(memberReport{node: name, resp: r}) }
+		err := w.s.guard(ctx, "WatchEvents", func(ctx context.Context) error {
+			if name == w.s.cfg.Name {
+				return w.s.watchEvents(ctx, req, send)
+			}
+			return follow(ctx, w.s, name, func(ctx context.Context, conn grpc.ClientConnInterface) (grpc.ServerStreamingClient[pb.WatchEventsResponse], error) {
+				return pb.NewEventServiceClient(conn).WatchEvents(ctx, req)
+			}, send)
+		})
+		_ = deliver(memberReport{node: name, ended: true, err: err}) // fails when the caller has left
+	})
+}
+
+// applyReport updates the state of a node, and passes on everything but events.
+func (w *eventWatch) applyReport(r memberReport) error {
+	switch e := r.resp.GetEvent(); {
+	case r.ended:
+		delete(w.running, r.node)
+		if (r.err != nil || w.request.GetFollow()) && !w.missing[r.node] {
+			w.missing[r.node] = true
+			return w.send(&pb.WatchEventsResponse{MissingNode: r.node, Outdated: isOutdated(r.err)})
+		}
+	case r.resp.GetLive():
+		delete(w.missing, r.node)
+	case e != nil:
+		w.seen[r.node] = e.GetTime().AsTime()
+		if n := w.limits.Preview; n > 0 {
+			for _, text := range []*string{&e.ClientId, &e.User, &e.Reason, &e.Topic} {
+				*text = audit.Shorten(*text, n)
+			}
+		}
+	default:
+		return w.send(r.resp)
+	}
+	return nil
+}
+
+func (w *eventWatch) holdEvent(e *pb.Event) {
+	w.held, w.heldBytes = append(w.held, e), w.heldBytes+proto.Size(e)
+}
+
+// sendHeld sends the held events in the order of their time.
+func (w *eventWatch) sendHeld() error {
+	slices.SortStableFunc(w.held, compareEvents)
+	for _, e := range w.held {
 		if err := w.send(&pb.WatchEventsResponse{Event: e}); err != nil {
 			return err
 		}
 	}
-	w.waiting = nil
+	w.held, w.heldBytes = nil, 0
 	return nil
 }
+
+func compareEvents(a, b *pb.Event) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/garbage"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
@@ -100,6 +101,7 @@ func (s *Server) interceptStream(srv any, ss grpc.ServerStream, info *grpc.Strea
 	defer s.streams.Since(time.Now())
 	w := &watchedStream{ServerStream: ss}
 	return s.run(ss.Context(), info.FullMethod, func() proto.Message { return w.request }, func(ctx context.Context, c *call) error {
+		w.garbage = limitsOf(ctx).Garbage
 		w.onRequest = func(req proto.Message) error { return s.admitRequest(c, req) }
 		serve := func(ctx context.Context) error {
 			if w.ctx = ctx; c.target != "" {
@@ -121,6 +123,7 @@ type watchedStream struct {
 	grpc.ServerStream
 	ctx     context.Context //nolint:containedctx // streams keep their context
 	request proto.Message
+	garbage *garbage.Limiter // nil is no limit
 	// onRequest and beforeSend may end the stream with an error. Both are optional.
 	onRequest  func(proto.Message) error
 	beforeSend func() error
@@ -139,6 +142,9 @@ func (w *watchedStream) RecvMsg(m any) error {
 }
 
 func (w *watchedStream) SendMsg(m any) error {
+	if err := w.limitGarbage(m); err != nil {
+		return err
+	}
 	if w.beforeSend != nil {
 		if err := w.beforeSend(); err != nil {
 			return err
@@ -180,7 +186,7 @@ func (s *Server) perform(ctx context.Context, c *call, do func(context.Context, 
 	if c.target, err = s.targetNode(ctx, c.id); err != nil {
 		return err
 	}
-	return s.guard(withOrigin(ctx, c), c.method, func(ctx context.Context) error { return do(ctx, c) })
+	return s.guard(s.withLimits(withOrigin(ctx, c), c.class), c.method, func(ctx context.Context) error { return do(ctx, c) })
 }
 
 // guard turns a panic into an error of this one call.

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
@@ -113,7 +114,7 @@ func follow[T any](ctx context.Context, s *Server, name string,
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	limit := s.cfg.PeerTimeout()
-	silence := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%w within %s", errSilent, limit)) })
+	silence := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%w within %s", query.ErrSilent, limit)) })
 	defer silence.Stop()
 	conn, err := s.cfg.Peers.Conn(ctx, name)
 	if err != nil {
@@ -130,7 +131,7 @@ func follow[T any](ctx context.Context, s *Server, name string,
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
-	if cause := context.Cause(ctx); errors.Is(cause, errSilent) {
+	if cause := context.Cause(ctx); errors.Is(cause, query.ErrSilent) {
 		return cause
 	}
 	return err

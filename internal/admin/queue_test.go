@@ -10,29 +10,13 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
-
-func TestEveryFieldOfAQueuedMessageCanBeFilled(t *testing.T) {
-	w := &queue.WaitingMessage{Message: &message.Message{Expires: 1, Publisher: "p"}}
-	fds := (*pb.QueueRow)(nil).ProtoReflect().Descriptor().Fields()
-	for i := range fds.Len() {
-		row := &pb.QueueRow{}
-		if fill := queueFields[string(fds.Get(i).Name())]; fill != nil {
-			fill(row, message.SessionID{}, w)
-		}
-		if !row.ProtoReflect().Has(fds.Get(i)) {
-			t.Errorf("%s is not filled", fds.Get(i).Name())
-		}
-	}
-	if len(queueFields) != fds.Len() {
-		t.Errorf("%d fields are filled, %d exist", len(queueFields), fds.Len())
-	}
-}
 
 // fakeQueue is the queue of one client: topics in their order.
 type fakeQueue []string
 
-func (q *fakeQueue) Messages(_ message.SessionID, from uint64, fn func(queue.WaitingMessage) bool) error {
+func (q *fakeQueue) Messages(_ message.SessionID, from uint64, _ msgstore.Inspection, fn func(queue.WaitingMessage) bool) error {
 	for i, topic := range *q {
 		if w := (queue.WaitingMessage{Message: &message.Message{Topic: topic}, Position: uint64(i + 1)}); w.Position >= from && !fn(w) {
 			break

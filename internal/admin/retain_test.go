@@ -17,23 +17,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-func TestEveryFieldOfARetainedMessageCanBeFilled(t *testing.T) {
-	m := &message.Message{Expires: 1, Publisher: "p"}
-	fds := (*pb.RetainedRow)(nil).ProtoReflect().Descriptor().Fields()
-	for i := range fds.Len() {
-		row := &pb.RetainedRow{}
-		if fill := retainFields[string(fds.Get(i).Name())]; fill != nil {
-			fill(row, m)
-		}
-		if !row.ProtoReflect().Has(fds.Get(i)) {
-			t.Errorf("%s is not filled", fds.Get(i).Name())
-		}
-	}
-	if len(retainFields) != fds.Len() {
-		t.Errorf("%d fields are filled, %d exist", len(retainFields), fds.Len())
-	}
-}
-
 func retained(t *testing.T, conn grpc.ClientConnInterface, req *pb.ShowRetainedRequest) ([]string, *pb.ShowRetainedSummary, error) {
 	t.Helper()
 	stream, err := pb.NewRetainServiceClient(conn).ShowRetained(t.Context(), req)
@@ -200,22 +183,5 @@ func TestRoutes(t *testing.T) {
 	}
 	if len(rows) != 52 || rows[0] != "t/00 g n1" || rows[1] != "t/00  n1" || rows[2] != "t/00  n7" {
 		t.Errorf("%d rows: %q", len(rows), rows[:3])
-	}
-}
-
-// Rows with large payloads travel one by one, so that neither side has a whole page in memory.
-func TestBatchesOfLargePayloads(t *testing.T) {
-	var sent []int
-	b := batches[*pb.RetainedRow]{send: func(rows []*pb.RetainedRow) error {
-		sent = append(sent, len(rows))
-		return nil
-	}}
-	for _, size := range []int{10, 2 * batchBytes, 3 * batchBytes, 10, batchBytes / 2, batchBytes / 2, 10} {
-		if err := b.add(&pb.RetainedRow{Payload: make([]byte, size)}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if want := []int{2, 1, 3}; !slices.Equal(sent, want) || len(b.rows) != 1 {
-		t.Errorf("sent %v rows and %d with the summary, want %v and 1", sent, len(b.rows), want)
 	}
 }

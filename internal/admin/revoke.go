@@ -6,6 +6,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
@@ -36,20 +37,11 @@ func (s *Server) runWhileKeyIsValid(ctx context.Context, c *call, run func(conte
 	revoked := make(chan error, 1)
 	go func() {
 		defer close(revoked)
-		tick := time.NewTicker(keyCheckInterval)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-			}
-			if err := s.verifyKey(c.id); err != nil {
-				revoked <- err
-				cancel()
-				c.slot.release() // run stays blocked in a send for as long as its caller does not read
-				return
-			}
+		var err error
+		if cadence.Await(ctx, keyCheckInterval, func() bool { err = s.verifyKey(c.id); return err != nil }) {
+			revoked <- err
+			cancel()
+			c.slot.release() // run stays blocked in a send for as long as its caller does not read
 		}
 	}()
 	defer cancel() // for a panic

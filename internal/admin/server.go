@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -27,12 +28,12 @@ type Config struct {
 	Name     string
 	Cluster  Cluster
 	Node     Node
-	Sessions Sessions
+	Sessions query.Sessions
 	// LocalSessions change at the request of an operator.
 	LocalSessions LocalSessions
 	Retained      Retained
-	Routes        Routes
-	Queues        Queues
+	Routes        query.Routes
+	Queues        query.Queues
 	Activity      Activity
 	Metrics       Metrics
 	// History is shown with the metrics; nil: there is none.
@@ -79,10 +80,14 @@ type Config struct {
 	MaxCalls int
 	// MaxStreams bounds their streams of events and traces; further ones are refused. 100 when 0.
 	MaxStreams int
-	// MaxRegexpSize bounds the regular expressions of one request, see regexpBudget. 100,000 when 0.
+	// MaxRegexpSize bounds the regular expressions of one request, see package query. 100,000 when 0.
 	MaxRegexpSize int
 	// MaxViewerBytes bounds the payloads that a call of a viewer holds at once; 0 is no limit.
 	MaxViewerBytes int
+	// MaxViewerMessage bounds a message that a call of a viewer reads from disk; 0 is no limit.
+	MaxViewerMessage int
+	// MaxListEntries bounds each list in a request that only reads. 2000 when 0.
+	MaxListEntries int
 	// MaxConnections bounds the connections of one listener; 1000 when 0.
 	MaxConnections int
 }
@@ -94,6 +99,7 @@ const maxRequest = 1 << 20
 // Server answers mqadmin, on as many listeners as it is given.
 type Server struct {
 	cfg     Config
+	lists   *query.Engine
 	roles   map[string]pb.Role
 	calls   *metrics.Counter
 	failed  *metrics.Counter
@@ -135,9 +141,7 @@ func New(cfg Config) (*Server, error) {
 		cfg.MaxTopicDepth = func() int { return 0 }
 	}
 	cfg.MaxCalls, cfg.MaxStreams, cfg.MaxRegexpSize = cmp.Or(cfg.MaxCalls, 100), cmp.Or(cfg.MaxStreams, 100), cmp.Or(cfg.MaxRegexpSize, 100_000)
-	if cfg.MaxConnections == 0 {
-		cfg.MaxConnections = 1000
-	}
+	cfg.MaxConnections, cfg.MaxListEntries = cmp.Or(cfg.MaxConnections, 1000), cmp.Or(cfg.MaxListEntries, 2000)
 	s := &Server{
 		cfg:     cfg,
 		roles:   methodRoles(),
@@ -150,7 +154,12 @@ func New(cfg Config) (*Server, error) {
 		refused: cfg.Registry.Counter("admin_calls_refused", "Calls of the admin API that were refused for want of identity or role."),
 	}
 	s.overLimit = cfg.Registry.Counter("admin_calls_over_limit",
-		"Calls of the admin API that were refused because of admin.max_streams, admin.max_regexp_size or admin.max_viewer_bytes.")
+		"Admin API calls that were refused because they exceeded admin.max_streams, admin.max_regexp_size, admin.max_list_entries, "+
+			"admin.max_viewer_bytes or admin.max_viewer_message_size.")
+	s.lists = &query.Engine{
+		Node: cfg.Name, Sessions: cfg.Sessions, Queues: cfg.Queues, Retained: cfg.Retained, Routes: cfg.Routes,
+		Peers: cfg.Peers, PeerTimeout: cfg.PeerTimeout, Recover: s.guard,
+	}
 	s.capacity = map[class]capacity{}
 	for _, c := range allClasses() {
 		s.capacity[c] = capacity{calls: make(pool, cfg.MaxCalls), streams: make(pool, cfg.MaxStreams)}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -26,55 +27,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
-
-func TestEveryFieldOfARowCanBeFilled(t *testing.T) {
-	src := source{
-		session: &session.Info{Info: queue.Info{StartedAt: time.Unix(1, 0), History: queue.History{OfflineSince: time.Unix(1, 0), OfflineReason: "x"}}},
-		conn:    &session.Connection{StartedAt: time.Unix(1, 0), HandoverWait: &session.HandoverWait{Node: "n2"}},
-		sub:     &message.Subscription{},
-		msg:     &msgstore.Stored{Message: &message.Message{}},
-		missing: []string{"n2"},
-	}
-	fds := (*pb.SessionRow)(nil).ProtoReflect().Descriptor().Fields()
-	for i := range fds.Len() {
-		fd := fds.Get(i)
-		f, ok := rowFields[string(fd.Name())]
-		if !ok {
-			t.Errorf("%s is not filled", fd.Name())
-			continue
-		}
-		row := &pb.SessionRow{}
-		f.fill(row, &src)
-		if !row.ProtoReflect().Has(fd) {
-			t.Errorf("%s is empty: src has no value for it, or another field was filled", fd.Name())
-		}
-		offline, row := src, &pb.SessionRow{}
-		offline.conn = nil
-		f.fill(row, &offline)
-		if row.ProtoReflect().Has(fd) == isOfConnection(string(fd.Name())) {
-			t.Errorf("%s belongs to a connection, or does not: without one the row is %v", fd.Name(), row)
-		}
-	}
-	if len(rowFields) != fds.Len() {
-		t.Errorf("%d fields are filled, %d exist", len(rowFields), fds.Len())
-	}
-}
-
-// TestSearchOfConnections: sessions without a connection are not read for a search that they
-// cannot satisfy.
-func TestSearchOfConnections(t *testing.T) {
-	for want, filters := range map[bool][]*pb.Filter{
-		true:  {eq("user", "ann"), re("peer_host", "^10"), eq("peer_port", "7")},
-		false: {eq("user", ""), re("user", ".*"), {Field: "user", Operator: pb.Filter_OPERATOR_NOT_EQUAL, Value: "ann"}, eq("is_online", "true"), re("client_id", "a")},
-	} {
-		for _, f := range filters {
-			q, err := (&Server{cfg: Config{MaxRegexpSize: 100}}).newSessionQuery(t.Context(), &pb.ShowSessionsRequest{Filters: []*pb.Filter{f}})
-			if err != nil || q.scope.IsConnected != want {
-				t.Errorf("%v: %v, %v", f, q.scope.IsConnected, err)
-			}
-		}
-	}
-}
 
 // list runs ShowSessions and returns the rows as text.
 func list(t *testing.T, conn grpc.ClientConnInterface, req *pb.ShowSessionsRequest) ([]string, *pb.ShowSessionsSummary, error) {
@@ -385,34 +337,16 @@ func TestSilentMemberDoesNotHoldUpTheList(t *testing.T) {
 }
 
 // A session that moves from one connection to the next has a row for its next one.
-func TestConnectionsOfASession(t *testing.T) {
-	for name, tc := range map[string]struct {
-		session session.Info
-		want    int
-	}{
-		"offline":         {session.Info{Connections: make([]session.Connection, 1)}, 0},
-		"is taken over":   {session.Info{Info: queue.Info{State: queue.Online}}, 1},
-		"two connections": {session.Info{Info: queue.Info{State: queue.Online}, Connections: make([]session.Connection, 2)}, 2},
-	} {
-		if got := len(connections(&tc.session)); got != tc.want {
-			t.Errorf("%s: %d, want %d", name, got, tc.want)
-		}
-	}
-}
-
 // BenchmarkShowSessions lists with a regular expression over many sessions.
 func BenchmarkShowSessions(b *testing.B) {
 	f := &fake{}
 	for i := range 100_000 {
 		f.sessions = append(f.sessions, online(fmt.Sprintf("client-%06d", i), "u", 1))
 	}
-	s := &Server{cfg: Config{Sessions: f, MaxRegexpSize: 100}}
-	q, err := s.newSessionQuery(b.Context(), &pb.ShowSessionsRequest{Filters: []*pb.Filter{re("client_id", "9$")}, Limit: 1000})
-	if err != nil {
-		b.Fatal(err)
-	}
+	e := &query.Engine{Sessions: f}
+	req := &pb.ShowSessionsRequest{Filters: []*pb.Filter{re("client_id", "9$")}, Limit: 1000}
 	for b.Loop() {
-		if _, err := s.sessions(b.Context(), q, func(*pb.SessionRow) error { return nil }); err != nil {
+		if err := e.ShowSessions(b.Context(), query.Limits{MaxRegexpSize: 100}, req, func(*pb.ShowSessionsResponse) error { return nil }); err != nil {
 			b.Fatal(err)
 		}
 	}

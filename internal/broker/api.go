@@ -45,6 +45,8 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		MaxStreams:       b.cfg.Int("admin.max_streams"),
 		MaxRegexpSize:    b.cfg.Int("admin.max_regexp_size"),
 		MaxViewerBytes:   int(b.cfg.Bytes("admin.max_viewer_bytes")),
+		MaxViewerMessage: int(b.cfg.Bytes("admin.max_viewer_message_size")),
+		MaxListEntries:   b.cfg.Int("admin.max_list_entries"),
 		MaxConnections:   b.limits.boundAdmin(b.cfg.Int("admin.max_connections")),
 		MetricsNamespace: b.cfg.String("prometheus_namespace"),
 	}

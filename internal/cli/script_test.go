@@ -263,7 +263,7 @@ func (b *broker) Subscriptions(context.Context, message.SessionID) ([]message.Su
 	return []message.Subscription{{Filter: "sensors/#", QoS: 2}}, nil
 }
 
-func (b *broker) Messages(context.Context, message.SessionID, bool, int) ([]msgstore.Stored, error) {
+func (b *broker) Messages(context.Context, message.SessionID, msgstore.Inspection, int) ([]msgstore.Stored, error) {
 	return nil, nil
 }
 

@@ -41,7 +41,17 @@ func adminSettings() []Setting {
 		{
 			Key: "admin.max_regexp_size", Type: TypeInt, Min: 1, Max: 1 << 24, Default: "100000",
 			Doc: "The largest size of all regular expressions in the filters of one request: their length with repetitions written out. " +
-				"A class or range of characters beyond ASCII counts as 1000.",
+				"A class or range of characters beyond ASCII counts as 1000, and as 10,000 in an expression that ignores case with (?i).",
+		},
+		{
+			Key: "admin.max_list_entries", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "2000",
+			Doc: "The maximum number of entries in each list of a read request to the admin API, such as its fields, filters or metric names. " +
+				"A request with more entries is refused.",
+		},
+		{
+			Key: "admin.max_viewer_message_size", Type: TypeBytes, Default: "24MB",
+			Doc: "The largest queued message that the broker reads from disk for a viewer; 0 is no limit. Listing a message takes up to three times " +
+				"its size in memory, even if the payload is not shown. A list that reaches a larger message is refused.",
 		},
 		{
 			Key: "admin.max_viewer_bytes", Type: TypeBytes, Default: "8MB",

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
 )
 
 // eventPage has the recent events.
@@ -23,6 +24,10 @@ const (
 	shownEvents  = 200
 	clientEvents = 10
 )
+
+// eventTextSize is the number of bytes that are fetched of each text in an event. A link with a longer client
+// id would exceed the default limit of a request line anyway.
+const eventTextSize = 8000
 
 // eventKinds are groups of events that people ask for.
 var eventKinds = []struct {
@@ -76,7 +81,7 @@ func (s *Console) events(r *request) error {
 func (r *request) latestEvents(req *pb.WatchEventsRequest) (events []*pb.Event, missing []string, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), memberTimeout)
 	defer cancel()
-	stream, err := pb.NewEventServiceClient(r.conn).WatchEvents(ctx, req)
+	stream, err := pb.NewEventServiceClient(r.conn).WatchEvents(admin.WithPreview(ctx, eventTextSize), req)
 	err = receiveAll(stream, err, func(resp *pb.WatchEventsResponse) {
 		if resp.GetEvent() != nil {
 			events = append(events, resp.GetEvent())

@@ -80,15 +80,33 @@ func (s *Console) render(r *request, code int, name, title string, body any) {
 	if r.id.Role != pb.Role_ROLE_UNSPECIFIED {
 		l.Role = strings.ToLower(strings.TrimPrefix(r.id.Role.String(), "ROLE_"))
 	}
-	var b bytes.Buffer
-	if err := pages[name].Execute(&b, l); err != nil {
+	b := pageBuffer{err: r.Context().Err}
+	err := pages[name].Execute(&b, l)
+	if b.err() != nil {
+		panic(http.ErrAbortHandler) // a browser that still reads must not take an incomplete page for the whole
+	}
+	if err != nil {
 		s.Logger.Error("a page of the console could not be made", "page", name, "error", err)
 		http.Error(r.w, "the page could not be made; the broker's log has the reason", http.StatusInternalServerError)
 		return
 	}
 	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	r.w.WriteHeader(code)
-	_, _ = b.WriteTo(r.w) // the reader may be gone
+	_, _ = b.page.WriteTo(r.w) // fails when the browser has disconnected
+}
+
+// pageBuffer collects a page, and stops the template when the browser has disconnected.
+type pageBuffer struct {
+	page bytes.Buffer
+	err  func() error // of the request's context
+}
+
+// Write implements io.Writer.
+func (b *pageBuffer) Write(p []byte) (int, error) {
+	if err := b.err(); err != nil {
+		return 0, err
+	}
+	return b.page.Write(p)
 }
 
 // fail shows that a request cannot be served.

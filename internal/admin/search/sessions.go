@@ -206,29 +206,19 @@ const maxMessages = 1000
 // ErrTooLarge is returned by Messages when the messages exceed the caller's limit.
 var ErrTooLarge = errors.New("the messages of the queue are too large")
 
-// Messages returns the stored messages of one queue, oldest first, without their properties, and their
-// payloads only if wanted: a thousand can be larger than the memory. maxBytes limits their size, unless it is 0.
-func (f *Finder) Messages(ctx context.Context, id message.SessionID, withPayloads bool, maxBytes int) (out []msgstore.Stored, err error) {
+// Messages returns the first stored messages of a queue, oldest first. maxBytes limits their total size, unless it is 0.
+func (f *Finder) Messages(ctx context.Context, id message.SessionID, how msgstore.Inspection, maxBytes int) (out []msgstore.Stored, err error) {
 	size := 0
-	for from := uint64(0); len(out) < maxMessages && ctx.Err() == nil; {
-		page, err := f.Store.ReadQueue(id, from, maxMessages-len(out))
-		if err != nil {
-			return nil, fmt.Errorf("reading the queue of %s: %w", id, err)
-		}
-		if len(page) == 0 {
-			break
-		}
-		for _, s := range page {
-			s.Message.Properties = nil // the store has decoded the message for this call
-			if !withPayloads {
-				s.Message.Payload = nil
-			}
-			if size += s.Message.Size(); maxBytes > 0 && size > maxBytes {
-				return nil, ErrTooLarge
-			}
-			out = append(out, s)
-		}
-		from = page[len(page)-1].Seq + 1
+	isTooLarge := func() bool { return maxBytes > 0 && size > maxBytes }
+	err = f.Store.InspectQueue(id, 0, how, func(m msgstore.Inspected) bool {
+		out, size = append(out, m.Stored), size+m.Message.Size()
+		return len(out) < maxMessages && !isTooLarge() && ctx.Err() == nil
+	})
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("reading the queue of %s: %w", id, err)
+	case isTooLarge():
+		return nil, ErrTooLarge
 	}
 	return out, ctx.Err()
 }

@@ -162,7 +162,10 @@ func (q *Queue) onTaken(taken []Stored, err error) {
 
 // WaitingMessage is a message in a queue.
 type WaitingMessage struct {
+	// Message may lack its properties, and its payload may be truncated to Inspection.MaxPayload.
 	Message *message.Message
+	// PayloadSize is the size of the whole payload.
+	PayloadSize int
 	// Position is the place in the queue. It grows from message to message, with gaps.
 	Position uint64
 	QoS      byte
@@ -172,7 +175,7 @@ type WaitingMessage struct {
 
 // Messages calls fn with the messages of a session in the order of sending, starting at a
 // position, until fn returns false. No lock is held meanwhile.
-func (m *Manager) Messages(id message.SessionID, from uint64, fn func(WaitingMessage) bool) error {
+func (m *Manager) Messages(id message.SessionID, from uint64, how msgstore.Inspection, fn func(WaitingMessage) bool) error {
 	q := m.Get(id)
 	if q == nil {
 		return ErrNoSession
@@ -182,16 +185,16 @@ func (m *Manager) Messages(id message.SessionID, from uint64, fn func(WaitingMes
 		q.mu.Lock()
 		window := q.inflight.entriesBySeq()
 		q.mu.Unlock()
-		err := q.eachStored(from, func(s Stored) bool {
+		err := m.cfg.Store.InspectQueue(id, from, how, func(s msgstore.Inspected) bool {
 			inFlight := s.Entry.State != msgstore.Queued
 			if e := window[s.Seq]; e != nil {
 				inFlight = e.state != entryPreassigned
 			}
-			more = fn(WaitingMessage{Message: s.Message, Position: s.Seq, QoS: s.Entry.QoS, Retain: s.Entry.Retain, InFlight: inFlight})
+			more = fn(WaitingMessage{Message: s.Message, PayloadSize: s.PayloadSize, Position: s.Seq, QoS: s.Entry.QoS, Retain: s.Entry.Retain, InFlight: inFlight})
 			return more
 		})
 		if err != nil {
-			return err
+			return fmt.Errorf("reading the queue of %s: %w", id, err)
 		}
 	}
 	if more {
@@ -210,7 +213,9 @@ func (q *Queue) eachInMemory(from uint64, fn func(WaitingMessage) bool) {
 	add := func(e *entry, inFlight bool) {
 		if e.seq == 0 {
 			e.owned = false // the list refers to the message
-			list = append(list, WaitingMessage{Message: e.msg, Position: memoryBase + uint64(len(list)), QoS: e.qos, Retain: e.retain, InFlight: inFlight})
+			list = append(list, WaitingMessage{
+				Message: e.msg, PayloadSize: len(e.msg.Payload), Position: memoryBase + uint64(len(list)), QoS: e.qos, Retain: e.retain, InFlight: inFlight,
+			})
 		}
 	}
 	q.mu.Lock()

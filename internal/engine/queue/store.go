@@ -16,6 +16,7 @@ type Store interface {
 	// ReadQueue and ReadQueueBelow may lack the messages of batches that Commit has not answered yet.
 	ReadQueue(id message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
 	ReadQueueBelow(id message.SessionID, below uint64, limit int) ([]msgstore.Stored, error)
+	InspectQueue(id message.SessionID, from uint64, how msgstore.Inspection, fn func(msgstore.Inspected) bool) error
 	Bounds(id message.SessionID) (first, next uint64, n int, err error)
 	Queue(id message.SessionID) (msgstore.QueueInfo, error)
 	InFlight(id message.SessionID, fn func(pid uint16, seq uint64)) error

@@ -44,7 +44,7 @@ func TestBannedClients(t *testing.T) {
 		c.closed()
 		n.stop()
 		var refused int
-		got, _, _ := events.Read(0)
+		got, _, _ := events.Read(0, 100)
 		for _, e := range got {
 			if e.Type == event.ClientRefused && e.Reason == "banned" && e.Client.ClientID == "other" && e.User == "u" {
 				refused++

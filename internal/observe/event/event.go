@@ -5,6 +5,7 @@ package event
 import (
 	"context"
 	"net/netip"
+	"sort"
 	"sync"
 	"time"
 
@@ -97,37 +98,70 @@ func (l *Log) Add(e Event) {
 	l.changed.Wake()
 }
 
-// Read returns the events from a number on, oldest first, where to go on, and how many of
-// them are not kept any more.
-func (l *Log) Read(from uint64) (events []Event, next, lost uint64) {
+// maxRead is the number of events that Read copies at a time.
+const maxRead = 1000
+
+// FindLatest returns the range of numbers, from inclusive and end exclusive, that has the latest n events for
+// which match returns true. match is called with the Log locked.
+func (l *Log) FindLatest(n uint32, match func(*Event) bool) (from, end uint64) {
+	if l == nil {
+		return 1, 1
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	from = l.next
+	for a, b := 1, 1; n > 0 && (a <= len(l.clients.s) || b <= len(l.others.s)); {
+		r, i := &l.clients, &a
+		if a > len(l.clients.s) || b <= len(l.others.s) && l.others.last(b).number > l.clients.last(a).number {
+			r, i = &l.others, &b
+		}
+		if e := r.last(*i); match(&e.Event) {
+			from = e.number
+			n--
+		}
+		*i++
+	}
+	return from, l.next
+}
+
+// Read returns the next events with numbers from from up to, but not including, end. It returns at most
+// maxRead events, oldest first. next is the number at which to continue, and lost is the number of events
+// before next that are no longer kept.
+func (l *Log) Read(from, end uint64) (events []Event, next, lost uint64) {
 	if l == nil {
 		return nil, 1, 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.read(from)
+	return l.read(from, end)
 }
 
 // read is called with mu held.
-func (l *Log) read(from uint64) (events []Event, next, lost uint64) {
+func (l *Log) read(from, end uint64) (events []Event, next, lost uint64) {
+	next = min(end, l.next)
 	a, b := l.clients.since(from), l.others.since(from)
-	events = make([]Event, 0, a+b)
+	events = make([]Event, 0, min(a+b, maxRead))
 	for a+b > 0 {
 		r, n := &l.clients, &a
 		if a == 0 || b > 0 && l.others.last(b).number < l.clients.last(a).number {
 			r, n = &l.others, &b
 		}
-		events = append(events, r.last(*n).Event)
+		e := r.last(*n)
+		if e.number >= next || len(events) == maxRead {
+			next = min(next, e.number)
+			break
+		}
+		events = append(events, e.Event)
 		*n--
 	}
-	return events, l.next, l.next - max(from, 1) - uint64(len(events))
+	return events, next, next - max(from, 1) - uint64(len(events))
 }
 
 // Await is Read when there is an event, or when ctx ends.
 func (l *Log) Await(ctx context.Context, from uint64) (events []Event, next, lost uint64) {
 	for {
 		l.mu.Lock()
-		if events, next, lost = l.read(from); next > from {
+		if events, next, lost = l.read(from, l.next); next > from {
 			l.mu.Unlock()
 			return events, next, lost
 		}
@@ -166,9 +200,6 @@ func (r *ring) put(e numbered) {
 func (r *ring) last(n int) *numbered { return &r.s[(r.at+len(r.s)-n)%len(r.s)] }
 
 // since counts the events from a number on.
-func (r *ring) since(from uint64) (n int) {
-	for n < len(r.s) && r.last(n+1).number >= from {
-		n++
-	}
-	return n
+func (r *ring) since(from uint64) int {
+	return sort.Search(len(r.s), func(n int) bool { return r.last(n+1).number < from })
 }

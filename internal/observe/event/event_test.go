@@ -3,6 +3,7 @@ package event
 import (
 	"context"
 	"fmt"
+	"math"
 	"testing"
 	"testing/synctest"
 
@@ -24,11 +25,11 @@ func TestEventsOfClientsAreKeptApart(t *testing.T) {
 		l.Add(Event{Type: ClientConnected, Reason: fmt.Sprint(i)})
 	}
 	l.Add(Event{Type: MemberReached, Reason: "back"})
-	events, next, lost := l.Read(0)
+	events, next, lost := l.Read(0, math.MaxUint64)
 	if d := cmp.Diff([]string{"link", "2", "3", "4", "back"}, reasons(events)); d != "" || next != 8 || lost != 2 {
 		t.Errorf("next %d, lost %d: %s", next, lost, d)
 	}
-	if events, next, lost := l.Read(next); len(events) > 0 || next != 8 || lost != 0 {
+	if events, next, lost := l.Read(next, math.MaxUint64); len(events) > 0 || next != 8 || lost != 0 {
 		t.Errorf("behind the end: %v, %d, %d", events, next, lost)
 	}
 }
@@ -72,7 +73,27 @@ func TestSlowReader(t *testing.T) {
 func TestNilLogKeepsNothing(t *testing.T) {
 	var l *Log
 	l.Add(Event{})
-	if events, _, _ := l.Read(0); events != nil {
+	if events, _, _ := l.Read(0, math.MaxUint64); events != nil {
 		t.Error(events)
+	}
+}
+
+func TestLatestEventsAreReadInParts(t *testing.T) {
+	l := New(3 * maxRead)
+	for i := range 3 * maxRead {
+		l.Add(Event{Type: []Type{ClientConnected, MemberLost, BanAdded}[i%3], Reason: fmt.Sprint(i)})
+	}
+	from, end := l.FindLatest(maxRead, func(e *Event) bool { return e.Type != BanAdded })
+	l.Add(Event{Type: MemberLost}) // is after end
+	want := maxRead * 3 / 2
+	for from < end {
+		events, next, lost := l.Read(from, end)
+		if len(events) > maxRead || lost > 0 || events[0].Reason != fmt.Sprint(want) {
+			t.Fatalf("got %d events from %s on, and %d lost; want them from %d on", len(events), events[0].Reason, lost, want)
+		}
+		from, want = next, want+len(events)
+	}
+	if want != 3*maxRead {
+		t.Errorf("the events end before %d", want)
 	}
 }

@@ -39,6 +39,7 @@ func (s *Store) openInstance() (*instance, error) {
 		Tune: func(o *pebble.Options) {
 			for i := range o.Levels {
 				o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+				o.Levels[i].BlockSizeThreshold = 1 // a large message gets its own block, so reading a neighbour does not load it
 			}
 		},
 	})

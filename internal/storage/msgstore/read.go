@@ -159,10 +159,18 @@ func readStored(db *pebble.DB, key, v []byte) (Stored, error) {
 	if st.Message, err = readMessage(db, r.id); st.Message != nil || err != nil {
 		return st, err
 	}
-	if still, err := value(db, key); err != nil || still == nil {
-		return st, err
+	if err := checkDequeued(db, key, r.id); err != nil {
+		return st, fmt.Errorf("sequence %d: %w", st.Seq, err)
 	}
-	return st, fmt.Errorf("sequence %d: %w: message %s is missing", st.Seq, ErrCorrupt, r.id)
+	return st, nil
+}
+
+// checkDequeued returns an error if the queue record under key still exists although its shared message does not.
+func checkDequeued(db *pebble.DB, key []byte, id message.ID) error {
+	if still, err := value(db, key); err != nil || still == nil {
+		return err
+	}
+	return fmt.Errorf("%w: message %s is missing", ErrCorrupt, id)
 }
 
 // readMessage returns a shared message, nil for none. It copies a payload, which may be large, once.

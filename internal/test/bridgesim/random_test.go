@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -225,7 +226,10 @@ func (w *workload) collectLosses(n *simulation.Node) {
 func (w *workload) findWaiting() map[string]bool {
 	waiting := map[string]bool{}
 	for _, n := range w.Nodes {
-		_ = n.Parts().Queues.Messages(bridgeSession, 0, func(m queue.WaitingMessage) bool { waiting[m.Message.Topic] = true; return true }) // one node has it
+		_ = n.Parts().Queues.Messages(bridgeSession, 0, msgstore.Inspection{}, func(m queue.WaitingMessage) bool { // one node has it
+			waiting[m.Message.Topic] = true
+			return true
+		})
 	}
 	return waiting
 }

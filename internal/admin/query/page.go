@@ -1,4 +1,4 @@
-package admin
+package query
 
 import (
 	"container/heap"
@@ -21,21 +21,21 @@ type position struct {
 	repeats, before, total uint64
 }
 
-// A page token has a format byte, a hash of the question and of the fields after it (8 bytes), repeats and
+// A page token has a format byte, a hash of the request and of the fields after it (8 bytes), repeats and
 // before as varints, total with formatTotal, and the row.
 const (
 	formatToken = 1
 	formatTotal = 2
 )
 
-// token names the position for a later request of the same question.
+// token encodes a position for the next page of the same request.
 func (q *query) token(p *position, req request) (string, error) {
 	format, place := byte(formatToken), binary.AppendUvarint(binary.AppendUvarint(nil, p.repeats), p.before)
 	if p.total > 0 {
 		format, place = formatTotal, binary.AppendUvarint(place, p.total)
 	}
 	place, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(place, p.row)
-	b := binary.BigEndian.AppendUint64([]byte{format}, question(req, place))
+	b := binary.BigEndian.AppendUint64([]byte{format}, hashRequest(req, place))
 	return base64.RawURLEncoding.EncodeToString(append(b, place...)), err
 }
 
@@ -43,9 +43,10 @@ func (q *query) parseToken(req request) (*position, error) {
 	if req.GetPageToken() == "" {
 		return nil, nil //nolint:nilnil // the first page begins nowhere
 	}
-	bad := apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the page token is none of this question: it belongs to the same fields, filters and order", "argument", "page-token")
+	bad := apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+		"invalid page token: use it with the same fields, filters and order as the request that returned it", "argument", "page-token")
 	b, err := base64.RawURLEncoding.DecodeString(req.GetPageToken())
-	if err != nil || len(b) < 9 || b[0] != formatToken && b[0] != formatTotal || binary.BigEndian.Uint64(b[1:]) != question(req, b[9:]) {
+	if err != nil || len(b) < 9 || b[0] != formatToken && b[0] != formatTotal || binary.BigEndian.Uint64(b[1:]) != hashRequest(req, b[9:]) {
 		return nil, bad
 	}
 	p := &position{row: q.schema.row.New().Interface()}
@@ -67,9 +68,9 @@ func (q *query) parseToken(req request) (*position, error) {
 	return p, nil
 }
 
-// question identifies the request of a page token, which is not valid for another request or
-// without its place.
-func question(req request, place []byte) uint64 {
+// hashRequest ties a page token to its request and its position, so that a token that was changed or belongs
+// to another request is refused.
+func hashRequest(req request, place []byte) uint64 {
 	h := fnv.New64a()
 	add := func(s string) {
 		_, _ = h.Write(binary.AppendUvarint(nil, uint64(len(s))))
@@ -162,7 +163,7 @@ func (s *selection) keep(row proto.Message) error {
 	if isFull && s.kept.order(item, s.kept.items[0]) > 0 {
 		return nil
 	}
-	if s.q.maxBytes > 0 && s.q.schema.ownsPayloads {
+	if s.q.MaxBytes > 0 && s.q.schema.ownsPayloads {
 		item.size = proto.Size(row)
 	}
 	if s.keptBytes += item.size; isFull {
@@ -172,8 +173,8 @@ func (s *selection) keep(row proto.Message) error {
 	} else {
 		heap.Push(&s.kept, item)
 	}
-	if s.keptBytes > s.q.maxBytes {
-		return s.q.refuse("the rows to be ordered", "lower the limit, or leave out the field payload")
+	if s.keptBytes > s.q.MaxBytes {
+		return s.q.Refuse("the rows to be sorted", "request fewer rows, or omit the field payload")
 	}
 	return nil
 }

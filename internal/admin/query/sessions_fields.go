@@ -1,4 +1,4 @@
-package admin
+package query
 
 import (
 	"encoding/base64"
@@ -220,7 +220,7 @@ func msgField(f func(*pb.SessionRow, *msgstore.Stored)) fill {
 	}
 }
 
-// text makes sure that no stranger's bytes can spoil the encoding of a row.
+// text returns s as valid UTF-8, so that a name chosen by a client cannot break the encoding of a row.
 func text(s string) *string { return new(valid(s)) }
 
 func valid(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }

@@ -1,4 +1,4 @@
-package admin
+package query
 
 import (
 	"bytes"
@@ -66,7 +66,7 @@ type query struct {
 	sorted bool                           // by other fields than the keys
 	limit  uint64
 	after  *position // rows up to there are those of former pages
-	payloadLimits
+	Limits
 }
 
 type orderKey struct {
@@ -76,20 +76,20 @@ type orderKey struct {
 
 // newQuery checks a request. Its filters stop working when ctx ends, so a caller must check ctx before it
 // reports the end of the list.
-func (s *Server) newQuery(ctx context.Context, rows *schema, req request) (*query, error) {
-	q := &query{schema: rows, limit: cmp.Or(uint64(req.GetLimit()), defaultLimit), sorted: len(req.GetOrderBy()) > 0, payloadLimits: s.payloadLimitsOf(ctx)}
+func newQuery(ctx context.Context, limits Limits, rows *schema, req request) (*query, error) {
+	q := &query{schema: rows, limit: cmp.Or(uint64(req.GetLimit()), defaultLimit), sorted: len(req.GetOrderBy()) > 0, Limits: limits}
 	if q.asked = req.GetFields(); len(q.asked) == 0 {
 		q.asked = rows.defaults
 	}
 	q.filled = slices.Concat(q.asked, rows.keys)
-	budget := regexpBudget(s.cfg.MaxRegexpSize)
+	budget := regexpBudget(limits.MaxRegexpSize)
 	for _, f := range req.GetFilters() {
 		err := q.addFilter(ctx, f, &budget)
 		if errors.Is(err, errRegexpSize) {
-			s.overLimit.Inc()
+			limits.Exceeded.Inc()
 			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf(
-				"filter on %s: the regular expressions of this request exceed the size of %d (admin.max_regexp_size); use shorter ones, or fewer repetitions",
-				f.GetField(), s.cfg.MaxRegexpSize), "argument", f.GetField())
+				"filter on %s: the regular expressions of this request exceed the size limit of %d (admin.max_regexp_size); shorten them or use fewer repetitions",
+				f.GetField(), limits.MaxRegexpSize), "argument", f.GetField())
 		}
 		if err != nil {
 			return nil, err
@@ -208,7 +208,7 @@ func (q *query) addFilter(ctx context.Context, f *pb.Filter, budget *regexpBudge
 			return err
 		}
 		if err != nil {
-			return badFilter(f.GetField(), f.GetValue(), "is no regular expression: "+err.Error())
+			return badFilter(f.GetField(), f.GetValue(), "is not a valid regular expression: "+err.Error())
 		}
 		not := op == pb.Filter_OPERATOR_NOT_MATCH
 		out.absent = not
@@ -255,13 +255,13 @@ func parseValue(fd protoreflect.FieldDescriptor, s string) (v protoreflect.Value
 	case protoreflect.Int64Kind:
 		n, err := strconv.ParseInt(s, 10, 64)
 		if err != nil {
-			return v, badFilter(string(fd.Name()), s, "is no integer")
+			return v, badFilter(string(fd.Name()), s, "is not an integer")
 		}
 		return protoreflect.ValueOfInt64(n), nil
 	case protoreflect.Uint32Kind:
 		n, err := strconv.ParseUint(s, 10, 32)
 		if err != nil {
-			return v, badFilter(string(fd.Name()), s, "is no integer")
+			return v, badFilter(string(fd.Name()), s, "is not an integer")
 		}
 		return protoreflect.ValueOfUint32(uint32(n)), nil
 	case protoreflect.BytesKind:
@@ -271,7 +271,8 @@ func parseValue(fd protoreflect.FieldDescriptor, s string) (v protoreflect.Value
 	}
 }
 
-func pass(filters []filter, row proto.Message) bool {
+// matchesAll reports whether a row satisfies all filters.
+func matchesAll(filters []filter, row proto.Message) bool {
 	if len(filters) == 0 {
 		return true
 	}

@@ -1,4 +1,4 @@
-package admin
+package query
 
 import (
 	"cmp"
@@ -27,12 +27,12 @@ type feed struct {
 	err  error
 }
 
-// sessions answers a query with the rows of this node and, unless q is local, of the other members
+// listSessions answers a query with the rows of this node and, unless q is local, of the other members
 // that may have some, merged in order. Only a few rows of each node are in memory at a time. The
 // summary names members that fail; a failure of this node ends the call.
-func (s *Server) sessions(ctx context.Context, q *sessionQuery, emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
+func (e *Engine) listSessions(ctx context.Context, q *sessionQuery, emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
 	out := newOutlet(q.query, func(m proto.Message) error { return emit(m.(*pb.SessionRow)) }) //nolint:forcetypeassert // feeds send only this type
-	feeds, err := s.merge(ctx, q, out)
+	feeds, err := e.mergeFeeds(ctx, q, out)
 	if err != nil {
 		return nil, err
 	}
@@ -64,12 +64,12 @@ func (s *Server) sessions(ctx context.Context, q *sessionQuery, emit func(*pb.Se
 	return sum, err
 }
 
-// merge puts the rows of all nodes that are asked into out, and returns how each
+// mergeFeeds puts the rows of all nodes that are asked into out, and returns how each
 // part ended, this node's first.
-func (s *Server) merge(ctx context.Context, q *sessionQuery, out *outlet) ([]*feed, error) {
-	names := s.asked(q)
+func (e *Engine) mergeFeeds(ctx context.Context, q *sessionQuery, out *outlet) ([]*feed, error) {
+	names := e.peersToAsk(q)
 	if len(names) == 0 { // no other goroutine has to be woken for this one's rows
-		sum, err := s.walk(ctx, q, func(row *pb.SessionRow) error { return out.add(row) })
+		sum, err := e.walkSessions(ctx, q, func(row *pb.SessionRow) error { return out.add(row) })
 		return []*feed{{sum: sum, err: err}}, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -77,12 +77,12 @@ func (s *Server) merge(ctx context.Context, q *sessionQuery, out *outlet) ([]*fe
 	defer wg.Wait()
 	defer cancel() // runs first: it ends the feeds
 
-	feeds := []*feed{s.start(ctx, &wg, q, "", func(emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
-		return s.walk(ctx, q, emit)
+	feeds := []*feed{e.startFeed(ctx, &wg, q, "", func(emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
+		return e.walkSessions(ctx, q, emit)
 	})}
 	for _, name := range names {
-		feeds = append(feeds, s.start(ctx, &wg, q, name, func(emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
-			return s.ask(ctx, name, q, emit)
+		feeds = append(feeds, e.startFeed(ctx, &wg, q, name, func(emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
+			return e.askPeer(ctx, name, q, emit)
 		}))
 	}
 	for row := next(feeds, q.rowOrder()); row != nil; row = next(feeds, q.rowOrder()) {
@@ -93,34 +93,34 @@ func (s *Server) merge(ctx context.Context, q *sessionQuery, out *outlet) ([]*fe
 	return feeds, nil
 }
 
-// asked returns the other members that a query is about: all, or for one client
+// peersToAsk returns the other members that a query is about: all, or for one client
 // id those that the registry names.
-func (s *Server) asked(q *sessionQuery) []string {
-	if s.cfg.Peers == nil || q.localOnly {
+func (e *Engine) peersToAsk(q *sessionQuery) []string {
+	if e.Peers == nil || q.localOnly {
 		return nil
 	}
-	names := s.cfg.Peers.Names()
+	names := e.Peers.Names()
 	if q.scope.ClientID == nil {
 		return names
 	}
-	found, ok := s.cfg.Sessions.Locate(q.scope)
+	found, ok := e.Sessions.Locate(q.scope)
 	if !ok {
 		return names
 	}
 	return slices.DeleteFunc(names, func(n string) bool { return !slices.Contains(found, n) })
 }
 
-func (s *Server) start(ctx context.Context, wg *sync.WaitGroup, q *sessionQuery, name string,
+func (e *Engine) startFeed(ctx context.Context, wg *sync.WaitGroup, q *sessionQuery, name string,
 	run func(func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error),
 ) *feed {
 	buffered := batchRows
-	if q.needs&ofPayload != 0 { // each row may have megabytes
+	if q.needs&ofPayload != 0 || q.MaxBytes > 0 { // rows may be large, and each node has a feed
 		buffered = 0
 	}
 	f := &feed{name: name, rows: make(chan *pb.SessionRow, buffered)}
 	wg.Go(func() {
 		defer close(f.rows)
-		f.sum, f.err = s.guardFeed(func() (*pb.ShowSessionsSummary, error) {
+		f.sum, f.err = e.guardFeed(func() (*pb.ShowSessionsSummary, error) {
 			return run(func(row *pb.SessionRow) error {
 				select {
 				case f.rows <- row:
@@ -136,8 +136,8 @@ func (s *Server) start(ctx context.Context, wg *sync.WaitGroup, q *sessionQuery,
 
 // guardFeed keeps a panic in a feed's goroutine, where no interceptor sees it,
 // to the one call.
-func (s *Server) guardFeed(run func() (*pb.ShowSessionsSummary, error)) (sum *pb.ShowSessionsSummary, err error) {
-	err = s.guard(context.Background(), "ShowSessions", func(context.Context) (err error) {
+func (e *Engine) guardFeed(run func() (*pb.ShowSessionsSummary, error)) (sum *pb.ShowSessionsSummary, err error) {
+	err = e.Recover(context.Background(), "ShowSessions", func(context.Context) (err error) {
 		sum, err = run()
 		return err
 	})
@@ -179,24 +179,24 @@ func compareRows(a, b *pb.SessionRow) int {
 	)
 }
 
-// errSilent: a member did not go on within the peer timeout.
-var errSilent = errors.New("no answer")
+// ErrSilent means that another node sent nothing within the peer timeout.
+var ErrSilent = errors.New("no answer")
 
-// ask lets another member answer the same query about itself.
-func (s *Server) ask(ctx context.Context, name string, q *sessionQuery, emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
+// askPeer lets another member answer the same query about itself.
+func (e *Engine) askPeer(ctx context.Context, name string, q *sessionQuery, emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	limit := s.cfg.PeerTimeout()
+	limit := e.PeerTimeout()
 	silence := time.AfterFunc(limit, func() {
-		cancel(fmt.Errorf("%w within %s", errSilent, limit))
+		cancel(fmt.Errorf("%w within %s", ErrSilent, limit))
 	})
 	defer silence.Stop()
 	req := q.remote
-	sum, err := s.receive(ctx, name, req, emit, silence, limit)
+	sum, err := e.receiveRows(ctx, name, req, emit, silence, limit)
 	for req = q.withoutUnknown(req, err); req != nil; req = q.withoutUnknown(req, err) {
-		sum, err = s.receive(ctx, name, req, emit, silence, limit)
+		sum, err = e.receiveRows(ctx, name, req, emit, silence, limit)
 	}
-	if cause := context.Cause(ctx); errors.Is(cause, errSilent) {
+	if cause := context.Cause(ctx); errors.Is(cause, ErrSilent) {
 		err = cause
 	}
 	return sum, err
@@ -219,10 +219,12 @@ func (q *sessionQuery) withoutUnknown(req *pb.ShowSessionsRequest, err error) *p
 	return req
 }
 
-// receive runs the timer silence only while it waits for the member, not while
+// receiveRows runs the timer silence only while it waits for the member, not while
 // the reader of the list is slow.
-func (s *Server) receive(ctx context.Context, name string, req *pb.ShowSessionsRequest, emit func(*pb.SessionRow) error, silence *time.Timer, limit time.Duration) (*pb.ShowSessionsSummary, error) {
-	conn, err := s.cfg.Peers.Conn(ctx, name)
+func (e *Engine) receiveRows(ctx context.Context, name string, req *pb.ShowSessionsRequest, emit func(*pb.SessionRow) error,
+	silence *time.Timer, limit time.Duration,
+) (*pb.ShowSessionsSummary, error) {
+	conn, err := e.Peers.Conn(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -233,7 +235,7 @@ func (s *Server) receive(ctx context.Context, name string, req *pb.ShowSessionsR
 	for {
 		resp, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
-			return nil, errors.New("the answer ended without a summary")
+			return nil, errors.New("the response ended without a summary")
 		}
 		if err != nil {
 			return nil, err

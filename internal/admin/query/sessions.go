@@ -1,6 +1,7 @@
-package admin
+package query
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -32,8 +33,22 @@ type sessionQuery struct {
 	remote     *pb.ShowSessionsRequest // the request for the other members
 }
 
-func (s *Server) newSessionQuery(ctx context.Context, req *pb.ShowSessionsRequest) (*sessionQuery, error) {
-	base, err := s.newQuery(ctx, sessionSchema, req)
+// ShowSessions sends one page of the sessions of the cluster, or of this node if the request says so.
+func (e *Engine) ShowSessions(ctx context.Context, limits Limits, req *pb.ShowSessionsRequest, send func(*pb.ShowSessionsResponse) error) error {
+	q, err := newSessionQuery(ctx, limits, req)
+	if err != nil {
+		return err
+	}
+	rows := batches[*pb.SessionRow]{send: func(rows []*pb.SessionRow) error { return send(&pb.ShowSessionsResponse{Rows: rows}) }}
+	sum, err := e.listSessions(ctx, q, func(row *pb.SessionRow) error { return rows.add(row) })
+	if err != nil {
+		return err
+	}
+	return send(&pb.ShowSessionsResponse{Rows: rows.rows, Summary: sum})
+}
+
+func newSessionQuery(ctx context.Context, limits Limits, req *pb.ShowSessionsRequest) (*sessionQuery, error) {
+	base, err := newQuery(ctx, limits, sessionSchema, req)
 	if err != nil {
 		return nil, err
 	}
@@ -52,11 +67,14 @@ func (s *Server) newSessionQuery(ctx context.Context, req *pb.ShowSessionsReques
 		q.needs |= f.group
 	}
 	if req.GetReceives() != "" {
-		if err := checkFilter(req.GetReceives()); err != nil {
+		if err := CheckTopicFilter(req.GetReceives()); err != nil {
 			return nil, err
 		}
 	}
-	q.scope = search.Scope{ClientID: equals(req, "client_id"), Mountpoint: equals(req, "mountpoint"), Prefix: prefix(req, "client_id"), Receives: req.GetReceives(), IsQuick: req.GetPageOnly()}
+	q.scope = search.Scope{
+		ClientID: equals(req, "client_id"), Mountpoint: equals(req, "mountpoint"), Prefix: prefix(req, "client_id"),
+		Receives: req.GetReceives(), IsQuick: req.GetPageOnly(),
+	}
 	if client, mountpoint := q.accept("client_id"), q.accept("mountpoint"); client != nil || mountpoint != nil {
 		q.scope.Accept = func(id message.SessionID) bool {
 			return (client == nil || client(id.ClientID)) && (mountpoint == nil || mountpoint(id.Mountpoint))
@@ -88,8 +106,8 @@ func (s *Server) newSessionQuery(ctx context.Context, req *pb.ShowSessionsReques
 	return q, err
 }
 
-// walk emits this node's rows of the page, in order, and counts all that pass.
-func (s *Server) walk(ctx context.Context, q *sessionQuery, emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
+// walkSessions emits this node's rows of the page, in order, and counts all that pass.
+func (e *Engine) walkSessions(ctx context.Context, q *sessionQuery, emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
 	sum := &pb.ShowSessionsSummary{}
 	sel := newSelection(q.query, func(m proto.Message) error { return emit(m.(*pb.SessionRow)) }) //nolint:forcetypeassert // expand makes only this type
 	scope := q.scope
@@ -101,11 +119,11 @@ func (s *Server) walk(ctx context.Context, q *sessionQuery, emit func(*pb.Sessio
 		scope.Count = sel.count
 	}
 	var failed error
-	err := s.cfg.Sessions.Each(ctx, scope, func(sess *session.Info) bool {
-		if failed = ctx.Err(); failed != nil {
+	err := e.Sessions.Each(ctx, scope, func(sess *session.Info) bool {
+		if failed = cmp.Or(ctx.Err(), q.Garbage.Add(ctx, rowCost)); failed != nil {
 			return false
 		}
-		err := s.expand(ctx, q, sess, sel)
+		err := e.expandSession(ctx, q, sess, sel)
 		if errors.Is(err, errSlow) {
 			sum.Skipped++
 			return true
@@ -126,21 +144,21 @@ func (s *Server) walk(ctx context.Context, q *sessionQuery, emit func(*pb.Sessio
 // errSlow: a session's details took longer than the row timeout.
 var errSlow = errors.New("row timeout")
 
-// expand makes the rows of one session: one for each connection, times its
+// expandSession makes the rows of one session: one for each connection, times its
 // subscriptions, times its messages, as far as q needs them. A session that has
 // none of these still has one row, without the fields: adding a column never
 // hides a row.
-func (s *Server) expand(ctx context.Context, q *sessionQuery, sess *session.Info, sel *selection) error {
+func (e *Engine) expandSession(ctx context.Context, q *sessionQuery, sess *session.Info, sel *selection) error {
 	conns := connections(sess)
 	var det *details
 	for i := range max(1, len(conns)) {
-		src := source{node: s.cfg.Name, session: sess, isFirst: i == 0}
+		src := source{node: e.Node, session: sess, isFirst: i == 0}
 		if len(conns) > 0 {
 			src.conn = &conns[i]
 		}
 		if len(q.decide) > 0 {
 			q.draftRow(&src)
-			if !pass(q.base, &q.draft) || !q.needs.isDetail() && sel.passOver(&q.draft) {
+			if !matchesAll(q.base, &q.draft) || !q.needs.isDetail() && sel.passOver(&q.draft) {
 				continue
 			}
 		}
@@ -151,18 +169,18 @@ func (s *Server) expand(ctx context.Context, q *sessionQuery, sess *session.Info
 			continue
 		}
 		if det == nil {
-			d, err := s.details(ctx, q, sess.ID)
+			d, err := e.readDetails(ctx, q, sess.ID)
 			if err != nil {
 				return err
 			}
 			det = d
 		}
 		if err := det.each(&src, func() error {
-			if err := ctx.Err(); err != nil { // one session may have millions of combinations
+			if err := cmp.Or(ctx.Err(), q.Garbage.Add(ctx, rowCost)); err != nil { // one session may have millions of combinations
 				return err
 			}
 			row := q.row(&src)
-			if !pass(q.detail, row) {
+			if !matchesAll(q.detail, row) {
 				return nil
 			}
 			return sel.add(row)
@@ -173,8 +191,8 @@ func (s *Server) expand(ctx context.Context, q *sessionQuery, sess *session.Info
 	return nil
 }
 
-// draftRow makes the part of a row that decides whether it is wanted. Of very many sessions
-// most are not, and the rest of their rows would cost several times as much.
+// draftRow fills only the fields that filters and the sort order need. Most sessions of a large node do
+// not reach the page, and their whole rows would cost several times as much.
 func (q *sessionQuery) draftRow(src *source) {
 	proto.Reset(&q.draft)
 	for _, fill := range q.decide {
@@ -197,30 +215,30 @@ type details struct {
 	missing []string
 }
 
-func (s *Server) details(ctx context.Context, q *sessionQuery, id message.SessionID) (*details, error) {
+func (e *Engine) readDetails(ctx context.Context, q *sessionQuery, id message.SessionID) (*details, error) {
 	limited, cancel := context.WithTimeout(ctx, q.rowTimeout)
 	defer cancel()
 	d := &details{}
 	var err error
 	if q.needs&ofRegistry != 0 {
-		d.missing = s.cfg.Sessions.Missing(id)
+		d.missing = e.Sessions.Missing(id)
 	}
 	if q.needs&ofSubscription != 0 {
-		d.subs, err = s.cfg.Sessions.Subscriptions(limited, id)
+		d.subs, err = e.Sessions.Subscriptions(limited, id)
 		if name := q.scope.Receives; name != "" {
 			d.subs = slices.DeleteFunc(slices.Clone(d.subs), func(sub message.Subscription) bool { return !receives(sub.Filter, name) })
 		}
 	}
 	if err == nil && q.needs&ofMessage != 0 {
-		d.msgs, err = s.cfg.Sessions.Messages(ctx, id, q.needs&ofPayload != 0, q.maxBytes)
+		d.msgs, err = e.Sessions.Messages(ctx, id, q.inspection(ctx), q.MaxBytes)
 	}
 	if errors.Is(err, search.ErrTooLarge) {
-		return nil, q.refuse("the messages of "+id.String(), "list them with queue show")
+		return nil, q.Refuse("the messages of "+id.String(), "list them with queue show")
 	}
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 		return nil, errSlow
 	}
-	return d, err
+	return d, q.explainReadError(err)
 }
 
 // receives reports whether a subscription receives messages of a topic, or of all topics of a
