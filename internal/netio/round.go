@@ -1,20 +1,18 @@
 package netio
 
-import "runtime"
+import (
+	"runtime"
 
-// Consumer has a source of data, such as a queue.
-type Consumer interface {
-	// Wake makes the consumer fetch new data. It does not block, may be called from any goroutine,
-	// and also without new data.
-	Wake()
-}
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+)
 
 // maxDue is the number of connections to which one goroutine writes at the end of a round. Other
 // goroutines write to further ones.
 const maxDue = 64
 
 // Round has the connections to which a reader will write, after it has handled a burst of packets. The
-// reader must not wait during a round: it yields before. A nil Round delays nothing.
+// reader must not wait during a round: it yields before.
+// Only packages session and peer own rounds. They pass Waker to other packages.
 type Round struct {
 	due []*Writer
 	own *Writer // of the reader's connection, if Begin has reserved it
@@ -65,29 +63,27 @@ func (r *Round) Restart(own *Writer, s *Share) {
 	r.Begin(own)
 }
 
+// Waker returns the view of r for the code that handles the messages.
+func (r *Round) Waker() wake.Waker { return wake.Through(r) }
+
 // Wake wakes a consumer. If that is a Writer, or embeds one, the reader writes at the end of the round.
-func (r *Round) Wake(c Consumer) {
-	if r != nil {
-		if c, ok := c.(interface{ writer() *Writer }); ok {
-			w := c.writer()
-			if r.shortening = max(r.shortening, w.shortening); w.claim() {
-				r.due = append(r.due, w)
-			}
-			return
-		}
+func (r *Round) Wake(c wake.Consumer) {
+	batched, ok := c.(interface{ writer() *Writer })
+	if !ok {
+		c.Wake()
+		return
 	}
-	c.Wake()
+	w := batched.writer()
+	if r.shortening = max(r.shortening, w.shortening); w.claim() {
+		r.due = append(r.due, w)
+	}
 }
 
 // writer is a method of all types that embed a Writer.
 func (w *Writer) writer() *Writer { return w }
 
 // Yield ends the round before the reader waits: other goroutines write.
-func (r *Round) Yield() {
-	if r != nil {
-		r.end(false)
-	}
-}
+func (r *Round) Yield() { r.end(false) }
 
 // Flush ends the round: the reader writes to each connection as much as it can without waiting, and to
 // its own one last.

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 )
 
 // source is a Source with data from the test.
@@ -140,9 +142,9 @@ func TestRound(t *testing.T) {
 func TestNoRound(t *testing.T) {
 	log := &calls{}
 	a, _ := newSource(t, "a", log)
-	var r *Round
+	var r wake.Waker
 	r.Wake(a)
-	r.Yield()
+	r.BeforeWait()
 	awaitIdle(t, a)
 	if want := []string{"a true"}; !slices.Equal(log.list, want) {
 		t.Errorf("%q, want %q", log.list, want)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -65,7 +66,7 @@ func (f *Publish) toQueued() queuedFrame {
 
 func (f *Direct) toQueued() queuedFrame {
 	own := *f
-	own.Round = nil
+	own.Waker = wake.Waker{}
 	names := len(f.Session.Mountpoint) + len(f.Session.ClientID) + len(f.Group) + len(f.Filter) + binary.MaxVarintLen32*len(f.SubscriptionIDs)
 	return queuedFrame{applied: f.Applied, msg: f.Message, frameType: typeDirect, direct: &own, size: frameOverhead + f.Message.Size() + names}
 }

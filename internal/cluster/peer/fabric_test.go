@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -162,9 +163,9 @@ func (b *inbox) Receive(_ context.Context, from Identity, f Frame, done func(Cod
 	switch received := f.(type) {
 	case *Publish: // valid only until Receive returns
 		own := *received
-		own.Round, f = nil, &own
+		own.Waker, f = wake.Waker{}, &own
 	case *Direct:
-		received.Round = nil
+		received.Waker = wake.Waker{}
 	}
 	b.mu.Lock()
 	b.frames, b.from = append(b.frames, f), append(b.from, from)

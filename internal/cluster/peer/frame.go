@@ -3,8 +3,8 @@ package peer
 import (
 	"context"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
 // Frame is one message from one node to another: a *Publish, *Direct, *Mark, *Notes, *GroupQuery or
@@ -33,9 +33,9 @@ type Publish struct {
 	// Owned: when Forward has returned, nothing but the link refers to Message, so its memory can be used again
 	// after the member has acknowledged it. It is not transferred.
 	Owned bool
-	// Round is the round of the goroutine that sends or receives several frames in a row; nil for
-	// a single frame. It is not transferred and only valid until Forward or Receive returns.
-	Round *netio.Round
+	// Waker belongs to the goroutine that sends or receives the frame. It is not transferred, and is valid only
+	// until Forward or Receive returns.
+	Waker wake.Waker
 }
 
 // Recipient is a durable session that has to get the message of a Publish.
@@ -70,8 +70,8 @@ type Direct struct {
 	// Spooled is set by the link on a frame from the spool. Its sender was already told
 	// CodeAccepted, so a refusal reaches nobody, and the receiver has to store the message.
 	Spooled bool
-	// Round is set for the receiver, as in Publish.
-	Round *netio.Round
+	// Waker is set for the receiver, as in Publish.
+	Waker wake.Waker
 }
 
 // Mark reports how far the stream of a node has come: all frames behind it were matched at Index or later. It
@@ -97,9 +97,9 @@ type RetainedQuery struct{}
 
 // Reply receives the answer to one frame.
 type Reply interface {
-	// Answer is called exactly once, without locks held, and must not block. r is the round of the
-	// calling goroutine, nil without one.
-	Answer(code Code, err error, r *netio.Round)
+	// Answer is called exactly once, without locks held, and must not block. w belongs to the calling
+	// goroutine.
+	Answer(code Code, err error, w wake.Waker)
 }
 
 // FailedReply is a Reply whose Fail is called instead of Answer for a message that was not sent.
@@ -110,7 +110,7 @@ type FailedReply interface {
 
 type replyFunc func(Code, error)
 
-func (fn replyFunc) Answer(code Code, err error, _ *netio.Round) {
+func (fn replyFunc) Answer(code Code, err error, _ wake.Waker) {
 	if fn != nil {
 		fn(code, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
@@ -124,7 +125,7 @@ func (in *inboundLink) readFrames() error {
 			}
 		case typePing:
 			in.confirmRefusals(n)
-			in.sender.writer.wake(nil) // a ping also requests postponed acknowledgements
+			in.sender.writer.wake(wake.Waker{}) // a ping also requests postponed acknowledgements
 		default:
 			return fmt.Errorf("frame of type %d: %w", typ, ErrProtocol)
 		}
@@ -176,9 +177,9 @@ func (in *inboundLink) deliverFrame(at *receivedFrame, typ byte, b []byte) {
 	at.isAwaited = true
 	switch f := frame.(type) {
 	case *Publish:
-		f.Round, at.isAwaited = &in.round, f.Message.QoS > 0
+		f.Waker, at.isAwaited = in.round.Waker(), f.Message.QoS > 0
 	case *Direct:
-		f.Round, at.isAwaited = &in.round, f.Message.QoS > 0
+		f.Waker, at.isAwaited = in.round.Waker(), f.Message.QoS > 0
 	}
 	in.p.receiver.Receive(in.p.ctx, in.conn.peer, frame, at.answerFunc)
 }

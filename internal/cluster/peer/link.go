@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -165,7 +166,7 @@ func (l *link) buffered() int64 {
 }
 
 // send queues a frame, or answers it with an error; see Port.Send.
-func (l *link) send(e queuedFrame, w *netio.Round) {
+func (l *link) send(e queuedFrame, w wake.Waker) {
 	l.mu.Lock()
 	err := l.enqueue(e)
 	l.mu.Unlock()

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -94,7 +95,7 @@ func reportFailures(failed []failure) {
 		if r, ok := f.reply.(FailedReply); ok {
 			r.Fail(f.msg, f.err)
 		} else {
-			f.reply.Answer(0, f.err, nil)
+			f.reply.Answer(0, f.err, wake.Waker{})
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"maps"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 )
 
 // errNoAck ends the connection to a member that is running but does not acknowledge frames.
@@ -95,7 +97,7 @@ func (l *link) readAnswers(s *linkConn) error {
 				return err
 			}
 			for i, reply := range replies {
-				reply.Answer(CodeAccepted, nil, &l.readRound)
+				reply.Answer(CodeAccepted, nil, l.readRound.Waker())
 				replies[i] = nil
 			}
 			l.truncateSpool(n)
@@ -104,7 +106,7 @@ func (l *link) readAnswers(s *linkConn) error {
 				return err
 			}
 			if reply := l.takeRefused(n); reply != nil {
-				reply.Answer(Code(v), nil, &l.readRound)
+				reply.Answer(Code(v), nil, l.readRound.Waker())
 			}
 		case typePing:
 		default:
@@ -208,7 +210,7 @@ func (l *link) resendRefused(e queuedFrame) {
 			l.p.log.Error("a message for a session on another node is lost", slog.String("node", l.name()), slog.String("error", err.Error()))
 		}
 	})
-	l.send(e, nil)
+	l.send(e, wake.Waker{})
 }
 
 // isAckOverdue reports whether frames await an acknowledgement and AckTimeout has passed without

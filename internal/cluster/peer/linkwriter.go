@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
@@ -92,9 +93,9 @@ func (w *linkWriter) OnWritten(_ int, err error) {
 // currentWriter is the writer of the present connection of a link, if there is one.
 type currentWriter struct{ atomic.Pointer[linkWriter] }
 
-// wake lets the waiting frames be written, at the end of a round unless that is nil.
-func (c *currentWriter) wake(r *netio.Round) {
+// wake lets the waiting frames be written, at once or at the end of the round to which by belongs.
+func (c *currentWriter) wake(by wake.Waker) {
 	if w := c.Load(); w != nil {
-		r.Wake(w)
+		by.Wake(w)
 	}
 }

@@ -15,7 +15,7 @@ import (
 type pausing struct{ answer func(Frame, func(Code)) }
 
 func (r pausing) Receive(_ context.Context, _ Identity, f Frame, done func(Code)) {
-	f.(*Publish).Round.Yield()
+	f.(*Publish).Waker.BeforeWait()
 	r.answer(f, done)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 )
 
 // sender is the record of the frames from one node. It outlives connections.
@@ -82,7 +83,7 @@ func newSender() *sender {
 	s := &sender{windowFreed: make(chan struct{}, 1)}
 	s.ackTimer = time.AfterFunc(ackDelay, func() {
 		s.ackTimerStarted.Store(false)
-		s.writer.wake(nil)
+		s.writer.wake(wake.Waker{})
 	})
 	return s
 }
@@ -137,7 +138,7 @@ func (at *receivedFrame) answer(code Code) {
 	switch {
 	case !hasAnswers:
 	case s.isAwaited, s.unackedBytes >= ackBytes:
-		s.writer.wake(nil)
+		s.writer.wake(wake.Waker{})
 	default:
 		s.delayAck()
 	}

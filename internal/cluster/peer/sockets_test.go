@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
@@ -48,7 +49,7 @@ type counter struct {
 	left  sync.WaitGroup
 }
 
-func (c *counter) Answer(code Code, err error, _ *netio.Round) {
+func (c *counter) Answer(code Code, err error, _ wake.Waker) {
 	c.mu.Lock()
 	c.codes[code]++
 	if err != nil {
@@ -83,7 +84,7 @@ func TestRoundsOverSockets(t *testing.T) {
 			for i := range rounds {
 				for range perRound {
 					n++
-					one.Forward(2, Publish{Round: &r, Message: &message.Message{
+					one.Forward(2, Publish{Waker: r.Waker(), Message: &message.Message{
 						ID: message.ID{Origin: 1, Sequence: n}, Topic: "t", Publisher: fmt.Sprint("sender ", s), QoS: byte(n % 3), Payload: make([]byte, i%40*100),
 					}}, replies)
 				}

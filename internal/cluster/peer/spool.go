@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 )
 
 // isSpooling reports whether frames of QoS ≥ 1 go into the spool. mu is held.
@@ -40,8 +42,8 @@ func (l *link) onSpooled(e queuedFrame, err error) {
 	if err != nil {
 		err = fmt.Errorf("spooling for node %s: %w", l.node, err)
 	}
-	e.reply.Answer(CodeAccepted, err, nil)
-	l.writer.wake(nil)
+	e.reply.Answer(CodeAccepted, err, wake.Waker{})
+	l.writer.wake(wake.Waker{})
 }
 
 // encodeSpooled appends a page of the spool to b, and between them the frames of the buffer that

@@ -50,7 +50,7 @@ type readers struct {
 }
 
 func (q *readers) DeliverAt(_ *queue.Place, id message.SessionID, d *queue.Delivery, done func(error)) {
-	d.Round.Wake(&q.all[id.ClientID[0]-'0'])
+	d.Waker.Wake(&q.all[id.ClientID[0]-'0'])
 	done(nil)
 }
 
@@ -93,7 +93,7 @@ func publishRounds(r *Router, client int, qos byte, credit chan struct{}, rounds
 			m := memory.New()
 			m.ID = message.ID{Origin: self, Sequence: uint64(i*crossingRound + n)}
 			m.Topic, m.Publisher, m.Payload, m.QoS = topic, publisher, memory.Copy(payload), qos
-			r.Publish(m, session.PublishOptions{Round: &turn}, func(session.PublishResult) {})
+			r.Publish(m, session.PublishOptions{Waker: turn.Waker()}, func(session.PublishResult) {})
 		}
 		turn.Flush()
 	}

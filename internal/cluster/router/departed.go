@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -40,7 +41,7 @@ func (r *Router) sendViaFormerOwners(id message.SessionID, d queue.Delivery, don
 		done(nil)
 		return true
 	}
-	d.Round = nil // the answer comes after the end of the round
+	d.Waker = wake.Waker{} // the answer comes after the end of the round
 	r.cfg.Links.Send(to, f, func(code peer.Code, err error) {
 		if err != nil || code != peer.CodeAccepted { // for example, the node was removed: a duplicate is better than a loss
 			r.cfg.Queues.Deliver(id, d, done)

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router/copies"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
-	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -15,8 +15,8 @@ import (
 
 // receiveDirect handles a frame for one session from another node.
 func (r *Router) receiveDirect(ctx context.Context, from peer.Identity, f peer.Direct, done func(peer.Code)) {
-	w := f.Round
-	f.Round = nil // the answer may come after the end of the round
+	w := f.Waker
+	f.Waker = wake.Waker{} // the answer may come after the end of the round
 	if !f.Clean && f.Applied > r.cfg.Metadata.Applied() {
 		switch s, ok := r.cfg.Metadata.Session(f.Session); {
 		case ok && s.Owner == r.cfg.Self: // if it has moved since, the next owner fetches the message
@@ -36,7 +36,7 @@ func (r *Router) receiveDirect(ctx context.Context, from peer.Identity, f peer.D
 
 // storeSpooled handles a frame that the sender has already reported as accepted, so that a refusal would reach
 // nobody. If a member of a shared group refuses the message, this node redispatches it.
-func (r *Router) storeSpooled(from peer.Identity, f peer.Direct, w *netio.Round, done func(peer.Code)) {
+func (r *Router) storeSpooled(from peer.Identity, f peer.Direct, w wake.Waker, done func(peer.Code)) {
 	key := groupKey{f.Group, f.Filter}
 	if f.Group != "" && f.Message.QoS > 1 && r.groupHas(f.Message.Mountpoint, f.Message.ID, key, true) {
 		done(peer.CodeAccepted)
@@ -45,7 +45,7 @@ func (r *Router) storeSpooled(from peer.Identity, f peer.Direct, w *netio.Round,
 	r.deliverDirect(from, f, w, func(code peer.Code) {
 		switch {
 		case code == peer.CodeError:
-			r.retryLater(func() { r.storeSpooled(from, f, nil, done) })
+			r.retryLater(func() { r.storeSpooled(from, f, wake.Waker{}, done) })
 		case code != peer.CodeAccepted && f.Group != "":
 			r.redispatchUntilStored(undelivered{message: f.Message, key: key}, func(err error) {
 				if err == nil { // otherwise this node stops, and the sender keeps the frame
@@ -64,7 +64,7 @@ func (r *Router) storeSpooled(from peer.Identity, f peer.Direct, w *netio.Round,
 // deliverDirect delivers a frame to its session on this node, or forwards it to the owner. A
 // message that was matched before the session moved is delivered here, unless another former owner
 // has to check it first (nextFormerOwner).
-func (r *Router) deliverDirect(from peer.Identity, f peer.Direct, w *netio.Round, done func(peer.Code)) {
+func (r *Router) deliverDirect(from peer.Identity, f peer.Direct, w wake.Waker, done func(peer.Code)) {
 	remote := r.copies.Track(from, &f)
 	s, ok := r.cfg.Metadata.Session(f.Session)
 	switch {
@@ -81,7 +81,7 @@ func (r *Router) deliverDirect(from peer.Identity, f peer.Direct, w *netio.Round
 			f.Spooled = false
 			r.cfg.Links.Send(next, &f, func(code peer.Code, err error) {
 				if err != nil || code != peer.CodeAccepted {
-					r.enqueueDirect(f, nil, nil, done)
+					r.enqueueDirect(f, nil, wake.Waker{}, done)
 					return
 				}
 				done(code)
@@ -116,9 +116,9 @@ func (r *Router) hasRetainAsPublished(f *peer.Direct) bool {
 
 // enqueueDirect delivers a frame to the queue of its session on this node. remote is nil if the sender
 // keeps no copy of the message.
-func (r *Router) enqueueDirect(f peer.Direct, remote *copies.Remote, w *netio.Round, done func(peer.Code)) {
+func (r *Router) enqueueDirect(f peer.Direct, remote *copies.Remote, w wake.Waker, done func(peer.Code)) {
 	d := r.deliveryOf(&f)
-	d.Round = w
+	d.Waker = w
 	if remote != nil {
 		d.Copy = remote
 	}
@@ -157,7 +157,7 @@ func (r *Router) forwardToOwner(f peer.Direct, remote *copies.Remote, done func(
 	}
 	f.Clean = false            // this node gets the answer, and keeps no copy
 	if s.Owner == r.cfg.Self { // the session has returned
-		r.deliverDirect(peer.Identity{}, f, nil, onAnswer)
+		r.deliverDirect(peer.Identity{}, f, wake.Waker{}, onAnswer)
 		return
 	}
 	f.Applied = max(f.Applied, r.cfg.Metadata.Applied(), s.Since)

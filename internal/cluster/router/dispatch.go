@@ -4,11 +4,11 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router/copies"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -191,7 +191,7 @@ func (d *dispatch) tierOf(k rankKey) (int, bool) {
 // tryNext sends the message to the next member, or finishes the dispatch if none is left.
 func (d *dispatch) tryNext() {
 	if d.findMember() {
-		d.tryCurrent(nil)
+		d.tryCurrent(wake.Waker{})
 	} else {
 		d.finishRefused()
 	}
@@ -199,7 +199,7 @@ func (d *dispatch) tryNext() {
 
 // tryCurrent sends the message to the current member. w is the publisher's round; it is nil after
 // Publish may have returned.
-func (d *dispatch) tryCurrent(w *netio.Round) {
+func (d *dispatch) tryCurrent(w wake.Waker) {
 	phase := d.router.routing.enter() // the hand-over of a session waits for messages that are being sent to it
 	defer d.router.routing.leave(phase)
 	m := d.current
@@ -211,7 +211,7 @@ func (d *dispatch) tryCurrent(w *netio.Round) {
 		t := newDelivery(d.message, &m.sub, m.ids)
 		t.Group, t.Filter, t.RefuseIfOffline = d.key.name, d.key.filter, d.pass == passOnline
 		t.MayRepeat, t.Redispatched = d.mode == modeResume, d.mode.isRedispatched()
-		t.DeletePrevious, t.Round = d.deletePrevious, w
+		t.DeletePrevious, t.Waker = d.deletePrevious, w
 		d.router.cfg.Queues.Deliver(m.session, t, d.onLocalAnswer)
 		return
 	}

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
 // matchKey says for which sessions a message is matched.
@@ -211,9 +211,9 @@ type scratch struct {
 	separate bool
 }
 
-// isOwned reports whether only the destination of m refers to m after the reader's turn, whose round is w.
-func (s *scratch) isOwned(m *message.Message, w *netio.Round) bool {
-	return w != nil && len(s.hits)+len(s.nodes)+len(s.groups) == 1 && !m.Retain
+// isOwned reports whether only the destination of m refers to m after the reader's turn, to which w belongs.
+func (s *scratch) isOwned(m *message.Message, w wake.Waker) bool {
+	return w.IsBatched() && len(s.hits)+len(s.nodes)+len(s.groups) == 1 && !m.Retain
 }
 
 // isResultOf reports whether s has the result for m in an edition of the tables.

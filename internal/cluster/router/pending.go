@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -64,10 +64,10 @@ func (p *pending) addMatched(n int) {
 }
 
 // finishDestination records the answer of one destination. The last answer completes the message.
-func (p *pending) finishDestination(err error) { p.finishDestinationIn(err, nil) }
+func (p *pending) finishDestination(err error) { p.finishDestinationIn(err, wake.Waker{}) }
 
 // finishDestinationIn is finishDestination for a goroutine that handles many answers in one round.
-func (p *pending) finishDestinationIn(err error, by *netio.Round) {
+func (p *pending) finishDestinationIn(err error, by wake.Waker) {
 	if err != nil {
 		first := err // the address of err would move it to the heap even without an error
 		p.err.CompareAndSwap(nil, &first)
@@ -75,7 +75,7 @@ func (p *pending) finishDestinationIn(err error, by *netio.Round) {
 	if p.waiting.Add(-1) > 0 {
 		return
 	}
-	res := session.PublishResult{Matched: p.matched, Remote: p.elsewhere.Load(), Round: by}
+	res := session.PublishResult{Matched: p.matched, Remote: p.elsewhere.Load(), Waker: by}
 	if e := p.err.Load(); e != nil {
 		res.Err = *e
 		p.err.Store(nil)
@@ -108,7 +108,7 @@ type atMostOnce struct {
 	losses *loss.Ledger
 }
 
-func (a *atMostOnce) Answer(code peer.Code, err error, _ *netio.Round) {
+func (a *atMostOnce) Answer(code peer.Code, err error, _ wake.Waker) {
 	if err != nil || code != peer.CodeAccepted {
 		a.failed.Inc()
 		a.losses.Add(loss.Loss{Reason: loss.NodeUnreachable})
@@ -123,7 +123,7 @@ func (a *atMostOnce) Fail(m *message.Message, _ error) {
 }
 
 // Answer implements peer.Reply for the answer of another node.
-func (p *pending) Answer(code peer.Code, err error, by *netio.Round) {
+func (p *pending) Answer(code peer.Code, err error, by wake.Waker) {
 	if err == nil && code != peer.CodeAccepted {
 		err = fmt.Errorf("another node answered %v", code)
 	}

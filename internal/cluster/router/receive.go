@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
-	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
 // Receive handles a frame from another node; done gets the answer for the sender. A link calls Receive for one
@@ -44,7 +44,7 @@ func (r *Router) receivePublish(ctx context.Context, from string, f *peer.Publis
 	case !f.Addressed:
 		key = matchKey{purpose: forOwnersAt, index: f.Applied}
 		// A session that this node does not know yet has no connection here, so it would not get QoS 0.
-		if f.Message.QoS > 0 && !r.awaitMetadata(ctx, f.Applied, f.Round) {
+		if f.Message.QoS > 0 && !r.awaitMetadata(ctx, f.Applied, f.Waker) {
 			return
 		}
 	case len(f.Recipients) > 0:
@@ -58,7 +58,7 @@ func (r *Router) receivePublish(ctx context.Context, from string, f *peer.Publis
 		hits, missing = selectRecipients(s.hits, f.Recipients)
 	}
 	if len(missing) > 0 && index < f.Applied && f.Message.QoS > 0 { // this node may lack the session, or its subscription
-		if !r.awaitMetadata(ctx, f.Applied, f.Round) {
+		if !r.awaitMetadata(ctx, f.Applied, f.Waker) {
 			return
 		}
 		s, _ = r.findDestinations(recent, f.Message, key)
@@ -68,7 +68,7 @@ func (r *Router) receivePublish(ctx context.Context, from string, f *peer.Publis
 	// A frame that is not addressed does not say whether it was spooled.
 	p.reply, p.from, p.mustStore = done, from, f.Spooled || !f.Addressed && f.Message.QoS > 0
 	r.deliverToSessions(hits, &recent.delivery, f.Message, arrival{
-		isForwarded: true, isRepeated: f.Repeated, isOwned: len(missing) == 0 && s.isOwned(f.Message, f.Round), round: f.Round,
+		isForwarded: true, isRepeated: f.Repeated, isOwned: len(missing) == 0 && s.isOwned(f.Message, f.Waker), waker: f.Waker,
 	}, p)
 	for _, to := range missing {
 		p.addDestination()
@@ -141,11 +141,11 @@ const (
 //
 // An index may never be reached: it may be from a cluster that the sender belonged to before, or from an entry
 // that was not committed. So the wait also ends when a leader confirms that this node has applied everything.
-func (r *Router) awaitMetadata(ctx context.Context, index uint64, w *netio.Round) bool {
+func (r *Router) awaitMetadata(ctx context.Context, index uint64, w wake.Waker) bool {
 	if index <= r.cfg.Metadata.Applied() {
 		return true
 	}
-	w.Yield()
+	w.BeforeWait()
 	for wait := firstMetadataWait; ctx.Err() == nil; wait = laterMetadataWait {
 		limited, cancel := context.WithTimeout(ctx, wait)
 		err := r.cfg.Metadata.WaitApplied(limited, index)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -27,7 +28,7 @@ func (r *Router) Reroute(gone message.NodeID, frame peer.Frame, isForeign bool, 
 			done(f)
 			return
 		}
-		r.storeSpooled(peer.Identity{Node: r.cfg.Self}, *f, nil, func(peer.Code) { done(nil) })
+		r.storeSpooled(peer.Identity{Node: r.cfg.Self}, *f, wake.Waker{}, func(peer.Code) { done(nil) })
 	default: // a mark
 		done(nil)
 	}

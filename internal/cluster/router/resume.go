@@ -3,16 +3,16 @@ package router
 import (
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
 // start sends the message to the member that findMember has found. If the routing was interrupted
 // before, for example by a crash of this node, a member on any node may have the message already, and
 // then no other member may get it. So this node asks all nodes with members first. If a node is
 // unreachable, the message waits in the spool for that node, which has the record.
-func (d *dispatch) start(w *netio.Round) {
+func (d *dispatch) start(w wake.Waker) {
 	switch {
 	case !d.mode.isResumed():
 		d.tryCurrent(w)
@@ -64,7 +64,7 @@ func (d *dispatch) tryUnreachable() {
 	if i := slices.IndexFunc(members, func(m *member) bool { return m.durable && slices.Contains(d.unreachable, m.owner()) }); i >= 0 {
 		d.current, d.pass = members[i], passLast
 	}
-	d.tryCurrent(nil)
+	d.tryCurrent(wake.Waker{})
 }
 
 // answerGroupQuery returns the answer to another node that asks whether a member here has a message.

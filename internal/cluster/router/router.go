@@ -21,13 +21,13 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router/copies"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -286,7 +286,7 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 		key.purpose = forAllAddressed
 	}
 	s, index := r.findDestinations(recent, m, key)
-	r.deliverToSessions(s.hits, &recent.delivery, m, arrival{isRepeated: o.Resumed, isOwned: s.isOwned(m, o.Round), round: o.Round}, p)
+	r.deliverToSessions(s.hits, &recent.delivery, m, arrival{isRepeated: o.Resumed, isOwned: s.isOwned(m, o.Waker), waker: o.Waker}, p)
 	r.forwardToNodes(s, m, index, o, p)
 	r.dispatchToGroups(s, m, o, p)
 }
@@ -308,7 +308,7 @@ type arrival struct {
 	// again, and if it is repeated: its publisher has sent it again.
 	isForwarded, isRepeated bool
 	isOwned                 bool // see scratch.isOwned
-	round                   *netio.Round
+	waker                   wake.Waker
 }
 
 // deliverToSessions delivers m to sessions of this node. d is empty memory for the deliveries.
@@ -318,7 +318,7 @@ func (r *Router) deliverToSessions(hits []hit, d *queue.Delivery, m *message.Mes
 	}
 	r.counters.matchesLocal.Add(len(hits))
 	p.addMatched(len(hits))
-	d.Round = a.round
+	d.Waker = a.waker
 	d.MayRepeat = a.isRepeated || a.isForwarded && !r.cfg.SeparateOverlapping // a queue would take separate copies for duplicates
 	for i := range hits {
 		h := &hits[i]
@@ -367,7 +367,7 @@ func (r *Router) forwardToNodes(s *scratch, m *message.Message, index uint64, o 
 		p.addMatched(n)
 	}
 	f := peer.Publish{
-		Applied: index, Message: m, Addressed: s.input.key.purpose == forAllAddressed, Repeated: o.Resumed, Round: o.Round, Owned: s.isOwned(m, o.Round),
+		Applied: index, Message: m, Addressed: s.input.key.purpose == forAllAddressed, Repeated: o.Resumed, Waker: o.Waker, Owned: s.isOwned(m, o.Waker),
 	}
 	for _, node := range s.nodes {
 		f.Recipients = node.recipients

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -123,7 +124,7 @@ func (f *fakeLinks) Send(to message.NodeID, frame peer.Frame, done func(peer.Cod
 }
 
 func (f *fakeLinks) Forward(to message.NodeID, fr peer.Publish, reply peer.Reply) {
-	f.Send(to, &fr, func(code peer.Code, err error) { reply.Answer(code, err, nil) })
+	f.Send(to, &fr, func(code peer.Code, err error) { reply.Answer(code, err, wake.Waker{}) })
 }
 
 func (f *fakeLinks) IsUp(n message.NodeID) bool {

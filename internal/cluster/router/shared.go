@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -49,7 +50,7 @@ func (r *Router) dispatchToGroups(s *scratch, m *message.Message, o *session.Pub
 		d := &dispatch{undelivered: undelivered{message: m, key: g.key, mode: mode}, router: r, group: g, policy: policy, pending: p}
 		if d.findMember() {
 			p.addMatched(1)
-			d.start(o.Round)
+			d.start(o.Waker)
 		} else {
 			p.addDestination()
 			d.finishRefused()
@@ -155,7 +156,7 @@ func (r *Router) redispatchOnce(o undelivered, done func(error)) {
 	switch {
 	case d.findMember():
 		r.counters.sharedRedispatch.Inc()
-		d.start(nil)
+		d.start(wake.Waker{})
 	case o.mode != modeRecall && !r.quorum.Load(): // the list of members may be outdated
 		done(session.ErrNotReady)
 	default:

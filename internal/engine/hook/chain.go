@@ -24,6 +24,13 @@ type subscriber[T any] struct {
 	call   T
 }
 
+// publishAuthorizer is one plugin at auth_on_publish.
+type publishAuthorizer struct {
+	subscriber[AuthOnPublish]
+	try   TryAuthOnPublish // nil if the plugin does not implement it
+	waits bool             // AuthOnPublish may wait
+}
+
 // table is the immutable content of a Chain. Hooks without plugins are nil.
 type table struct {
 	used [numPoints]bool
@@ -31,7 +38,7 @@ type table struct {
 	waits [numPoints]bool
 
 	authOnRegister      []subscriber[AuthOnRegister]
-	authOnPublish       []subscriber[AuthOnPublish]
+	authOnPublish       []publishAuthorizer
 	authOnSubscribe     []subscriber[AuthOnSubscribe]
 	onAuth              []subscriber[OnAuth]
 	onDeliver           []subscriber[OnDeliver]

@@ -79,9 +79,14 @@ func (c *Chain) Renew(ctx context.Context, client *Client) error {
 }
 
 // AuthOnPublish decides whether a message may be published, and applies the
-// modifiers to p. It changes a copy of p.Properties. As it runs for each
-// message, it recovers from panics once, and not for each plugin as guard does.
-func (c *Chain) AuthOnPublish(ctx context.Context, p *Publish) (res Result) {
+// modifiers to p. It changes a copy of p.Properties.
+func (c *Chain) AuthOnPublish(ctx context.Context, p *Publish) Result {
+	return c.AuthOnPublishBatched(ctx, p, func() {})
+}
+
+// AuthOnPublishBatched is AuthOnPublish for a caller that delays its output. It calls beforeWait before each
+// plugin that may wait. Because it runs for every message, it recovers from panics once instead of using guard.
+func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait func()) (res Result) {
 	t := c.load()
 	if t == nil {
 		return exhausted("")
@@ -96,7 +101,17 @@ func (c *Chain) AuthOnPublish(ctx context.Context, p *Publish) (res Result) {
 	for i := range t.authOnPublish {
 		s := &t.authOnPublish[i]
 		asked = s.plugin
-		m, res := s.call.AuthOnPublish(ctx, p)
+		var m *PublishModifiers
+		answered := false
+		if s.try != nil {
+			m, res, answered = s.try.TryAuthOnPublish(p)
+		}
+		if !answered {
+			if s.waits {
+				beforeWait()
+			}
+			m, res = s.call.AuthOnPublish(ctx, p)
+		}
 		if res.Verdict == OK {
 			if m != nil {
 				if err := m.check(); err != nil {

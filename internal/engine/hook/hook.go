@@ -19,7 +19,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
 // Point names one hook.
@@ -282,9 +281,6 @@ type Publish struct {
 	Properties *message.Properties
 	// Throttle is the time for which the client is not read. Only modifiers set it.
 	Throttle time.Duration
-	// Round has the packets that the connection delays in order to write them together. A
-	// plugin with Waits yields it before it waits.
-	Round *netio.Round
 }
 
 // PublishModifiers are the changes that auth_on_publish may return. Nil fields

@@ -91,9 +91,16 @@ type OnTopicUnsubscribed interface {
 // other plugins may wait for a script or for another host.
 type Prompt interface{ Prompt() }
 
-// Waits is implemented by plugins of which only some hooks wait. A plugin that reports
-// false for auth_on_publish must yield Publish.Round if it waits in a rare case.
+// Waits is implemented by plugins of which only some hooks wait.
 type Waits interface{ Waits(p Point) bool }
+
+// TryAuthOnPublish is implemented by plugins that usually answer auth_on_publish from memory, but sometimes have to
+// wait. The chain calls it first. If it returns false, the chain calls AuthOnPublish and assumes that it waits,
+// regardless of Prompt and Waits.
+type TryAuthOnPublish interface {
+	// TryAuthOnPublish returns the answer of AuthOnPublish if that is possible without waiting.
+	TryAuthOnPublish(p *Publish) (m *PublishModifiers, r Result, answered bool)
+}
 
 // ErrUndecided is the error if the plugins cannot decide about an existing subscription.
 var ErrUndecided = errors.New("the rights of the client cannot be determined now")

@@ -191,7 +191,10 @@ func (r *Registry) build(c *Chain) *table {
 	auth, authz := r.chosen(c.auth), r.chosen(c.authz)
 	t.authOnRegister = subscribers[AuthOnRegister](auth, PointAuthOnRegister)
 	t.onAuth = subscribers[OnAuth](auth, PointOnAuth)
-	t.authOnPublish = subscribers[AuthOnPublish](authz, PointAuthOnPublish)
+	for _, s := range subscribers[AuthOnPublish](authz, PointAuthOnPublish) {
+		try, _ := s.call.(TryAuthOnPublish)
+		t.authOnPublish = append(t.authOnPublish, publishAuthorizer{s, try, mayWait(s.call, PointAuthOnPublish)})
+	}
 	t.authOnSubscribe = subscribers[AuthOnSubscribe](authz, PointAuthOnSubscribe)
 	t.onRegister = subscribers[OnRegister](r.plugins, PointOnRegister)
 	t.onPublish = subscribers[OnPublish](r.plugins, PointOnPublish)
@@ -216,6 +219,9 @@ func (r *Registry) build(c *Chain) *table {
 
 // mayWait reports whether a plugin may wait at a hook.
 func mayWait(plugin any, at Point) bool {
+	if _, ok := plugin.(TryAuthOnPublish); ok && at == PointAuthOnPublish {
+		return true
+	}
 	if w, ok := plugin.(Waits); ok {
 		return w.Waits(at)
 	}

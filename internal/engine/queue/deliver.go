@@ -76,7 +76,7 @@ func (q *Queue) upgradesQoS() bool {
 // deliverStored delivers a message of QoS 1 or 2 to a durable session: it has to be on disk before done
 // is called.
 func (q *Queue) deliverStored(d *Delivery, now int64, done func(error)) {
-	d.Round.Yield() // commit may block
+	d.Waker.BeforeWait() // commit may block
 	var a *Attachment
 	var err error
 	qos, onDisk := notAccepted, false // onDisk: the store calls done
@@ -144,7 +144,7 @@ func (e *entry) acceptedQoS() int {
 func (q *Queue) reportDelivery(a *Attachment, qos int, err error, d *Delivery) {
 	switch {
 	case qos != notAccepted && a != nil:
-		d.Round.Wake(a.consumer)
+		d.Waker.Wake(a.consumer)
 	case qos != notAccepted && q.m.cfg.OnStored != nil:
 		q.m.cfg.OnStored(q.sessionID(), d.Message, byte(qos))
 	case err == ErrFull && q.m.cfg.OnDropped != nil: //nolint:errorlint // acceptMessage returns it unwrapped

@@ -1,8 +1,8 @@
 package queue
 
 import (
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -41,9 +41,8 @@ type Delivery struct {
 	// Copy is set for a message of a clean session of which another node keeps a copy. None is kept
 	// of a message that is sent with QoS 0.
 	Copy Copy
-	// Round replaces Consumer.Wake for a series of deliveries, so that each connection is
-	// woken once. It is used only before Deliver returns; nil for a single delivery.
-	Round *netio.Round
+	// Waker wakes the connection of the session. It is used only until Deliver returns.
+	Waker wake.Waker
 }
 
 // outgoingQoS returns the QoS with which the client gets the message. upgrade is Options.UpgradeQoS.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -107,7 +108,7 @@ func (m *Manager) deliverWithoutQueue(id message.SessionID, d Delivery, done fun
 	q, e := s.queues[id], s.expected[id]
 	kept := q == nil && e != nil && d.outgoingQoS(m.cfg.Defaults().UpgradeQoS) > 0
 	if kept {
-		d.Round = nil // valid only until Deliver returns
+		d.Waker = wake.Waker{} // valid only until Deliver returns
 		e.deliveries = append(e.deliveries, waitingDelivery{d, done})
 	}
 	s.Unlock()

@@ -3,13 +3,14 @@ package queue
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -186,15 +187,11 @@ func TestChainedImport(t *testing.T) {
 	}
 }
 
-// roundEnd signals that the round of its reader has ended.
-type roundEnd chan struct{}
+// countingBatcher counts its uses.
+type countingBatcher struct{ uses atomic.Int32 }
 
-func (e roundEnd) AppendData(b []byte, _ bool) ([]byte, netio.Next) {
-	e <- struct{}{}
-	return b, netio.Done
-}
-
-func (e roundEnd) OnWritten(int, error) {}
+func (b *countingBatcher) Wake(wake.Consumer) { b.uses.Add(1) }
+func (b *countingBatcher) Yield()             { b.uses.Add(1) }
 
 // TestEarlyDeliveryOutlivesItsReader: a delivery that waits for a queue completes in another
 // goroutine, after the round of its reader has ended.
@@ -203,20 +200,13 @@ func TestEarlyDeliveryOutlivesItsReader(t *testing.T) {
 	defer r.stop()
 	r.m.Expect(sid)
 	done := make(chan error, 1)
-	reader, own, ended := &netio.Round{}, &netio.Writer{}, make(roundEnd, 1)
-	own.Init(ended, nil)
-	reader.Begin(own)
-	own.Wake() // data for the end of the round
-	r.m.Deliver(sid, Delivery{Message: &message.Message{Topic: "t", QoS: 1}, QoS: 1, Round: reader}, func(err error) { done <- err })
+	var reader countingBatcher
+	r.m.Deliver(sid, Delivery{Message: &message.Message{Topic: "t", QoS: 1}, QoS: 1, Waker: wake.Through(&reader)}, func(err error) { done <- err })
 	r.open(unlimited(), true)
 	r.must(<-done)
-	select {
-	case <-ended:
-		t.Error("the round of a reader that has gone on was used")
-	default:
+	if reader.uses.Load() > 0 {
+		t.Error("the Waker was used after Deliver had returned")
 	}
-	reader.Flush()
-	<-ended
 }
 
 // TestIdentifiersBeginApart: a session that alternates between unreachable nodes uses the

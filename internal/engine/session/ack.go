@@ -4,10 +4,10 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -126,15 +126,15 @@ func (n *ackCount) add(kind packet.Type) {
 }
 
 // complete sets the reason code and lets the acknowledgement be written.
-func (s *ackSlot) complete(r packet.Reason, text string) { s.setResult(r, text, false, nil) }
+func (s *ackSlot) complete(r packet.Reason, text string) { s.setResult(r, text, false, wake.Waker{}) }
 
 // skip removes the acknowledgement. The connection must end, so that the client repeats its packet
 // on the next one.
-func (s *ackSlot) skip() { s.setResult(packet.Success, "", true, nil) }
+func (s *ackSlot) skip() { s.setResult(packet.Success, "", true, wake.Waker{}) }
 
-// setResult completes the slot. It ignores a nil slot, which belongs to a PUBLISH of QoS 0. by is the
-// round of the caller, which may be nil.
-func (s *ackSlot) setResult(r packet.Reason, text string, silent bool, by *netio.Round) {
+// setResult completes the slot. It ignores a nil slot, which belongs to a PUBLISH of QoS 0. by belongs
+// to the calling goroutine.
+func (s *ackSlot) setResult(r packet.Reason, text string, silent bool, by wake.Waker) {
 	if s == nil {
 		return
 	}
@@ -162,7 +162,7 @@ func (s *ackSlot) onRouted(res PublishResult) {
 	if s.kind == packet.TypePubrec {
 		s.queue.FinishRouting(s.pid, s.id, queue.RoutingResult{Err: res.Err, DeleteID: !silent, Remote: res.Remote})
 	}
-	s.setResult(reason, "", silent, res.Round)
+	s.setResult(reason, "", silent, res.Waker)
 	c.closeIfUnanswered(silent)
 }
 
@@ -171,7 +171,7 @@ func (s *ackSlot) onRouted(res PublishResult) {
 func (s *ackSlot) onFormerRouted(err error) {
 	c := s.c
 	reason, silent := c.chooseAckReason(PublishResult{Err: err, Matched: 1}, s.kind)
-	s.setResult(reason, "", silent, nil)
+	s.setResult(reason, "", silent, wake.Waker{})
 	c.closeIfUnanswered(silent)
 }
 
@@ -253,7 +253,7 @@ func (c *conn) onUnknownPubrec(p *packet.Ack) bool {
 	}
 	if !p.Reason.Failed() {
 		c.m.count.sent[packet.TypePubrel].inc(c.version, packet.PacketIdentifierNotFound)
-		return c.send(&c.round, &packet.Ack{Kind: packet.TypePubrel, PacketID: p.PacketID, Reason: packet.PacketIdentifierNotFound})
+		return c.send(c.round.Waker(), &packet.Ack{Kind: packet.TypePubrel, PacketID: p.PacketID, Reason: packet.PacketIdentifierNotFound})
 	}
 	return true
 }

@@ -21,11 +21,11 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
 // Errors of Router and Registrar, which a connection translates into reason codes.
@@ -75,9 +75,8 @@ type PublishOptions struct {
 	// MustRetain refuses a message that is too large to be retained with ErrRetainTooLarge. Without it
 	// the message is routed and not retained.
 	MustRetain bool
-	// Round, if not nil, delays the wakes of consumers to the end of the publisher's round. It is
-	// not used after Publish has returned.
-	Round *netio.Round
+	// Waker wakes the connections that the message reaches. It is used only until Publish returns.
+	Waker wake.Waker
 }
 
 // PublishResult is the result of routing a message.
@@ -85,7 +84,7 @@ type PublishResult struct {
 	Matched int  // number of destinations
 	Remote  bool // another node is among the destinations
 	Err     error
-	Round   *netio.Round // belongs to the goroutine that calls done; nil if that has none
+	Waker   wake.Waker // belongs to the goroutine that calls done
 }
 
 // Subject identifies the session, and its registration, for which subscriptions change.

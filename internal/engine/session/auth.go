@@ -106,5 +106,5 @@ func (c *conn) finishAuth() bool {
 func (c *conn) sendAuth(r packet.Reason) bool {
 	a := &c.auth.step.Answer
 	c.m.count.sent[packet.TypeAuth].inc(c.version, r)
-	return c.send(&c.round, &packet.Auth{Reason: r, Method: c.auth.method, Data: a.Data, User: a.User})
+	return c.send(c.round.Waker(), &packet.Auth{Reason: r, Method: c.auth.method, Data: a.Data, User: a.User})
 }

@@ -25,7 +25,7 @@ const reservedIDs = 64
 func (c *conn) currentBatch() *publishBatch {
 	if c.batch == nil {
 		c.batch = c.m.batches.Get().(*publishBatch)
-		c.batch.hook = hook.Publish{Client: c.client, Round: &c.round}
+		c.batch.hook = hook.Publish{Client: c.client}
 	}
 	return c.batch
 }

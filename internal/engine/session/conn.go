@@ -242,7 +242,7 @@ func (c *conn) handlePacket(p packet.Packet) bool {
 	case *packet.Pingreq:
 		c.m.count.pingreqReceived[c.versionIndex()].Inc()
 		c.m.count.pingrespSent[c.versionIndex()].Inc()
-		return c.send(&c.round, &packet.Pingresp{})
+		return c.send(c.round.Waker(), &packet.Pingresp{})
 	case *packet.Disconnect:
 		return c.onDisconnect(p)
 	case *packet.Auth:

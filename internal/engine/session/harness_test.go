@@ -90,7 +90,7 @@ func (r *fakeRouter) Publish(m *message.Message, o PublishOptions, done func(Pub
 		}
 	}
 	for _, h := range hits {
-		d := queue.Delivery{Message: m, QoS: h.sub.QoS, Retain: m.Retain && h.sub.RetainAsPublished, MayRepeat: o.Resumed, Round: o.Round}
+		d := queue.Delivery{Message: m, QoS: h.sub.QoS, Retain: m.Retain && h.sub.RetainAsPublished, MayRepeat: o.Resumed, Waker: o.Waker}
 		if h.sub.Identifier != 0 {
 			d.SubscriptionIDs = []uint32{h.sub.Identifier}
 		}

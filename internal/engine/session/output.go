@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -70,14 +71,14 @@ func (c *conn) sendConnack(ack *packet.Connack) bool {
 }
 
 // send encodes answers, which are written together. It waits while a slow client has too many
-// unread answers, and before ends the round by, which is that of the reader or nil. The connection
+// unread answers, and calls by.BeforeWait first. The connection
 // ends if an answer exceeds the client's maximum packet size even without its optional properties,
 // since the client would wait for it forever.
-func (c *conn) send(by *netio.Round, packets ...packet.Packet) bool {
+func (c *conn) send(by wake.Waker, packets ...packet.Packet) bool {
 	o := &c.out
 	o.mu.Lock()
 	for len(o.answers) > maxAnswers && o.closeReason == nil {
-		by.Yield()
+		by.BeforeWait()
 		o.space.Wait()
 	}
 	ok := true

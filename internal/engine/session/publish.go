@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -60,8 +61,7 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 		return 0, true
 	}
 	h := c.currentBatch().hookOf(p)
-	c.yieldBeforeHook(hook.PointAuthOnPublish)
-	if res := c.listener.Chain.AuthOnPublish(c.ctx, h); res.Verdict != hook.OK {
+	if res := c.listener.Chain.AuthOnPublishBatched(c.ctx, h, c.round.Yield); res.Verdict != hook.OK {
 		c.reportDeniedPublish(h.Topic, res.Cause)
 		return h.Throttle, c.refusePublish(slot, res)
 	}
@@ -121,7 +121,7 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot) {
 		m.Expires = expiryTime(h.Expiry)
 	}
 	mustRetain := c.version == packet.V5 && h.QoS > 0 && c.listener.Internal == nil // a bridge cannot pass a refusal on to the publisher
-	o := PublishOptions{AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Round: &c.round}
+	o := PublishOptions{AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Waker: c.round.Waker()}
 	if slot != nil && slot.kind == packet.TypePubrec {
 		c.routeQoS2(m, o, slot)
 	} else {
@@ -193,7 +193,7 @@ func (c *conn) storeAndRoute(m *message.Message, o PublishOptions, slot *ackSlot
 		}
 		// The callback runs in the goroutine of the store, which must not route. publishTasks keeps
 		// the order.
-		o.Round = nil
+		o.Waker = wake.Waker{}
 		c.publishTasks.Add(func() { c.m.cfg.Router.Publish(m, o, slot.routedFn) })
 	})
 }

@@ -108,11 +108,27 @@ func (w *waiting) AuthOnPublish(ctx context.Context, p *hook.Publish) (*hook.Pub
 	return nil, hook.Allow()
 }
 
+// rarelyWaiting is a plugin that has all answers in memory except the one for which it waits.
+type rarelyWaiting struct{ *waiting }
+
+func (rarelyWaiting) Prompt() {}
+
+func (rarelyWaiting) TryAuthOnPublish(p *hook.Publish) (*hook.PublishModifiers, hook.Result, bool) {
+	return nil, hook.Allow(), string(p.Payload) != "wait"
+}
+
+// TestNothingIsPutOffWhileAPluginWaits checks that the earlier messages of a round and their acknowledgements
+// are written while a plugin waits, without any help from the plugin.
 func TestNothingIsPutOffWhileAPluginWaits(t *testing.T) {
+	t.Run("always waits", func(t *testing.T) { testWaitingPlugin(t, func(w *waiting) any { return w }) })
+	t.Run("rarely waits", func(t *testing.T) { testWaitingPlugin(t, func(w *waiting) any { return rarelyWaiting{w} }) })
+}
+
+func testWaitingPlugin(t *testing.T, plugin func(*waiting) any) {
 	n := newNode(t, sockets)
 	plugins := hook.New(hook.Options{})
 	w := &waiting{gate: make(chan struct{}), asked: make(chan struct{})}
-	for name, p := range map[string]any{"waiting": w, "permit": hook.Permit{}} {
+	for name, p := range map[string]any{"waiting": plugin(w), "permit": hook.Permit{}} {
 		if err := plugins.Attach(name, p); err != nil {
 			t.Fatal(err)
 		}

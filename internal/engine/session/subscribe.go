@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -50,7 +51,7 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 		filters = filters[len(hooks[n].Subscriptions):] // plugins may have added some
 	}
 	c.m.count.subackSent[c.versionIndex()].Add(len(answers))
-	c.send(nil, answers...)
+	c.send(wake.Waker{}, answers...)
 	for _, h := range hooks {
 		c.listener.Chain.OnSubscribe(h)
 	}
@@ -185,7 +186,7 @@ func (c *conn) processUnsubscribe(p *packet.Unsubscribe) {
 		}
 	}
 	c.m.count.unsubackSent[c.versionIndex()].Inc()
-	c.send(nil, &packet.Unsuback{PacketID: p.PacketID, Reasons: reasons})
+	c.send(wake.Waker{}, &packet.Unsuback{PacketID: p.PacketID, Reasons: reasons})
 	if err == nil {
 		c.m.storeSubscriptions(c.client.ID, h.Filters...)
 		c.listener.Chain.OnTopicUnsubscribed(c.client.ID, slices.Clone(h.Filters))

@@ -136,7 +136,7 @@ func (l *Logins) Close() {
 	}
 }
 
-// Prompt implements hook.Prompt, as publishing usually needs no query. AuthOnPublish yields if it does.
+// Prompt implements hook.Prompt, because publishing usually needs no query; see TryAuthOnPublish.
 func (l *Logins) Prompt() {}
 
 // AuthOnRegister checks user name and password and remembers the client's rights. Of
@@ -249,6 +249,19 @@ func (l *Logins) match(ctx context.Context, src *source, r *hook.Register, rows 
 	return nil, nil //nolint:nilnil // no row has that password
 }
 
+// TryAuthOnPublish implements hook.TryAuthOnPublish. It answers unless the client's rights have to be reloaded.
+func (l *Logins) TryAuthOnPublish(p *hook.Publish) (*hook.PublishModifiers, hook.Result, bool) {
+	e, ok := l.rights.Lookup(&p.Client)
+	if !ok {
+		return nil, l.noRights(), true
+	}
+	if l.isOld(&e) {
+		return nil, hook.Result{}, false
+	}
+	m, res := e.Publish(p)
+	return m, res, true
+}
+
 // AuthOnPublish lets the rights of the client decide.
 func (l *Logins) AuthOnPublish(ctx context.Context, p *hook.Publish) (*hook.PublishModifiers, hook.Result) {
 	e, ok := l.rights.Lookup(&p.Client)
@@ -256,7 +269,6 @@ func (l *Logins) AuthOnPublish(ctx context.Context, p *hook.Publish) (*hook.Publ
 		return nil, l.noRights()
 	}
 	if l.isOld(&e) {
-		p.Round.Yield()
 		e = l.renewed(ctx, &p.Client, e)
 	}
 	return e.Publish(p)

@@ -94,6 +94,26 @@ func (e *Engine) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 	return m, res
 }
 
+// TryAuthOnPublish implements hook.TryAuthOnPublish. It answers if no script has to run and the plugin behind
+// the scripts does not have to wait.
+func (e *Engine) TryAuthOnPublish(p *hook.Publish) (*hook.PublishModifiers, hook.Result, bool) {
+	entry, known := e.o.Rights.Lookup(&p.Client)
+	if !known && len(e.table.Load()[vernemq.AuthOnPublish.Of(p.Client.Version)]) > 0 {
+		return nil, hook.Result{}, false
+	}
+	switch behind := e.behind.Load().hooks.(type) {
+	case hook.TryAuthOnPublish:
+		return behind.TryAuthOnPublish(p)
+	case hook.AuthOnPublish:
+		return nil, hook.Result{}, false
+	}
+	if !known {
+		return nil, hook.Pass(), true
+	}
+	m, res := entry.Publish(p)
+	return m, res, true
+}
+
 // AuthOnPublish implements the hook. A client with an entry in auth_cache is decided about
 // by that alone.
 func (e *Engine) AuthOnPublish(ctx context.Context, p *hook.Publish) (*hook.PublishModifiers, hook.Result) {

@@ -33,25 +33,29 @@ func (p *Plugin) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 	})
 }
 
-// AuthOnPublish implements hook.AuthOnPublish.
-func (p *Plugin) AuthOnPublish(ctx context.Context, r *hook.Publish) (*hook.PublishModifiers, hook.Result) {
+// TryAuthOnPublish implements hook.TryAuthOnPublish. It answers from the cache and builds no request.
+func (p *Plugin) TryAuthOnPublish(r *hook.Publish) (*hook.PublishModifiers, hook.Result, bool) {
 	at := vernemq.AuthOnPublish.Of(r.Client.Version)
 	list := p.table.Load()[at]
 	if len(list) == 0 {
-		return nil, passFrom(at)
+		return nil, passFrom(at), true
 	}
-	sum := hashPublish(r)
-	if g, ok := p.cache.get(list[0], sum); ok { // the usual case, for which nothing is prepared
-		m, _ := g.(*hook.PublishModifiers)
-		return m, hook.Allow()
+	g, cached := p.cache.get(list[0], hashPublish(r))
+	if !cached {
+		return nil, hook.Result{}, false
 	}
-	r.Round.Yield()
-	return p.askPublish(ctx, at, r, sum)
+	m, _ := g.(*hook.PublishModifiers)
+	return m, hook.Allow(), true
 }
 
-func (p *Plugin) askPublish(ctx context.Context, at vernemq.Hook, r *hook.Publish, sum fingerprint) (*hook.PublishModifiers, hook.Result) {
+// AuthOnPublish implements hook.AuthOnPublish.
+func (p *Plugin) AuthOnPublish(ctx context.Context, r *hook.Publish) (*hook.PublishModifiers, hook.Result) {
+	at := vernemq.AuthOnPublish.Of(r.Client.Version)
+	if !p.has(at) {
+		return nil, passFrom(at)
+	}
 	q := question{
-		hook: at, client: &r.Client, sum: sum, patient: !r.Will, failed: packet.NotAuthorized, refused: packet.NotAuthorized,
+		hook: at, client: &r.Client, sum: hashPublish(r), patient: !r.Will, failed: packet.NotAuthorized, refused: packet.NotAuthorized,
 		body: func(e *endpoint) any { return publishing(r, e.Base64, e.NoPayload) },
 	}
 	version := r.Client.Version

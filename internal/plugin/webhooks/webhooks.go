@@ -231,11 +231,10 @@ func (p *Plugin) Uses(at hook.Point) bool {
 	return false
 }
 
-// Waits implements hook.Waits: notifications never wait, and auth_on_publish yields if the cache
-// has no answer.
+// Waits implements hook.Waits: notifications never wait.
 func (p *Plugin) Waits(at hook.Point) bool {
 	switch at {
-	case hook.PointAuthOnRegister, hook.PointAuthOnSubscribe, hook.PointOnAuth, hook.PointOnUnsubscribe, hook.PointOnDeliver:
+	case hook.PointAuthOnRegister, hook.PointAuthOnPublish, hook.PointAuthOnSubscribe, hook.PointOnAuth, hook.PointOnUnsubscribe, hook.PointOnDeliver:
 		return true
 	default:
 		return false
