@@ -1,4 +1,4 @@
-//go:build unix && (!linux || race)
+//go:build unix
 
 package netio
 
@@ -7,19 +7,10 @@ import (
 	"syscall"
 )
 
+// attempts says that this system can read and write a socket without waiting.
 const attempts = true
 
-// readFD makes one attempt to read a non-blocking socket; EAGAIN means that there is no data. The
-// race detector follows syscall.Read and syscall.Write.
-func readFD(fd uintptr, b []byte) (int, syscall.Errno) {
-	return attempt(syscall.Read, fd, b)
-}
-
-// writeFD makes one attempt to write.
-func writeFD(fd uintptr, b []byte) (int, syscall.Errno) {
-	return attempt(syscall.Write, fd, b)
-}
-
+// attempt calls syscall.Read or syscall.Write once on a non-blocking socket.
 func attempt(call func(int, []byte) (int, error), fd uintptr, b []byte) (int, syscall.Errno) {
 	for {
 		n, err := call(int(fd), b)

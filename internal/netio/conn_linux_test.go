@@ -21,6 +21,9 @@ func connect(t testing.TB) (client net.Conn, c *Conn) {
 
 func connectTo(t testing.TB, address string) (client net.Conn, c *Conn) {
 	t.Helper()
+	if rawCallsOff.Load() {
+		t.Skip("Conn is used only with raw system calls")
+	}
 	ln, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)

@@ -1,13 +1,10 @@
 package netio
 
 import (
-	"encoding/binary"
 	"fmt"
 	"net"
-	"net/netip"
 	"os"
 	"syscall"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,9 +15,12 @@ type tcpListener struct {
 	address *net.TCPAddr
 }
 
-// Unpolled returns a listener in place of ln whose TCP connections are each a Conn. It returns ln itself if that is
-// not a TCP socket, and where the system has no Conn.
+// Unpolled returns a listener that replaces ln and accepts each TCP connection as a Conn. It returns ln itself if
+// that is not a TCP socket, or if raw system calls are switched off.
 func Unpolled(ln net.Listener) net.Listener {
+	if rawCallsOff.Load() {
+		return ln
+	}
 	tcp, ok := ln.(*net.TCPListener)
 	if !ok {
 		return ln
@@ -75,21 +75,4 @@ func (l *tcpListener) Accept() (net.Conn, error) {
 		c.local = l.address
 	}
 	return c, nil
-}
-
-// acceptFD makes one attempt to accept a connection, as readFD does to read. unix.Accept4 would make a second system
-// call, for the protocol of the address.
-func acceptFD(listener uintptr) (fd int32, peer netip.AddrPort, e syscall.Errno) {
-	var sa unix.RawSockaddrInet6 // has room for an address of IPv4, whose port is at the same place
-	size := uint32(unix.SizeofSockaddrInet6)
-	r, _, e := syscall.RawSyscall6(unix.SYS_ACCEPT4, listener, uintptr(unsafe.Pointer(&sa)), uintptr(unsafe.Pointer(&size)),
-		unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0, 0)
-	if e != 0 {
-		return -1, peer, e
-	}
-	port := binary.BigEndian.Uint16((*[2]byte)(unsafe.Pointer(&sa.Port))[:])
-	if sa.Family == unix.AF_INET {
-		return int32(r), netip.AddrPortFrom(netip.AddrFrom4((*unix.RawSockaddrInet4)(unsafe.Pointer(&sa)).Addr), port), 0
-	}
-	return int32(r), addrPortOf(&unix.SockaddrInet6{Addr: sa.Addr, Port: int(port), ZoneId: sa.Scope_id}), 0
 }

@@ -5,7 +5,6 @@ import (
 	"os"
 	"sync"
 	"syscall"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -90,12 +89,10 @@ func (p *Poll) run(raw syscall.RawConn) {
 	list := make([]unix.EpollEvent, 64)
 	_ = raw.Read(func(fd uintptr) bool { // fails when the Poll is closed
 		for {
-			// The call does not wait, so the scheduler need not know of it; see readFD.
-			r, _, e := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&list[0])), uintptr(len(list)), 0, 0, 0)
-			if e == unix.EINTR {
+			n, interrupted := readEvents(fd, list)
+			if interrupted {
 				continue
 			}
-			n := max(int(r), 0)
 			p.resume(list[:n])
 			if n < len(list) {
 				return false // Read calls this function again after the next event

@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"sync"
 	"syscall"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -30,13 +29,12 @@ func newBell() *bell {
 	if b.raw, err = b.file.SyscallConn(); err != nil {
 		return nil
 	}
-	one := []byte{0, 0, 0, 1, 0, 0, 0, 0} // any number adds to the event's counter
 	b.ring = func(fd uintptr) bool {
 		if b.rung {
 			return true
 		}
 		b.rung = true
-		_, _, _ = syscall.RawSyscall(syscall.SYS_WRITE, fd, uintptr(unsafe.Pointer(&one[0])), uintptr(len(one)))
+		signalEvent(fd)
 		return false
 	}
 	return b
