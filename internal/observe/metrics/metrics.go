@@ -41,6 +41,12 @@ type Sample struct {
 // Counter counts up. The zero value is ready to use.
 type Counter struct{ v stripe.Counter }
 
+// Inc adds one.
+func (c *Counter) Inc() { c.v.Add(1) }
+
+// Add adds n.
+func (c *Counter) Add(n int) { c.v.Add(int64(n)) }
+
 // Value returns the count since the start or the last Reset.
 func (c *Counter) Value() uint64 { return uint64(c.v.Load()) }
 
