@@ -13,6 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+func skipWithoutRawCalls(t testing.TB) {
+	t.Helper()
+	if rawCallsOff.Load() {
+		t.Skip("Conn is used only with raw system calls")
+	}
+}
+
 // connect returns both ends of a connection; the second one is a Conn.
 func connect(t testing.TB) (client net.Conn, c *Conn) {
 	t.Helper()
@@ -21,9 +28,7 @@ func connect(t testing.TB) (client net.Conn, c *Conn) {
 
 func connectTo(t testing.TB, address string) (client net.Conn, c *Conn) {
 	t.Helper()
-	if rawCallsOff.Load() {
-		t.Skip("Conn is used only with raw system calls")
-	}
+	skipWithoutRawCalls(t)
 	ln, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
@@ -46,6 +51,7 @@ func connectTo(t testing.TB, address string) (client net.Conn, c *Conn) {
 
 // TestConn: a Conn does what each net.Conn does.
 func TestConn(t *testing.T) {
+	skipWithoutRawCalls(t)
 	nettest.TestConn(t, func() (net.Conn, net.Conn, func(), error) {
 		client, c := connect(t)
 		return client, c, func() {

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// HasEnded reports, without waiting and without reading, whether the other side
+// AtEOF reports, without waiting and without reading, whether the other side
 // of a plain socket has closed and nothing of it is unread.
-func HasEnded(nc net.Conn) bool {
+func AtEOF(nc net.Conn) bool {
 	raw := Raw(nc)
 	if raw == nil {
 		return false

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// HasGone reports whether the other side has closed the connection, without reading its data. It
+// PeerClosed reports whether the other side has closed the connection, without reading its data. It
 // finds the socket below TLS, and returns false for connections without one.
-func HasGone(nc net.Conn) bool {
+func PeerClosed(nc net.Conn) bool {
 	for below := nc; below != nil; {
 		nc = below
 		switch outer := nc.(type) {

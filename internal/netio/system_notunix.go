@@ -14,5 +14,5 @@ func readFD(uintptr, []byte) (int, syscall.Errno) { return 0, syscall.EINVAL }
 
 func writeFD(uintptr, []byte) (int, syscall.Errno) { return 0, syscall.EINVAL }
 
-// HasEnded always returns false, as this system does not provide it.
-func HasEnded(net.Conn) bool { return false }
+// AtEOF always returns false, as this system does not provide it.
+func AtEOF(net.Conn) bool { return false }

@@ -49,7 +49,7 @@ func (e *entry) prepare(c net.Conn) (net.Conn, *Info, error) {
 func (e *entry) proxied(pc *proxyproto.Conn, info *Info) error {
 	header := pc.ProxyHeader()
 	switch {
-	case header == nil && netio.HasEnded(Unwrap(pc)):
+	case header == nil && netio.AtEOF(Unwrap(pc)):
 		return errHungUp
 	case header == nil:
 		return noProxyHeader(pc)

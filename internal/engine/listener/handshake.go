@@ -123,7 +123,7 @@ func (c *pacedConn) takePlace() error {
 		return errHandshakeLate
 	}
 	c.placed.Store(true)
-	if netio.HasEnded(Unwrap(c.Conn)) {
+	if netio.AtEOF(Unwrap(c.Conn)) {
 		c.end()
 		c.h.dropped.Inc()
 		return errHandshakeGone

@@ -137,7 +137,7 @@ func (c *conn) newRegisterHook(p *packet.Connect) *hook.Register {
 		},
 		Password: p.Password, HasPassword: p.HasPassword, CleanStart: p.CleanStart,
 		SessionExpiry: p.SessionExpiry, HasSessionExpiry: p.HasSessionExpiry, User: p.User,
-		Gone: func() bool { return netio.HasGone(c.nc) }, Connect: p,
+		Gone: func() bool { return netio.PeerClosed(c.nc) }, Connect: p,
 	}
 	if c.listener.Identity != "" {
 		r.Client.Username, r.Client.HasUsername = c.listener.Identity, true

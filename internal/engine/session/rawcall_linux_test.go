@@ -9,7 +9,7 @@ import (
 
 // TestWithoutRawSystemCalls repeats the tests that use real sockets in a process that has raw system calls switched off.
 func TestWithoutRawSystemCalls(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", "^Test(Round|Idle|NothingIsPutOff|RingFull|ConnectionsThatEnd)")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", "^Test(Round|PacketsInPiecesOverSockets|NothingIsPutOff|RingFull|ConnectionsThatEnd)")
 	cmd.Env = append(os.Environ(), "MQADMIN_RAW_SYSCALLS=off")
 	if out, err := cmd.CombinedOutput(); err != nil || !bytes.Contains(out, []byte("--- PASS: TestRound")) {
 		t.Errorf("%v\n%s", err, out)

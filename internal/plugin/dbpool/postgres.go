@@ -82,7 +82,7 @@ func (c *postgresConn) IsValid() bool { return !c.IsClosed() && !c.outdated }
 
 // ResetSession implements driver.SessionResetter: a server that was restarted has hung up.
 func (c *postgresConn) ResetSession(context.Context) error {
-	if c.IsClosed() || netio.HasGone(c.Conn()) {
+	if c.IsClosed() || netio.PeerClosed(c.Conn()) {
 		return driver.ErrBadConn
 	}
 	return nil

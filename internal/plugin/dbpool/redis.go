@@ -62,7 +62,7 @@ func OpenRedis(s Settings) (*Redis, error) {
 			return &redisConn{c.(redis.ConnWithContext), nc}, nil
 		},
 		TestOnBorrow: func(c redis.Conn, _ time.Time) error {
-			if netio.HasGone(c.(*redisConn).nc) {
+			if netio.PeerClosed(c.(*redisConn).nc) {
 				return net.ErrClosed
 			}
 			return nil
