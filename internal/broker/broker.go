@@ -87,7 +87,7 @@ type Broker struct {
 	sessionListeners sessionListeners
 	hooks            *hook.Registry
 	chain            *hook.Chain                   // of listeners that choose no plugins
-	news             *hook.News                    // about queues
+	notifier         *hook.Notifier                // about queues
 	nextIDs          func(n int) message.ID        // of accepted messages
 	files            atomic.Pointer[watch.Watcher] // nil until listeners are open
 	kinds            []plugin.Kind
@@ -262,7 +262,7 @@ func (b *Broker) openQueues() (err error) {
 		Defaults:  func() queue.Options { return b.settings.load().Options },
 		MayExpire: func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
 		OnExpired: func(id message.SessionID, epoch message.Epoch) {
-			b.news.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })
+			b.notifier.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })
 			b.cluster.OnSessionExpired(id, epoch)
 		},
 		Redispatch: func(ended message.SessionID, d queue.Delivery, stored bool, done func(error)) {
@@ -272,11 +272,11 @@ func (b *Broker) openQueues() (err error) {
 			return b.router.HasOnlineMember(but, group, filter)
 		},
 		OnDropped: func(id message.SessionID, m *message.Message, qos byte, reason string) {
-			b.news.MessageDrop(id, m, qos, reason)
+			b.notifier.MessageDrop(id, m, qos, reason)
 			b.sessions.OnMessageDropped(id, reason)
 		},
 		BridgeOptions:   b.bridgeSessions.adjustOptions,
-		OnStored:        b.news.OfflineMessage,
+		OnStored:        b.notifier.OfflineMessage,
 		OnlineOnlyTopic: b.onlineOnly.match,
 		PublishWill:     func(id message.SessionID, w queue.Will, done func(error)) { b.cluster.PublishWill(id, w, done) },
 	})
@@ -298,7 +298,7 @@ func (b *Broker) openEngine() (err error) {
 	b.nextIDs = (&messageIDs{node: b.id.node, incarnation: b.id.incarnation}).next
 	b.sessions = session.New(session.Config{
 		Settings: b.settings.load, Queues: b.queues, Router: b.router, Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
-		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, News: b.news, Chain: b.chain, ConnackProperties: b.greetBridge,
+		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, Notifier: b.notifier, Chain: b.chain, ConnackProperties: b.greetBridge,
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.WithdrawWill(id, w) },
 		Banned:       b.banned.reason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 	})

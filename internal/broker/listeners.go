@@ -27,7 +27,7 @@ func (b *Broker) openHooks() {
 		},
 	})
 	b.chain = b.hooks.Default()
-	b.news = hook.NewNews(b.chain, b.cfg.Int("max_plugin_events"), b.metrics)
+	b.notifier = hook.NewNotifier(b.chain, b.cfg.Int("max_plugin_events"), b.metrics)
 }
 
 // openListeners makes the manager of listeners; startListeners opens them once

@@ -45,7 +45,7 @@ func TestRecover(t *testing.T) {
 			}
 			p := a.store.View().GenerationEnds()
 			if len(p) != 1 || len(p[0].Gone) != 1 || p[0].GetGone()[0].GetId() != uint64(b.id) || !a.store.View().HasFormerGeneration(message.Generation{}) {
-				t.Errorf("%s: partings %+v", when, p)
+				t.Errorf("%s: generation ends %+v", when, p)
 			}
 		}
 		check("recovered")

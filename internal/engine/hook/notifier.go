@@ -7,27 +7,27 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// News notifies plugins of events that occur under locks, for example of queues,
+// Notifier notifies plugins of events that occur under locks, for example of queues,
 // where a call of a plugin must not wait. The events wait in one queue, in their
 // order. If it is full, events are dropped and counted in plugin_events_dropped.
-// Events of unused hooks are not queued. A nil News does nothing.
-type News struct {
+// Events of unused hooks are not queued. A nil Notifier does nothing.
+type Notifier struct {
 	chain   *Chain
 	queue   chan func()
 	dropped *metrics.Counter
 }
 
-// NewNews returns a News for the plugins of c, with room for size events. Run must
+// NewNotifier returns a Notifier for the plugins of c, with room for size events. Run must
 // be called.
-func NewNews(c *Chain, size int, m *metrics.Registry) *News {
-	return &News{
+func NewNotifier(c *Chain, size int, m *metrics.Registry) *Notifier {
+	return &Notifier{
 		chain: c, queue: make(chan func(), size),
 		dropped: m.Counter("plugin_events_dropped", "Events about queues and sessions that plugins were not told of, because max_plugin_events waited already."),
 	}
 }
 
 // Run notifies the plugins until ctx ends.
-func (n *News) Run(ctx context.Context) {
+func (n *Notifier) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -39,10 +39,10 @@ func (n *News) Run(ctx context.Context) {
 }
 
 // has reports whether a plugin uses the hook.
-func (n *News) has(p Point) bool { return n != nil && n.chain.Has(p) }
+func (n *Notifier) has(p Point) bool { return n != nil && n.chain.Has(p) }
 
 // put queues one event.
-func (n *News) put(notify func()) {
+func (n *Notifier) put(notify func()) {
 	select {
 	case n.queue <- notify:
 	default:
@@ -51,14 +51,14 @@ func (n *News) put(notify func()) {
 }
 
 // MessageDrop queues on_message_drop.
-func (n *News) MessageDrop(id message.SessionID, m *message.Message, qos byte, reason string) {
+func (n *Notifier) MessageDrop(id message.SessionID, m *message.Message, qos byte, reason string) {
 	if n.has(PointOnMessageDrop) {
 		n.put(func() { n.chain.OnMessageDrop(&Message{Session: id, Message: m, QoS: qos, Reason: reason}) })
 	}
 }
 
 // OfflineMessage queues on_offline_message.
-func (n *News) OfflineMessage(id message.SessionID, m *message.Message, qos byte) {
+func (n *Notifier) OfflineMessage(id message.SessionID, m *message.Message, qos byte) {
 	if n.has(PointOnOfflineMessage) {
 		n.put(func() { n.chain.OnOfflineMessage(&Message{Session: id, Message: m, QoS: qos}) })
 	}
@@ -66,7 +66,7 @@ func (n *News) OfflineMessage(id message.SessionID, m *message.Message, qos byte
 
 // SessionExpired queues on_session_expired, and on_topic_unsubscribed for the filters of
 // the session. It calls subscriptions only if a plugin uses that hook.
-func (n *News) SessionExpired(id message.SessionID, subscriptions func() []message.Subscription) {
+func (n *Notifier) SessionExpired(id message.SessionID, subscriptions func() []message.Subscription) {
 	if n.has(PointOnSessionExpired) {
 		n.put(func() { n.chain.OnSessionExpired(id) })
 	}
@@ -78,7 +78,7 @@ func (n *News) SessionExpired(id message.SessionID, subscriptions func() []messa
 }
 
 // WillPublished queues on_publish for the will of a client.
-func (n *News) WillPublished(id message.SessionID, m *message.Message) {
+func (n *Notifier) WillPublished(id message.SessionID, m *message.Message) {
 	if n.has(PointOnPublish) {
 		n.put(func() {
 			n.chain.OnPublish(&Publish{

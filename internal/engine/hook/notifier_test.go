@@ -29,10 +29,10 @@ func (l *listening) OnTopicUnsubscribed(id message.SessionID, filters []string) 
 	l.heard = append(l.heard, fmt.Sprint("unsubscribed ", id.ClientID, " ", filters))
 }
 
-func TestNews(t *testing.T) {
+func TestNotifier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg, counts := New(Options{}), metrics.New()
-		n := NewNews(reg.Default(), 3, counts)
+		n := NewNotifier(reg.Default(), 3, counts)
 		id := message.SessionID{ClientID: "c"}
 		m := &message.Message{Topic: "t"}
 		tell := func() {
@@ -65,7 +65,7 @@ func TestNews(t *testing.T) {
 		if got := fmt.Sprint(l.heard); got != "[drop c 1 queue_full offline c expired c]" {
 			t.Error(got)
 		}
-		var none *News
+		var none *Notifier
 		none.MessageDrop(id, m, 0, "")
 	})
 }

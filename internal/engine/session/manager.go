@@ -95,8 +95,8 @@ type Config struct {
 	ConnackProperties func(*hook.Register) []message.UserProperty
 	// WithdrawWill deletes the copy of a will to which the Registrar has given a token.
 	WithdrawWill func(id message.SessionID, w *queue.Will)
-	// News notifies plugins of published wills; may be nil.
-	News *hook.News
+	// Notifier notifies plugins of published wills; may be nil.
+	Notifier *hook.Notifier
 	// OnPanic receives a panic of a connection. That connection is closed.
 	OnPanic func(value any, stack []byte)
 	// Losses counts messages that are refused or cannot be sent; may be nil.
@@ -286,7 +286,7 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 		msg.Expires = expiryTime(w.Expiry)
 	}
 	if !isRepeated {
-		m.cfg.News.WillPublished(id, &msg)
+		m.cfg.Notifier.WillPublished(id, &msg)
 	}
 	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Resumed: isRepeated}
 	m.cfg.Router.Publish(&msg, o, func(r PublishResult) { done(r.Err) })

@@ -26,22 +26,22 @@ func (s *State) beginGeneration(c *metapb.Command, b *metapb.BeginGeneration) {
 			s.dropMember(c, m.ID)
 		}
 	}
-	s.partings = append(slices.Clip(s.partings), p)
+	s.generationEnds = append(slices.Clip(s.generationEnds), p)
 	s.generation = message.Generation{Number: b.GetNumber(), Random: b.GetRandom()}
 	s.level = max(s.level, LevelGenerations)
 }
 
 // GenerationEnds returns the ends of former generations, oldest first.
-func (v *View) GenerationEnds() []*GenerationEnd { return v.partings }
+func (v *View) GenerationEnds() []*GenerationEnd { return v.generationEnds }
 
 // HasFormerGeneration reports whether the cluster had that generation before a forced recovery.
 func (v *View) HasFormerGeneration(g message.Generation) bool {
-	return slices.ContainsFunc(v.partings, func(p *GenerationEnd) bool { return endedGeneration(p) == g })
+	return slices.ContainsFunc(v.generationEnds, func(p *GenerationEnd) bool { return endedGeneration(p) == g })
 }
 
 // generationOf returns the generation with that number in the history of the state.
 func (v *View) generationOf(number uint32) message.Generation {
-	for _, p := range v.partings {
+	for _, p := range v.generationEnds {
 		if p.GetNumber() == number {
 			return endedGeneration(p)
 		}
@@ -55,7 +55,7 @@ func (v *View) FindParting(former *View) *GenerationEnd {
 	if former.cluster != v.cluster {
 		return &GenerationEnd{}
 	}
-	for _, p := range slices.Backward(v.partings) {
+	for _, p := range slices.Backward(v.generationEnds) {
 		if former.generationOf(p.GetNumber()) == endedGeneration(p) {
 			return p
 		}

@@ -15,8 +15,8 @@ type View struct {
 	index      uint64
 	cluster    message.ClusterID
 	generation message.Generation
-	// partings are the ends of the former generations, oldest first.
-	partings []*GenerationEnd
+	// generationEnds are the ends of the former generations, oldest first.
+	generationEnds []*GenerationEnd
 	// level is the highest level of commands that all members know.
 	level uint32
 	// stamp is the highest stamp of the applied commands.
