@@ -1,4 +1,4 @@
-// The command broker is a clustered MQTT broker.
+// Command broker is a clustered MQTT broker.
 package main
 
 import (

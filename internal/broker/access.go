@@ -85,7 +85,8 @@ func (s keyStore) Drop(ctx context.Context, hash apikey.Hash, scope string) (boo
 
 func keyFromMeta(k *state.Key) apikey.Key {
 	return apikey.Key{
-		Hash: apikey.Hash(k.GetHash()), Scope: k.GetScope(), Role: k.GetRole(), Expires: fromMillis(k.GetExpires()), Created: fromMillis(k.GetCreated()), CreatedBy: k.GetCreatedBy(),
+		Hash: apikey.Hash(k.GetHash()), Scope: k.GetScope(), Role: k.GetRole(), Expires: fromMillis(k.GetExpires()), Created: fromMillis(k.GetCreated()),
+		CreatedBy: k.GetCreatedBy(),
 	}
 }
 

@@ -39,7 +39,7 @@ func (b *Broker) announcedAddress(listens string) (string, error) {
 func checkAnnounced(set string) error {
 	host, port, err := net.SplitHostPort(set)
 	if n, e := strconv.ParseUint(port, 10, 16); err != nil || e != nil || n == 0 || host == "" || isWildcard(host) {
-		return fmt.Errorf("cluster.announced_address = %s: want host:port as the other nodes dial it, such as 192.168.100.123:44053", set)
+		return fmt.Errorf("cluster.announced_address = %s: expected the host:port that other nodes connect to, such as 192.168.100.123:44053", set)
 	}
 	return nil
 }

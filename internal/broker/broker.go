@@ -1,6 +1,6 @@
-// Package broker puts the house together: it is the only place that opens
-// sockets, files and clocks, makes every part from the settings, starts them
-// from the bottom up and closes them from the top down.
+// Package broker assembles a broker node. It creates each component from the settings, starts the components in the
+// order of their dependencies, and stops them in reverse order. It also opens the listening sockets and the data
+// directory and passes them down, so that tests can replace them.
 package broker
 
 import (
@@ -125,7 +125,8 @@ type Broker struct {
 // error it closes all of it again.
 func New(o Options) (_ *Broker, err error) {
 	b := &Broker{
-		cfg: o.Config, live: config.NewLive(o.Config), log: o.Logger, reread: o.Reread, sys: o.System, commands: o.Commands, metrics: metrics.New(), name: o.Config.String("nodename"),
+		cfg: o.Config, live: config.NewLive(o.Config), log: o.Logger, reread: o.Reread, sys: o.System, commands: o.Commands, metrics: metrics.New(),
+		name:   o.Config.String("nodename"),
 		losses: loss.New(o.Config.Int("losses.topic_levels")), events: event.New(o.Config.Int("events.kept")),
 		left: make(chan struct{}), stopped: make(chan struct{}), fatal: make(chan error, 1), failed: make(chan struct{}), started: time.Now(),
 	}
@@ -148,7 +149,7 @@ func New(o Options) (_ *Broker, err error) {
 	b.settings.store(sessionSettings(o.Config))
 	b.onlineOnly.store(o.Config.String("online_only_topics"))
 	registerRuntime(b.metrics, b.started)
-	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since the start because syslog did not take them in time.", b.log.SyslogDropped)
+	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since startup because syslog did not accept them in time.", b.log.SyslogDropped)
 	for _, step := range []func() error{
 		b.openData, b.openClusterPort, b.openStates, b.checkNotCopy, b.openAccess, b.openEngine, b.openPlugins,
 	} {
@@ -191,7 +192,7 @@ func (b *Broker) openData() (err error) {
 	case errors.Is(err, daemon.ErrLocked):
 		return err
 	case err != nil:
-		return fmt.Errorf("data_dir = %s cannot be used: %w; name a directory that this user can write, with --data-dir or data_dir", data, err)
+		return fmt.Errorf("data_dir = %s cannot be used: %w; set --data-dir or data_dir to a directory that this user can write to", data, err)
 	}
 	b.onClose(func() { _ = lock.Close() })
 	if b.id, err = openIdentity(b.sys.Disk.FS(), data, len(seeds(b.cfg)) > 0); err != nil {
@@ -230,11 +231,11 @@ func (b *Broker) measureDisk() {
 	if _, err := usage(); err != nil {
 		return
 	}
-	b.metrics.Gauge("disk_free_bytes", "Bytes that the broker can still write to the disk of message_store.directory.", func() int64 {
+	b.metrics.Gauge("disk_free_bytes", "Free space available to the broker on the disk of message_store.directory, in bytes.", func() int64 {
 		du, _ := usage()
 		return int64(du.AvailBytes)
 	})
-	b.metrics.Gauge("disk_size_bytes", "Bytes that the disk of message_store.directory has.", func() int64 {
+	b.metrics.Gauge("disk_size_bytes", "Size of the disk of message_store.directory, in bytes.", func() int64 {
 		du, _ := usage()
 		return int64(du.TotalBytes)
 	})

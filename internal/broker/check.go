@@ -58,8 +58,9 @@ func checkClusterPorts(cfg *config.Config) error {
 	for _, l := range cfg.Listeners() {
 		secured = secured || l.Cluster() && l.TLS != nil
 		if l.Cluster() && !l.Loopback() && !secured {
-			return fmt.Errorf("listener.%s.%s = %s is reachable from other machines: set distributed_cookie (the same on every node; "+
-				"in a container DOCKER_VERNEMQ_DISTRIBUTED_COOKIE) or certificates for listener.vmqs first", l.Type, l.Name, l.Address)
+			return fmt.Errorf("listener.%s.%s = %s is reachable from other machines but not protected: "+
+				"set distributed_cookie to the same secret on every node (in a container: DOCKER_VERNEMQ_DISTRIBUTED_COOKIE), or configure certificates "+
+				"for listener.vmqs", l.Type, l.Name, l.Address)
 		}
 	}
 	return nil

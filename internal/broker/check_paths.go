@@ -51,7 +51,7 @@ func listOutputs(cfg *config.Config) []output {
 // flagHint names the flag that sets the output, if there is one.
 func (o output) flagHint() string {
 	if o.key == "data_dir" {
-		return " there or with --data-dir"
+		return " in this setting or with --data-dir"
 	}
 	return ""
 }
@@ -76,16 +76,16 @@ func checkPaths(cfg *config.Config) error {
 	}
 	if group := cfg.String("admin.socket.group"); group != "" {
 		if _, err := user.LookupGroup(group); err != nil {
-			errs = append(errs, fmt.Errorf("admin.socket.group: %w; create the group or name another one", err))
+			errs = append(errs, fmt.Errorf("admin.socket.group: %w; create the group or choose another one", err))
 		}
 	}
 	for _, o := range listOutputs(cfg) {
 		path, isDir := o.findExisting()
 		switch wantsDir := o.isDir || path != o.path; {
 		case wantsDir && !isDir:
-			errs = append(errs, fmt.Errorf("%s = %s cannot be used: %s is not a directory; name another path%s", o.key, cfg.String(o.key), path, o.flagHint()))
+			errs = append(errs, fmt.Errorf("%s = %s cannot be used: %s is not a directory; set another path%s", o.key, cfg.String(o.key), path, o.flagHint()))
 		case !wantsDir && isDir:
-			errs = append(errs, fmt.Errorf("%s = %s cannot be used: it is a directory; name a file", o.key, path))
+			errs = append(errs, fmt.Errorf("%s = %s cannot be used: it is a directory; set it to the path of a file", o.key, path))
 		}
 	}
 	return errors.Join(errs...)
@@ -96,7 +96,8 @@ func checkSocketPath(key, path, remedy string) error {
 	if len(path) <= maxSocketPath {
 		return nil
 	}
-	return fmt.Errorf("%s: the path %s is too long for a unix socket: %d bytes, and the limit is %d; set a shorter %s", key, path, len(path), maxSocketPath, remedy)
+	return fmt.Errorf("%s: the path %s is too long for a unix socket: %d bytes, and the limit is %d; set a shorter %s", key, path, len(path), maxSocketPath,
+		remedy)
 }
 
 // CheckMachine returns the reasons why a start by this user on this machine would fail. They need not be

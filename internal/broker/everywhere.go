@@ -45,6 +45,6 @@ func (e everywhere) run(ctx context.Context) {
 // take puts the cluster's settings in force.
 func (e everywhere) take() {
 	if err := e.b.live.Share(e.b.meta.View().Settings()); err != nil {
-		e.b.log.Error("a setting of the cluster does not hold on this node", "error", err)
+		e.b.log.Error("cannot apply a cluster-wide setting on this node", "error", err)
 	}
 }

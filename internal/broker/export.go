@@ -18,7 +18,8 @@ import (
 func (b *Broker) exportMetrics(ctx context.Context, group *errgroup.Group) {
 	tree := systree.New(systree.Config{
 		Node: b.name, Settings: b.systreeSettings, Samples: b.metrics.Samples,
-		IsReady: b.router.IsReady, Publish: func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) }, Metrics: b.metrics, Logger: b.log.With("part", "systree"),
+		IsReady: b.router.IsReady, Publish: func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) },
+		Metrics: b.metrics, Logger: b.log.With("part", "systree"),
 	})
 	pusher := graphite.New(graphite.Config{
 		Settings: b.graphiteSettings, Samples: b.metrics.Samples,
@@ -65,8 +66,9 @@ func (b *Broker) keepHistory(ctx context.Context) {
 func (b *Broker) systreeSettings() systree.Settings {
 	c := b.live.Config()
 	return systree.Settings{
-		Enabled: c.Flag("systree_enabled") && c.Duration("systree_interval") > 0, Interval: c.Duration("systree_interval"), Mountpoint: c.String("systree_mountpoint"),
-		QoS: byte(c.Int("systree_qos")), Retain: c.Flag("systree_retain"),
+		Enabled: c.Flag("systree_enabled") && c.Duration("systree_interval") > 0, Interval: c.Duration("systree_interval"),
+		Mountpoint: c.String("systree_mountpoint"),
+		QoS:        byte(c.Int("systree_qos")), Retain: c.Flag("systree_retain"),
 	}
 }
 

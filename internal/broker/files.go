@@ -62,9 +62,9 @@ func (f openFiles) warn(cfg *config.Config, log *logging.Logger) {
 	switch {
 	case f.limit == 0:
 	case configured > f.clients:
-		log.Warn("max_connections is more than the process can have: further clients are refused; raise the limit of open files (ulimit -n, LimitNOFILE=) for more",
+		log.Warn("max_connections exceeds what the open file limit allows, so clients will be refused earlier; raise the limit (ulimit -n, LimitNOFILE=)",
 			slog.Int("max_connections", configured), slog.Int("clients", f.clients), slog.Int("open_files", f.limit))
 	case endless:
-		log.Info("the limit of open files bounds the clients", slog.Int("clients", f.clients), slog.Int("open_files", f.limit))
+		log.Info("the open file limit determines the maximum number of clients", slog.Int("clients", f.clients), slog.Int("open_files", f.limit))
 	}
 }

@@ -53,7 +53,7 @@ func TestClientsLeaveFilesToOthers(t *testing.T) {
 	}
 	runBroker(t, b)
 	text, err := os.ReadFile(console)
-	if err != nil || strings.Count(string(text), "max_connections is more than the process can have") != 1 {
+	if err != nil || strings.Count(string(text), "max_connections exceeds what the open file limit allows") != 1 {
 		t.Errorf("%v\n%s", err, text)
 	}
 	address := addressOf(t, b, "listener.tcp.default")

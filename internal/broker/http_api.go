@@ -52,7 +52,8 @@ func (b *Broker) wantsKey(c *listener.Config, module string) bool {
 	if loopback || b.cfg.IsSet(own) || !slices.Contains(apiModules, module) {
 		return false
 	}
-	b.log.Warn(module+" wants an API key on this listener, which other machines reach; to open it to everybody, set "+own+" = noauth", "listener", key)
+	b.log.Warn(module+" requires an API key on this listener, because other machines can reach it; to allow access without a key, set "+own+" = noauth",
+		"listener", key)
 	return true
 }
 

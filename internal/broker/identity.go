@@ -40,7 +40,7 @@ const seekingFile = "seeking"
 func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 	id := &identity{fs: disk, dir: filepath.Join(data, metaDir)}
 	if err := atomicfile.MkdirAll(disk, id.dir, 0o750); err != nil {
-		return nil, fmt.Errorf("making the metadata directory: %w", err)
+		return nil, fmt.Errorf("creating the metadata directory: %w", err)
 	}
 	text, err := atomicfile.Read(disk, filepath.Join(id.dir, "node.id"))
 	if err == nil && !meta.HasState(disk, id.dir) {
@@ -76,7 +76,7 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 	last := 0
 	if text, err := atomicfile.Read(disk, filepath.Join(id.dir, "incarnation")); err == nil {
 		if last, err = strconv.Atoi(strings.TrimSpace(string(text))); err != nil {
-			return nil, fmt.Errorf("%s: want a number: %w", filepath.Join(id.dir, "incarnation"), err)
+			return nil, fmt.Errorf("%s: expected a number: %w", filepath.Join(id.dir, "incarnation"), err)
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("reading the incarnation: %w", err)
@@ -91,7 +91,7 @@ func (id *identity) found() error {
 		err = atomicfile.SyncDir(id.fs, id.dir)
 	}
 	if err != nil {
-		return fmt.Errorf("noting that the cluster is found: %w", err)
+		return fmt.Errorf("recording that this node has found its cluster: %w", err)
 	}
 	return nil
 }

@@ -109,7 +109,7 @@ func (b *Broker) describe(info *listener.Info) *session.ListenerInfo {
 	if len(info.AuthPlugins)+len(info.AuthzPlugins) > 0 {
 		var err error
 		if chain, err = b.hooks.Chain(info.AuthPlugins, info.AuthzPlugins); err != nil {
-			b.log.Error("a listener's plugins cannot be used; its clients are refused", "listener", info.Key.String(), "error", err)
+			b.log.Error("the plugins of a listener cannot be used, so its clients are refused", "listener", info.Key.String(), "error", err)
 			chain = nil
 		}
 	}

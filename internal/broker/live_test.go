@@ -282,7 +282,7 @@ func TestSetRefusesBrokenFiles(t *testing.T) {
 	writeFile(t, bad, "topic a\nnonsense")
 	b := testBroker(t, dir, "plugins.vmq_acl = on", "vmq_acl.acl_file = "+good)
 	defer b.close()
-	for path, want := range map[string]string{bad: bad + ":2: want topic, user or pattern", filepath.Join(dir, "none"): "no such file"} {
+	for path, want := range map[string]string{bad: bad + ":2: expected a line that starts with topic, user or pattern", filepath.Join(dir, "none"): "no such file"} {
 		for _, try := range []bool{true, false} {
 			_, err := b.adminConfig(nil).Settings.Set(t.Context(), admin.SetRequest{Changes: []admin.Change{{Key: "vmq_acl.acl_file", Value: path}}, ValidateOnly: try})
 			if err == nil || !strings.Contains(err.Error(), want) || b.live.Config().String("vmq_acl.acl_file") != good {

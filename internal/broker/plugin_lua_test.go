@@ -78,7 +78,7 @@ func TestScriptOfManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := string(data); !strings.Contains(text, "broken.lua:2: ") || strings.Count(text, "a script is not loaded") != 1 {
+	if text := string(data); !strings.Contains(text, "broken.lua:2: ") || strings.Count(text, "a script failed to load") != 1 {
 		t.Errorf("log: %s", text)
 	}
 }

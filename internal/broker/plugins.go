@@ -85,7 +85,8 @@ func (b *Broker) warnOfAnonymous() {
 	}
 	for _, p := range b.plugins.all() {
 		if named, ok := p.Hooks().(interface{ Users() int }); ok && named.Users() > 0 {
-			b.log.Warn("allow_anonymous = on: no password is checked, so whoever gives the name of a user has that user's rights", "users_in", p.Files()[0])
+			b.log.Warn("allow_anonymous = on: passwords are not checked, so any client can send a user's name and get that user's permissions", "users_in",
+				p.Files()[0])
 			return
 		}
 	}
@@ -161,7 +162,7 @@ func (b *Broker) switchPlugin(name string, on bool) (bool, error) {
 	}
 	if on && k.NeedsValidFiles {
 		if err := k.CheckFiles(b.live.Config()); err != nil {
-			return false, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, name+" is not turned on: "+err.Error(), "plugin", name)
+			return false, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, name+" cannot be enabled: "+err.Error(), "plugin", name)
 		}
 	}
 	if !on {

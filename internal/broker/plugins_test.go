@@ -42,7 +42,7 @@ func TestPluginsAreTurnedUnderLoad(t *testing.T) {
 		"plugins.vmq_acl = on", "vmq_acl.acl_file = "+acl, "vmq_jwt.secret_file = "+secret,
 		"vmq_diversity.login.file = "+script, "vmq_webhooks.x.hook = auth_on_register_m5", "vmq_webhooks.x.endpoint = "+endpoint.URL)
 	api := b.adminConfig(nil).Plugins
-	if _, err := api.Enable(t.Context(), jwt.Name); err == nil || !strings.Contains(err.Error(), "vmq_jwt is not turned on: vmq_jwt.secret_file: ") {
+	if _, err := api.Enable(t.Context(), jwt.Name); err == nil || !strings.Contains(err.Error(), "vmq_jwt cannot be enabled: vmq_jwt.secret_file: ") {
 		t.Errorf("without a secret: %v", err)
 	}
 	writeFile(t, secret, tokenSecret)

@@ -118,7 +118,7 @@ func (l *sizedListener) Accept() (net.Conn, error) {
 
 // bindError names the address, the cause and the key to change.
 func bindError(key, address string, err error) error {
-	return fmt.Errorf("%s cannot listen on %s: %w; stop what uses it, or set %s to another address", key, address, err, key)
+	return fmt.Errorf("%s cannot listen on %s: %w; stop the program that uses this address, or set %s to another address", key, address, err, key)
 }
 
 // openMetadata opens this node's replica of the metadata.
@@ -147,7 +147,8 @@ func (b *Broker) openMetadata() error {
 		},
 		Observer: &b.gate, HasCommittedRetained: b.gate.hasCommittedRetained, Logger: b.log.With("part", "meta"), Metrics: b.metrics,
 		NetsplitGrace: b.cfg.Duration("netsplit_grace"), LeaderTimeout: b.cfg.Duration("metadata.leader_timeout"), MayContinueAlone: b.servesAlone,
-		IsHeard: func(node message.NodeID) bool { return b.port.IsHeard(node) }, JoinTimeout: b.cfg.Duration("max_joining_time"), MaxPending: b.cfg.Int("metadata.max_pending_commands"),
+		IsHeard:     func(node message.NodeID) bool { return b.port.IsHeard(node) },
+		JoinTimeout: b.cfg.Duration("max_joining_time"), MaxPending: b.cfg.Int("metadata.max_pending_commands"),
 		SnapshotBytes: b.cfg.Bytes("metadata.snapshot_min_bytes"), MaxOverlay: b.cfg.Int("metadata.max_overlay_commands"),
 		MaxTombstones: b.cfg.Int("metadata.max_tombstones"),
 		Caller: func(ctx context.Context) (message.NodeID, bool) {
@@ -199,8 +200,9 @@ func (b *Broker) serveInternal(ctx context.Context, group *errgroup.Group) error
 	b.cluster.RegisterGRPC(g)
 	srv.Register(g)
 	group.Go(func() error {
-		if err := g.Serve(b.port.GRPC()); err != nil && !errors.Is(err, grpc.ErrServerStopped) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, peer.ErrClosed) {
-			return fmt.Errorf("serving calls of other nodes: %w", err)
+		err := g.Serve(b.port.GRPC())
+		if err != nil && !errors.Is(err, grpc.ErrServerStopped) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, peer.ErrClosed) {
+			return fmt.Errorf("serving requests from other nodes: %w", err)
 		}
 		return nil
 	})
@@ -267,14 +269,14 @@ func (b *Broker) serveAdmin(group *errgroup.Group) error {
 // directory's lock says that no other broker uses a file left at the path.
 func listenUnix(path, group string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("making the run directory: %w", err)
+		return nil, fmt.Errorf("creating the run directory: %w", err)
 	}
 	if c, err := net.DialTimeout("unix", path, time.Second); err == nil {
 		c.Close()
-		return nil, fmt.Errorf("admin.socket %s is in use by another broker; give this one a run directory of its own with --run-dir", path)
+		return nil, fmt.Errorf("admin.socket %s is in use by another broker; use --run-dir to give this broker its own run directory", path)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("removing the socket of a former broker: %w", err)
+		return nil, fmt.Errorf("removing the stale admin socket: %w", err)
 	}
 	ln, err := net.Listen("unix", path)
 	if err != nil {
@@ -305,7 +307,8 @@ func giveTo(path, group string) error {
 		return fmt.Errorf("admin.socket.group: %w", err)
 	}
 	if err := os.Chown(path, -1, gid); err != nil {
-		return fmt.Errorf("admin.socket.group: giving %s to the group %s: %w; the broker has to be in that group (with systemd: SupplementaryGroups=)", path, group, err)
+		return fmt.Errorf("admin.socket.group: assigning %s to the group %s: %w; the broker's user must be a member of that group (with systemd: "+
+			"SupplementaryGroups=)", path, group, err)
 	}
 	return nil
 }

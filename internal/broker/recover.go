@@ -26,6 +26,6 @@ func (b *Broker) recoverStream(srv any, s grpc.ServerStream, info *grpc.StreamSe
 func (b *Broker) crashed(method string, err *error) {
 	if v := recover(); v != nil {
 		b.log.Crash("call "+method, v, debug.Stack())
-		*err = status.Error(codes.Internal, "the call failed; the crash log of that node says why")
+		*err = status.Error(codes.Internal, "internal error; see the crash log of the node that handled the request")
 	}
 }

@@ -15,7 +15,7 @@ import (
 // This file handles data directories that were copied: onto a second machine, or back from a backup.
 
 // ErrReopen is returned by Run if the node has to be opened and run again, which may happen in the same process.
-var ErrReopen = errors.New("the broker has to start again")
+var ErrReopen = errors.New("the broker must restart")
 
 // restoredFile is in the metadata directory of an old copy until its next start has recorded the loss.
 const restoredFile = "restored"

@@ -72,11 +72,11 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	case <-ctx.Done():
 	case <-serve.Done(): // a part has failed
 	case <-b.stopped:
-		b.log.Info("an operator stops this node")
+		b.log.Info("stopping this node at an operator's request")
 	case <-b.left:
-		b.log.Info("this node has left its cluster and stops")
+		b.log.Info("this node has left its cluster and is stopping")
 	case err = <-b.fatal:
-		b.log.Error("the broker cannot go on", "error", err)
+		b.log.Error("the broker is stopping because of a fatal error", "error", err)
 		close(b.failed)
 	}
 	b.drain()
@@ -145,10 +145,10 @@ func (b *Broker) awaitQuorum(ctx context.Context) {
 func (b *Broker) servingText() string {
 	text := fmt.Sprintf("broker serves: node %s, MQTT on %s", b.name, b.mqttAddresses())
 	if b.meta.IsGivenUp() {
-		return text + "; the cluster went on without this node, so it takes no clients until it has joined again: mqadmin cluster show"
+		return text + "; this node was removed from the cluster by a forced recovery and refuses clients until it joins again (see mqadmin cluster show)"
 	}
 	if !b.meta.Status().Quorum {
-		text += "; no quorum yet: what the allow_..._during_netsplit settings permit is served"
+		text += "; no quorum yet, so only the operations that the allow_..._during_netsplit settings permit are available"
 	}
 	return text
 }
@@ -159,15 +159,15 @@ func (b *Broker) drain() {
 	defer cancel()
 	b.listeners.SuspendAll()
 	if err := b.sessions.Shutdown(ctx, shutdownReason, ""); err != nil {
-		b.log.Warn("some connections did not end in time", "error", err)
+		b.log.Warn("some connections did not close before the shutdown timeout", "error", err)
 	}
 	_ = b.listeners.Close(ctx)
 	if err := b.router.AwaitRedispatched(ctx); err != nil {
-		b.log.Warn("messages of shared groups that were their members' here are not all with others", "error", err)
+		b.log.Warn("some undelivered messages of shared subscriptions could not be passed to other subscribers before the shutdown", "error", err)
 	}
 	b.cluster.AwaitRecordedEnds(ctx)
 	if err := b.meta.Resign(ctx); err != nil && !b.hasLeft() {
-		b.log.Warn("the other nodes wait for this one for a moment", "error", err)
+		b.log.Warn("cannot notify the cluster of this shutdown; the other nodes will briefly wait for this node", "error", err)
 	}
 	b.admin.Shutdown(ctx)
 	b.httpAdmin.Shutdown(ctx)
@@ -187,7 +187,7 @@ func (b *Broker) setMetadataAside() error {
 	data := b.cfg.String("data_dir")
 	aside := filepath.Join(data, metaDir+".left-"+time.Now().UTC().Format("20060102T150405Z"))
 	if err := b.sys.Disk.FS().Rename(filepath.Join(data, metaDir), aside); err != nil {
-		return fmt.Errorf("setting the metadata of a node that has left aside: %w", err)
+		return fmt.Errorf("renaming the metadata directory after leaving the cluster: %w", err)
 	}
 	return nil
 }
@@ -204,10 +204,10 @@ func (b *Broker) Reload() {
 		failed = p.Reload() != nil || failed
 	}
 	if failed { // the error was logged
-		b.log.Warn("not every file could be loaded again; the former content of those stays in force")
+		b.log.Warn("some files could not be reloaded; their previous contents remain in use")
 		return
 	}
-	b.log.Info("files were loaded again")
+	b.log.Info("files were reloaded")
 }
 
 // rereadFile applies every setting of the file that needs no restart.
@@ -221,10 +221,10 @@ func (b *Broker) rereadFile() {
 		restart, err = b.live.Reread(next)
 	}
 	if err != nil {
-		b.log.Error("the configuration cannot be read again; the former one stays in force", "error", err)
+		b.log.Error("cannot reload the configuration; the previous configuration remains in use", "error", err)
 		return
 	}
 	if len(restart) > 0 {
-		b.log.Warn("settings of the file differ from those in force and take effect only after a restart", "settings", strings.Join(restart, ", "))
+		b.log.Warn("some changed settings in the configuration file take effect only after a restart", "settings", strings.Join(restart, ", "))
 	}
 }

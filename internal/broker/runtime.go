@@ -35,24 +35,34 @@ func runtimeMetrics() []runtimeMetric {
 		threads  = "/memory/classes/os-stacks:bytes"
 	)
 	return []runtimeMetric{
-		{metrics.KindCounter, "system_gc_count", "Garbage collections.", []string{"/gc/cycles/total:gc-cycles"}, nil, 1},
-		{metrics.KindCounter, "system_words_reclaimed_by_gc", "Words of 8 bytes that the garbage collector has freed.", []string{"/gc/heap/frees:bytes"}, nil, wordSize},
-		{metrics.KindGauge, "system_process_count", "Goroutines, which are to Go what processes are to Erlang.", []string{"/sched/goroutines:goroutines"}, nil, 1},
-		{metrics.KindGauge, "system_run_queue", "Goroutines that wait for a processor.", []string{"/sched/goroutines/runnable:goroutines"}, nil, 1},
-		{metrics.KindGauge, "vm_memory_total", "Bytes of memory that the broker has from the system.", []string{total}, []string{released}, 1},
-		{metrics.KindGauge, "vm_memory_processes", "Bytes of heap and stacks, garbage and unused parts included.", []string{objects, unused, stacks, threads}, nil, 1},
-		{metrics.KindGauge, "vm_memory_processes_used", "Bytes of objects in the heap, garbage included, and of stacks.", []string{objects, stacks, threads}, nil, 1},
-		{metrics.KindGauge, "vm_memory_system", "Bytes of memory that are neither heap nor stacks in use: what the runtime keeps and what it needs itself.", []string{total}, []string{released, objects, unused, stacks, threads}, 1},
+		{metrics.KindCounter, "system_gc_count", "Completed garbage collections.", []string{"/gc/cycles/total:gc-cycles"}, nil, 1},
+		{metrics.KindCounter, "system_words_reclaimed_by_gc", "Memory freed by the garbage collector, in 8-byte words.", []string{"/gc/heap/frees:bytes"},
+			nil, wordSize},
+		{metrics.KindGauge, "system_process_count", "Number of goroutines, the Go counterpart of Erlang processes.",
+			[]string{"/sched/goroutines:goroutines"}, nil, 1},
+		{metrics.KindGauge, "system_run_queue", "Goroutines that are waiting for a CPU.", []string{"/sched/goroutines/runnable:goroutines"}, nil, 1},
+		{metrics.KindGauge, "vm_memory_total", "Memory that the broker has obtained from the operating system, in bytes.", []string{total},
+			[]string{released}, 1},
+		{metrics.KindGauge, "vm_memory_processes", "Memory used for the heap and stacks, including garbage and unused space, in bytes.", []string{objects,
+			unused, stacks, threads}, nil, 1},
+		{metrics.KindGauge, "vm_memory_processes_used", "Memory used for heap objects (including garbage) and stacks, in bytes.", []string{objects, stacks,
+			threads}, nil, 1},
+		{metrics.KindGauge, "vm_memory_system", "Memory other than the heap and stacks in use: " +
+			"free memory that the Go runtime keeps, and its own data, in bytes.", []string{total}, []string{released, objects, unused, stacks, threads}, 1},
 
-		{metrics.KindGauge, "go_gc_heap_live_bytes", "Bytes of the heap that the last garbage collection found in use.", []string{"/gc/heap/live:bytes"}, nil, 1},
-		{metrics.KindGauge, "go_gc_heap_goal_bytes", "Bytes of the heap at which the next garbage collection ends.", []string{"/gc/heap/goal:bytes"}, nil, 1},
+		{metrics.KindGauge, "go_gc_heap_live_bytes", "Heap memory that was in use at the last garbage collection, in bytes.",
+			[]string{"/gc/heap/live:bytes"}, nil, 1},
+		{metrics.KindGauge, "go_gc_heap_goal_bytes", "Target heap size for the end of the next garbage collection, in bytes.",
+			[]string{"/gc/heap/goal:bytes"}, nil, 1},
 		{metrics.KindGauge, "go_gc_heap_objects_objects", "Objects in the heap, garbage included.", []string{"/gc/heap/objects:objects"}, nil, 1},
-		{metrics.KindCounter, "go_gc_heap_allocs_bytes", "Bytes allocated in the heap since the start.", []string{"/gc/heap/allocs:bytes"}, nil, 1},
+		{metrics.KindCounter, "go_gc_heap_allocs_bytes", "Bytes allocated on the heap since startup.", []string{"/gc/heap/allocs:bytes"}, nil, 1},
 		{metrics.KindGauge, "go_memory_classes_heap_objects_bytes", "Bytes of objects in the heap, garbage included.", []string{objects}, nil, 1},
-		{metrics.KindGauge, "go_memory_classes_heap_released_bytes", "Bytes of heap that were given back to the system.", []string{released}, nil, 1},
+		{metrics.KindGauge, "go_memory_classes_heap_released_bytes", "Heap memory that was returned to the operating system, in bytes.", []string{released},
+			nil, 1},
 		{metrics.KindGauge, "go_memory_classes_heap_stacks_bytes", "Bytes of goroutine stacks.", []string{stacks}, nil, 1},
-		{metrics.KindGauge, "go_sched_gomaxprocs_threads", "Processors that Go code may use at once.", []string{"/sched/gomaxprocs:threads"}, nil, 1},
-		{metrics.KindGauge, "go_sched_threads_total_threads", "Threads of the process.", []string{"/sched/threads/total:threads"}, nil, 1},
+		{metrics.KindGauge, "go_sched_gomaxprocs_threads", "Number of CPUs that the broker may use at the same time (GOMAXPROCS).",
+			[]string{"/sched/gomaxprocs:threads"}, nil, 1},
+		{metrics.KindGauge, "go_sched_threads_total_threads", "Operating system threads of the process.", []string{"/sched/threads/total:threads"}, nil, 1},
 	}
 }
 
@@ -67,7 +77,7 @@ func registerRuntime(r *metrics.Registry, started time.Time) {
 			r.Gauge(m.name, m.help, read)
 		}
 	}
-	r.CounterFunc("system_wallclock", "Milliseconds since the start.", func() int64 { return time.Since(started).Milliseconds() })
+	r.CounterFunc("system_wallclock", "Milliseconds since startup.", func() int64 { return time.Since(started).Milliseconds() })
 	if _, ok := usage(); ok {
 		registerUsage(r, started)
 	}
@@ -78,10 +88,10 @@ func registerRuntime(r *metrics.Registry, started time.Time) {
 }
 
 func registerUsage(r *metrics.Registry, started time.Time) {
-	r.CounterFunc("system_runtime", "Milliseconds of processor time.", func() int64 { u, _ := usage(); return u.cpu.Milliseconds() })
-	r.CounterFunc("system_context_switches", "Times that the system gave a processor to a thread of the broker.", func() int64 { u, _ := usage(); return u.switches })
+	r.CounterFunc("system_runtime", "CPU time used by the broker, in milliseconds.", func() int64 { u, _ := usage(); return u.cpu.Milliseconds() })
+	r.CounterFunc("system_context_switches", "Context switches of the broker's threads.", func() int64 { u, _ := usage(); return u.switches })
 	l := &load{at: started}
-	r.Gauge("system_utilization", "Percent of the processors that Go code may use, lately.", func() int64 {
+	r.Gauge("system_utilization", "Recent CPU usage, as a percentage of the CPUs that the broker may use.", func() int64 {
 		u, _ := usage()
 		return l.percent(time.Now(), u.cpu)
 	})

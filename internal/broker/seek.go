@@ -31,7 +31,8 @@ func (b *Broker) seek(ctx context.Context, serving func(string)) error {
 	select {
 	case err = <-found:
 	case <-time.After(seekPatience):
-		serving(fmt.Sprintf("broker waits: node %s takes no clients until it has found its cluster at %s; the log says what is missing", b.name, strings.Join(list, ", ")))
+		serving(fmt.Sprintf("broker waits: node %s accepts no clients until it has found its cluster at %s; see the log for details", b.name,
+			strings.Join(list, ", ")))
 		err = <-found
 	}
 	if ctx.Err() != nil {

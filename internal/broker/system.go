@@ -71,7 +71,8 @@ func operatingSystem() *System {
 			}
 			return closerFunc(l.Release), nil
 		},
-		Listen: listen, AcceptDelay: acceptDelay * time.Second, ListenAdmin: listenUnix, Dial: dialer.DialContext, Addresses: net.InterfaceAddrs, Secret: peer.NewSecret,
+		Listen: listen, AcceptDelay: acceptDelay * time.Second, ListenAdmin: listenUnix, Dial: dialer.DialContext, Addresses: net.InterfaceAddrs,
+		Secret:     peer.NewSecret,
 		DialBridge: (&net.Dialer{}).DialContext,
 		Tend:       gctune.Start(),
 		Watch:      true,

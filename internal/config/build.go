@@ -91,7 +91,7 @@ func (b *builder) applyStatements(statements []statement) {
 		}
 		b.set(s.key, s.value, s.at, s.valueAt)
 		if s.glued {
-			b.warn(s.key, s.at, "the value ends at #, which starts a comment; put it into 'quotes' to keep the #")
+			b.warn(s.key, s.at, "the value ends at #, which starts a comment; put the value in 'quotes' to keep the #")
 		}
 		if !s.verbatim {
 			b.warnOfInvisible(s.key, s.value, s.at)
@@ -173,7 +173,7 @@ func (b *builder) parse(e *entry) {
 func (e *entry) shown() string {
 	switch {
 	case e.set.Secret || e.secret:
-		return "something else (not shown: secret)"
+		return "another value (not shown, because it is a secret)"
 	case e.value == "":
 		return "nothing"
 	default:
@@ -230,7 +230,7 @@ func (b *builder) judge(e *entry) {
 		}
 	case Refused:
 		if e.value != s.Default && !reflect.DeepEqual(e.parsed, b.c.defaultOf(s)) {
-			b.report.add(e.valueAt, "%s = %s is refused: %s%s", e.key, e.shown(), s.Reason, e.nameHint())
+			b.report.add(e.valueAt, "%s = %s is not supported: %s%s", e.key, e.shown(), s.Reason, e.nameHint())
 		}
 	case Works:
 	}
@@ -264,7 +264,7 @@ func (b *builder) mustExist(e *entry) {
 	case err != nil:
 		b.report.add(e.valueAt, "%s: %s: %v", e.key, path, err)
 	case len(blocks) == 0:
-		b.report.add(e.valueAt, "%s: %s holds no PEM block (-----BEGIN …)", e.key, path)
+		b.report.add(e.valueAt, "%s: %s does not contain a PEM block (-----BEGIN …)", e.key, path)
 	}
 }
 

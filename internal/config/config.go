@@ -1,7 +1,6 @@
-// Package config knows every setting of the broker: one table feeds the
-// parser of the `key = value` file, validation, `chkconfig`, `config
-// effective`, `config describe`, completion and docs/reference/configuration.md, so
-// that none of them can disagree.
+// Package config defines, parses and validates the settings of the broker. The parser, the commands chkconfig,
+// config effective and config describe, shell completion and docs/reference/configuration.md all use one table of
+// settings, so they cannot disagree.
 package config
 
 import (

@@ -455,11 +455,11 @@ func TestRunListener(t *testing.T) {
 		want          string
 	}{
 		{"tcp", "nowhere", nil, "expected an IP address"},
-		{"udp", "127.0.0.1:1", nil, `no listener of type "udp"`},
-		{"tcp", "127.0.0.1:1", map[string]string{"cafile": "x"}, "cafile is no option of listeners of type tcp"},
+		{"udp", "127.0.0.1:1", nil, `unknown listener type "udp"`},
+		{"tcp", "127.0.0.1:1", map[string]string{"cafile": "x"}, "cafile is not an option of tcp listeners"},
 		{"ssl", "127.0.0.1:1", nil, "needs a certificate"},
 		{"tcp", "127.0.0.1:1", map[string]string{"max_connections": "x"}, "max_connections: expected an integer"},
-		{"ssl", "127.0.0.1:1", map[string]string{"psk_support": "on"}, "refused"},
+		{"ssl", "127.0.0.1:1", map[string]string{"psk_support": "on"}, "is not supported"},
 	} {
 		if _, err := c.RunListener(tc.kind, tc.address, tc.options); err == nil || !strings.Contains(err.Error(), tc.want) || !errors.Is(err, ErrValue) {
 			t.Errorf("%+v: %v", tc, err)

@@ -124,11 +124,11 @@ func (k *container) applyDefaults() {
 	k.chooseFiles()
 	k.configureCluster()
 	k.addListeners()
-	k.warn(containerKey, k.at, "unlike VerneMQ's image, this one has no shell and no curl: "+
-		`health checks, probes and hooks have to run a program directly, such as ["vernemq", "ping"], or request /health on port 8888. `+
-		"It also differs in the working directory, in the file for users from variables, and when the first node loses its volume (see docs/reference/compat.md)")
+	k.warn(containerKey, k.at, `unlike VerneMQ's image, this image has no shell and no curl: health checks, probes and hooks must run a program `+
+		`directly, such as ["vernemq", "ping"], or request /health on port 8888. For other differences (working directory, users from variables, loss of `+
+		`the first node's volume), see docs/reference/compat.md`)
 	if k.opts.getenv("API_KEY") != "" {
-		k.warn("API_KEY", variableOrigin("API_KEY"), "has no effect; add the key once with `vmq-admin api-key add key=...`, and the cluster keeps it")
+		k.warn("API_KEY", variableOrigin("API_KEY"), "has no effect; add the key once with `vmq-admin api-key add key=...`, and the cluster will store it")
 	}
 }
 
@@ -142,14 +142,16 @@ func (k *container) chooseDataDir() {
 	switch {
 	case k.isChosen("data_dir"):
 	case isMounted && k.opts.exists(path.Join(own, "meta")) && !k.opts.exists(path.Join(volume, ownData)):
-		k.warn("data_dir", k.at, fmt.Sprintf("the volume %s is not used, because %s has the data of an earlier start; to use it, move that data to %[1]s/mqadmin", volume, own))
+		k.warn("data_dir", k.at, fmt.Sprintf("the volume %s is not used, because %s contains data from an earlier start; "+
+			"to use the volume, move that data to %[1]s/mqadmin", volume, own))
 	case isMounted:
 		k.setDefault("data_dir", path.Join(volume, ownData))
 	case slices.ContainsFunc(k.mounts, isInVolume):
 		k.warn("data_dir", k.at, fmt.Sprintf("the volumes below %s are not used and the data is stored in %s; mount a volume at %[1]s itself", volume, own))
 	}
 	if k.opts.exists(path.Join(volume, "msgstore")) {
-		k.warn("data_dir", k.at, "VerneMQ's data in "+volume+" is neither read nor changed; `mqadmin migrate` copies sessions and retained messages from a running VerneMQ")
+		k.warn("data_dir", k.at, "VerneMQ's data in "+volume+" is neither read nor changed; `mqadmin migrate` copies sessions and retained messages from "+
+			"a running VerneMQ")
 	}
 	if !k.isChosen("log_dir") && slices.Contains(k.mounts, k.path("log")) {
 		k.setDefault("log_dir", k.path("log"))
@@ -211,7 +213,8 @@ func (k *container) addListener(key string, port uint16, everywhere bool) {
 	}
 	k.setDefault(key, address.String())
 	if isWritten && written != address {
-		k.warn(key, former.at, fmt.Sprintf("%s is %s: as in VerneMQ's image, only a variable changes the address of this listener", key, address))
+		k.warn(key, former.at, fmt.Sprintf("%s is %s: as in VerneMQ's image, only an environment variable can change the address of this listener", key,
+			address))
 	}
 }
 

@@ -24,19 +24,19 @@ func (k *container) configureCluster() {
 		if e := k.c.entries[seedsKey]; e != nil && e.at.Name == dockerPrefix+"DISCOVERY_NODE" {
 			e.value = "tasks." + e.value // the name of the service itself is a virtual address
 		}
-		k.warn(name, variableOrigin(name), "a task that stops remains a member of the cluster; remove it with `vmq-admin cluster leave node=NAME -k`")
+		k.warn(name, variableOrigin(name), "a stopped task remains a member of the cluster; remove it with `vmq-admin cluster leave node=NAME -k`")
 	}
 	for _, name := range []string{dockerPrefix + "KUBERNETES_INSECURE", dockerPrefix + "KUBERNETES_ISTIO_ENABLED"} {
 		if k.opts.getenv(name) != "" {
-			k.warn(name, variableOrigin(name), "has no effect: the broker does not use the API of Kubernetes, and retries until it reaches the other pods")
+			k.warn(name, variableOrigin(name), "has no effect: the broker does not use the Kubernetes API; it retries until it reaches the other pods")
 		}
 	}
 	// VerneMQ's image replaces the host of every name that begins with VerneMQ@.
 	if e := k.c.entries["nodename"]; e == nil || e.at.Kind == FromFile && strings.HasPrefix(e.value, "VerneMQ@") {
 		k.setDefault("nodename", "VerneMQ@"+host)
 		if e := k.c.entries[seedsKey]; e != nil && host == k.address.String() {
-			k.warn("nodename", e.at, "the node is named after its IP address, so it cannot restart with its data at the former address of another member; "+
-				"give the containers fixed addresses, or set "+dockerPrefix+"NODENAME to the DNS name of each")
+			k.warn("nodename", e.at, "the node is named after its IP address, so a restart with its data fails if it gets an address that another node "+
+				"used before; give the containers fixed addresses, or set "+dockerPrefix+"NODENAME to each container's DNS name")
 		}
 	}
 	k.openClusterPort()
@@ -58,7 +58,8 @@ func (k *container) openClusterPort() {
 		delete(k.c.entries, cookieKey)
 		cookie = nil
 	}
-	const remedy = "set " + cookieVariable + " to the same 16 or more random characters in all containers; VerneMQ's default cookie is public and is not accepted"
+	const remedy = "set " + cookieVariable + " to the same 16 or more random characters in all containers; " +
+		"VerneMQ's default cookie is public and is not accepted"
 	seeds := k.c.entries[seedsKey]
 	switch {
 	case cookie != nil && cookie.value != "":
@@ -80,7 +81,7 @@ func (k *container) discoverPods(at Origin) string {
 	pod := cmp.Or(k.opts.getenv("MY_POD_NAME"), k.opts.getenv("HOSTNAME"))
 	set, domain := statefulPod.FindStringSubmatch(pod), k.findPodDomain(pod)
 	if set == nil || domain == "" {
-		k.warn(at.Name, at, fmt.Sprintf("this node joins no cluster: %q is not a pod of a StatefulSet with a serviceName; "+
+		k.warn(at.Name, at, fmt.Sprintf("this node will not join a cluster: %q is not a pod of a StatefulSet with a serviceName; "+
 			"use a StatefulSet, or list the nodes in BROKER_CLUSTER__SEEDS", pod))
 		return ""
 	}
@@ -92,7 +93,7 @@ func (k *container) discoverPods(at Origin) string {
 		k.setVerbatim(seedsKey, strings.Join(seeds, ", "), at)
 		k.warn(at.Name, at, "the cluster consists of the pods of the StatefulSet "+set[1]+", found by DNS; label selectors have no effect. "+
 			"If the readiness probe is /health, the headless service needs publishNotReadyAddresses. "+
-			"A pod that has lost its data can only rejoin a majority: use persistent volumes, or at least three replicas")
+			"A pod that has lost its data can rejoin only while a majority of the pods is running: use persistent volumes, or at least three replicas")
 	}
 	return pod + "." + domain
 }

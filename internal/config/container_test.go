@@ -157,7 +157,7 @@ func TestContainerCluster(t *testing.T) {
 			env:    []string{pods, goodCookie, "HOSTNAME=mq-1", "DOCKER_VERNEMQ_KUBERNETES_SUBDOMAIN=nodes", "DOCKER_VERNEMQ_KUBERNETES_CLUSTER_NAME=k8s.example"},
 			values: map[string]string{"nodename": "VerneMQ@mq-1.nodes.iot.svc.k8s.example"},
 		},
-		"pod of a deployment": {env: []string{pods, "MY_POD_NAME=mq-5d4f-x7b2c"}, values: map[string]string{seedsKey: ""}, warning: "joins no cluster"},
+		"pod of a deployment": {env: []string{pods, "MY_POD_NAME=mq-5d4f-x7b2c"}, values: map[string]string{seedsKey: ""}, warning: "will not join a cluster"},
 	} {
 		t.Run(name, s.check)
 	}
@@ -184,7 +184,7 @@ func TestContainerFiles(t *testing.T) {
 				"listener.tcp.default = 127.0.0.1:1883\nlistener.vmq.clustering = 0.0.0.0:44053\n" +
 				"########## Start ##########\nallow_anonymous=on\nlistener.ws.default = 10.0.0.99:8080\n########## End ##########\n"},
 			values:    map[string]string{"nodename": "VerneMQ@10.0.0.7", "allow_anonymous": "off", "log.console": "console", "vmq_acl.acl_file": "/vernemq/etc/a.acl"},
-			listeners: "http=127.0.0.1:8888 http=10.0.0.7:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053 ws=10.0.0.7:8080", warning: "only a variable",
+			listeners: "http=127.0.0.1:8888 http=10.0.0.7:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053 ws=10.0.0.7:8080", warning: "only an environment variable",
 		},
 		"local file": {
 			env:    []string{"DOCKER_VERNEMQ_ALLOW_ANONYMOUS=on"},

@@ -90,9 +90,9 @@ func Describe(key string) (string, error) {
 	}
 	field("Accepts", s.Accepts())
 	field("Default", s.Default)
-	field("Else", s.Inherits)
+	field("Inherits", s.Inherits)
 	field("Alias", strings.Join(s.Aliases, ", "))
-	field("Changes", s.changes())
+	field("Change", s.changes())
 	field("Since", s.Since)
 	field("Status", s.status())
 	return b.String(), nil
@@ -113,11 +113,11 @@ func (c *Config) Describe(key string) (string, error) {
 func (s *Setting) changes() string {
 	switch {
 	case s.Connect:
-		return "at run time, for connections made from then on, or at a restart"
+		return "without a restart; applies to new connections"
 	case s.Runtime:
-		return "at run time, or at a restart"
+		return "without a restart"
 	}
-	return "at a restart"
+	return "requires a restart"
 }
 
 func (s *Setting) status() string {
@@ -126,7 +126,7 @@ func (s *Setting) status() string {
 		text += ": " + s.Reason
 	}
 	if s.Needs != "" {
-		text += " (read only while " + s.Needs + " is on)"
+		text += " (applies only while " + s.Needs + " is on)"
 	}
 	return text
 }

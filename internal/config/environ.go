@@ -48,14 +48,15 @@ func (b *builder) variable(name, prefix, rest, value string) {
 		}
 	case prefix == dockerPrefix && joins(rest):
 		if b.container == nil {
-			b.warn(name, at, "has an effect only with the configuration file of the container image; BROKER_CLUSTER__SEEDS, with the names of all nodes, makes this node join a cluster")
+			b.warn(name, at, "has an effect only with the configuration file of the container image; "+
+				"to make this node join a cluster, list all nodes in BROKER_CLUSTER__SEEDS")
 		}
 		return
 	case prefix == dockerPrefix && b.container != nil && b.container.ignoresVariable(key):
 		b.warn(name, at, "is ignored, as in VerneMQ, because "+b.container.path(localFile)+" exists")
 		return
 	case key == "":
-		b.warn(name, at, "fits no setting and is ignored; "+prefix+"LISTENER__TCP__DEFAULT sets listener.tcp.default")
+		b.warn(name, at, "does not match any setting and is ignored; for example, "+prefix+"LISTENER__TCP__DEFAULT sets listener.tcp.default")
 		return
 	case prefix == dockerPrefix && key == "nodename" && !strings.Contains(value, "@"):
 		value = "VerneMQ@" + value // the images take the host alone

@@ -77,7 +77,7 @@ func (r *report) add(o Origin, format string, args ...any) {
 	}
 	e := &Error{File: o.place(), Line: o.Line, Column: o.Column, Msg: fmt.Sprintf(format, args...)}
 	if len(r.errs) == maxErrors {
-		e.Msg = "too many errors; the rest is not shown"
+		e.Msg = "too many errors; the rest are not shown"
 	}
 	r.errs = append(r.errs, e)
 }

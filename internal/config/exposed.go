@@ -29,7 +29,7 @@ func (b *builder) exposed() {
 		if err != nil || info.Mode().Perm()&0o004 == 0 {
 			continue
 		}
-		b.warn(key, e.at, fmt.Sprintf("every user of this machine can read %s, which holds %s (mode %04o): chmod o= %s",
+		b.warn(key, e.at, fmt.Sprintf("all users of this machine can read %s, which contains %s (mode %04o); run: chmod o= %s",
 			file, secretName(e), info.Mode().Perm(), file))
 	}
 }

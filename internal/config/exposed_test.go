@@ -58,7 +58,7 @@ func TestFilesWithSecretsThatOthersCanReadAreNamed(t *testing.T) {
 		if tc.want != "" {
 			want = 1
 		}
-		if len(got) != want || want > 0 && !strings.HasSuffix(got[0], "(mode 0644): chmod o= "+filepath.Join(dir, tc.want)) || strings.Contains(strings.Join(got, ""), "0123456789") {
+		if len(got) != want || want > 0 && !strings.HasSuffix(got[0], "(mode 0644); run: chmod o= "+filepath.Join(dir, tc.want)) || strings.Contains(strings.Join(got, ""), "0123456789") {
 			t.Errorf("%s: %q", name, got)
 		}
 	}

@@ -55,7 +55,7 @@ func (b *builder) resolvePath(e *entry, path string) string {
 	isLocal, isInstalled := b.opts.exists(path), b.opts.exists(installed)
 	switch {
 	case isLocal && isInstalled:
-		b.warn(e.key, e.at, fmt.Sprintf("%s is %s here, and would be %s in VerneMQ; both exist, so write the absolute path", e.key, local, installed))
+		b.warn(e.key, e.at, fmt.Sprintf("%s refers to %s here, but to %s in VerneMQ; both exist, so use an absolute path", e.key, local, installed))
 		return path
 	case isLocal:
 		return path

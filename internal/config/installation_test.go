@@ -54,7 +54,7 @@ func TestFilesThatVerneMQAccepts(t *testing.T) {
 		open + "\u00a0" + mountpoint + "\u00a0=\u00a0plant\u200b\u202f# a":      {values: map[string]string{mountpoint: "plant"}},
 		open + mountpoint + " = '\u00a0a'":                                      {values: map[string]string{mountpoint: "\u00a0a"}},
 		open + mountpoint + " = a\u00a0b":                                       {warning: "invisible character U+00A0"},
-		"listener.http.a = 127.0.0.1:8888\nhttp_modules = [vmq_web_ui]":         {warning: "does not serve vmq_web_ui"},
+		"listener.http.a = 127.0.0.1:8888\nhttp_modules = [vmq_web_ui]":         {warning: "unknown HTTP module vmq_web_ui"},
 		"listener.ssl.tls_handshake_timeout = -2":                               {err: "expected a number"},
 		"cluster.seeds = 127.0.0.1:44054, a@192.0.2.10":                         {warning: "cannot form a cluster with 192.0.2.10"},
 	} {

@@ -128,7 +128,7 @@ func (l *lexer) key() (string, bool) {
 			l.pos += 2
 		case c == '.':
 			if wordEmpty {
-				l.report.add(l.here(), "expected a word of A-Z a-z 0-9 _ - before %q", ".")
+				l.report.add(l.here(), "expected a name made of A-Z a-z 0-9 _ - before %q", ".")
 				return "", false
 			}
 			wordEmpty = true
@@ -145,9 +145,9 @@ func (l *lexer) keyEnd(start int, at Origin, wordEmpty bool) (string, bool) {
 	case wordEmpty && l.pos == start:
 		l.report.add(at, "expected a setting (key = value), found %q", l.found())
 	case wordEmpty:
-		l.report.add(l.here(), "expected a word of A-Z a-z 0-9 _ - after %q", ".")
+		l.report.add(l.here(), "expected a name made of A-Z a-z 0-9 _ - after %q", ".")
 	case l.pos-start > maxKey:
-		l.report.add(at, "key of %d bytes; expected at most %d", l.pos-start, maxKey)
+		l.report.add(at, "the key is %d bytes long; the limit is %d", l.pos-start, maxKey)
 	default:
 		return l.text[start:l.pos], true
 	}
@@ -157,7 +157,7 @@ func (l *lexer) keyEnd(start int, at Origin, wordEmpty bool) (string, bool) {
 // value reads the value behind "=".
 func (l *lexer) value(s *statement) bool {
 	if l.endOfLine() {
-		l.report.add(l.here(), "expected a value after %q; an empty one is written ''", s.key+" =")
+		l.report.add(l.here(), "expected a value after %q; write '' for an empty value", s.key+" =")
 		return false
 	}
 	rest := l.text[l.pos:]
@@ -167,7 +167,7 @@ func (l *lexer) value(s *statement) bool {
 	case rest[0] == '\'':
 		end := strings.IndexAny(rest[1:], "'\n")
 		if end < 0 || rest[1+end] == '\n' {
-			l.report.add(s.valueAt, "quote is not closed on this line; text of several lines is written '''…'''")
+			l.report.add(s.valueAt, "quote is not closed on this line; use '''…''' for a value with several lines")
 			return false
 		}
 		s.value, s.verbatim = rest[1:1+end], true

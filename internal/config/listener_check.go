@@ -19,14 +19,15 @@ func (b *builder) checkListener(key string, l *Listener) {
 		b.report.add(l.Origin, "%s needs a certificate: set listener.%s.certfile and listener.%s.keyfile", key, l.Type, l.Type)
 	}
 	if l.TLS != nil && l.TLS.RequireCertificate && l.TLS.CAFile == "" {
-		b.report.add(l.Origin, "%s requires client certificates but has no listener.%s.cafile to check them against", key, l.Type)
+		b.report.add(l.Origin, "%s requires client certificates, but listener.%s.cafile is not set to verify them", key, l.Type)
 	}
 	if l.Forwarded != nil && len(l.Forwarded.Trusted) == 0 {
-		b.report.add(l.Origin, "%s believes X-Forwarded-For but not of whom: set %s.proxy_xff_trusted_intermediate to the addresses of the proxies", key, key)
+		b.report.add(l.Origin, "%s accepts X-Forwarded-For, but no proxy is trusted: set %s.proxy_xff_trusted_intermediate to the addresses "+
+			"of the proxies", key, key)
 	}
 	for _, module := range l.HTTPModules {
 		if !slices.Contains(httpModules, module) {
-			b.warn(key, l.Origin, fmt.Sprintf("%s does not serve %s: there is no such HTTP module; the modules are %s", key, module, strings.Join(httpModules, ", ")))
+			b.warn(key, l.Origin, fmt.Sprintf("%s: unknown HTTP module %s is ignored; the available modules are %s", key, module, strings.Join(httpModules, ", ")))
 		}
 	}
 	b.chain(key, "auth_plugins", l.AuthPlugins)
@@ -44,11 +45,11 @@ func (b *builder) chain(listener, option string, plugins []string) {
 		s, ok := lookup("plugins." + name)
 		switch {
 		case slices.Contains(plugins[:i], name):
-			b.report.add(at, "%s.%s names %s twice", listener, option, name)
+			b.report.add(at, "%s.%s lists %s twice", listener, option, name)
 		case !ok || s.Type != TypeFlag || strings.Contains(name, "."):
-			b.report.add(at, "%s.%s: there is no plugin %q", listener, option, name)
+			b.report.add(at, "%s.%s: unknown plugin %q", listener, option, name)
 		case !b.c.Flag("plugins." + name):
-			b.report.add(at, "%s.%s names %s, which is not enabled: set plugins.%s = on or leave it out", listener, option, name, name)
+			b.report.add(at, "%s.%s lists %s, which is not enabled: set plugins.%s = on, or remove it from the list", listener, option, name, name)
 		}
 	}
 }
@@ -90,7 +91,7 @@ func (b *builder) dropCoveredListeners() {
 			continue
 		}
 		if o := c.listeners[by]; l.Origin.Kind != FromDefault {
-			b.warn(l.key(), l.Origin, fmt.Sprintf("%s is not opened: %s listens on %s and serves the clients of %s", l.key(), o.key(), o.Address, l.Address))
+			b.warn(l.key(), l.Origin, fmt.Sprintf("%s is not opened, because %s listens on %s, which includes %s", l.key(), o.key(), o.Address, l.Address))
 		}
 		c.listeners = slices.Delete(c.listeners, i, i+1)
 	}
@@ -135,7 +136,7 @@ func (b *builder) warnOfUnreachableNode() {
 		}
 		if a, err := netip.ParseAddr(host); host != "localhost" && (err != nil || !a.IsLoopback()) {
 			b.warn(seedsKey, seeds.at, "this node cannot form a cluster with "+host+" while its cluster port is on loopback: "+
-				"set listener.vmq.clustering and nodename to an address that other machines reach, and set distributed_cookie")
+				"set listener.vmq.clustering and nodename to an address that other machines can reach, and set distributed_cookie")
 			return
 		}
 	}
@@ -161,7 +162,7 @@ func (b *builder) sameAddress() {
 				b.report.add(at, "%s and %s both listen on %s; remove one or give it another port", first.key, key, address)
 				return
 			case p.port != "" && (isWildcard(first.host) || isWildcard(p.host)):
-				b.report.add(at, "%s and %s both listen on port %s, and %s is every address; remove one or give it another port",
+				b.report.add(at, "%s and %s both listen on port %s, and %s includes all addresses; remove one or give it another port",
 					first.key, key, p.port, wildcardOf(first.host, p.host))
 				return
 			}

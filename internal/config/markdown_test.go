@@ -1,6 +1,7 @@
 package config
 
 import (
+	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,7 +38,7 @@ func (s *Setting) isListenerOption() bool {
 }
 
 func writeSettings(b *strings.Builder, rows []*Setting) {
-	b.WriteString("| setting | default | accepts | change | meaning |\n|---|---|---|---|---|\n")
+	b.WriteString("| setting | default | values | takes effect | description |\n|---|---|---|---|---|\n")
 	for _, s := range rows {
 		fmt.Fprintf(b, "| `%s` | %s | %s | %s | %s |\n", s.Key, s.defaultCell(), cell(s.Accepts()), s.changeCell(), s.meaning())
 	}
@@ -46,7 +47,7 @@ func writeSettings(b *strings.Builder, rows []*Setting) {
 func (s *Setting) defaultCell() string {
 	switch {
 	case s.Inherits != "":
-		return "as `" + s.Inherits + "`"
+		return "same as `" + s.Inherits + "`"
 	case s.Default != "":
 		return "`" + cell(s.Default) + "`"
 	}
@@ -57,20 +58,20 @@ func (s *Setting) defaultCell() string {
 func (s *Setting) changeCell() string {
 	switch {
 	case s.Connect:
-		return "connect"
+		return "new connections"
 	case s.Runtime:
-		return "run time"
+		return "immediately"
 	}
-	return "restart"
+	return "after restart"
 }
 
 func (s *Setting) meaning() string {
 	text := cell(strings.ReplaceAll(s.Doc, "<", `\<`))
 	if len(s.Aliases) > 0 {
-		text += " Also called `" + strings.Join(s.Aliases, "`, `") + "`."
+		text += " Alias: `" + strings.Join(s.Aliases, "`, `") + "`."
 	}
 	if s.Needs != "" {
-		text += " Read only while `" + s.Needs + "` is on."
+		text += " Applies only while `" + s.Needs + "` is on."
 	}
 	return text
 }
@@ -126,7 +127,7 @@ func (l level) marks() string {
 // writeMissing lists the settings of VerneMQ that do nothing here, or that this version refuses.
 func writeMissing(b *strings.Builder) {
 	b.WriteString(missingHead)
-	b.WriteString("| setting | status | why |\n|---|---|---|\n")
+	b.WriteString("| setting | status | reason |\n|---|---|---|\n")
 	for _, s := range settings().all {
 		if s.Status != Works {
 			fmt.Fprintf(b, "| `%s` | %s | %s |\n", s.Key, s.Status, cell(s.Reason))
@@ -147,44 +148,18 @@ func cell(s string) string { return strings.ReplaceAll(s, "|", `\|`) }
 const listenerHead = `
 ### Options of listeners
 
-An option is looked up as listener.TYPE.NAME.OPTION (n), then as listener.TYPE.OPTION (t), then as listener.OPTION (a), where the listener's type has these.
+A listener option can be set at up to three levels, and the most specific one applies: for one listener as listener.TYPE.NAME.OPTION (n),
+for all listeners of a type as listener.TYPE.OPTION (t), or for all listeners as listener.OPTION (a). The first table shows which levels
+exist for each type of listener.
 
 `
 
 const missingHead = `
 ## Settings of VerneMQ that do nothing
 
-Files with these start, unless the status says otherwise.
+The broker starts with a file that contains these settings, unless the status says otherwise.
 
 `
 
-const markdownHead = "<!-- Generated from the table in internal/config: UPDATE_GOLDEN=1 go test ./internal/config -->\n" + `# Configuration
-
-The broker reads a file of ` + "`key = value`" + ` lines, VerneMQ's vernemq.conf among them. ` + "`broker chkconfig`" + ` checks
-it, ` + "`broker config effective`" + ` prints what holds, ` + "`broker config describe KEY`" + ` prints one entry of this page.
-
-- One setting per line. A key is words of letters, digits, ` + "`_` and `-`" + `, joined by dots; a dot inside a word is ` + "`\\.`" + `.
-- ` + "`#`" + ` begins a comment, also after a value. A value in ` + "`'quotes'`" + ` keeps # and blanks, ` + "`'''three quotes'''`" + ` keep
-  several lines, ` + "`''`" + ` is the empty value. There are no other escapes.
-- ` + "`include conf.d/*.conf`" + ` reads other files in place, relative to the including file. A pattern may match nothing; a
-  file without pattern must exist.
-- ` + "`$(other.key)`" + ` is replaced by another setting's value, ` + "`$(<file)`" + ` by the content of a file, in quotes too. Text that
-  must hold ` + "`$(`" + ` itself comes from a file.
-- The last line for a key wins. The environment wins over the file (` + "`BROKER_LISTENER__TCP__DEFAULT=0.0.0.0:1883`" + ` is
-  listener.tcp.default; two underscores are a dot), the command line over both. Variables of VerneMQ's container images
-  (` + "`DOCKER_VERNEMQ_LISTENER__TCP__DEFAULT`, `DOCKER_VERNEMQ_USER_name=password`" + `) do the same; BROKER_ wins over them.
-- on and off are the only flags. Sizes are bytes or ` + "`64KB`, `10MB`, `1GB`" + ` (binary). Times are numbers of the unit named below,
-  or durations such as ` + "`90s` and `1h30m`" + `.
-- Double quotes around a whole value are dropped, as VerneMQ's files have them; in secrets they are part of the value.
-- ` + "`$name`" + ` in a key of this page is any word.
-- ` + "`<data>`, `<run>`, `<log>`" + ` are data_dir, run_dir, log_dir; ` + "`<etc>`" + ` is the directory of the file, ` + "`<share>`" + ` that of
-  the installed scripts.
-- A relative path is relative to the working directory. In ` + "`DIR/etc/vernemq.conf`" + ` it is relative to DIR, as in VerneMQ,
-  unless it exists in the working directory.
-- The name, the cookie and the join in a ` + "`vm.args`" + ` next to the file are read, too: see [compat.md](compat.md#erlang-files).
-- A file that names no cluster port has listener.vmq.clustering = 127.0.0.1:44053. Without a file there are also
-  MQTT on 127.0.0.1:1883 and HTTP on 127.0.0.1:8888, and as long as no MQTT listener leaves loopback, anonymous clients
-  may do everything.
-- A change takes effect at a restart, at run time (` + "`mqadmin set`" + `, or the file is read again), or for connections made from then on (connect).
-- An unknown setting, a bad value or a missing include stops the start with file, line and column (exit code 2).
-`
+//go:embed testdata/reference_head.txt
+var markdownHead string

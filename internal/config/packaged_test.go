@@ -97,8 +97,8 @@ func TestDockerVariables(t *testing.T) {
 // Two listeners at one port of which one takes every address cannot both be opened.
 func TestPortsTwice(t *testing.T) {
 	for text, want := range map[string]string{
-		"listener.tcp.a = 0.0.0.0:1883\nlistener.ws.b = 127.0.0.1:1883":    "listener.tcp.a and listener.ws.b both listen on port 1883, and 0.0.0.0 is every address",
-		"listener.tcp.a = [::1]:1883\nlistener.ws.b = [::]:1883":           ":: is every address",
+		"listener.tcp.a = 0.0.0.0:1883\nlistener.ws.b = 127.0.0.1:1883":    "listener.tcp.a and listener.ws.b both listen on port 1883, and 0.0.0.0 includes all addresses",
+		"listener.tcp.a = [::1]:1883\nlistener.ws.b = [::]:1883":           ":: includes all addresses",
 		"listener.tcp.a = 127.0.0.1:1883\nadmin.listener = 127.0.0.1:1883": "both listen on 127.0.0.1:1883",
 		"listener.tcp.a = 127.0.0.1:1883\nlistener.ws.b = 127.0.0.2:1883":  "",
 		"listener.tcp.a = 0.0.0.0:0\nlistener.ws.b = 0.0.0.0:0":            "",

@@ -12,7 +12,7 @@ import (
 // is checked as the file is; an error names the option.
 func (c *Config) RunListener(listenerType, address string, options map[string]string) (Listener, error) {
 	if !slices.Contains(allTypes, listenerType) {
-		return Listener{}, &runtimeError{fmt.Sprintf("there is no listener of type %q", listenerType), ErrValue}
+		return Listener{}, &runtimeError{fmt.Sprintf("unknown listener type %q", listenerType), ErrValue}
 	}
 	name := strings.Map(func(r rune) rune {
 		if r == '-' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
@@ -33,7 +33,7 @@ func (c *Config) RunListener(listenerType, address string, options map[string]st
 	b.opts.defaults()
 	for option, value := range options {
 		if _, ok := lookup(key + "." + option); !ok {
-			b.report.add(at, "%s is no option of listeners of type %s", option, listenerType)
+			b.report.add(at, "%s is not an option of %s listeners", option, listenerType)
 			continue
 		}
 		b.set(key+"."+option, value, at, at)

@@ -30,7 +30,7 @@ const (
 )
 
 // topicPatterns is the Form of settings that checkPatterns checks.
-const topicPatterns = "patterns of topics, separated by commas; those with # in quotes, as it begins a comment: 'a/#, b/+'"
+const topicPatterns = "topic filters, separated by commas; quote the value if it contains #, which otherwise starts a comment: 'a/#, b/+'"
 
 // Unit is the unit of a TypeDuration setting for numbers without one.
 type Unit uint8
@@ -61,11 +61,11 @@ const (
 func (s Status) String() string {
 	switch s {
 	case NoEffect:
-		return "no effect here"
+		return "has no effect"
 	case NotYet:
-		return "not yet"
+		return "not implemented yet"
 	case Refused:
-		return "refuses to start unless it has its default"
+		return "not supported; any value but the default prevents startup"
 	default:
 		return "works"
 	}

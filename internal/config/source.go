@@ -123,7 +123,7 @@ func (r *reader) include(from string, s statement) []statement {
 			continue
 		}
 		if len(r.open) >= maxIncludes || r.files >= maxFiles {
-			r.report.add(s.valueAt, "include %s: too many includes; at most %d nested and %d in all", name, maxIncludes, maxFiles)
+			r.report.add(s.valueAt, "include %s: too many includes; the limits are %d levels and %d files", name, maxIncludes, maxFiles)
 			return out
 		}
 		text, err := r.read(name)
@@ -142,7 +142,7 @@ func (r *reader) read(name string) ([]byte, error) {
 		return nil, describeRead(name, err)
 	}
 	if len(text) > maxFile {
-		return nil, errors.New("file " + name + " is over 4 MiB")
+		return nil, errors.New("file " + name + " is larger than 4 MiB")
 	}
 	return text, nil
 }
@@ -192,7 +192,7 @@ func (s *substitution) expand(e *entry) (string, bool) {
 		text, ok := s.reference(e, rest[i+2:i+end])
 		if !ok || b.Len()+len(text) > maxValue {
 			if ok {
-				s.reader.report.add(e.valueAt, "%s: value is over 64 KiB after substitution", e.key)
+				s.reader.report.add(e.valueAt, "%s: the value is larger than 64 KiB after substitution", e.key)
 			}
 			e.bad = true
 			return "", false

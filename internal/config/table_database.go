@@ -2,7 +2,7 @@ package config
 
 import "strings"
 
-// database is one of the back ends of the authentication scripts.
+// database describes one kind of database that can hold users.
 type database struct {
 	name   string
 	port   string
@@ -23,17 +23,19 @@ func databases() []database {
 	}
 }
 
-// settings are the rows of one database, without "vmq_diversity.". All of them can change
-// while clients are connected.
+// settings returns the settings of one database, without the prefix "vmq_diversity.".
 func (d database) settings() []Setting {
-	of, to := " of "+d.name+".", " to "+d.name+"."
+	server := " the " + d.name + " server."
 	rows := []Setting{
-		{Key: "auth_" + d.name + ".enabled", Type: TypeFlag, Default: off, Doc: "Let clients in whose user name and password are in " + d.name + ", with the rights that stand there."},
-		{Key: "auth_" + d.name + ".script", Type: TypeFile, Default: "<share>/lua/auth/" + d.name + ".lua", Doc: "A Lua script of your own that decides instead."},
-		{Key: d.name + ".host", Default: "localhost", Doc: "Host" + of},
-		{Key: d.name + ".port", Type: TypeInt, Min: 1, Max: 65535, Default: d.port, Doc: "Port" + of},
-		{Key: d.name + ".password", Secret: true, Doc: "Password" + of},
-		{Key: d.name + ".pool_size", Type: TypeInt, Min: 1, Max: 1024, Default: "5", Doc: "How many connections there are at most" + to},
+		{Key: "auth_" + d.name + ".enabled", Type: TypeFlag, Default: off, Doc: "Authenticate clients and read their topic permissions from " + d.name + "."},
+		{
+			Key: "auth_" + d.name + ".script", Type: TypeFile, Default: "<share>/lua/auth/" + d.name + ".lua",
+			Doc: "A custom Lua script that replaces the built-in login for this database.",
+		},
+		{Key: d.name + ".host", Default: "localhost", Doc: "The host of" + server},
+		{Key: d.name + ".port", Type: TypeInt, Min: 1, Max: 65535, Default: d.port, Doc: "The port of" + server},
+		{Key: d.name + ".password", Secret: true, Doc: "The password for" + server},
+		{Key: d.name + ".pool_size", Type: TypeInt, Min: 1, Max: 1024, Default: "5", Doc: "The maximum number of connections to" + server},
 	}
 	if d.hash != "" {
 		rows[4].Default = "password"
@@ -41,46 +43,77 @@ func (d database) settings() []Setting {
 	switch d.name {
 	case "redis":
 		return append(rows,
-			Setting{Key: "redis.user", Doc: "User" + of},
-			Setting{Key: "redis.database", Type: TypeInt, Min: 0, Max: atLeast, Default: "0", Doc: "Number of the database."})
+			Setting{Key: "redis.user", Doc: "The user name for" + server},
+			Setting{Key: "redis.database", Type: TypeInt, Min: 0, Max: atLeast, Default: "0", Doc: "The number of the Redis database."})
 	case "mongodb":
 		rows = append(rows,
-			Setting{Key: "mongodb.login", Doc: "User" + of},
-			Setting{Key: "mongodb.srv", Doc: "Host name of an SRV record, which is asked for the servers instead of host and port. It implies TLS unless ssl is explicitly set to off."},
-			Setting{Key: "mongodb.auth_source", Default: "admin", Doc: "Database that has the user."},
-			Setting{Key: "mongodb.database", Doc: "Database" + of},
-			Setting{Key: "mongodb.w_mode", Default: "safe", Doc: "Write concern" + of + " unsafe does not wait for an answer."},
+			Setting{Key: "mongodb.login", Doc: "The user name for" + server},
+			Setting{
+				Key: "mongodb.srv",
+				Doc: "The host name of a DNS SRV record that lists the servers. It replaces host and port, and it enables TLS unless ssl is " +
+					"explicitly set to off.",
+			},
+			Setting{Key: "mongodb.auth_source", Default: "admin", Doc: "The MongoDB database in which the login user is defined."},
+			Setting{Key: "mongodb.database", Doc: "The name of the database on" + server},
+			Setting{Key: "mongodb.w_mode", Default: "safe", Doc: "The MongoDB write concern. With unsafe, writes are not acknowledged."},
 			Setting{Key: "mongodb.r_mode", Status: NoEffect, Reason: "VerneMQ has removed it; see read_preference", Doc: "Read mode."},
-			Setting{Key: "mongodb.read_preference", Type: TypeEnum, Words: []string{"primary", "primaryPreferred", "secondary", "secondaryPreferred", "nearest"}, Default: "primaryPreferred", Doc: "Read preference" + of},
-			Setting{Key: "mongodb.ssl.sni", Doc: "Host name for TLS."})
+			Setting{
+				Key: "mongodb.read_preference", Type: TypeEnum, Words: []string{"primary", "primaryPreferred", "secondary", "secondaryPreferred", "nearest"},
+				Default: "primaryPreferred",
+				Doc:     "The MongoDB read preference.",
+			},
+			Setting{Key: "mongodb.ssl.sni", Doc: "The server name (SNI) for TLS."})
 	default:
 		rows = append(rows,
-			Setting{Key: d.name + ".user", Default: "root", Doc: "User" + of},
-			Setting{Key: d.name + ".database", Default: "vernemq_db", Doc: "Database" + of},
-			Setting{Key: d.name + ".password_hash_method", Type: TypeEnum, Words: d.hashes, Default: d.hash, Doc: "How passwords are stored there."})
+			Setting{Key: d.name + ".user", Default: "root", Doc: "The user name for" + server},
+			Setting{Key: d.name + ".database", Default: "vernemq_db", Doc: "The name of the database on" + server},
+			Setting{
+				Key: d.name + ".password_hash_method", Type: TypeEnum, Words: d.hashes, Default: d.hash,
+				Doc: "The hash method of the passwords in the database.",
+			})
 	}
 	if d.tls == "" {
 		return rows
 	}
 	return append(rows,
-		Setting{Key: d.name + ".ssl", Type: TypeFlag, Default: d.tls, Doc: "Use TLS."},
-		Setting{Key: d.name + ".cafile", Type: TypeFile, Doc: "Certificates of the authorities that are trusted" + to},
-		Setting{Key: d.name + ".certfile", Type: TypeFile, Doc: "Client certificate."},
-		Setting{Key: d.name + ".keyfile", Type: TypeFile, Doc: "Key of the client certificate."},
-		Setting{Key: d.name + ".ssl.depth", Type: TypeInt, Min: 0, Max: 100, Default: "3", Doc: "Intermediate certificates that are accepted."},
-		Setting{Key: d.name + ".ssl.customize_hostname_check", Type: TypeEnum, Words: []string{"https"}, Default: "https", Status: NoEffect, Reason: "the certificate must always be for the host", Doc: "How host names are checked."},
-		Setting{Key: d.name + ".ssl.verify", Type: TypeEnum, Words: []string{"verify_none", "verify_peer"}, Default: "verify_peer", Doc: "Whether the certificate is checked."},
-		Setting{Key: d.name + ".ssl.use_system_cas", Type: TypeFlag, Default: on, Doc: "Trust the authorities that the system trusts."})
+		Setting{Key: d.name + ".ssl", Type: TypeFlag, Default: d.tls, Doc: "Use TLS for connections to the database."},
+		Setting{Key: d.name + ".cafile", Type: TypeFile, Doc: "The CA certificates that verify" + server},
+		Setting{Key: d.name + ".certfile", Type: TypeFile, Doc: "The client certificate that this broker presents to the server."},
+		Setting{Key: d.name + ".keyfile", Type: TypeFile, Doc: "The private key of the client certificate."},
+		Setting{
+			Key: d.name + ".ssl.depth", Type: TypeInt, Min: 0, Max: 100, Default: "3",
+			Doc: "The maximum number of intermediate certificates in the server's certificate chain.",
+		},
+		Setting{
+			Key: d.name + ".ssl.customize_hostname_check", Type: TypeEnum, Words: []string{"https"}, Default: "https", Status: NoEffect,
+			Reason: "the certificate must always match the host name",
+			Doc:    "How host names are checked.",
+		},
+		Setting{
+			Key: d.name + ".ssl.verify", Type: TypeEnum, Words: []string{"verify_none", "verify_peer"}, Default: "verify_peer",
+			Doc: "Whether the certificate of the database server is verified.",
+		},
+		Setting{Key: d.name + ".ssl.use_system_cas", Type: TypeFlag, Default: on, Doc: "Trust the operating system's CA certificates."})
 }
 
-// databaseSettings are those of the databases that have users.
+// databaseSettings returns the settings of all databases.
 func databaseSettings() []Setting {
 	out := []Setting{
-		{Key: "vmq_diversity.database_timeout", Type: TypeDuration, Default: "5000", Doc: "How long a query may take, connecting included. Then the client is refused."},
-		{Key: "vmq_diversity.max_rights_age", Type: TypeDuration, Words: []string{"infinity"}, Default: "infinity", Doc: "How old the rights of a connected client may be when it publishes or subscribes; older ones are read again. With infinity a changed row counts when the client connects again, or after session reauthorize."},
-		{Key: "vmq_diversity.max_acl_size", Type: TypeBytes, Default: "256KB", Doc: "The largest publish_acl or subscribe_acl of a client, 0 for no limit. Clients with more are refused."},
-		{Key: "vmq_diversity.memcache.host", Default: "localhost", Doc: "Host of memcached, for Lua scripts."},
-		{Key: "vmq_diversity.memcache.port", Type: TypeInt, Min: 1, Max: 65535, Default: "11211", Doc: "Port of memcached, for Lua scripts."},
+		{
+			Key: "vmq_diversity.database_timeout", Type: TypeDuration, Default: "5000",
+			Doc: "The time limit for a database query, including the time to connect. If it is exceeded, the client is refused.",
+		},
+		{
+			Key: "vmq_diversity.max_rights_age", Type: TypeDuration, Words: []string{"infinity"}, Default: "infinity",
+			Doc: "How long the permissions of a connected client are cached. Older permissions are reloaded when the client publishes or subscribes. " +
+				"With infinity, a change in the database applies only when the client reconnects, or after session reauthorize.",
+		},
+		{
+			Key: "vmq_diversity.max_acl_size", Type: TypeBytes, Default: "256KB",
+			Doc: "The maximum size of a client's publish_acl or subscribe_acl; 0 means no limit. Clients with a larger ACL are refused.",
+		},
+		{Key: "vmq_diversity.memcache.host", Default: "localhost", Doc: "The host of the memcached server for Lua scripts."},
+		{Key: "vmq_diversity.memcache.port", Type: TypeInt, Min: 1, Max: 65535, Default: "11211", Doc: "The port of the memcached server for Lua scripts."},
 	}
 	for _, d := range databases() {
 		for _, s := range d.settings() {
@@ -89,7 +122,8 @@ func databaseSettings() []Setting {
 		}
 	}
 	for i := range out {
-		out[i].Needs, out[i].Runtime = "plugins.vmq_diversity", out[i].Status == Works && !strings.HasSuffix(out[i].Key, ".script") && !strings.Contains(out[i].Key, ".memcache.")
+		out[i].Needs, out[i].Runtime = "plugins.vmq_diversity", out[i].Status == Works && !strings.HasSuffix(out[i].Key,
+			".script") && !strings.Contains(out[i].Key, ".memcache.")
 	}
 	return out
 }

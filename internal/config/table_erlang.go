@@ -1,13 +1,16 @@
 package config
 
-// erlangSettings are about a virtual machine that is not there.
+// erlangSettings returns VerneMQ's settings for the Erlang runtime. All but one are accepted and ignored.
 func erlangSettings() []Setting {
-	threads := "goroutines are scheduled by the Go runtime, there is no pool of threads to size"
+	threads := "the Go runtime manages its own threads"
 	vm := "there is no Erlang virtual machine"
-	dist := "nodes talk over the one cluster port, listener.vmq.clustering"
-	watch := "process health is in the metrics"
+	dist := "nodes communicate only through the cluster port, listener.vmq.clustering"
+	watch := "the metrics report the health of the process"
 	rows := []Setting{
-		{Key: "erlang.max_ports", Type: TypeInt, Min: 1024, Max: 134217727, Default: "262144", Doc: "Raises the limit of open files of the process to this number, as far as the system allows. A connection takes one."},
+		{
+			Key: "erlang.max_ports", Type: TypeInt, Min: 1024, Max: 134217727, Default: "262144",
+			Doc: "Raise the process's open file limit to this number, as far as the operating system allows. Each connection uses one file.",
+		},
 		{Key: "erlang.async_threads", Type: TypeInt, Min: 0, Max: 1024, Default: "64", Reason: threads, Doc: "Threads for asynchronous input and output."},
 		{Key: "erlang.async_threads.stack_size", Type: TypeBytes, Reason: threads, Doc: "Stack of those threads."},
 		{Key: "erlang.smp", Type: TypeEnum, Words: []string{"enable", "auto", "disable"}, Reason: vm, Doc: "Multiprocessing."},
@@ -16,8 +19,14 @@ func erlangSettings() []Setting {
 		{Key: "erlang.schedulers.total", Type: TypeInt, Reason: threads, Doc: "Schedulers."},
 		{Key: "erlang.schedulers.online", Type: TypeInt, Reason: threads, Doc: "Schedulers that run."},
 		{Key: "erlang.schedulers.force_wakeup_interval", Type: TypeDuration, Reason: threads, Doc: "How often schedulers are woken."},
-		{Key: "erlang.schedulers.compaction_of_load", Type: TypeEnum, Words: []string{"true", "false"}, Reason: threads, Doc: "Gather load on few schedulers."},
-		{Key: "erlang.schedulers.utilization_balancing", Type: TypeEnum, Words: []string{"true", "false"}, Reason: threads, Doc: "Balance load over schedulers."},
+		{
+			Key: "erlang.schedulers.compaction_of_load", Type: TypeEnum, Words: []string{"true", "false"}, Reason: threads,
+			Doc: "Gather load on few schedulers.",
+		},
+		{
+			Key: "erlang.schedulers.utilization_balancing", Type: TypeEnum, Words: []string{"true", "false"}, Reason: threads,
+			Doc: "Balance load over schedulers.",
+		},
 		{Key: "erlang.fullsweep_after", Type: TypeInt, Reason: vm, Doc: "Garbage collection."},
 		{Key: "erlang.crash_dump", Type: TypeFile, Reason: "panics are written to log.crash.file", Doc: "File of a crash dump."},
 		{Key: "erlang.max_ets_tables", Type: TypeInt, Reason: vm, Doc: "Limit of tables."},
@@ -26,11 +35,20 @@ func erlangSettings() []Setting {
 		{Key: "erlang.distribution.port_range.minimum", Type: TypeInt, Reason: dist, Doc: "First port of Erlang's distribution."},
 		{Key: "erlang.distribution.port_range.maximum", Type: TypeInt, Reason: dist, Doc: "Last port of Erlang's distribution."},
 		{Key: "erlang.distribution.interface", Reason: dist, Doc: "Address of Erlang's distribution."},
-		{Key: "erlang.distribution.net_ticktime", Type: TypeDuration, Unit: Seconds, Reason: dist + "; see link_ack_timeout", Doc: "When a silent node counts as down."},
+		{
+			Key: "erlang.distribution.net_ticktime", Type: TypeDuration, Unit: Seconds, Reason: dist + "; see link_ack_timeout",
+			Doc: "When a silent node counts as down.",
+		},
 		{Key: "runtime_health.thresholds.busy_processes", Type: TypeInt, Reason: watch, Doc: "Busy processes that are logged."},
 		{Key: "runtime_health.thresholds.busy_ports", Type: TypeInt, Reason: watch, Doc: "Busy ports that are logged."},
-		{Key: "runtime_health.triggers.process.garbage_collection", Type: TypeDuration, Words: []string{off}, Reason: watch, Doc: "Long garbage collections that are logged."},
-		{Key: "runtime_health.triggers.process.long_schedule", Type: TypeDuration, Words: []string{off}, Reason: watch, Doc: "Long schedules that are logged."},
+		{
+			Key: "runtime_health.triggers.process.garbage_collection", Type: TypeDuration, Words: []string{off}, Reason: watch,
+			Doc: "Long garbage collections that are logged.",
+		},
+		{
+			Key: "runtime_health.triggers.process.long_schedule", Type: TypeDuration, Words: []string{off}, Reason: watch,
+			Doc: "Long schedules that are logged.",
+		},
 		{Key: "runtime_health.triggers.process.heap_size", Type: TypeBytes, Words: []string{off}, Reason: watch, Doc: "Large heaps that are logged."},
 		{Key: "runtime_health.triggers.port", Type: TypeFlag, Reason: watch, Doc: "Log busy ports."},
 		{Key: "runtime_health.triggers.distribution_port", Type: TypeFlag, Reason: watch, Doc: "Log busy links."},

@@ -8,36 +8,94 @@ import (
 )
 
 func jwtSettings() []Setting {
-	list := "names separated by commas"
+	list := "a comma-separated list of names"
 	rows := []Setting{
-		{Key: "key_file", Type: TypeFile, Doc: "File with public keys of those who issue tokens: any number of PEM blocks (public keys, certificates), a JWK or a set of them. RSA, ECDSA and Ed25519 keys check the algorithms that fit them, RS… and PS…, ES…, EdDSA."},
-		{Key: "secret_file", Type: TypeFile, Doc: "File with the secrets of tokens that are signed with HS256, HS384 or HS512, one in each line."},
-		{Key: "secret_encoding", Type: TypeEnum, Words: []string{"text", "base64", "hex"}, Default: "text", Doc: "How the secrets are written."},
-		{Key: "reload_interval", Type: TypeDuration, Unit: Seconds, Default: "10", Doc: "How often these files are read again; 0 is never."},
-		{Key: "jwks_url", Form: "a URL that begins with https:// or http://", check: checkKeyURL, Doc: "Where the issuer publishes its keys as a JWK set. While it cannot be read, the keys that were read last stay in force. Whoever can change an answer without TLS can sign tokens."},
-		{Key: "jwks_cafile", Type: TypeFile, Doc: "Certificates (PEM) of the authorities that sign the certificate of that server; without it those of the system."},
-		{Key: "jwks_refresh_interval", Type: TypeDuration, Unit: Seconds, Min: 1000, Max: maxPause, Default: "5m", Doc: "How often the published keys are read."},
-		{Key: "jwks_retry_interval", Type: TypeDuration, Unit: Seconds, Min: 1000, Max: maxPause, Default: "5s", Doc: "The shortest time between two requests for them: after one that failed, and when tokens come with an unknown key id."},
-		{Key: "jwks_timeout", Type: TypeDuration, Unit: Seconds, Min: 100, Max: maxPause, Default: "5s", Doc: "How long such a request may take."},
-		{Key: "issuer", Form: list, Doc: "Issuers (claim iss) whose tokens are accepted; without it all whose signature is right."},
-		{Key: "audience", Form: list, Doc: "Audiences (claim aud) of which a token must name one; without it any."},
-		{Key: "audience_claim", Default: "aud", Doc: "Claim that is compared with vmq_jwt.audience. Some issuers put the audience of access tokens into client_id or azp."},
-		{Key: "token_type", Form: list, Doc: "Types (header typ) of which a token must have one, such as at+jwt. Without it, only types that end in +jwt are refused, except at+jwt: they mark tokens for other purposes."},
-		{Key: "leeway", Type: TypeDuration, Unit: Seconds, Min: 0, Max: maxPause, Default: "30s", Doc: "By how much the clocks of issuer and broker may differ when exp, nbf and iat are checked."},
-		{Key: "require_expiry", Type: TypeFlag, Default: off, Doc: "Refuse tokens that never expire, those without the claim exp."},
-		{Key: "disconnect_expired", Type: TypeFlag, Default: on, Doc: "End a connection when its token expires."},
-		{Key: "username_claim", Default: "sub", Doc: "Claim that becomes the client's user name, which vmq_acl and %u then mean. A claim in another one is written with a dot: realm_access.user. With \"\" the client keeps the name that it gives, which nobody has checked."},
-		{Key: "client_id_claim", Doc: "Claim that becomes the client id, whatever the client sends; without it the client chooses."},
-		{Key: "publish_claim", Form: list, Default: "publish_acl", Doc: "Claims with the patterns of topics to which the client may publish: a list, or text with blanks between. %u, %c and %m as whole levels stand for user name, client id and mountpoint. Entries may be objects as in VerneMQ's databases, with pattern, max_qos, max_payload_size, allowed_retain and modifiers."},
-		{Key: "subscribe_claim", Form: list, Default: "subscribe_acl", Doc: "Claims with the patterns of topics that the client may read."},
-		{Key: "publish", Form: topicPatterns, check: checkPatterns, Doc: "Patterns of topics to which every client with a token may publish. %{claim} as a whole level stands for a claim: tenants/%{tenant}/#."},
-		{Key: "subscribe", Form: topicPatterns, check: checkPatterns, Doc: "Patterns of topics that every client with a token may read."},
-		{Key: "max_patterns", Type: TypeInt, Min: 1, Max: 100_000, Default: "200", Doc: "How many patterns of topics one client may have; a token with more is refused, which jwt_refused counts. Each message is compared with them."},
+		{
+			Key: "key_file", Type: TypeFile,
+			Doc: "A file with the public keys of the token issuers: PEM blocks (public keys or certificates), a JWK, or a JWK set. " +
+				"RSA keys verify the RS and PS algorithms, ECDSA keys the ES algorithms, and Ed25519 keys EdDSA.",
+		},
+		{Key: "secret_file", Type: TypeFile, Doc: "A file with the shared secrets for tokens signed with HS256, HS384 or HS512, one secret per line."},
+		{
+			Key: "secret_encoding", Type: TypeEnum, Words: []string{"text", "base64", "hex"}, Default: "text",
+			Doc: "The encoding of the secrets in vmq_jwt.secret_file.",
+		},
+		{
+			Key: "reload_interval", Type: TypeDuration, Unit: Seconds, Default: "10",
+			Doc: "How often vmq_jwt.key_file and vmq_jwt.secret_file are reloaded; 0 disables periodic reloading.",
+		},
+		{
+			Key: "jwks_url", Form: "a URL that begins with https:// or http://", check: checkKeyURL,
+			Doc: "The URL at which the issuer publishes its keys as a JWK set. While it is unreachable, the previously fetched keys remain in use. " +
+				"Use https: anyone who can modify an unencrypted response can forge tokens.",
+		},
+		{
+			Key: "jwks_cafile", Type: TypeFile,
+			Doc: "The CA certificates (PEM) that verify the server of vmq_jwt.jwks_url. By default, the operating system's CA certificates are used.",
+		},
+		{
+			Key: "jwks_refresh_interval", Type: TypeDuration, Unit: Seconds, Min: 1000, Max: maxPause, Default: "5m",
+			Doc: "How often the keys are fetched from vmq_jwt.jwks_url.",
+		},
+		{
+			Key: "jwks_retry_interval", Type: TypeDuration, Unit: Seconds, Min: 1000, Max: maxPause, Default: "5s",
+			Doc: "The minimum time between two requests to vmq_jwt.jwks_url. It applies after a failed request, and when tokens with an unknown " +
+				"key id arrive.",
+		},
+		{
+			Key: "jwks_timeout", Type: TypeDuration, Unit: Seconds, Min: 100, Max: maxPause, Default: "5s",
+			Doc: "The time limit for a request to vmq_jwt.jwks_url.",
+		},
+		{Key: "issuer", Form: list, Doc: "The accepted issuers (claim iss). By default, any token with a valid signature is accepted."},
+		{
+			Key: "audience", Form: list,
+			Doc: "The accepted audiences (claim aud). A token must contain at least one of them. By default, any audience is accepted.",
+		},
+		{
+			Key: "audience_claim", Default: "aud",
+			Doc: "The claim that is compared with vmq_jwt.audience. Some issuers put the audience of access tokens into client_id or azp.",
+		},
+		{
+			Key: "token_type", Form: list,
+			Doc: "The accepted token types (header typ), such as at+jwt. By default, all types are accepted except those that end in +jwt and are not " +
+				"at+jwt, because they mark tokens issued for other purposes.",
+		},
+		{
+			Key: "leeway", Type: TypeDuration, Unit: Seconds, Min: 0, Max: maxPause, Default: "30s",
+			Doc: "The tolerated clock difference between the issuer and the broker when exp, nbf and iat are checked.",
+		},
+		{Key: "require_expiry", Type: TypeFlag, Default: off, Doc: "Refuse tokens that have no expiry time (claim exp)."},
+		{Key: "disconnect_expired", Type: TypeFlag, Default: on, Doc: "Disconnect a client when its token expires."},
+		{Key: "username_claim", Default: "sub", Doc: `The claim that is used as the client's user name, for example in vmq_acl and for %u. ` +
+			`Use a dot for a nested claim, as in realm_access.user. With "", the broker uses the name that the client sends, which is not verified.`},
+		{
+			Key: "client_id_claim",
+			Doc: "The claim that is used as the client id, regardless of the id that the client sends. By default, the client chooses its id.",
+		},
+		{
+			Key: "publish_claim", Form: list, Default: "publish_acl",
+			Doc: "The claims that contain the topic patterns to which the client may publish, as a list or as a space-separated string. " +
+				"The topic levels %u, %c and %m are replaced by the user name, client id and mountpoint. " +
+				"List entries can also be objects as in VerneMQ's databases, with the keys pattern, max_qos, max_payload_size, allowed_retain and modifiers.",
+		},
+		{Key: "subscribe_claim", Form: list, Default: "subscribe_acl", Doc: "The claims that contain the topic patterns to which the client may subscribe."},
+		{
+			Key: "publish", Form: topicPatterns, check: checkPatterns,
+			Doc: "Topic patterns to which every client with a valid token may publish. A topic level %{claim} is replaced by the value of that claim, as " +
+				"in tenants/%{tenant}/#.",
+		},
+		{Key: "subscribe", Form: topicPatterns, check: checkPatterns, Doc: "Topic patterns to which every client with a valid token may subscribe."},
+		{
+			Key: "max_patterns", Type: TypeInt, Min: 1, Max: 100_000, Default: "200",
+			Doc: "The maximum number of topic patterns per client. A token with more patterns is refused and counted in jwt_refused. " +
+				"The limit exists because every message is matched against these patterns.",
+		},
 	}
 	for i := range rows {
 		rows[i].Key, rows[i].Needs, rows[i].Runtime = "vmq_jwt."+rows[i].Key, "plugins.vmq_jwt", true
 	}
-	return append([]Setting{{Key: "plugins.vmq_jwt", Type: TypeFlag, Default: off, Doc: "Authenticate clients by JSON Web Tokens, which they send as passwords."}}, rows...)
+	return append([]Setting{{Key: "plugins.vmq_jwt", Type: TypeFlag, Default: off, Doc: "Authenticate clients with JSON Web Tokens, which they send as " +
+		"the password."}}, rows...)
 }
 
 // maxPause bounds durations after which something is done again, in milliseconds.

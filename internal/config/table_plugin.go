@@ -5,18 +5,36 @@ import (
 )
 
 func pluginSettings() []Setting {
-	foreign := "plugins of other makers cannot be loaded; Lua scripts (vmq_diversity) and webhooks (vmq_webhooks) can do what they did"
+	foreign := "third-party plugins cannot be loaded; use Lua scripts (vmq_diversity) or webhooks (vmq_webhooks) instead"
 	return []Setting{
-		{Key: "plugins.vmq_diversity", Type: TypeFlag, Default: off, Doc: "Lua scripts, and users and rights in databases."},
-		{Key: "plugins.vmq_webhooks", Type: TypeFlag, Default: off, Doc: "HTTP endpoints decide about clients and hear of what they do; vmq_webhooks.NAME.hook and .endpoint name them."},
-		{Key: "plugins.vmq_bridge", Type: TypeFlag, Default: off, Doc: "Bridges to other brokers."},
-		{Key: "plugins.vmq_http_pub", Type: TypeFlag, Default: off, Doc: "HTTP listeners that name the module vmq_http_pub take messages at /restmqtt/api/v1/publish."},
-		{Key: "plugins.$name", Type: TypeFlag, Default: off, Status: Refused, Reason: foreign, Doc: "Turn a plugin on."},
+		{Key: "plugins.vmq_diversity", Type: TypeFlag, Default: off, Doc: "Enable Lua scripts, and authentication and authorization against databases."},
+		{
+			Key: "plugins.vmq_webhooks", Type: TypeFlag, Default: off,
+			Doc: "Enable webhooks: HTTP endpoints that authenticate and authorize clients, and receive events. " +
+				"Configure them with vmq_webhooks.NAME.hook and vmq_webhooks.NAME.endpoint.",
+		},
+		{Key: "plugins.vmq_bridge", Type: TypeFlag, Default: off, Doc: "Enable bridges to other MQTT brokers."},
+		{
+			Key: "plugins.vmq_http_pub", Type: TypeFlag, Default: off,
+			Doc: "Enable publishing over HTTP, at /restmqtt/api/v1/publish on the HTTP listeners that serve the module vmq_http_pub.",
+		},
+		{Key: "plugins.$name", Type: TypeFlag, Default: off, Status: Refused, Reason: foreign, Doc: "Enable a plugin."},
 		{Key: "plugins.$name.path", Type: TypeDir, Needs: "plugins.$name", Status: Refused, Reason: foreign, Doc: "Directory of a plugin."},
-		{Key: "plugins.$name.priority", Type: TypeInt, Min: 0, Max: atLeast, Doc: "Order in which plugins start and are asked: low ones first, those without a priority last (vmq_passwd, then vmq_acl)."},
-		{Key: "max_plugin_events", Type: TypeInt, Min: 1, Max: 10_000_000, Default: "10000", Doc: "How many events about queues and sessions (messages dropped or stored for somebody offline, sessions expired, wills published) may wait for plugins; beyond, they are dropped and counted in plugin_events_dropped."},
-		{Key: "wait_for_proc", Default: "vmq_server_sup", Status: NoEffect, Reason: "names an Erlang process", Doc: "Process that plugins wait for."},
-		{Key: "default_schema_dir", Type: TypeDir, Words: []string{off}, Default: off, Status: NoEffect, Reason: "the settings are built in", Doc: "Directory of further schema files."},
+		{
+			Key: "plugins.$name.priority", Type: TypeInt, Min: 0, Max: atLeast,
+			Doc: "The order in which plugins are started and called. Lower numbers come first. " +
+				"Plugins without a priority come last, in their default order (for example, vmq_passwd before vmq_acl).",
+		},
+		{
+			Key: "max_plugin_events", Type: TypeInt, Min: 1, Max: 10_000_000, Default: "10000",
+			Doc: "The maximum number of queue and session events that are waiting for plugins, such as dropped messages, messages stored for offline " +
+				"clients, expired sessions and published wills. Further events are dropped and counted in plugin_events_dropped.",
+		},
+		{Key: "wait_for_proc", Default: "vmq_server_sup", Status: NoEffect, Reason: "it refers to an Erlang process", Doc: "Process that plugins wait for."},
+		{
+			Key: "default_schema_dir", Type: TypeDir, Words: []string{off}, Default: off, Status: NoEffect, Reason: "the settings are built in",
+			Doc: "Directory of further schema files.",
+		},
 	}
 }
 
@@ -26,12 +44,19 @@ func diversitySettings() []Setting {
 
 func httpPubSettings() []Setting {
 	rows := []Setting{
-		{Key: "mqtt_auth.mode", Type: TypeEnum, Words: []string{"on-behalf-of", "predefined"}, Default: "on-behalf-of", Doc: "In whose name a publish over HTTP is: that of the request's user, password and client_id, or that of the settings."},
-		{Key: "mqtt_auth.auth_plugin", Default: "mqtt", Doc: "Plugin that decides about this client; mqtt asks all, as for clients of MQTT."},
-		{Key: "mqtt_auth.user", Doc: "User name of predefined."},
-		{Key: "mqtt_auth.password", Secret: true, Doc: "Password of predefined."},
-		{Key: "mqtt_auth.client_id", Doc: "Client id of predefined."},
-		{Key: "mountpoint", Doc: "Mountpoint of publishes over HTTP."},
+		{
+			Key: "mqtt_auth.mode", Type: TypeEnum, Words: []string{"on-behalf-of", "predefined"}, Default: "on-behalf-of",
+			Doc: "The MQTT identity used for publishing over HTTP. on-behalf-of uses the user, password and client_id from the request, and predefined " +
+				"uses those from the mqtt_auth settings.",
+		},
+		{
+			Key: "mqtt_auth.auth_plugin", Default: "mqtt",
+			Doc: "The plugin that authenticates the publisher. With mqtt, all enabled plugins are used, as for MQTT clients.",
+		},
+		{Key: "mqtt_auth.user", Doc: "The user name if mqtt_auth.mode is predefined."},
+		{Key: "mqtt_auth.password", Secret: true, Doc: "The password if mqtt_auth.mode is predefined."},
+		{Key: "mqtt_auth.client_id", Doc: "The client id if mqtt_auth.mode is predefined."},
+		{Key: "mountpoint", Doc: "The mountpoint of messages published over HTTP."},
 	}
 	var out []Setting
 	add := func(prefix string) {

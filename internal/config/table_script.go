@@ -3,21 +3,62 @@ package config
 // scriptSettings are about the Lua scripts of vmq_diversity.
 func scriptSettings() []Setting {
 	auto := []string{"auto"}
-	workers := "hashes are computed by the calls that need them"
+	workers := "there is no worker pool; each call computes its own hash"
 	rows := []Setting{
-		{Key: "vmq_diversity.script_dir", Type: TypeDir, Default: "<share>/lua", Doc: "Directory whose files *.lua are loaded at start, by name, and where require looks for others. A file such as auth/redis.lua in it replaces the built-in login for that database. It need not exist."},
-		{Key: "vmq_diversity.$script.file", Type: TypeFile, Doc: "A Lua script that is loaded at start, after those of script_dir, in the order of the names."},
-		{Key: "vmq_diversity.nr_lua_states", Type: TypeInt, Min: 1, Max: 1024, Default: "1", Runtime: true, Doc: "How many calls a script serves at once, if it does not say num_states. Each takes memory of its own."},
-		{Key: "vmq_diversity.keep_state", Type: TypeFlag, Default: off, Runtime: true, Doc: "Leave what a call changed to the next one, if a script does not say keep_state. Otherwise each call finds the variables as they were after loading. A change counts for scripts that are loaded from then on."},
-		{Key: "vmq_diversity.call_timeout", Type: TypeDuration, Min: 1, Max: 86_400_000, Default: "10s", Runtime: true, Doc: "How long a call of a script may take, the wait for its turn included; then it ends, and the operation is refused. Loading a script may take as long."},
-		{Key: "vmq_diversity.max_waiting_calls", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true, Doc: "How many calls may wait for their turn at one script; beyond, clients are refused at once, and counted in script_calls_refused."},
-		{Key: "vmq_diversity.max_state_memory", Type: TypeBytes, Default: "256MB", Runtime: true, Doc: "How much memory the values of one state of a script may take, roughly; a call that wants more is ended. It also limits each table of the module kv, and a quarter of it limits an HTTP response."},
+		{
+			Key: "vmq_diversity.script_dir", Type: TypeDir, Default: "<share>/lua",
+			Doc: "The directory from which all *.lua files are loaded at startup, in alphabetical order, and in which require looks for modules. " +
+				"A file such as auth/redis.lua in this directory replaces the built-in login for that database. The directory does not have to exist.",
+		},
+		{
+			Key: "vmq_diversity.$script.file", Type: TypeFile,
+			Doc: "An additional Lua script to load at startup. These scripts are loaded after those in script_dir, sorted by the name in their key.",
+		},
+		{
+			Key: "vmq_diversity.nr_lua_states", Type: TypeInt, Min: 1, Max: 1024, Default: "1", Runtime: true,
+			Doc: "The number of Lua states per script, which is the number of calls that it can handle concurrently. " +
+				"A script can override this with num_states. Each state has its own memory.",
+		},
+		{
+			Key: "vmq_diversity.keep_state", Type: TypeFlag, Default: off, Runtime: true,
+			Doc: "Keep the variables of a script between calls. Otherwise each call starts with the values that they had after loading. " +
+				"A script can override this with keep_state. A change applies only to scripts that are loaded afterwards.",
+		},
+		{
+			Key: "vmq_diversity.call_timeout", Type: TypeDuration, Min: 1, Max: 86_400_000, Default: "10s", Runtime: true,
+			Doc: "The time limit for a call to a script, including the wait for a free Lua state. " +
+				"A call that exceeds it is aborted, and the operation is refused. The same limit applies to loading a script.",
+		},
+		{
+			Key: "vmq_diversity.max_waiting_calls", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
+			Doc: "The maximum number of calls that are waiting for one script. Further requests are refused immediately and counted in script_calls_refused.",
+		},
+		{
+			Key: "vmq_diversity.max_state_memory", Type: TypeBytes, Default: "256MB", Runtime: true,
+			Doc: "The approximate memory limit for one Lua state. A call that exceeds it is aborted. " +
+				"The same limit applies to each table of the kv module, and a quarter of it to an HTTP response.",
+		},
 		{Key: "vmq_diversity.clique_lead_line", Status: NoEffect, Reason: "mqadmin has a help page for each command", Doc: "Line in the usage of vmq-admin."},
-		{Key: "vmq_bcrypt.default_log_rounds", Type: TypeInt, Min: 4, Max: 31, Default: "12", Runtime: true, Doc: "Cost of the hashes that scripts make with bcrypt.gen_salt: each more doubles the time."},
-		{Key: "vmq_bcrypt.pool_size", Type: TypeInt, Min: 1, Max: 1024, Words: auto, Default: "1", Status: NoEffect, Reason: workers, Doc: "Workers for bcrypt."},
-		{Key: "vmq_bcrypt.nif_pool_size", Type: TypeInt, Min: 1, Max: 1024, Words: auto, Default: "4", Status: NoEffect, Reason: workers, Doc: "Native workers for bcrypt."},
-		{Key: "vmq_bcrypt.nif_pool_max_overflow", Type: TypeInt, Min: 0, Max: 1024, Default: "10", Status: NoEffect, Reason: workers, Doc: "Further native workers for bcrypt."},
-		{Key: "vmq_bcrypt.mechanism", Type: TypeEnum, Words: []string{"nif", "port"}, Default: "port", Status: NoEffect, Reason: workers, Doc: "How bcrypt is called."},
+		{
+			Key: "vmq_bcrypt.default_log_rounds", Type: TypeInt, Min: 4, Max: 31, Default: "12", Runtime: true,
+			Doc: "The bcrypt cost for hashes that scripts create with bcrypt.gen_salt. Each increment doubles the computing time.",
+		},
+		{
+			Key: "vmq_bcrypt.pool_size", Type: TypeInt, Min: 1, Max: 1024, Words: auto, Default: "1", Status: NoEffect, Reason: workers,
+			Doc: "Workers for bcrypt.",
+		},
+		{
+			Key: "vmq_bcrypt.nif_pool_size", Type: TypeInt, Min: 1, Max: 1024, Words: auto, Default: "4", Status: NoEffect, Reason: workers,
+			Doc: "Native workers for bcrypt.",
+		},
+		{
+			Key: "vmq_bcrypt.nif_pool_max_overflow", Type: TypeInt, Min: 0, Max: 1024, Default: "10", Status: NoEffect, Reason: workers,
+			Doc: "Further native workers for bcrypt.",
+		},
+		{
+			Key: "vmq_bcrypt.mechanism", Type: TypeEnum, Words: []string{"nif", "port"}, Default: "port", Status: NoEffect, Reason: workers,
+			Doc: "How bcrypt is called.",
+		},
 	}
 	for i := range rows {
 		rows[i].Needs = "plugins.vmq_diversity"

@@ -154,10 +154,10 @@ listener.ws.c.proxy_xff_support = off
 		t.Errorf("turned off: %+v", l[2].Forwarded)
 	}
 	for line, want := range map[string]string{
-		"plugins.vmq_acl = off\nlistener.tcp.a.authz_plugins = vmq_acl": "x.conf:3:1: listener.tcp.a.authz_plugins names vmq_acl, which is not enabled: set plugins.vmq_acl = on or leave it out",
-		"listener.tcp.a.auth_plugins = vmq_passwd, vmq_passwd":          "x.conf:2:1: listener.tcp.a.auth_plugins names vmq_passwd twice",
-		"listener.tcp.a.auth_plugins = a.b":                             `x.conf:2:1: listener.tcp.a.auth_plugins: there is no plugin "a.b"`,
-		"listener.ws.b = 127.0.0.1:2\nlistener.ws.b.proxy_xff_support = on": "x.conf:2:1: listener.ws.b believes X-Forwarded-For but not of whom: " +
+		"plugins.vmq_acl = off\nlistener.tcp.a.authz_plugins = vmq_acl": "x.conf:3:1: listener.tcp.a.authz_plugins lists vmq_acl, which is not enabled: set plugins.vmq_acl = on, or remove it from the list",
+		"listener.tcp.a.auth_plugins = vmq_passwd, vmq_passwd":          "x.conf:2:1: listener.tcp.a.auth_plugins lists vmq_passwd twice",
+		"listener.tcp.a.auth_plugins = a.b":                             `x.conf:2:1: listener.tcp.a.auth_plugins: unknown plugin "a.b"`,
+		"listener.ws.b = 127.0.0.1:2\nlistener.ws.b.proxy_xff_support = on": "x.conf:2:1: listener.ws.b accepts X-Forwarded-For, but no proxy is trusted: " +
 			"set listener.ws.b.proxy_xff_trusted_intermediate to the addresses of the proxies",
 		"listener.ws.proxy_xff_trusted_intermediate = proxy": `x.conf:2:46: listener.ws.proxy_xff_trusted_intermediate: ` +
 			`expected IP addresses or networks (10.0.0.0/8) separated by commas, found "proxy"`,

@@ -300,11 +300,11 @@ func (s *Setting) typeText() string {
 	case TypeAddress:
 		return "an IP address and port such as 127.0.0.1:1883, or local:/path/to/socket:0"
 	case TypeFile:
-		return "the path of a file"
+		return "a file path"
 	case TypeDir:
-		return "the path of a directory"
+		return "a directory path"
 	case TypeList:
-		return "a list separated by commas"
+		return "a comma-separated list"
 	default:
 		return "text"
 	}

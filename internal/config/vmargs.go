@@ -37,7 +37,8 @@ type vmFlag struct {
 func (b *builder) readErlangFiles(dir string) {
 	for _, name := range []string{"advanced.config", "app.config"} {
 		if path := filepath.Join(dir, name); b.opts.exists(path) {
-			b.warn(name, Origin{Kind: FromFile, File: path, Line: 1}, "this file has no effect: Erlang terms are not read; move its settings into the configuration file")
+			b.warn(name, Origin{Kind: FromFile, File: path, Line: 1}, "this file has no effect, because the broker does not read Erlang terms; "+
+				"move its settings into the configuration file")
 		}
 	}
 	path := filepath.Join(dir, "vm.args")
@@ -130,7 +131,7 @@ func (b *builder) applyVMCookie(cookie string, at Origin) {
 	case cookie == publicCookie || strings.Contains(cookie, "${"):
 		b.warn(cookieKey, at, "-setcookie has no effect: its value is VerneMQ's public default or an unexpanded variable; a cluster uses distributed_cookie")
 	case e != nil && e.value != publicCookie:
-		b.warn(cookieKey, at, "-setcookie has no effect: distributed_cookie in "+e.at.String()+" applies; VerneMQ would use this line")
+		b.warn(cookieKey, at, "-setcookie has no effect, because distributed_cookie in "+e.at.String()+" takes precedence; VerneMQ would use this line")
 	default:
 		b.setVerbatim(cookieKey, cookie, at)
 	}

@@ -8,8 +8,8 @@ homepage: https://github.com/mqadmin/mqadmin
 license: Apache-2.0
 description: |-
   Clustered MQTT broker
-  broker serves MQTT 3.1, 3.1.1 and 5.0 and forms a cluster; mqadmin builds,
-  watches and steers it. It reads VerneMQ's configuration.
+  A clustered broker for MQTT 3.1, 3.1.1 and 5.0, and the mqadmin command to
+  set up, monitor and manage it. The broker can read VerneMQ's configuration.
 scripts:
   preinstall: scripts/packages/hooks/preinstall.sh
   postinstall: scripts/packages/hooks/postinstall.sh

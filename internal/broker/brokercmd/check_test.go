@@ -101,7 +101,7 @@ func TestChkconfigWarnsOfForeignAddress(t *testing.T) {
 	}
 	var out, errs bytes.Buffer
 	code := Main(t.Context(), []string{"broker", "chkconfig", "--config", conf, "--data-dir", dir, "--run-dir", dir, "--log-dir", dir}, Stdio{Out: &out, Err: &errs})
-	if code != 0 || strings.Count(errs.String(), "would fail") != 1 || !strings.Contains(errs.String(), "would fail: listener.tcp.a") {
+	if code != 0 || strings.Count(errs.String(), "would fail") != 1 || !strings.Contains(errs.String(), "on this machine: listener.tcp.a") {
 		t.Errorf("exit code %d: %s%s", code, out.String(), errs.String())
 	}
 }

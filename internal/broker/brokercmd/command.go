@@ -1,5 +1,5 @@
-// Package brokercmd is the command line of the program broker: it runs a broker in the
-// foreground or background, stops it, checks its configuration and edits password files.
+// Package brokercmd implements the commands of the broker program. They run a broker in the foreground or background,
+// stop it, check its configuration and edit password files.
 package brokercmd
 
 import (
@@ -91,9 +91,11 @@ func (u *usageError) Unwrap() error { return u.err }
 
 func (c *command) root() *cobra.Command {
 	root := &cobra.Command{
-		Use:           c.name,
-		Short:         "Clustered MQTT broker",
-		Long:          "An MQTT 3.1, 3.1.1 and 5.0 broker that forms a cluster. Without --config it is the\nbroker of " + installedConfig + ", if that file exists. If not, or with --data-dir, it serves this\nmachine only, with its data under ./data.",
+		Use:   c.name,
+		Short: "Clustered MQTT broker",
+		Long: "A clustered broker for MQTT 3.1, 3.1.1 and 5.0.\n\nWithout --config, the broker reads " + installedConfig +
+			" if that file exists.\nIf it does not, or if --data-dir or --run-dir is given, the broker runs with its defaults:\n" +
+			"it accepts connections from this machine only, and the data directory defaults to ./data.",
 		Example:       "  " + c.name + " start\n  " + c.name + " console --config broker.conf",
 		SilenceUsage:  true,
 		SilenceErrors: true,
@@ -102,9 +104,9 @@ func (c *command) root() *cobra.Command {
 	}
 	f := root.PersistentFlags()
 	f.StringVar(&c.config, "config", "", "configuration `file`")
-	f.StringVar(&c.dataDir, "data-dir", "", "`directory` of metadata and messages")
-	f.StringVar(&c.runDir, "run-dir", "", "`directory` of the admin socket and the pid file")
-	f.StringVar(&c.logDir, "log-dir", "", "`directory` of log files")
+	f.StringVar(&c.dataDir, "data-dir", "", "`directory` for metadata and messages")
+	f.StringVar(&c.runDir, "run-dir", "", "`directory` for the admin socket and the pid file")
+	f.StringVar(&c.logDir, "log-dir", "", "`directory` for log files")
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &usageError{err} })
 	root.CompletionOptions.HiddenDefaultCmd = true
 	add := func(use, short, example string, run func(cmd *cobra.Command) error) {
@@ -113,13 +115,13 @@ func (c *command) root() *cobra.Command {
 			RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd) },
 		})
 	}
-	add("console", "Run in the foreground", "console --config broker.conf", c.console)
-	add("start", "Run in the background and wait until it serves", "start --config broker.conf", c.start)
+	add("console", "Run the broker in the foreground", "console --config broker.conf", c.console)
+	add("start", "Start the broker in the background and wait until it is ready", "start --config broker.conf", c.start)
 	add("stop", "Stop the broker that runs in the background", "stop --config broker.conf", c.stop)
-	add("restart", "Stop and start", "restart --config broker.conf", c.restart)
+	add("restart", "Stop the broker and start it again", "restart --config broker.conf", c.restart)
 	add("getpid", "Print the process id of the broker", "getpid", c.getpid)
-	add("ping", "Tell whether the broker runs", "ping", c.ping)
-	add("chkconfig", "Check the configuration and start nothing", "chkconfig --config broker.conf", c.chkconfig)
+	add("ping", "Check whether the broker is running", "ping", c.ping)
+	add("chkconfig", "Check the configuration without starting the broker", "chkconfig --config broker.conf", c.chkconfig)
 	add("version", "Print the version", "version", func(cmd *cobra.Command) error {
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), version.String())
 		return err

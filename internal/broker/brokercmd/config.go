@@ -15,7 +15,7 @@ import (
 
 func (c *command) configCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "config", Short: "Show settings", Example: "  " + c.name + " config describe max_inflight_messages", Args: noArgs,
+		Use: "config", Short: "Show and explain settings", Example: "  " + c.name + " config describe max_inflight_messages", Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(c.generateCommand(), &cobra.Command{
@@ -28,10 +28,10 @@ func (c *command) configCommand() *cobra.Command {
 			return cfg.Effective(cmd.OutOrStdout())
 		},
 	}, &cobra.Command{
-		Use: "describe KEY...", Short: "Explain settings", Example: "  " + c.name + " config describe max_inflight_messages",
+		Use: "describe KEY...", Short: "Show the description, default and value of settings", Example: "  " + c.name + " config describe max_inflight_messages",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return &usageError{errors.New("name a setting, as in: config describe max_inflight_messages")}
+				return &usageError{errors.New("the name of a setting is required, for example: config describe max_inflight_messages")}
 			}
 			return nil
 		},
@@ -119,7 +119,7 @@ func (c *command) chkconfig(cmd *cobra.Command) error {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %v\n", err)
 	}
 	for _, err := range broker.CheckMachine(cfg) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: a start by this user on this machine would fail: %v\n", err)
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the broker would fail to start as this user on this machine: %v\n", err)
 	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), "config is OK")
 	return err

@@ -48,11 +48,12 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 		log.Warn(fmt.Sprint(w))
 	}
 	if cfg.LocalOnly() {
-		log.Info("no configuration file and every MQTT listener on loopback: anonymous clients of this machine may publish and subscribe to everything")
+		log.Info("there is no configuration file and all MQTT listeners are on loopback, so anonymous clients on this machine may publish and subscribe " +
+			"to any topic")
 	}
 	raiseFileLimit(cfg, log)
 	if err := os.MkdirAll(cfg.String("run_dir"), 0o755); err != nil {
-		return fmt.Errorf("making the run directory: %w", err)
+		return fmt.Errorf("creating the run directory: %w", err)
 	}
 	pid, err := daemon.WritePIDFile(pidFile(cfg))
 	if err != nil {
@@ -60,7 +61,7 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 	}
 	defer func() { _ = pid.Remove() }()
 	if err := addDockerUsers(cfg, c.stdio.Environ); err != nil {
-		log.Error("the users of DOCKER_VERNEMQ_USER_ variables are not in the password file", "error", err)
+		log.Error("cannot add the users from DOCKER_VERNEMQ_USER_ variables to the password file", "error", err)
 	}
 	for {
 		b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.load, Commands: c.stdio.Commands, Waiting: notify.Waiting})
@@ -70,7 +71,7 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 		if err := run(cmd, cfg, log, b, notify); !errors.Is(err, broker.ErrReopen) {
 			return err
 		}
-		log.Warn("the broker starts again")
+		log.Warn("the broker is restarting")
 	}
 }
 
@@ -98,7 +99,7 @@ func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.
 		defer notify.Reloading()()
 		b.Reload()
 	}, func(s os.Signal) {
-		log.Error("a second signal ends the process at once", "signal", s.String())
+		log.Error("received a second signal; exiting immediately", "signal", s.String())
 		os.Exit(exitFailed)
 	})
 	go notify.Watchdog(ctx, b.StallError)
@@ -110,7 +111,7 @@ func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.
 		log.Info(text, "version", version.String())
 		daemon.ReportReady(ctx)
 		if err := notify.Ready(text); err != nil {
-			log.Warn("whoever started this process could not be told that it serves", "error", err)
+			log.Warn("cannot notify the parent process or service manager that the broker is ready", "error", err)
 		}
 	})
 	if ctx.Err() != nil && errors.Is(err, broker.ErrReopen) {
@@ -135,7 +136,7 @@ func endAfterFailure(ended <-chan struct{}, cfg *config.Config, log *logging.Log
 		return
 	case <-time.After(cfg.Duration("shutdown_timeout") + closeTimeout):
 	}
-	log.Error("the broker does not come to its end, so the process ends at once")
+	log.Error("the broker did not shut down in time; exiting immediately")
 	os.Exit(exitFailed)
 }
 
@@ -145,6 +146,7 @@ func raiseFileLimit(cfg *config.Config, log *logging.Logger) {
 	want := uint64(cfg.Int("erlang.max_ports"))
 	got, err := daemon.RaiseFileLimit(want)
 	if cfg.IsSet("erlang.max_ports") && (err != nil || got < want) {
-		log.Warn("fewer files can be open than erlang.max_ports asks for, so fewer clients can be connected", "asked", want, "limit", got, "error", err)
+		log.Warn("the open file limit is lower than erlang.max_ports, which reduces the number of clients that can connect", "asked", want, "limit", got,
+			"error", err)
 	}
 }

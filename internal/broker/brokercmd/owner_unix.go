@@ -16,7 +16,7 @@ func keepOwner(path string, former fs.FileInfo) error {
 		return nil
 	}
 	if err := os.Chown(path, int(st.Uid), int(st.Gid)); err != nil {
-		return fmt.Errorf("the file belongs to user %d and group %d, and would no longer: %w; run this as that user or as root", st.Uid, st.Gid, err)
+		return fmt.Errorf("cannot keep the file's owner (user %d, group %d): %w; run this command as that user or as root", st.Uid, st.Gid, err)
 	}
 	return nil
 }

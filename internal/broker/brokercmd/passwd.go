@@ -21,9 +21,12 @@ func (c *command) passwdCommand() *cobra.Command {
 	var create, force, remove, hash bool
 	var o authfile.HashOptions
 	cmd := &cobra.Command{
-		Use:     "passwd [-c [-f] | -D | -U] [--scram] FILE [USER]",
-		Short:   "Edit a password file",
-		Long:    "Adds a user to a password file or changes the password, which is asked for twice, or\nread as one line when standard input is not a terminal. With --scram the client can\nalso authenticate in steps (SCRAM-SHA-256, see authentication_methods), without the\npassword on the wire; mosquitto does not read such entries.",
+		Use:   "passwd [-c [-f] | -D | -U] [--scram] FILE [USER]",
+		Short: "Edit a password file",
+		Long: "Add a user to a password file, or change a user's password. The command prompts for the\npassword twice. " +
+			"If standard input is not a terminal, it reads the password from the first line.\n\n" +
+			"With --scram, the client can also use SCRAM-SHA-256 (see the setting authentication_methods),\n" +
+			"which does not send the password over the network. mosquitto cannot read such entries.",
 		Example: "  " + c.name + " passwd -c users.passwd alice",
 		Args: func(_ *cobra.Command, args []string) error {
 			want := 2
@@ -37,17 +40,17 @@ func (c *command) passwdCommand() *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if force && !create {
-				return &usageError{errors.New("-f goes with -c: broker passwd -cf FILE USER")}
+				return &usageError{errors.New("-f requires -c: broker passwd -cf FILE USER")}
 			}
 			return c.editPasswords(args, create, force, remove, hash, o)
 		},
 	}
 	f := cmd.Flags()
 	f.BoolVarP(&create, "create", "c", false, "create the file")
-	f.BoolVarP(&force, "force", "f", false, "with -c: overwrite it")
+	f.BoolVarP(&force, "force", "f", false, "with -c: overwrite an existing file")
 	f.BoolVarP(&remove, "delete", "D", false, "delete the user")
 	f.BoolVarP(&hash, "hash", "U", false, "hash the plain text passwords in the file")
-	f.BoolVar(&o.SCRAM, "scram", false, "store what SCRAM-SHA-256 needs")
+	f.BoolVar(&o.SCRAM, "scram", false, "store the password in the SCRAM-SHA-256 format")
 	cmd.MarkFlagsMutuallyExclusive("delete", "scram")
 	cmd.MarkFlagsMutuallyExclusive("create", "delete", "hash")
 	return cmd
@@ -121,7 +124,7 @@ func (c *command) askPassword() ([]byte, error) {
 		return nil, err
 	}
 	if !bytes.Equal(first, second) {
-		return nil, errors.New("the two passwords differ; nothing was changed")
+		return nil, errors.New("the passwords do not match; nothing was changed")
 	}
 	return first, nil
 }

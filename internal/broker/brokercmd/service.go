@@ -15,8 +15,9 @@ import (
 func (c *command) serviceCommands() []*cobra.Command {
 	hidden := runtime.GOOS != "windows"
 	return []*cobra.Command{{
-		Use: "install", Short: "Register the broker as a service of Windows", Args: noArgs, Hidden: hidden,
-		Long:    "Registers the broker, with the flags that stand here, as a service that starts with\nWindows; start and stop are then about that service. Run it as an administrator.",
+		Use: "install", Short: "Register the broker as a Windows service", Args: noArgs, Hidden: hidden,
+		Long: "Register the broker as a service that starts with Windows and uses the flags given here.\n" +
+			"The commands start and stop then control that service. Run this command as an administrator.",
 		Example: "  " + c.name + " install --config broker.conf",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := c.load()
@@ -30,18 +31,18 @@ func (c *command) serviceCommands() []*cobra.Command {
 			if err := daemon.Install(args, cfg.Duration("shutdown_timeout")+closeTimeout); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the service %s is installed; start it: %s start\n", daemon.ServiceName, c.name)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the service %s is installed; start it with: %s start\n", daemon.ServiceName, c.name)
 			return err
 		},
 	}, {
-		Use: "uninstall", Short: "Stop the service of Windows and remove it", Args: noArgs, Hidden: hidden,
-		Long:    "Stops the service that install has registered, and removes it. Configuration and data stay.",
+		Use: "uninstall", Short: "Stop and remove the Windows service", Args: noArgs, Hidden: hidden,
+		Long:    "Stop and remove the service that install registered. The configuration and the data are kept.",
 		Example: "  " + c.name + " uninstall",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := daemon.Uninstall(cmd.Context()); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "the service %s is removed\n", daemon.ServiceName)
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "the service %s was removed\n", daemon.ServiceName)
 			return err
 		},
 	}}

@@ -63,14 +63,15 @@ func (c *command) getpid(cmd *cobra.Command) error {
 func (c *command) generateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "generate", Short: "Check the configuration, as chkconfig does", Args: noArgs,
-		Long:    "Checks the configuration, as chkconfig does. VerneMQ writes files for the Erlang\nsystem; here there are none to write.",
+		Long: "Check the configuration, as chkconfig does. In VerneMQ this command also generates files for\n" +
+			"the Erlang runtime, which this broker does not need.",
 		Example: "  " + c.name + " config generate",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cmd.SetErr(cmd.OutOrStdout())
 			return c.chkconfig(cmd)
 		},
 	}
-	cmd.Flags().StringP("log-level", "l", "", "accepted, because VerneMQ has it")
+	cmd.Flags().StringP("log-level", "l", "", "ignored; accepted for compatibility with VerneMQ")
 	return cmd
 }
 

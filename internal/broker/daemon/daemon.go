@@ -1,5 +1,5 @@
-// Package daemon has the parts of a service that do not depend on MQTT: lock and pid file,
-// detaching, stopping another process, systemd notification, the open-file limit, and signals.
+// Package daemon provides what a program needs to run as a service: a lock file and a pid file, starting in the
+// background, stopping another process, systemd notifications, the open file limit, and signal handling.
 package daemon
 
 import "errors"

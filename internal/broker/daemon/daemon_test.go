@@ -166,11 +166,11 @@ func TestStartFails(t *testing.T) {
 
 func TestStartTimeout(t *testing.T) {
 	_, _, err := Start(t.Context(), StartOptions{Path: os.Args[0], Env: role("hang"), Timeout: 100 * time.Millisecond, Kill: true})
-	if !errors.Is(err, ErrNotReady) || !strings.Contains(err.Error(), "was ended") {
+	if !errors.Is(err, ErrNotReady) || !strings.Contains(err.Error(), "was terminated") {
 		t.Error(err)
 	}
 	pid, _, err := Start(t.Context(), StartOptions{Path: os.Args[0], Env: role("hang"), Timeout: 100 * time.Millisecond})
-	if !errors.Is(err, ErrNotReady) || !strings.Contains(err.Error(), fmt.Sprintf("process %d goes on", pid)) {
+	if !errors.Is(err, ErrNotReady) || !strings.Contains(err.Error(), fmt.Sprintf("process %d is still starting", pid)) {
 		t.Error(err)
 	}
 	p, err := os.FindProcess(pid)
@@ -265,7 +265,7 @@ func TestStalePIDFile(t *testing.T) {
 	if err := os.WriteFile(path, []byte("1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Ping(path); !errors.Is(err, ErrNotRunning) || !strings.Contains(err.Error(), "process 1, which has ended") {
+	if _, err := Ping(path); !errors.Is(err, ErrNotRunning) || !strings.Contains(err.Error(), "process 1, which has exited") {
 		t.Error(err)
 	}
 	p, err := WritePIDFile(path)

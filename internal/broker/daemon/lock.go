@@ -76,7 +76,7 @@ func readPID(path string) (int, error) {
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
 	if err != nil || pid <= 0 {
-		return 0, fmt.Errorf("%s holds no process id", path)
+		return 0, fmt.Errorf("%s does not contain a process id", path)
 	}
 	return pid, nil
 }
@@ -182,8 +182,8 @@ func Ping(pidfile string) (pid int, err error) {
 	case alive:
 		return pid, nil
 	case pid == 0:
-		return 0, fmt.Errorf("%w: there is no %s", ErrNotRunning, pidfile)
+		return 0, fmt.Errorf("%w: %s does not exist", ErrNotRunning, pidfile)
 	default:
-		return 0, fmt.Errorf("%w: %s names process %d, which has ended", ErrNotRunning, pidfile, pid)
+		return 0, fmt.Errorf("%w: %s refers to process %d, which has exited", ErrNotRunning, pidfile, pid)
 	}
 }

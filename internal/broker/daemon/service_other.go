@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-var errNoService = fmt.Errorf("%w: services are registered on Windows only; elsewhere the packages do it, with systemd", ErrUnsupported)
+var errNoService = fmt.Errorf("%w: this command is for Windows only; on Linux the packages install a systemd service", ErrUnsupported)
 
 // Install registers a service on Windows.
 func Install([]string, time.Duration) error { return errNoService }

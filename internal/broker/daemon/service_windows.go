@@ -33,14 +33,14 @@ func Install(args []string, stopTimeout time.Duration) error {
 	}
 	m, err := mgr.Connect()
 	if err != nil {
-		return fmt.Errorf("asking Windows for its services: %w; run this as an administrator", err)
+		return fmt.Errorf("connecting to the Windows service manager: %w; run this command as an administrator", err)
 	}
 	defer func() { _ = m.Disconnect() }()
 	s, err := m.CreateService(ServiceName, program, mgr.Config{
 		DisplayName: "mqadmin MQTT broker", Description: "Clustered MQTT broker", StartType: mgr.StartAutomatic, DelayedAutoStart: true,
 	}, args...)
 	if errors.Is(err, windows.ERROR_SERVICE_EXISTS) {
-		return fmt.Errorf("the service %s exists already; remove it first with uninstall", ServiceName)
+		return fmt.Errorf("the service %s already exists; remove it first with uninstall", ServiceName)
 	}
 	if err != nil {
 		return fmt.Errorf("registering the service %s: %w", ServiceName, err)
@@ -59,11 +59,11 @@ func configureService(s *mgr.Service, stopTimeout time.Duration) error {
 		s.SetRecoveryActionsOnNonCrashFailures(true),
 	)
 	if err != nil {
-		return fmt.Errorf("having the service restarted when it fails: %w", err)
+		return fmt.Errorf("configuring the service to restart after a failure: %w", err)
 	}
 	milliseconds := uint32(min(stopTimeout.Milliseconds(), math.MaxUint32)) // the only field of SERVICE_PRESHUTDOWN_INFO
 	if err := windows.ChangeServiceConfig2(s.Handle, windows.SERVICE_CONFIG_PRESHUTDOWN_INFO, (*byte)(unsafe.Pointer(&milliseconds))); err != nil {
-		return fmt.Errorf("setting the time that the service has to stop: %w", err)
+		return fmt.Errorf("setting the shutdown timeout of the service: %w", err)
 	}
 	_ = eventlog.Remove(ServiceName) // of an installation that was not removed
 	if err := eventlog.InstallAsEventCreate(ServiceName, eventlog.Error|eventlog.Warning|eventlog.Info); err != nil {
@@ -102,7 +102,7 @@ func StartService(ctx context.Context) error {
 			return fmt.Errorf("waiting for the service to start: %w", err)
 		}
 		if state == svc.Stopped {
-			return fmt.Errorf("the service %s has stopped while starting; the event log has the reason, and chkconfig checks the configuration", ServiceName)
+			return fmt.Errorf("the service %s stopped during startup; see the event log for the reason, or check the configuration with chkconfig", ServiceName)
 		}
 		return nil
 	})
@@ -116,7 +116,7 @@ func StopService(ctx context.Context) error {
 func withService(do func(*mgr.Service) error) error {
 	m, err := mgr.Connect()
 	if err != nil {
-		return fmt.Errorf("asking Windows for its services: %w; run this as an administrator", err)
+		return fmt.Errorf("connecting to the Windows service manager: %w; run this command as an administrator", err)
 	}
 	defer func() { _ = m.Disconnect() }()
 	s, err := m.OpenService(ServiceName)

@@ -67,7 +67,7 @@ func Start(ctx context.Context, o StartOptions) (pid int, message string, err er
 		var r outcome
 		b, _ := io.ReadAll(io.LimitReader(pipes.ready, maxOutcome))
 		if json.Unmarshal(b, &r) != nil {
-			r = outcome{Message: "ended without a word"}
+			r = outcome{Message: "the process exited without reporting an error"}
 			if text := pipes.lastWords(); text != "" {
 				r.Message = text
 			}
@@ -86,11 +86,11 @@ func Start(ctx context.Context, o StartOptions) (pid int, message string, err er
 		pid = cmd.Process.Pid
 		if !o.Kill {
 			pipes.close()
-			return pid, "", fmt.Errorf("%w within %s; process %d goes on starting", ErrNotReady, o.Timeout, pid)
+			return pid, "", fmt.Errorf("%w within %s; process %d is still starting", ErrNotReady, o.Timeout, pid)
 		}
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
-		return 0, "", fmt.Errorf("%w within %s and was ended", ErrNotReady, o.Timeout)
+		return 0, "", fmt.Errorf("%w within %s and was terminated", ErrNotReady, o.Timeout)
 	}
 }
 
@@ -126,7 +126,7 @@ func (o StartOptions) command() (*exec.Cmd, *pipes, error) {
 	if path == "" {
 		var err error
 		if path, err = os.Executable(); err != nil {
-			return nil, nil, fmt.Errorf("finding this program: %w", err)
+			return nil, nil, fmt.Errorf("finding the path of this program: %w", err)
 		}
 	}
 	// Not bound to a context: the child outlives this process.
@@ -207,7 +207,7 @@ func (h *handshake) ready(message string) error {
 		f.Close()
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("leaving the terminal: %w", err), h.send(outcome{Message: err.Error()}))
+		return errors.Join(fmt.Errorf("detaching from the terminal: %w", err), h.send(outcome{Message: err.Error()}))
 	}
 	return h.send(outcome{Ready: true, Message: message})
 }

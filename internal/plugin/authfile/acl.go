@@ -79,7 +79,7 @@ func (a *ACL) AuthOnPublish(_ context.Context, p *hook.Publish) (*hook.PublishMo
 	if r.allows(accessWrite, &p.Client, p.Topic) {
 		return nil, hook.Allow()
 	}
-	return nil, hook.Pass().Because("no line of the ACL file allows to write to the topic")
+	return nil, hook.Pass().Because("no line of the ACL file allows publishing to this topic")
 }
 
 // AuthOnSubscribe allows a SUBSCRIBE if read lines cover all its filters.
@@ -90,7 +90,7 @@ func (a *ACL) AuthOnSubscribe(_ context.Context, s *hook.Subscribe) (*hook.Subsc
 	}
 	for i := range s.Subscriptions {
 		if !r.allowsFilter(&s.Client, s.Subscriptions[i].Filter) {
-			return nil, hook.Pass().Because("no line of the ACL file allows to read from the filter")
+			return nil, hook.Pass().Because("no line of the ACL file allows subscribing to this filter")
 		}
 	}
 	return nil, hook.Allow()

@@ -165,17 +165,17 @@ func TestACLSubstitutionIsNoWildcard(t *testing.T) {
 
 func TestACLErrors(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
-		{"topic", "want a filter"},
-		{"topic ", "want a filter"},
-		{"topic read ", "want a filter"},
+		{"topic", "expected a topic filter"},
+		{"topic ", "expected a topic filter"},
+		{"topic read ", "expected a topic filter"},
 		{"topic a/#/b", "# must be the last level"},
 		{"topic a+/b", "whole level"},
 		{"topic a/b#", "whole level"},
-		{"topic deny a", "no deny"},
-		{"pattern read ", "want a filter"},
-		{"user", "want user NAME"},
-		{"user  ", "want user NAME"},
-		{"allow a", "want topic, user or pattern"},
+		{"topic deny a", "deny is not supported"},
+		{"pattern read ", "expected a topic filter"},
+		{"user", "expected user NAME"},
+		{"user  ", "expected user NAME"},
+		{"allow a", "starts with topic, user or pattern"},
 		{"topic \xff", "not UTF-8"},
 		{"topic a\x00", "NUL"},
 	} {

@@ -66,14 +66,14 @@ func ParseACL(path string, data []byte) ([]ACLLine, error) {
 		switch keyword {
 		case "user":
 			if rest == "" {
-				return fail("want user NAME")
+				return fail("expected user NAME")
 			}
 			user = cutComment(rest)
 			return nil
 		case "topic", "pattern":
 			filter, which, msg := parseRule(rest)
 			if accessOf(rest) != nil && strings.HasSuffix(line, " ") { // a template without its value
-				msg = "want a filter"
+				msg = "expected a topic filter"
 			}
 			if msg != "" {
 				return fail(keyword + ": " + msg)
@@ -85,7 +85,7 @@ func ParseACL(path string, data []byte) ([]ACLLine, error) {
 			lines = append(lines, l)
 			return nil
 		}
-		return fail("want topic, user or pattern")
+		return fail("expected a line that starts with topic, user or pattern")
 	})
 	return lines, err
 }
@@ -144,7 +144,7 @@ func parseRule(s string) (filter string, which []access, msg string) {
 	which = accessOf(word)
 	switch {
 	case rest != "" && word == "deny":
-		return "", nil, "there is no deny: what no line allows is refused"
+		return "", nil, "deny is not supported: everything that no line allows is refused"
 	case rest == "" || which == nil:
 		which, rest = []access{accessRead, accessWrite}, s
 	}
@@ -156,10 +156,10 @@ func parseRule(s string) (filter string, which []access, msg string) {
 // one may be a wildcard.
 func checkFilter(filter string) string {
 	if filter == "" {
-		return "want a filter"
+		return "expected a topic filter"
 	}
 	if len(filter) > 65535 || strings.ContainsRune(filter, 0) {
-		return "want a filter of 65535 bytes at most, without NUL"
+		return "expected a topic filter of at most 65535 bytes, without NUL characters"
 	}
 	for rest, more := filter, true; more; {
 		var level string

@@ -1,11 +1,9 @@
-// Package authfile authorizes clients with two text files, in the formats of VerneMQ and mosquitto: the
-// password file (plugin vmq_passwd) and the ACL file (plugin vmq_acl). Both plugins attach through
-// package hook.
+// Package authfile authenticates and authorizes clients with two text files in the formats of VerneMQ and mosquitto:
+// the password file (plugin vmq_passwd) and the ACL file (plugin vmq_acl).
 //
-// A file is read through an injected function, again at an interval and on Reload. A file that is
-// missing at first grants nothing. If a file becomes unreadable or invalid, the last good content
-// stays. The error is logged once with file and line, and the gauge auth_file_error is set until
-// the file is valid again.
+// Each file is reloaded periodically and on Reload. A file that is missing at startup grants no access. If a file
+// becomes unreadable or invalid, the last valid version remains in use. The error is logged once with file and line,
+// and the gauge auth_file_error is 1 until the file is valid again.
 package authfile
 
 import (
@@ -81,7 +79,7 @@ func newFile[T any](plugin string, o FileOptions, parse func(string, []byte) (*T
 		plugin: plugin, parse: parse, read: o.ReadFile, log: o.Logger, path: o.Path, interval: o.Interval,
 		wake: make(chan struct{}, 1),
 	}
-	o.Metrics.Gauge("auth_file_error", "1 while the file of an auth plugin cannot be used as it is.", func() int64 {
+	o.Metrics.Gauge("auth_file_error", "1 while the file of an authentication plugin cannot be loaded, otherwise 0.", func() int64 {
 		if f.failed.Load() {
 			return 1
 		}
@@ -124,7 +122,7 @@ func (f *file[T]) content(path string) ([]byte, error) {
 		err = ErrFileSize
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading %s of %s: %w", path, f.plugin, err)
+		return nil, fmt.Errorf("reading %s for %s: %w", path, f.plugin, err)
 	}
 	return data, nil
 }
@@ -154,9 +152,9 @@ func (f *file[T]) fail(err error) error {
 		f.lastErr = err.Error()
 		cause := "file cannot be used: " + err.Error()
 		f.cause.Store(&cause)
-		effect := "the last good content stays in force"
+		effect := "the last valid version remains in use"
 		if f.good.Load() == nil {
-			effect = "it grants nothing"
+			effect = "the plugin grants no access"
 		}
 		level := slog.LevelError
 		if errors.Is(err, fs.ErrNotExist) {
@@ -172,7 +170,7 @@ func (f *file[T]) missing() string {
 	if cause := f.cause.Load(); cause != nil {
 		return *cause
 	}
-	return "file of " + f.plugin + " has not been read"
+	return "the file of " + f.plugin + " has not been loaded"
 }
 
 // recovered ends a failure and reports whether there was one; f.mu is held.
@@ -181,7 +179,7 @@ func (f *file[T]) recovered() bool {
 	if !f.failed.Swap(false) {
 		return false
 	}
-	f.log.Info("file is good again", "plugin", f.plugin, "file", f.path)
+	f.log.Info("file is valid again", "plugin", f.plugin, "file", f.path)
 	return true
 }
 

@@ -19,7 +19,7 @@ import (
 const unknownUser = "unknown user"
 
 // ErrGone is returned for a client that has hung up before its password was checked.
-var ErrGone = errors.New("the client has gone")
+var ErrGone = errors.New("the client has disconnected")
 
 // Checks makes the slow hashes of passwords that clients log in with. At most some run at
 // once, so that a flood of CONNECTs leaves cores to the clients that are connected, and
@@ -40,9 +40,10 @@ func NewChecks(atOnce int, m *metrics.Registry) *Checks {
 		atOnce = max(1, runtime.GOMAXPROCS(0)/2)
 	}
 	c := &Checks{
-		turns:    newTurns(atOnce),
-		busy:     m.Counter("auth_password_busy", "CONNECTs refused because too many passwords of their address or user were being checked (vmq_passwd.max_checks_per_address, vmq_passwd.max_checks_per_user)."),
-		gone:     m.Counter("auth_password_unchecked", "CONNECTs whose clients had gone before their password was checked."),
+		turns: newTurns(atOnce),
+		busy: m.Counter("auth_password_busy", "CONNECT packets refused because too many password checks were pending for the address or user "+
+			"(vmq_passwd.max_checks_per_address, vmq_passwd.max_checks_per_user)."),
+		gone:     m.Counter("auth_password_unchecked", "CONNECT packets whose client disconnected before its password was checked."),
 		attempts: map[attemptKey]*attempt{},
 	}
 	rand.Read(c.key[:]) // never fails
@@ -156,9 +157,9 @@ func (p *Passwd) refusal(err error, cause string) hook.Result {
 		p.bad.Inc()
 		return hook.DenyCredentials().Because(cause)
 	case errors.Is(err, ErrBusy):
-		return hook.Deny(packet.ServerBusy, "").Because("too many passwords of its address or user are being checked")
+		return hook.Deny(packet.ServerBusy, "").Because("too many password checks are pending for this address or user")
 	}
-	return hook.Deny(0, "").Because("the client has gone before its password was checked")
+	return hook.Deny(0, "").Because("the client disconnected before its password was checked")
 }
 
 // AuthOnStranger refuses an unknown user name like a wrong password and after the same time, so

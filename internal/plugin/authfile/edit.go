@@ -13,7 +13,8 @@ import (
 // Errors of editing a password file.
 var (
 	// ErrUserName: the name cannot stand in a password file.
-	ErrUserName = errors.New("user name must be UTF-8, not empty, without colon or control characters, and neither begin with # nor begin or end with a blank")
+	ErrUserName = errors.New("a user name must be non-empty UTF-8 without colons or control characters; " +
+		"it must not start with #, or start or end with a space")
 	// ErrNoUser: the file has no entry of that name.
 	ErrNoUser = errors.New("no such user")
 	// ErrNoPassword: the password is empty.
@@ -38,7 +39,7 @@ func ParsePasswordFile(path string, data []byte) (*PasswordFile, error) {
 	f := &PasswordFile{path: path}
 	err := eachLine(data, func(n int, line []byte) error {
 		if name, ok := userOf(string(line)); !blankOrComment(line) && (!ok || name == "") {
-			return &ParseError{File: path, Line: n, Msg: "want user:hash"}
+			return &ParseError{File: path, Line: n, Msg: "expected user:hash"}
 		}
 		f.lines = append(f.lines, string(line))
 		return nil
@@ -104,7 +105,7 @@ func (f *PasswordFile) HashAll(o HashOptions) (int, error) {
 			continue
 		}
 		if password == "" || looksHashed(password) {
-			return n, &ParseError{File: f.path, Line: i + 1, Msg: "neither a password nor a hash of a known form"}
+			return n, &ParseError{File: f.path, Line: i + 1, Msg: "neither a plain text password nor a hash in a known format"}
 		}
 		h, err := newHash([]byte(password), o)
 		if err != nil {

@@ -44,8 +44,7 @@ type HashOptions struct {
 
 // errHash says that a hash has no form that is known. It names no part of the
 // text, which may be a password that was never hashed.
-var errHash = errors.New("not a password hash of the form $6$, $7$, $argon2id$ or SCRAM-SHA-256$" +
-	" (plain passwords are hashed with broker passwd -U)")
+var errHash = errors.New("not a password hash in the format $6$, $7$, $argon2id$ or SCRAM-SHA-256$ (to hash plain text passwords, run broker passwd -U)")
 
 // hash verifies passwords against one entry of the password file.
 type hash struct {
@@ -70,7 +69,7 @@ func parseHash(s string) (hash, error) {
 	case len(f) == 5 && f[0] == "" && f[1] == "7":
 		n, err := strconv.Atoi(f[2])
 		if err != nil || n < 1 || n > maxIterations {
-			return hash{}, fmt.Errorf("iterations: want 1 to %d", maxIterations)
+			return hash{}, fmt.Errorf("iterations: expected 1 to %d", maxIterations)
 		}
 		h := hash{slow: n > 200, derive: func(password, salt []byte, size int) ([]byte, error) {
 			return pbkdf2.Key(sha512.New, string(password), salt, n, size)
@@ -89,7 +88,7 @@ func parseArgon(params, salt, sum string) (hash, error) {
 	if n, err := fmt.Sscanf(params, "m=%d,t=%d,p=%d", &m, &t, &p); n != 3 || err != nil ||
 		m == 0 || m > maxArgonMemory || t == 0 || t > maxArgonTime || p == 0 || p > maxArgonThreads ||
 		fmt.Sprintf("m=%d,t=%d,p=%d", m, t, p) != params {
-		return hash{}, fmt.Errorf("argon2id parameters: want m=1…%d,t=1…%d,p=1…%d", maxArgonMemory, maxArgonTime, maxArgonThreads)
+		return hash{}, fmt.Errorf("argon2id parameters: expected m=1…%d,t=1…%d,p=1…%d", maxArgonMemory, maxArgonTime, maxArgonThreads)
 	}
 	h := hash{slow: true, derive: func(password, salt []byte, size int) ([]byte, error) {
 		return argon2.IDKey(password, salt, t, m, p, uint32(size)), nil
@@ -101,13 +100,13 @@ func parseArgon(params, salt, sum string) (hash, error) {
 func (h *hash) decode(enc *base64.Encoding, salt, sum string, size int) error {
 	var err error
 	if h.salt, err = enc.DecodeString(salt); err != nil || len(h.salt) == 0 || len(h.salt) > maxSaltLength {
-		return errors.New("salt: want base64")
+		return errors.New("salt: expected base64")
 	}
 	if h.sum, err = enc.DecodeString(sum); err != nil || len(h.sum) < minHashLength || len(h.sum) > maxHashLength {
-		return errors.New("hash: want base64 of 16 to 1024 bytes")
+		return errors.New("hash: expected base64 of 16 to 1024 bytes")
 	}
 	if size > 0 && len(h.sum) != size {
-		return fmt.Errorf("hash: %d bytes, want %d", len(h.sum), size)
+		return fmt.Errorf("hash: found %d bytes, expected %d", len(h.sum), size)
 	}
 	return nil
 }
@@ -146,7 +145,7 @@ func newHash(password []byte, o HashOptions) (string, error) {
 		o.Iterations = DefaultIterations
 	}
 	if o.Iterations < 1 || o.Iterations > maxIterations {
-		return "", fmt.Errorf("iterations %d: want 1 to %d", o.Iterations, maxIterations)
+		return "", fmt.Errorf("iterations %d: expected 1 to %d", o.Iterations, maxIterations)
 	}
 	salt := make([]byte, saltLength)
 	rand.Read(salt) // never fails

@@ -60,7 +60,7 @@ func NewPasswd(o FileOptions) *Passwd {
 	p := &Passwd{
 		Checks: NewChecks(0, o.Metrics),
 		file:   newFile(PasswdName, o, parseUsers),
-		bad:    o.Metrics.Counter("auth_password_refused", "CONNECTs and AUTHs refused for a wrong password or an unknown user."),
+		bad:    o.Metrics.Counter("auth_password_refused", "CONNECT and AUTH packets refused because of a wrong password or an unknown user."),
 	}
 	p.scram, _ = scram.SHA256.NewServer(p.credentials) // never fails
 	_ = p.file.load()                                  // logged, and shown by the gauge
@@ -148,7 +148,7 @@ func eachPassword(path string, data []byte, fn func(PasswordLine, hash)) error {
 		name, rest, ok := bytes.Cut(line, []byte(":"))
 		name = bytes.TrimSpace(name)
 		if !ok || len(name) == 0 {
-			return &ParseError{File: path, Line: n, Msg: "want user:hash"}
+			return &ParseError{File: path, Line: n, Msg: "expected user:hash"}
 		}
 		e := PasswordLine{Number: n, Name: string(name), Hash: string(bytes.TrimSpace(rest))}
 		h, err := parseHash(e.Hash)

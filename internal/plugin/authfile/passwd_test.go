@@ -135,14 +135,14 @@ func TestKnownHashes(t *testing.T) {
 func TestPasswdErrors(t *testing.T) {
 	good := entry6("a", "b")
 	for _, c := range []struct{ line, want string }{
-		{"nocolon", "f:2: want user:hash"},
-		{":x", "f:2: want user:hash"},
+		{"nocolon", "f:2: expected user:hash"},
+		{":x", "f:2: expected user:hash"},
 		{"u:secret", "f:2: not a password hash"},
 		{"u:", "f:2: not a password hash"},
 		{"u:$6$###$eA==", "f:2: salt"},
 		{"u:$6$$eA==", "f:2: salt"},
 		{"u:$6$c2FsdA==$eA==", "f:2: hash"},
-		{"u:$6$c2FsdA==$" + base64.StdEncoding.EncodeToString(make([]byte, 32)), "f:2: hash: 32 bytes, want 64"},
+		{"u:$6$c2FsdA==$" + base64.StdEncoding.EncodeToString(make([]byte, 32)), "f:2: hash: found 32 bytes, expected 64"},
 		{"u:$7$0$c2FsdA==$eA==", "f:2: iterations"},
 		{"u:$7$99999999$c2FsdA==$eA==", "f:2: iterations"},
 		{"u:$argon2id$v=19$m=99999999,t=1,p=1$c2FsdA$eA", "f:2: argon2id"},

@@ -41,7 +41,7 @@ func (p *instance) Check(before, after *config.Config) error {
 		return nil
 	}
 	if err := p.fileAuth.Check(path); err != nil {
-		return fmt.Errorf("%s is not changed: %w", p.fileKey, err)
+		return fmt.Errorf("%s was not changed: %w", p.fileKey, err)
 	}
 	return nil
 }
@@ -69,7 +69,7 @@ func newKind(name, fileKey, intervalKey string, hooks any, open func(FileOptions
 		CheckFiles: func(c *config.Config) error {
 			path := c.String(fileKey)
 			if err := open(FileOptions{Path: path, ReadFile: os.ReadFile, Metrics: metrics.New()}).Check(path); err != nil {
-				return fmt.Errorf("%s: file cannot be used: it grants nothing: %w", fileKey, err)
+				return fmt.Errorf("%s: file cannot be used: the plugin grants no access: %w", fileKey, err)
 			}
 			return nil
 		},

@@ -35,7 +35,7 @@ const DefaultSCRAMIterations = 15_000
 const scramSaltLength = 16
 
 // errSCRAM says that an entry begins as a SCRAM verifier and is none.
-var errSCRAM = errors.New("want SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey, the last three in base64")
+var errSCRAM = errors.New("expected SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey, the last three in base64")
 
 // verifier has the keys of a SCRAM entry. With them the broker verifies a client and proves to it
 // that it has the entry, but they cannot be used to log in.
@@ -72,7 +72,7 @@ func newVerifier(password []byte, iterations int) (string, error) {
 		iterations = DefaultSCRAMIterations
 	}
 	if iterations < 1 || iterations > maxIterations {
-		return "", fmt.Errorf("iterations %d: want 1 to %d", iterations, maxIterations)
+		return "", fmt.Errorf("iterations %d: expected 1 to %d", iterations, maxIterations)
 	}
 	salt := make([]byte, scramSaltLength)
 	rand.Read(salt) // never fails
@@ -95,7 +95,7 @@ func parseSCRAM(s string) (hash, error) {
 		return hash{}, errSCRAM
 	}
 	if err != nil || n < 1 || n > maxIterations {
-		return hash{}, fmt.Errorf("iterations: want 1 to %d", maxIterations)
+		return hash{}, fmt.Errorf("iterations: expected 1 to %d", maxIterations)
 	}
 	v := &verifier{iterations: n}
 	h := hash{slow: n > 200, scram: v, derive: func(password, salt []byte, _ int) ([]byte, error) {
@@ -148,7 +148,7 @@ func (p *Passwd) scramCause(name string) string {
 	case u == nil:
 		return unknownUser
 	case u.hash.scram == nil:
-		return "the password file has no SCRAM entry of the user; set the password again with broker passwd --scram"
+		return "the password file has no SCRAM entry for this user; set the password again with broker passwd --scram"
 	}
 	return "wrong password"
 }
@@ -161,7 +161,8 @@ func (p *Passwd) credentials(name string) (scram.StoredCredentials, error) {
 	if u := all.byName[name]; u != nil {
 		v = u.hash.scram
 		if v == nil {
-			p.file.log.Info("client wants SCRAM and its entry in the password file has another form; set the password again with broker passwd --scram", "user", name)
+			p.file.log.Info("a client requested SCRAM, but its entry in the password file has another format; "+
+				"set the password again with broker passwd --scram", "user", name)
 		}
 	}
 	if v == nil {

@@ -155,14 +155,14 @@ func TestSCRAMEntries(t *testing.T) {
 	good, short := b(make([]byte, 32)), b(make([]byte, 31))
 	for _, c := range []struct{ entry, want string }{
 		{"SCRAM-SHA-256$4096:c2FsdA==$" + good + ":" + good, ""},
-		{"SCRAM-SHA-256$4096:c2FsdA==$" + good, "want SCRAM-SHA-256$iter"},
-		{"SCRAM-SHA-256$4096", "want SCRAM-SHA-256$iter"},
+		{"SCRAM-SHA-256$4096:c2FsdA==$" + good, "expected SCRAM-SHA-256$iter"},
+		{"SCRAM-SHA-256$4096", "expected SCRAM-SHA-256$iter"},
 		{"SCRAM-SHA-256$0:c2FsdA==$" + good + ":" + good, "iterations"},
 		{"SCRAM-SHA-256$99999999:c2FsdA==$" + good + ":" + good, "iterations"},
 		{"SCRAM-SHA-256$x:c2FsdA==$" + good + ":" + good, "iterations"},
 		{"SCRAM-SHA-256$4096:$" + good + ":" + good, "salt"},
 		{"SCRAM-SHA-256$4096:c2FsdA==$" + short + ":" + good, "hash"},
-		{"SCRAM-SHA-256$4096:c2FsdA==$" + good + ":" + short, "want SCRAM-SHA-256$iter"},
+		{"SCRAM-SHA-256$4096:c2FsdA==$" + good + ":" + short, "expected SCRAM-SHA-256$iter"},
 	} {
 		_, err := parseHash(c.entry)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {

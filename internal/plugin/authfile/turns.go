@@ -9,7 +9,7 @@ import (
 )
 
 // ErrBusy is returned when too many password checks of one address or user are under way.
-var ErrBusy = errors.New("too many password checks are under way")
+var ErrBusy = errors.New("too many password checks are pending")
 
 // turns chooses the next slow hash. Addresses take turns, so that a flood from one address does not
 // delay others, and each address and user has a limited number of places.

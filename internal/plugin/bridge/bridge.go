@@ -1,9 +1,8 @@
-// Package bridge joins this broker with another one. It forwards messages of some topics to the
-// remote broker, and receives those of other topics.
+// Package bridge forwards messages between this broker and a remote MQTT broker: the plugin vmq_bridge.
 //
-// A bridge has a durable session at each of the two brokers. So messages for the remote broker are on
-// disk, are limited, and follow the bridge to another node. The session also ensures that only one member
-// of a cluster runs the bridge: the one that the session is connected to.
+// A bridge has a durable session at each of the two brokers. Messages for the remote broker are therefore stored on
+// disk, subject to a queue limit, and move with the bridge to another node. The local session also ensures that only
+// one node of a cluster runs the bridge: the node to which the session is connected.
 package bridge
 
 import (
@@ -176,7 +175,7 @@ func (b *bridge) run(ctx context.Context) {
 	}
 }
 
-var errTaken = errors.New("another connection has taken the bridge's session")
+var errTaken = errors.New("another connection has taken over the bridge's session")
 
 // own runs the bridge on this node until something goes wrong here, as when another node takes
 // its session. Failures of the remote broker do not end it.
@@ -296,7 +295,7 @@ func (b *bridge) reportFailure(err error) {
 	b.setError(err.Error())
 	if b.lastLogged != err.Error() {
 		b.lastLogged = err.Error()
-		b.log.Warn("a bridge is not connected; it tries again", "remote", b.cfg.Address, "error", err)
+		b.log.Warn("a bridge is not connected; retrying", "remote", b.cfg.Address, "error", err)
 	}
 }
 

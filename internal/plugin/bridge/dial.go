@@ -35,7 +35,8 @@ func (c *Config) levels() (list []level) {
 }
 
 // errSelf: the messages of the bridge would return for ever.
-var errSelf = errors.New("the remote broker belongs to this cluster itself, or has a client with the bridge's id here: set another address or client_id")
+var errSelf = errors.New("the remote broker is a node of this cluster, or is connected to this cluster with the bridge's client id: " +
+	"set another address or client_id")
 
 // mayBeWrongLevel reports whether another protocol level may avoid an error. Many brokers close the
 // connection at a level that they do not know, or answer in another version.
@@ -73,7 +74,8 @@ func (b *bridge) dial(ctx context.Context) (*end, error) {
 			}
 		}
 		if l.version() != m.level.version() {
-			b.log.Warn("the remote broker does not accept the MQTT version of a bridge, which uses another one", "wanted", m.level.version(), "used", l.version())
+			b.log.Warn("the remote broker does not accept the configured MQTT version, so the bridge uses another version", "wanted", m.level.version(),
+				"used", l.version())
 		}
 		m.level = l
 		return e, nil

@@ -21,7 +21,7 @@ const (
 	maxHeld = 8 << 20
 )
 
-var errNoConnack = errors.New("the connection was closed without an answer to CONNECT")
+var errNoConnack = errors.New("the connection was closed without a response to CONNECT")
 
 // describe returns the text of a connection's error without its addresses, whose port differs each time.
 func describe(err error) string {
@@ -85,14 +85,14 @@ func open(ctx context.Context, nc net.Conn, c *packet.Connect) (*end, error) {
 	op, _ := errors.AsType[*net.OpError](err)
 	switch {
 	case !stop():
-		err = fmt.Errorf("no answer to CONNECT: %w", ctx.Err())
+		err = fmt.Errorf("no response to CONNECT: %w", ctx.Err())
 	case isUnreadable:
-		err = fmt.Errorf("the answer to CONNECT is not MQTT; check that the address is that of an MQTT listener: %w", err)
+		err = fmt.Errorf("the response to CONNECT is not MQTT; check that the address belongs to an MQTT listener: %w", err)
 	case op != nil && op.Op == "remote error": // TLS 1.3 refuses a certificate after the handshake
 	case err != nil:
 		err = errNoConnack
 	case e.ack == nil:
-		err = fmt.Errorf("CONNECT was answered with %s", p.Type())
+		err = fmt.Errorf("expected CONNACK in response to CONNECT, but received %s", p.Type())
 	case e.ack.Reason.Failed():
 		err = &refusal{e.ack.Reason, e.ack.ReasonString}
 	}

@@ -53,7 +53,7 @@ func (r *relay) onPublish(f *flow, p *packet.Publish, isOversized bool, now time
 	case to.problem != nil:
 		r.reject(f, t, reasonInvalidTopic, to.problem.Error())
 	case isTooSlow:
-		r.reject(f, t, reasonTooSlow, "its QoS is 0, and the connection to the remote broker is too slow")
+		r.reject(f, t, reasonTooSlow, "the connection to the remote broker is too slow, and QoS 0 messages do not wait")
 	case f.isOut() && t.msg.Retain:
 		r.onRetainedOutgoing(t)
 	}
@@ -121,14 +121,14 @@ func (r *relay) onAttemptFailed(f *flow, t *transfer) {
 	}
 	r.b.setError(fmt.Sprintf("%s: message on %s was not accepted: %s", destination, t.names[0], t.cause))
 	if f.streak == 1 && t.failures == 1 && !t.isSingledOut {
-		r.b.log.Warn("a message was not accepted; the bridge keeps it and tries again", "by", destination, "topic", t.names[0], "cause", t.cause)
+		r.b.log.Warn("a message was not accepted; the bridge will retry it", "by", destination, "topic", t.names[0], "cause", t.cause)
 	}
 }
 
 // onDropped counts a copy as lost.
 func (r *relay) onDropped(t *transfer, why reason, cause string) {
 	if why == reasonUndeliverable {
-		cause = fmt.Sprintf("%d attempts with %d bytes failed, the last with: %s", t.failures, len(t.msg.Payload), cause)
+		cause = fmt.Sprintf("%d attempts to send %d bytes failed; last error: %s", t.failures, len(t.msg.Payload), cause)
 		if s := &r.retained; t.wasRetained {
 			remember(s.rejected, s.keyOf(t.names[0]), s.hashOf(t.msg.Payload))
 		}

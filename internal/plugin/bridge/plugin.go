@@ -60,7 +60,7 @@ func (p *Plugin) Check(_, after *config.Config) error {
 func (p *Plugin) Configure(_, after *config.Config) {
 	list, err := readConfigs(after)
 	if err != nil { // Check has validated the settings
-		p.Set.log.Error("the settings of bridges cannot be used; those of before stay in force", "error", err)
+		p.Set.log.Error("the new bridge settings cannot be used; the previous settings remain in use", "error", err)
 		return
 	}
 	p.Set.Configure(list)
@@ -78,7 +78,7 @@ func readConfigs(c *config.Config) (out []*Config, err error) {
 				continue
 			}
 			if slices.ContainsFunc(out, func(o *Config) bool { return o.Name == name }) {
-				err = errors.Join(err, fmt.Errorf("%s: there is a tcp bridge of that name already", key))
+				err = errors.Join(err, fmt.Errorf("%s: a tcp bridge with this name already exists", key))
 			}
 			one, problem := readConfig(c, key, name)
 			if problem != nil {
@@ -112,7 +112,7 @@ func readConfig(c *config.Config, key, name string) (*Config, error) {
 	}
 	host, port, err := net.SplitHostPort(out.Address)
 	if err != nil || host == "" || port == "" {
-		return out, fmt.Errorf(": %q is no host:port", out.Address)
+		return out, fmt.Errorf(": %q is not in the form host:port", out.Address)
 	}
 	var errs []error
 	for _, id := range c.Names(key + ".topic") {

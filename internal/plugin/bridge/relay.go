@@ -56,11 +56,11 @@ type disconnect struct {
 }
 
 func (d *disconnect) Error() string {
-	return strings.TrimSpace("the connection was ended: " + d.reason.String() + " " + d.text)
+	return strings.TrimSpace("the broker closed the connection: " + d.reason.String() + " " + d.text)
 }
 
 // errTwin is the error if a remote broker of MQTT 5 reports a takeover.
-var errTwin = errors.New("another client has connected there with the client id of the bridge: give one of them another client_id")
+var errTwin = errors.New("another client connected with the bridge's client id: give one of them a different client_id")
 
 func newRelay(b *bridge, local, remote *end, window int) *relay {
 	r := &relay{b: b, memory: b.memory, local: local, remote: remote, remoteCluster: clusterOf(remote.ack), failed: make(chan error, 1), marks: marks{}}

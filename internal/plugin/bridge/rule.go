@@ -29,7 +29,7 @@ const noPrefix = "$empty"
 func ParseRule(line string) (Rule, error) {
 	fields := strings.Fields(strings.Replace(line, "*", "#", 1))
 	if len(fields) == 0 {
-		return Rule{}, errors.New("no topic is given")
+		return Rule{}, errors.New("the rule has no topic")
 	}
 	r := Rule{Pattern: fields[0], Out: true}
 	fields = fields[1:]
@@ -54,7 +54,8 @@ func ParseRule(line string) (Rule, error) {
 	case 2:
 		r.Local, r.Remote = prefix(fields[0]), prefix(fields[1])
 	default:
-		return Rule{}, fmt.Errorf("%q: want PATTERN [out|in|both] [0|1|2] [retain] [LOCAL_PREFIX REMOTE_PREFIX], with both prefixes or none (%s for an empty one)", strings.Join(fields, " "), noPrefix)
+		return Rule{}, fmt.Errorf("%q: expected PATTERN [out|in|both] [0|1|2] [retain] [LOCAL_PREFIX REMOTE_PREFIX], with both prefixes or neither "+
+			"(write %s for an empty prefix)", strings.Join(fields, " "), noPrefix)
 	}
 	return r, r.check()
 }
@@ -70,9 +71,9 @@ func (r *Rule) check() error {
 	_, _, shared := topic.SplitShare(r.Pattern)
 	switch {
 	case topic.HasWildcard(r.Local + r.Remote):
-		return errors.New("a prefix has a wildcard")
+		return errors.New("a prefix must not contain a wildcard")
 	case shared && r.Local+r.Remote != "":
-		return errors.New("a shared subscription takes no prefixes")
+		return errors.New("a shared subscription cannot have prefixes")
 	}
 	for _, filter := range []string{r.localFilter(), r.remoteFilter()} {
 		if err := topic.ValidateFilter(filter, 0); err != nil {

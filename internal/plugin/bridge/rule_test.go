@@ -26,12 +26,12 @@ func TestParseRule(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"":                       "no topic",
-		"$SYS/* in remote":       "both prefixes or none",
-		"a 3":                    "both prefixes or none",
+		"$SYS/* in remote":       "both prefixes or neither",
+		"a 3":                    "both prefixes or neither",
 		"a out 1 a/+ b":          "wildcard",
 		"a/#/b":                  "a/#/b: ",
-		"$share/g/a out 1 x y":   "no prefixes",
-		"a in 1 retain x y more": "both prefixes or none",
+		"$share/g/a out 1 x y":   "cannot have prefixes",
+		"a in 1 retain x y more": "both prefixes or neither",
 	} {
 		if _, err := ParseRule(line); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", line, err, want)

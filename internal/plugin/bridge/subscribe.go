@@ -88,7 +88,7 @@ func (r *relay) onSuback(p *packet.Suback, now time.Time) {
 // onSubscribeFailed schedules the next attempt.
 func (r *relay) onSubscribeFailed(s *subscription, problem string, now time.Time) {
 	if problem != s.problem {
-		r.b.log.Warn("a subscription of a bridge failed and will be tried again", "filter", s.Filter, "error", problem)
+		r.b.log.Warn("a subscription of a bridge failed and will be retried", "filter", s.Filter, "error", problem)
 	}
 	s.retryAt = now.Add(backoff.After(s.failures+1, r.b.cfg.firstWait(), r.b.cfg.longestWait()))
 	s.problem = problem

@@ -11,8 +11,8 @@ import (
 const slowestLink = 8 << 10
 
 var (
-	errUnanswered = errors.New("no answer within answer_timeout, although it answers PINGREQ")
-	errSilent     = errors.New("no sign of life")
+	errUnanswered = errors.New("no response within answer_timeout, although PINGREQ is answered")
+	errSilent     = errors.New("the connection timed out: nothing was received")
 )
 
 // requests are the packets that await an answer of the destination, in the order in which they were sent.

@@ -1,8 +1,6 @@
-// Package dbpool connects plugins to the databases that have users and rights:
-// PostgreSQL and CockroachDB, MySQL and MariaDB, MongoDB, Redis, Memcached. Each call has
-// a time limit, connections are made when they are needed, and while a database is away
-// its callers learn it at once instead of waiting. Nothing runs for a database that is
-// not opened.
+// Package dbpool provides connection pools for PostgreSQL, CockroachDB, MySQL, MariaDB, MongoDB, Redis and Memcached.
+// Connections are opened on demand, and every call has a timeout. While a database is down, calls fail immediately
+// instead of waiting. A pool that is not opened uses no resources.
 package dbpool
 
 import (

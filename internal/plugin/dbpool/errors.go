@@ -37,9 +37,9 @@ func (k Kind) isAway() bool { return k <= NoDatabase }
 // String describes the error.
 func (k Kind) String() string {
 	return [...]string{
-		"cannot be reached", "fails the TLS handshake", "has too many connections",
-		"refuses the user or password of the settings", "has no database of that name",
-		"does not answer in time", "has no such table or column", "does not allow the query to its user", "refuses the query",
+		"cannot be reached", "failed the TLS handshake", "has too many connections",
+		"rejected the configured user or password", "has no database with the configured name",
+		"did not respond in time", "has no such table or column", "denied permission for the query", "rejected the query",
 	}[k]
 }
 

@@ -26,7 +26,7 @@ const (
 )
 
 // errClosed is the cause of errors after Close.
-var errClosed = errors.New("its settings have changed, or its plugin is off")
+var errClosed = errors.New("the connection pool was closed because its settings changed or the plugin was disabled")
 
 // link bounds the calls to a database and knows whether it is reachable.
 type link struct {

@@ -74,7 +74,7 @@ func OpenMongo(s Settings) (*Mongo, error) {
 		o.SetTLSConfig(s.TLS) // the driver adds the name of the host
 	}
 	if s.Database == "" {
-		return nil, errors.New("the name of the database is missing")
+		return nil, errors.New("the database name is missing")
 	}
 	m := &Mongo{options: o, database: s.Database}
 	if s.Mongo.SRV != "" {

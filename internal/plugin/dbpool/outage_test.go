@@ -12,7 +12,7 @@ import (
 )
 
 // TestMemcachedOutage: scripts learn at once that Memcached is away, and use it again when it is back.
-// Package logins tests the databases with users.
+// The outages of the other databases are tested in package logins.
 func TestMemcachedOutage(t *testing.T) {
 	server := databasetest.Memcached(t)
 	m := dbpool.OpenMemcached(server.Settings)

@@ -51,8 +51,8 @@ func (p *postgresConnector) Driver() driver.Driver { return p }
 func (*postgresConnector) Open(string) (driver.Conn, error) { return nil, errOnlyExecute }
 
 var (
-	errOnlyExecute = errors.New("statements run with SQL.Execute only")
-	errUnanswered  = errors.New("the server has not answered each of several queries")
+	errOnlyExecute = errors.New("statements must be run with SQL.Execute")
+	errUnanswered  = errors.New("the server did not respond to every query of a batch")
 )
 
 // postgresConn is one connection. Statements use it through sql.Conn.Raw, because the wire protocol

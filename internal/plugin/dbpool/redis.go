@@ -35,7 +35,7 @@ func OpenRedis(s Settings) (*Redis, error) {
 	if s.Database != "" {
 		var err error
 		if number, err = strconv.Atoi(s.Database); err != nil {
-			return nil, errors.New("a database of Redis has a number")
+			return nil, errors.New("the Redis database must be a number")
 		}
 	}
 	options := []redis.DialOption{

@@ -105,7 +105,7 @@ func databaseTLSOptions(c *config.Config, prefix string) clienttls.Options {
 func databaseTLS(c *config.Config, prefix string) (*tls.Config, error) {
 	o := databaseTLSOptions(c, prefix)
 	if o.CAFile == "" && !o.SystemCAs && !o.Insecure {
-		return nil, errors.New("no authority is trusted: set cafile, or ssl.use_system_cas to on")
+		return nil, errors.New("no CA is trusted: set cafile, or set ssl.use_system_cas to on")
 	}
 	return o.Config()
 }

@@ -57,7 +57,8 @@ func open(env plugin.Env, c *config.Config, sessions lua.Sessions, cache *rights
 		return nil, err
 	}
 	if len(s.Databases) > 0 && c.Flag("allow_anonymous") {
-		env.Logger.Warn("allow_anonymous = on: no database is asked about clients, so they have no rights there; set it to off", "plugin", lua.Name)
+		env.Logger.Warn("allow_anonymous = on: clients are not looked up in the database, so they get no permissions from it; "+
+			"set allow_anonymous to off", "plugin", lua.Name)
 	}
 	p := &Plugin{Logins: l, env: env, databases: newScriptDatabases(env)}
 	p.files.Store(new(loginFiles(c)))
@@ -104,10 +105,10 @@ func (p *Plugin) loadScripts(paths []string) {
 	for _, path := range paths {
 		switch err := p.Engine.Require(path); {
 		case err == nil:
-			p.env.Logger.Info("a script is loaded; unlike in VerneMQ, an error or a timeout in it refuses the operation (see docs/reference/compat.md)",
+			p.env.Logger.Info("loaded a script; unlike in VerneMQ, an error or a timeout in a script refuses the operation (see docs/reference/compat.md)",
 				"plugin", lua.Name, "script", path)
 		case !errors.Is(err, lua.ErrLoaded):
-			p.env.Logger.Error("a script is not loaded, so clients that reach it are refused: fix it and run mqadmin script reload path="+path,
+			p.env.Logger.Error("a script failed to load, so clients that need it are refused: fix it and run mqadmin script reload path="+path,
 				"plugin", lua.Name, "error", err)
 		}
 	}
@@ -131,7 +132,7 @@ func (p *Plugin) Files() []string { return *p.files.Load() }
 func (p *Plugin) Reload() error {
 	err := p.configureLogins(p.env.Config())
 	if err != nil {
-		p.env.Logger.Error("certificates for a database cannot be used: the last good ones stay in force", "plugin", lua.Name, "error", err)
+		p.env.Logger.Error("cannot load the certificates for a database; the last valid certificates remain in use", "plugin", lua.Name, "error", err)
 	}
 	return err
 }
@@ -143,7 +144,7 @@ func (p *Plugin) Check(_, after *config.Config) error { return checkSettings(aft
 // were removed.
 func (p *Plugin) Configure(before, after *config.Config) {
 	if err := p.configureLogins(after); err != nil {
-		p.env.Logger.Error("settings of databases cannot be used: the last good ones stay in force", "plugin", lua.Name, "error", err)
+		p.env.Logger.Error("the new database settings cannot be used; the previous settings remain in use", "plugin", lua.Name, "error", err)
 	} else {
 		p.files.Store(new(loginFiles(after)))
 	}

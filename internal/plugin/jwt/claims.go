@@ -41,10 +41,10 @@ func textClaim(claims map[string]any, path string) (string, error) {
 	case json.Number:
 		text = v.String()
 	default:
-		return "", fmt.Errorf("the claim %s of the token is no string", path)
+		return "", fmt.Errorf("the claim %s of the token is not a string", path)
 	}
 	if text == "" || strings.ContainsRune(text, 0) {
-		return "", fmt.Errorf("the claim %s of the token is empty or has a NUL character", path)
+		return "", fmt.Errorf("the claim %s of the token is empty or contains a NUL character", path)
 	}
 	return text, nil
 }
@@ -67,7 +67,7 @@ func parseTemplate(pattern string) (template, error) {
 			level = "name"
 		}
 		if strings.Contains(level, "%{") {
-			return t, fmt.Errorf("pattern %q: want %%{claim} as a whole level", pattern)
+			return t, fmt.Errorf("pattern %q: %%{claim} must be a whole topic level", pattern)
 		}
 		example = append(example, level)
 	}
@@ -137,7 +137,7 @@ func grants(claims map[string]any, names []string, templates []template) ([]any,
 				out = append(out, plain(e))
 			}
 		default:
-			return nil, fmt.Errorf("the claim %s of the token is no list of patterns", name)
+			return nil, fmt.Errorf("the claim %s of the token is not a list of topic patterns", name)
 		}
 	}
 	for i := range templates {

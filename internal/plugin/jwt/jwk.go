@@ -12,7 +12,7 @@ import (
 )
 
 // errNoKey is the error of a set without a usable key.
-var errNoKey = errors.New("no key that signs tokens in it")
+var errNoKey = errors.New("no signing key found")
 
 // jwk has the members of a JSON Web Key (RFC 7517, RFC 8037) that matter for checking signatures.
 // Certificates are left out, so that a key is not refused for a part that the broker does not use.
@@ -116,7 +116,7 @@ func splitJWKs(data []byte) ([]json.RawMessage, error) {
 	case object.Keys != nil:
 		return object.Keys, nil
 	case object.Type == "":
-		return nil, errors.New(`not a JSON Web Key or a set of them: it has neither "kty" nor "keys"`)
+		return nil, errors.New(`not a JSON Web Key or key set: it has neither "kty" nor "keys"`)
 	}
 	return []json.RawMessage{data}, nil
 }
@@ -127,7 +127,7 @@ func (j *jwk) toKey(allowSecrets bool) (key, error) {
 	case len(j.Private) > 0:
 		return key{}, errPrivate
 	case j.Type == "oct" && !allowSecrets:
-		return key{}, errors.New("a secret must not be published")
+		return key{}, errors.New("a published key set must not contain a shared secret")
 	case j.Type == "EC":
 		j.X, j.Y = j.X.pad(coordinateSizes[j.Curve]), j.Y.pad(coordinateSizes[j.Curve])
 	}

@@ -1,7 +1,6 @@
-// Package jwt lets clients log in with JSON Web Tokens: the plugin vmq_jwt. The token
-// comes as the password, or in the AUTH packets of MQTT 5. Its signature is checked with keys from files, or with those
-// that its issuer publishes (JWKS); its claims give the client a user name, a client id
-// and patterns of topics.
+// Package jwt authenticates clients with JSON Web Tokens: the plugin vmq_jwt. A client sends its token as the password,
+// or in the AUTH packets of MQTT 5. The plugin verifies the signature with keys from files, or with the keys that the
+// issuer publishes (JWKS). The token's claims provide the user name, the client id and the permitted topics.
 //
 // github.com/golang-jwt/jwt/v5 checks signatures and times, and github.com/go-jose/go-jose/v4 parses JSON Web Keys.
 package jwt
@@ -99,13 +98,13 @@ func New(s Settings, o Options) *Plugin {
 	log := cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	p := &Plugin{
 		readFile: o.ReadFile, log: log, rights: o.Rights, wake: make(chan struct{}, 1),
-		refused: o.Metrics.Counter("jwt_refused", "CONNECTs and AUTHs refused for their token (vmq_jwt)."),
+		refused: o.Metrics.Counter("jwt_refused", "CONNECT and AUTH packets refused because of their token (vmq_jwt)."),
 		published: published{
 			dial: o.Dial, log: log, wake: make(chan struct{}, 1),
-			failures: o.Metrics.Counter("jwt_keys_failed", "Requests for the keys of tokens (vmq_jwt.jwks_url) that failed."),
+			failures: o.Metrics.Counter("jwt_keys_failed", "Failed requests to vmq_jwt.jwks_url."),
 		},
 	}
-	o.Metrics.Gauge("auth_file_error", "1 while the file of an auth plugin cannot be used as it is.", func() int64 {
+	o.Metrics.Gauge("auth_file_error", "1 while the file of an authentication plugin cannot be loaded, otherwise 0.", func() int64 {
 		if p.failed.Load() {
 			return 1
 		}
@@ -124,7 +123,8 @@ func Check(s Settings, readFile func(string) ([]byte, error)) error {
 // compile reads the files and prepares the settings. Beside an error r has the usable part. warning
 // names weak secrets.
 func compile(s Settings, readFile func(string) ([]byte, error)) (r *rules, warning string, err error) {
-	options := []jwtlib.ParserOption{jwtlib.WithLeeway(s.Leeway), jwtlib.WithIssuedAt(), jwtlib.WithJSONNumber(), jwtlib.WithPaddingAllowed(), jwtlib.WithStrictDecoding()}
+	options := []jwtlib.ParserOption{jwtlib.WithLeeway(s.Leeway), jwtlib.WithIssuedAt(), jwtlib.WithJSONNumber(), jwtlib.WithPaddingAllowed(),
+		jwtlib.WithStrictDecoding()}
 	if s.RequireExpiry {
 		options = append(options, jwtlib.WithExpirationRequired())
 	}
@@ -134,7 +134,7 @@ func compile(s Settings, readFile func(string) ([]byte, error)) (r *rules, warni
 	}
 	var errs []error
 	if s.KeyFile == "" && s.SecretFile == "" && s.Source.URL == "" {
-		errs = append(errs, errors.New("there is no key to check tokens with: set vmq_jwt.key_file, vmq_jwt.secret_file or vmq_jwt.jwks_url"))
+		errs = append(errs, errors.New("no key is configured to verify tokens: set vmq_jwt.key_file, vmq_jwt.secret_file or vmq_jwt.jwks_url"))
 	}
 	if s.KeyFile != "" {
 		data, err := readFile(s.KeyFile)
@@ -158,7 +158,8 @@ func compile(s Settings, readFile func(string) ([]byte, error)) (r *rules, warni
 			errs = append(errs, fmt.Errorf("vmq_jwt.secret_file: %s: %w", s.SecretFile, err))
 		}
 		if weak > 0 {
-			warning = fmt.Sprintf("the secret in line %d of %s has less than 32 bytes: whoever has a token may find it out, and sign others", weak, s.SecretFile)
+			warning = fmt.Sprintf("the secret in line %d of %s is shorter than 32 bytes: anyone who has a token may be able to guess the secret and "+
+				"forge tokens", weak, s.SecretFile)
 		}
 		r.keys = append(r.keys, keys...)
 	}
@@ -220,17 +221,17 @@ func (p *Plugin) Reload() error {
 		p.failed.Store(true)
 		if err.Error() != p.lastErr {
 			p.lastErr = err.Error()
-			effect := "what was in force stays"
+			effect := "the previous ones remain in use"
 			if before == nil {
 				effect = "tokens that need them are refused"
 			}
-			p.log.Error("settings or files of tokens cannot be used: "+effect, "plugin", Name, "error", err)
+			p.log.Error("the settings or key files of vmq_jwt cannot be used: "+effect, "plugin", Name, "error", err)
 		}
 		return err
 	}
 	p.lastErr = ""
 	if p.failed.Swap(false) {
-		p.log.Info("settings and files of tokens are good again", "plugin", Name)
+		p.log.Info("the settings and key files of vmq_jwt are valid again", "plugin", Name)
 	}
 	if warning != "" && (before == nil || before.SecretFile != next.SecretFile) {
 		p.log.Warn(warning, "plugin", Name)
@@ -315,7 +316,7 @@ func (p *Plugin) OnAuth(ctx context.Context, a *hook.Auth) (hook.AuthAnswer, hoo
 	}
 	m, refused := p.admit(ctx, &a.Client, proof(claims))
 	if refused == nil && m.SubscriberID != nil && *m.SubscriberID != a.Client.ID {
-		refused = refuse("the new token is for another client id")
+		refused = refuse("the new token is for a different client id")
 	}
 	if refused != nil {
 		return hook.AuthAnswer{}, p.refuse(refused)
@@ -335,14 +336,14 @@ func (p *Plugin) admit(ctx context.Context, c *hook.Client, claims proof) (*hook
 	if s.UsernameClaim != "" {
 		name, err := textClaim(claims, s.UsernameClaim)
 		if err != nil {
-			return nil, refuse("%v, which vmq_jwt.username_claim names", err)
+			return nil, refuse("%v (required by vmq_jwt.username_claim)", err)
 		}
 		client.Username, client.HasUsername, m.Username = name, true, &name
 	}
 	if s.ClientIDClaim != "" {
 		id, err := textClaim(claims, s.ClientIDClaim)
 		if err != nil {
-			return nil, refuse("%v, which vmq_jwt.client_id_claim names", err)
+			return nil, refuse("%v (required by vmq_jwt.client_id_claim)", err)
 		}
 		client.ID.ClientID = id
 		m.SubscriberID = &client.ID

@@ -196,25 +196,25 @@ func TestWrongTokens(t *testing.T) {
 		token, cause string
 	}{
 		"right":                     {whole, ""},
-		"of another issuer":         {signed(map[string]any{"iss": "https://evil.example.com"}), `from the issuer "https://evil.example.com", and vmq_jwt.issuer is https://id.example.com`},
+		"of another issuer":         {signed(map[string]any{"iss": "https://evil.example.com"}), `from the issuer "https://evil.example.com", but vmq_jwt.issuer is https://id.example.com`},
 		"without issuer":            {signed(map[string]any{"iss": nil}), `vmq_jwt.issuer is`},
-		"for another audience":      {signed(map[string]any{"aud": "shop"}), `for the audience "shop", and vmq_jwt.audience is mqtt`},
+		"for another audience":      {signed(map[string]any{"aud": "shop"}), `for the audience "shop", but vmq_jwt.audience is mqtt`},
 		"from tomorrow (nbf)":       {signed(map[string]any{"nbf": tomorrow}), "not valid before 2"},
 		"from tomorrow (iat)":       {signed(map[string]any{"iat": tomorrow}), "raise vmq_jwt.leeway"},
 		"expired":                   {signed(map[string]any{"exp": yesterday}), "the client needs a new one"},
 		"expired within the leeway": {signed(map[string]any{"exp": time.Now().Add(-5 * time.Second).Unix()}), ""},
 		"not signed":                {sign(t, "none", "", jwtlib.UnsafeAllowNoneSignatureType, good(nil)), "alg none"},
-		"public key as secret":      {sign(t, "HS256", "", []byte(public), good(nil)), "signed with HS256, and there is no key for it: that takes a secret in vmq_jwt.secret_file"},
+		"public key as secret":      {sign(t, "HS256", "", []byte(public), good(nil)), "signed with HS256, but there is no key for this algorithm; it requires a secret in vmq_jwt.secret_file"},
 		"public key as secret, DER": {sign(t, "HS256", "", []byte(strings.TrimSpace(public)), good(nil)), "signed with HS256"},
 		"unknown key id":            {sign(t, "RS256", "k9", rsaKey, good(nil)), `(kid "k9")`},
 		"another algorithm":         {sign(t, "ES256", "", signers()["ES256"], good(nil)), "signed with ES256"},
-		"changed":                   {header + ".eyJzdWIiOiJyb290In0" + rest[strings.IndexByte(rest, '.'):], "signature of the token is wrong"},
-		"damaged":                   {whole[:20] + "%" + whole[21:], "damaged"},
-		"without a user":            {signed(map[string]any{"sub": nil}), "no claim sub, which vmq_jwt.username_claim names"},
-		"with a list as user":       {signed(map[string]any{"sub": []string{"a"}}), "claim sub of the token is no string"},
-		"with a number as ACL":      {signed(map[string]any{"publish_acl": 5}), "publish_acl of the token is no list"},
-		"with a damaged pattern":    {signed(map[string]any{"publish_acl": []any{"a/#/b"}}), "pattern of topics in the token cannot be used"},
-		"with too many patterns":    {signed(map[string]any{"publish_acl": make2([]any{"a"}, 201)}), "vmq_jwt.max_patterns, 200"},
+		"changed":                   {header + ".eyJzdWIiOiJyb290In0" + rest[strings.IndexByte(rest, '.'):], "signature is invalid"},
+		"damaged":                   {whole[:20] + "%" + whole[21:], "malformed"},
+		"without a user":            {signed(map[string]any{"sub": nil}), "no claim sub (required by vmq_jwt.username_claim)"},
+		"with a list as user":       {signed(map[string]any{"sub": []string{"a"}}), "claim sub of the token is not a string"},
+		"with a number as ACL":      {signed(map[string]any{"publish_acl": 5}), "publish_acl of the token is not a list"},
+		"with a damaged pattern":    {signed(map[string]any{"publish_acl": []any{"a/#/b"}}), "topic pattern in the token is invalid"},
+		"with too many patterns":    {signed(map[string]any{"publish_acl": make2([]any{"a"}, 201)}), "vmq_jwt.max_patterns (200)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			// Another key file, so that k9 is none of its ids.
@@ -358,16 +358,16 @@ func TestBadFiles(t *testing.T) {
 	}
 	private := string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 	for name, c := range map[string]struct{ key, secret, want string }{
-		"private key":            {private, "", "the broker needs the public one"},
-		"no key":                 {"sesame", "", "no key in it"},
+		"private key":            {private, "", "extract the public key"},
+		"no key":                 {"sesame", "", "no key found"},
 		"damaged PEM":            {public[:100], "", "has no end"},
 		"damaged JSON":           {`{"keys": [`, "", "not a JSON Web Key"},
-		"private JWK":            {`{"kty":"EC","crv":"P-256","x":"AA","y":"AA","d":"AA"}`, "", "the broker needs the public one"},
+		"private JWK":            {`{"kty":"EC","crv":"P-256","x":"AA","y":"AA","d":"AA"}`, "", "extract the public key"},
 		"point off the curve":    {`{"kty":"EC","crv":"P-256","x":"AA","y":"AA"}`, "", "key 1 of the file"},
-		"algorithm of another":   {strings.Replace(jwkOf(t, rsaKey, "a"), `"kid"`, `"alg":"HS256","kid"`, 1), "", "does not fit its algorithm"},
-		"public key as secret":   {"", public, "name the file in vmq_jwt.key_file"},
-		"JWK as secret":          {"", jwkOf(t, rsaKey, ""), "name the file in vmq_jwt.key_file"},
-		"no secret":              {"", "\n \n", "no secret in it"},
+		"algorithm of another":   {strings.Replace(jwkOf(t, rsaKey, "a"), `"kid"`, `"alg":"HS256","kid"`, 1), "", "does not match its algorithm"},
+		"public key as secret":   {"", public, "set vmq_jwt.key_file to this file"},
+		"JWK as secret":          {"", jwkOf(t, rsaKey, ""), "set vmq_jwt.key_file to this file"},
+		"no secret":              {"", "\n \n", "no secret found"},
 		"file that is not there": {"", "-", "secret_file"},
 	} {
 		f := files{"key": c.key, "secret": c.secret}

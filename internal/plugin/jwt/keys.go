@@ -41,7 +41,7 @@ func newKey(id string, value any, only string) (key, error) {
 	case *ecdsa.PublicKey:
 		algorithm, ok := map[int]string{256: "ES256", 384: "ES384", 521: "ES512"}[v.Curve.Params().BitSize]
 		if !ok {
-			return key{}, fmt.Errorf("keys on the curve %s sign no tokens", v.Curve.Params().Name)
+			return key{}, fmt.Errorf("keys on the curve %s cannot be used for tokens", v.Curve.Params().Name)
 		}
 		algorithms = []string{algorithm}
 	case ed25519.PublicKey:
@@ -49,11 +49,11 @@ func newKey(id string, value any, only string) (key, error) {
 	case []byte:
 		algorithms = []string{"HS256", "HS384", "HS512"}
 	default:
-		return key{}, errors.New("want an RSA, ECDSA or Ed25519 key")
+		return key{}, errors.New("expected an RSA, ECDSA or Ed25519 key")
 	}
 	if only != "" {
 		if !slices.Contains(algorithms, only) {
-			return key{}, fmt.Errorf("the key does not fit its algorithm %.20q", only)
+			return key{}, fmt.Errorf("the key does not match its algorithm %.20q", only)
 		}
 		algorithms = []string{only}
 	}
@@ -78,25 +78,25 @@ func parseKeys(data []byte) (keyring, error) {
 	for _, b := range blocks {
 		value, err := parsePEM(b)
 		if err != nil {
-			return nil, fmt.Errorf("the block that begins at line %d: %w", b.Line, err)
+			return nil, fmt.Errorf("PEM block at line %d: %w", b.Line, err)
 		}
 		if value == nil {
 			continue
 		}
 		k, err := newKey("", value, "")
 		if err != nil {
-			return nil, fmt.Errorf("the block that begins at line %d: %w", b.Line, err)
+			return nil, fmt.Errorf("PEM block at line %d: %w", b.Line, err)
 		}
 		out = append(out, k)
 	}
 	if len(out) == 0 {
-		return nil, errors.New("no key in it: want public keys or certificates in PEM (-----BEGIN PUBLIC KEY-----), or a JWK")
+		return nil, errors.New("no key found: expected public keys or certificates in PEM (-----BEGIN PUBLIC KEY-----), or a JWK")
 	}
 	return out, nil
 }
 
 // errPrivate refuses private keys, as the broker only checks signatures.
-var errPrivate = errors.New("it is a private key, and the broker needs the public one: openssl pkey -in FILE -pubout")
+var errPrivate = errors.New("this is a private key; extract the public key with: openssl pkey -in FILE -pubout")
 
 // parsePEM returns the public key of a block, nil if it has none.
 func parsePEM(b textfile.Block) (any, error) {
@@ -117,7 +117,7 @@ func parsePEM(b textfile.Block) (any, error) {
 	if strings.HasSuffix(b.Type, "PRIVATE KEY") {
 		return nil, errPrivate
 	}
-	return nil, fmt.Errorf("%.40q is no public key", b.Type)
+	return nil, fmt.Errorf("%.40q is not a public key", b.Type)
 }
 
 // Encodings of secrets in files.
@@ -139,7 +139,7 @@ func parseSecrets(data []byte, encoding string) (out keyring, weak int, err erro
 		}
 		if bytes.Contains(line, []byte("-----BEGIN")) || bytes.HasPrefix(line, []byte("{")) && bytes.Contains(data, []byte(`"kty"`)) {
 			// Every holder of the public key could sign tokens with it.
-			return nil, 0, fmt.Errorf("line %d begins a key, not a secret: name the file in vmq_jwt.key_file", n)
+			return nil, 0, fmt.Errorf("line %d is the start of a key, not a secret: set vmq_jwt.key_file to this file instead", n)
 		}
 		secret, err := decodeSecret(string(line), encoding)
 		if err != nil {
@@ -155,7 +155,7 @@ func parseSecrets(data []byte, encoding string) (out keyring, weak int, err erro
 		out = append(out, k)
 	}
 	if len(out) == 0 {
-		return nil, 0, errors.New("no secret in it: want one in each line")
+		return nil, 0, errors.New("no secret found: expected one secret per line")
 	}
 	return out, weak, nil
 }

@@ -152,14 +152,14 @@ func (p *published) read(ctx context.Context) {
 	case err != nil:
 		p.failures.Inc()
 		if before == nil || before.Error() != err.Error() {
-			effect := "those that were read before stay in force"
+			effect := "the previously fetched keys remain in use"
 			if p.keys == nil {
 				effect = "tokens that need them are refused"
 			}
-			p.log.Error("keys of vmq_jwt.jwks_url cannot be read: "+effect, "plugin", Name, "url", withoutSecrets(source.URL), "error", err)
+			p.log.Error("cannot fetch the keys from vmq_jwt.jwks_url: "+effect, "plugin", Name, "url", withoutSecrets(source.URL), "error", err)
 		}
 	case before != nil:
-		p.log.Info("keys of vmq_jwt.jwks_url can be read again", "plugin", Name, "url", withoutSecrets(source.URL), "keys", len(set.keys))
+		p.log.Info("fetching the keys from vmq_jwt.jwks_url works again", "plugin", Name, "url", withoutSecrets(source.URL), "keys", len(set.keys))
 	}
 }
 
@@ -174,7 +174,7 @@ func (p *published) replaceKeys(set *keySet) {
 		warning = err.Error()
 	}
 	if warning != "" && warning != p.warning {
-		p.log.Warn("keys of vmq_jwt.jwks_url cannot be used, so their tokens are refused", "plugin", Name, "error", warning)
+		p.log.Warn("some keys from vmq_jwt.jwks_url cannot be used, so tokens signed with them are refused", "plugin", Name, "error", warning)
 	}
 	p.warning = warning
 }
@@ -189,7 +189,7 @@ func (p *published) fetch(ctx context.Context, s Source) (*keySet, error) {
 	defer client.CloseIdleConnections()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL, http.NoBody)
 	if err != nil {
-		return nil, errors.New("vmq_jwt.jwks_url is no URL")
+		return nil, errors.New("vmq_jwt.jwks_url is not a valid URL")
 	}
 	req.Header.Set("Accept", "application/jwk-set+json, application/json")
 	resp, err := client.Do(req)
@@ -198,20 +198,20 @@ func (p *published) fetch(ctx context.Context, s Source) (*keySet, error) {
 			err = e.Err
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
-			err = fmt.Errorf("no answer within vmq_jwt.jwks_timeout, %v", s.Timeout)
+			err = fmt.Errorf("no response within vmq_jwt.jwks_timeout (%v)", s.Timeout)
 		}
 		return nil, err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the server answers %s", resp.Status)
+		return nil, fmt.Errorf("the server responded with %s", resp.Status)
 	}
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxPublished+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the answer ends early: %w", err)
+		return nil, fmt.Errorf("reading the response: %w", err)
 	case len(data) > maxPublished:
-		return nil, fmt.Errorf("the answer has more than %d bytes", maxPublished)
+		return nil, fmt.Errorf("the response exceeds the limit of %d bytes", maxPublished)
 	}
 	return parseJWKs(bytes.TrimSpace(textfile.Decode(data)), false)
 }

@@ -145,7 +145,7 @@ func TestIssuerAway(t *testing.T) {
 		"away": {func(i *issuer) { i.away.Store(true) }, "connection refused"},
 		"slow": {func(i *issuer) {
 			i.serve(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-		}, "vmq_jwt.jwks_timeout, 2s"},
+		}, "vmq_jwt.jwks_timeout (2s)"},
 		"rubbish": {func(i *issuer) {
 			i.serve(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) })
 		}, "not a JSON Web Key"},
@@ -154,7 +154,7 @@ func TestIssuerAway(t *testing.T) {
 		}, "not a JSON Web Key"},
 		"large": {func(i *issuer) {
 			i.serve(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 10<<20)) })
-		}, "more than 1048576 bytes"},
+		}, "limit of 1048576 bytes"},
 		"error": {func(i *issuer) {
 			i.serve(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", http.StatusBadGateway) })
 		}, "502 Bad Gateway"},

@@ -47,8 +47,8 @@ func TestKeysThatMayNotVerify(t *testing.T) {
 		jwk, want string
 	}{
 		"1024 bits":        {short, jwkOf(t, short, "k"), "2048"},
-		"for wrapping":     {good, withMembers(jwkOf(t, good, "k"), `"key_ops": ["wrapKey"]`), "no key"},
-		"for no operation": {good, withMembers(jwkOf(t, good, "k"), `"key_ops": []`), "no key"},
+		"for wrapping":     {good, withMembers(jwkOf(t, good, "k"), `"key_ops": ["wrapKey"]`), "no signing key"},
+		"for no operation": {good, withMembers(jwkOf(t, good, "k"), `"key_ops": []`), "no signing key"},
 		"private":          {good, withMembers(jwkOf(t, good, "k"), private), "private key"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -26,11 +26,11 @@ func (p *Plugin) grant(ctx context.Context, s *rules, c *hook.Client, claims pro
 		} // else the former token's rights end
 	}
 	if n := len(publish) + len(subscribe); n > s.MaxPatterns {
-		return refuse("the token has %d patterns of topics, more than vmq_jwt.max_patterns, %d", n, s.MaxPatterns)
+		return refuse("the token has %d topic patterns, more than vmq_jwt.max_patterns (%d)", n, s.MaxPatterns)
 	}
 	acl, err := rights.Parse(publish, subscribe, c.Version)
 	if err != nil {
-		return refuse("a pattern of topics in the token cannot be used: %v", err)
+		return refuse("a topic pattern in the token is invalid: %v", err)
 	}
 	p.rights.Insert(ctx, c, rights.Entry{ACL: acl, Username: c.Username, HasUsername: c.HasUsername, Since: time.Now()})
 	return nil
@@ -51,7 +51,7 @@ func (p *Plugin) AuthOnPublish(ctx context.Context, m *hook.Publish) (*hook.Publ
 func (p *Plugin) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.SubscribeModifiers, hook.Result) {
 	changes, res := p.rights.AuthOnSubscribe(ctx, s)
 	if res.Verdict == hook.Next && s.Client.Connection == nil && p.rules.Load().canGrantSubscriptions() {
-		return nil, hook.Pass().Because("the client is offline, and it may have a token that allows it").AsUndecided()
+		return nil, hook.Pass().Because("the client is offline, so the permissions in its token are unknown").AsUndecided()
 	}
 	refused := func(t hook.TopicModifier) bool { return t.Refuse != 0 }
 	if res.Verdict == hook.Refuse || changes != nil && slices.ContainsFunc(changes.Topics, refused) {
@@ -63,4 +63,4 @@ func (p *Plugin) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.
 // canGrantSubscriptions reports whether the settings let a token give the right to subscribe.
 func (r *rules) canGrantSubscriptions() bool { return len(r.subscribeClaims)+len(r.subscribe) > 0 }
 
-const notGranted = "no pattern of the client's token allows it, and no other plugin"
+const notGranted = "neither the client's token nor another plugin allows this"

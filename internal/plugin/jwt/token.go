@@ -75,14 +75,15 @@ func (p *Plugin) parse(r *rules, text string) (jwtlib.MapClaims, *refusal) {
 	case err == nil:
 		return claims, nil
 	case errors.Is(err, jwtlib.ErrTokenSignatureInvalid):
-		refused = refuse("the signature of the token is wrong: it was changed, or signed with a key that the broker does not have (vmq_jwt.key_file, vmq_jwt.secret_file, vmq_jwt.jwks_url)")
+		refused = refuse("the token's signature is invalid: the token was modified, or signed with a key that the broker does not have " +
+			"(vmq_jwt.key_file, vmq_jwt.secret_file, vmq_jwt.jwks_url)")
 		refused.unknownKey = !isNamed // the issuer may have a new key (OpenID Connect Core §10.1.1)
 		if _, err := p.published.current(); err != nil && !isNamed {
-			refused.away, refused.text = true, fmt.Sprintf("no known key has signed the token, and vmq_jwt.jwks_url cannot be read: %v", err)
+			refused.away, refused.text = true, fmt.Sprintf("the token is not signed with a known key, and vmq_jwt.jwks_url cannot be fetched: %v", err)
 		}
 		return nil, refused
 	case errors.Is(err, jwtlib.ErrTokenMalformed), errors.Is(err, jwtlib.ErrTokenUnverifiable):
-		return nil, refuse("the token is damaged, or signed in a way that is not known")
+		return nil, refuse("the token is malformed or uses an unknown signature algorithm")
 	}
 	return nil, explainTimes(err, claims)
 }
@@ -99,9 +100,9 @@ func (r *rules) checkHeader(header map[string]any) *refusal {
 	case slices.ContainsFunc(r.types, func(t string) bool { return normalizeType(t) == typ }):
 		return nil
 	case len(r.types) > 0:
-		return refuse("the token has the type %.64q, and vmq_jwt.token_type is %s", given, r.Types)
+		return refuse("the token has the type %.64q, but vmq_jwt.token_type is %s", given, r.Types)
 	case strings.HasSuffix(typ, "+jwt") && typ != "at+jwt":
-		return refuse("the token has the type %.64q, which is not that of an access token: to accept it, set vmq_jwt.token_type", given)
+		return refuse("the token has the type %.64q, which is not an access token; to accept it, set vmq_jwt.token_type", given)
 	}
 	return nil
 }
@@ -144,29 +145,32 @@ func (p *Plugin) find(r *rules, t *jwtlib.Token) (set jwtlib.VerificationKeySet,
 	case len(set.Keys) > 0:
 		return set, len(named) > 0, nil
 	case away != nil:
-		return set, false, &refusal{unknownKey: true, away: true, text: fmt.Sprintf("the key of the token (kid %.64q) is unknown, and vmq_jwt.jwks_url cannot be read: %v", id, away)}
+		return set, false, &refusal{unknownKey: true, away: true, text: fmt.Sprintf("the token's key (kid %.64q) is unknown, and vmq_jwt.jwks_url cannot "+
+			"be fetched: %v", id, away)}
 	case fits:
-		return set, false, &refusal{unknownKey: true, text: fmt.Sprintf("no key has the id of the token (kid %.64q): it is another issuer's, or the key is missing in vmq_jwt.key_file or at vmq_jwt.jwks_url", id)}
+		return set, false, &refusal{unknownKey: true, text: fmt.Sprintf("the token's key (kid %.64q) is unknown: "+
+			"the token is from another issuer, or the key is missing from vmq_jwt.key_file or vmq_jwt.jwks_url", id)}
 	}
 	where := "a public key in vmq_jwt.key_file or at vmq_jwt.jwks_url"
 	if strings.HasPrefix(algorithm, "HS") {
 		where = "a secret in vmq_jwt.secret_file"
 	}
-	return set, false, &refusal{unknownKey: true, text: fmt.Sprintf("the token is signed with %s, and there is no key for it: that takes %s", algorithm, where)}
+	return set, false, &refusal{unknownKey: true, text: fmt.Sprintf("the token is signed with %s, but there is no key for this algorithm; "+
+		"it requires %s", algorithm, where)}
 }
 
 // explainTimes converts errors of the library to ones with a remedy.
 func explainTimes(err error, claims jwtlib.MapClaims) *refusal {
-	const clocks = "compare the clocks of issuer and broker, or raise vmq_jwt.leeway"
+	const clocks = "compare the clocks of the issuer and the broker, or raise vmq_jwt.leeway"
 	switch {
 	case errors.Is(err, jwtlib.ErrTokenExpired):
-		return refuse("the token has expired, at %s: the client needs a new one", when(claims.GetExpirationTime()))
+		return refuse("the token has expired (at %s): the client needs a new one", when(claims.GetExpirationTime()))
 	case errors.Is(err, jwtlib.ErrTokenNotValidYet):
 		return refuse("the token is not valid before %s: %s", when(claims.GetNotBefore()), clocks)
 	case errors.Is(err, jwtlib.ErrTokenUsedBeforeIssued):
 		return refuse("the token was issued in the future, at %s: %s", when(claims.GetIssuedAt()), clocks)
 	case errors.Is(err, jwtlib.ErrTokenRequiredClaimMissing):
-		return refuse("the token never expires (it has no claim exp), and vmq_jwt.require_expiry is on")
+		return refuse("the token has no expiry (claim exp), but vmq_jwt.require_expiry is on")
 	}
 	return refuse("the claims of the token are not valid: %v", err)
 }
@@ -182,12 +186,12 @@ func when(d *jwtlib.NumericDate, _ error) string {
 func (r *rules) checkClaims(claims jwtlib.MapClaims) *refusal {
 	issuer, _ := claims.GetIssuer()
 	if len(r.issuers) > 0 && !slices.Contains(r.issuers, issuer) {
-		return refuse("the token is from the issuer %.200q, and vmq_jwt.issuer is %s", issuer, r.Issuers)
+		return refuse("the token is from the issuer %.200q, but vmq_jwt.issuer is %s", issuer, r.Issuers)
 	}
 	value, _ := claim(claims, r.AudienceClaim)
 	audience, _ := jwtlib.MapClaims{"aud": value}.GetAudience()
 	if len(r.audiences) > 0 && !slices.ContainsFunc(audience, func(a string) bool { return slices.Contains(r.audiences, a) }) {
-		return refuse("the token is for the audience %.200q, and vmq_jwt.audience is %s (vmq_jwt.audience_claim is %s)",
+		return refuse("the token is for the audience %.200q, but vmq_jwt.audience is %s (vmq_jwt.audience_claim is %s)",
 			strings.Join(audience, ","), r.Audiences, r.AudienceClaim)
 	}
 	return nil

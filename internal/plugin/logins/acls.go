@@ -61,7 +61,7 @@ func list(column, text string) ([]any, error) {
 	}
 	var v any
 	if err := json.Unmarshal([]byte(text), &v); err != nil {
-		return nil, fmt.Errorf("%s is no JSON: %w", column, err)
+		return nil, fmt.Errorf("%s is not valid JSON: %w", column, err)
 	}
 	switch v := v.(type) {
 	case []any:
@@ -73,5 +73,5 @@ func list(column, text string) ([]any, error) {
 			return nil, nil
 		}
 	}
-	return nil, fmt.Errorf(`%s: want a list such as [{"pattern": "a/#"}]`, column)
+	return nil, fmt.Errorf(`%s: expected a list such as [{"pattern": "a/#"}]`, column)
 }

@@ -42,7 +42,7 @@ func toJSON(v any) string {
 	}
 	text, err := json.Marshal(v)
 	if err != nil {
-		return "a value that JSON does not have"
+		return "a value that cannot be represented in JSON"
 	}
 	return string(text)
 }
@@ -73,7 +73,7 @@ func (k *keys) find(ctx context.Context, c *hook.Client, _ int) ([]row, error) {
 			Subscribe json.RawMessage `json:"subscribe_acl"`
 		}
 		if err := json.Unmarshal([]byte(text), &v); err != nil {
-			return []row{{invalid: fmt.Errorf("%w: the value of the key is no JSON: %w", errRow, err)}}, nil
+			return []row{{invalid: fmt.Errorf("%w: the value of the key is not valid JSON: %w", errRow, err)}}, nil
 		}
 		return []row{{hash: v.Hash, publish: string(v.Publish), subscribe: string(v.Subscribe)}}, nil
 	}

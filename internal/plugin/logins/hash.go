@@ -62,10 +62,10 @@ func verifyHash(method, hash string, password []byte) (bool, error) {
 func verifyBcrypt(hash string, password []byte) (bool, error) {
 	cost, err := bcrypt.Cost([]byte(hash))
 	if err != nil {
-		return false, fmt.Errorf("%w: the password is no hash of bcrypt", errRow)
+		return false, fmt.Errorf("%w: the password is not a bcrypt hash", errRow)
 	}
 	if cost > maxCost {
-		return false, fmt.Errorf("%w: the hash of the password has the cost %d, which takes too long; the highest is %d", errRow, cost, maxCost)
+		return false, fmt.Errorf("%w: the password hash has the bcrypt cost %d, which takes too long to check; the limit is %d", errRow, cost, maxCost)
 	}
 	return bcrypt.CompareHashAndPassword([]byte(hash), password) == nil, nil
 }

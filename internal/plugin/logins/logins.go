@@ -1,8 +1,8 @@
-// Package logins authorizes clients with users and rights in a database: VerneMQ's
-// vmq_diversity.auth_postgres, auth_cockroachdb, auth_mysql, auth_mysql2, auth_mongodb and
-// auth_redis, with its tables, documents, keys and hashes.
+// Package logins authenticates and authorizes clients against a database. It implements VerneMQ's
+// vmq_diversity.auth_postgres, auth_cockroachdb, auth_mysql, auth_mysql2, auth_mongodb and auth_redis, with the same
+// schemas and password hashes.
 //
-// The database is queried when a client connects. Then its rights are in a rights.Cache, so
+// The database is queried when a client connects. The client's permissions are then kept in a rights.Cache, so
 // connected clients do not depend on the database.
 package logins
 
@@ -69,8 +69,8 @@ func New(o Options, s Settings) (*Logins, error) {
 	}
 	l := &Logins{
 		log: o.Logger, rights: o.Rights, acls: newACLs(), checks: authfile.NewChecks(0, o.Metrics), right: &remembered{}, metrics: o.Metrics,
-		refused: o.Metrics.Counter("auth_password_refused", "CONNECTs and AUTHs refused for a wrong password or an unknown user."),
-		failed:  o.Metrics.Counter("auth_database_errors", "CONNECTs refused because a database with users did not answer, or not as it should."),
+		refused: o.Metrics.Counter("auth_password_refused", "CONNECT and AUTH packets refused because of a wrong password or an unknown user."),
+		failed:  o.Metrics.Counter("auth_database_errors", "CONNECT packets refused because a user database was unreachable or returned an error."),
 	}
 	if err := l.Configure(s); err != nil {
 		return nil, err
@@ -183,9 +183,9 @@ func (l *Logins) login(ctx context.Context, s *state, r *hook.Register) (_ hook.
 		}
 		switch {
 		case errors.Is(err, authfile.ErrBusy):
-			return hook.Deny(packet.ServerBusy, "").Because("too many passwords of its address or user are being checked"), nil
+			return hook.Deny(packet.ServerBusy, "").Because("too many password checks are pending for this address or user"), nil
 		case ctx.Err() != nil || errors.Is(err, authfile.ErrGone):
-			return hook.Deny(0, "").Because("the client has gone before its password was checked"), nil //nolint:nilerr // that is the error
+			return hook.Deny(0, "").Because("the client disconnected before its password was checked"), nil //nolint:nilerr // that is the error
 		case err != nil:
 			return hook.Result{}, src.explain(err)
 		case found == nil:
@@ -203,7 +203,7 @@ func (l *Logins) login(ctx context.Context, s *state, r *hook.Register) (_ hook.
 	if len(s.sources) > 0 {
 		return l.refuseStranger(ctx, s, r), nil
 	}
-	return hook.Deny(packet.ServerUnavailable, "").Because("the databases were turned off during the login"), nil
+	return hook.Deny(packet.ServerUnavailable, "").Because("database logins were disabled while the client was logging in"), nil
 }
 
 // refuseStranger refuses an unknown user after the same time as a wrong password, so clients cannot
@@ -239,7 +239,7 @@ func (l *Logins) match(ctx context.Context, src *source, r *hook.Register, rows 
 			ok, err = src.verify(ctx, hash, r.Password)
 		}
 		if errors.Is(err, errRow) {
-			src.log.warn("the password of a client cannot be checked, so it is refused", &r.Client, "correct its row", err)
+			src.log.warn("cannot check the password of a client, so the client is refused", &r.Client, "fix the client's record in the database", err)
 			continue
 		}
 		if ok || err != nil {
@@ -296,5 +296,5 @@ func (l *Logins) noRights() hook.Result {
 	if len(l.state.Load().sources) == 0 {
 		return hook.Pass()
 	}
-	return hook.Deny(packet.NotAuthorized, "").Because("the client has not logged in with a user of the databases, so it has no rights there")
+	return hook.Deny(packet.NotAuthorized, "").Because("the client did not log in as a database user, so it has no permissions from the database")
 }

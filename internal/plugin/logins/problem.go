@@ -45,11 +45,11 @@ func (p *problemLog) claimLogLine(what string) bool {
 // onChange logs that the database is unreachable, or back.
 func (p *problemLog) onChange(err error) {
 	if err == nil {
-		p.log.Info("database answers again: clients can log in")
+		p.log.Info("the database is available again; clients can log in")
 		return
 	}
 	if e, ok := errors.AsType[*dbpool.Error](err); ok {
-		p.log.Error("database "+e.Kind.String()+": new clients are refused, those that are connected stay", "error", e.Err, "remedy", p.remedy(e))
+		p.log.Error("database "+e.Kind.String()+": new clients are refused, but connected clients are not affected", "error", e.Err, "remedy", p.remedy(e))
 	}
 }
 
@@ -76,9 +76,9 @@ func (p *problemLog) remedy(e *dbpool.Error) string {
 	prefix := "vmq_diversity." + p.kind
 	switch e.Kind {
 	case dbpool.Away:
-		return fmt.Sprintf("check that the server runs, and %[1]s.host and %[1]s.port", prefix)
+		return fmt.Sprintf("check that the server is running, and check %[1]s.host and %[1]s.port", prefix)
 	case dbpool.Handshake:
-		return fmt.Sprintf("check the certificate of the server, and %[1]s.ssl, %[1]s.cafile and %[1]s.certfile", prefix)
+		return fmt.Sprintf("check the server's certificate and the settings %[1]s.ssl, %[1]s.cafile and %[1]s.certfile", prefix)
 	case dbpool.ConnectionLimit:
 		return "raise the connection limit of the server or of its user, or close other connections"
 	case dbpool.Credentials:
@@ -90,12 +90,12 @@ func (p *problemLog) remedy(e *dbpool.Error) string {
 	case dbpool.NoDatabase:
 		return fmt.Sprintf("check %s.database", prefix)
 	case dbpool.Missing:
-		return "create the table vmq_auth_acl as docs/guides/access.md has it, and for the hash method crypt the extension pgcrypto"
+		return "create the table vmq_auth_acl as described in docs/guides/access.md; the hash method crypt also needs the extension pgcrypto"
 	case dbpool.Forbidden:
-		return "let the user read the table vmq_auth_acl, the collection vmq_acl_auth or the keys"
+		return "grant the database user read access to the table vmq_auth_acl, the collection vmq_acl_auth or the Redis keys"
 	case dbpool.Slow:
-		return "look at the load of the server, or raise vmq_diversity.database_timeout"
+		return "check the load on the server, or raise vmq_diversity.database_timeout"
 	default: // the error says it
 	}
-	return "see the server's own log"
+	return "see the log of the database server"
 }

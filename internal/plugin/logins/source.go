@@ -56,7 +56,7 @@ type row struct {
 }
 
 // errRow says that a row has something that only its author can correct.
-var errRow = errors.New("what is stored cannot be used")
+var errRow = errors.New("invalid record in the database")
 
 // finder is how the rows of one kind of database are found.
 type finder interface {
@@ -90,7 +90,7 @@ func (l *Logins) open(d Database) (*source, error) {
 	case "redis":
 		s.finder, err = openKeys(d)
 	default:
-		err = errors.New("no such kind of database")
+		err = errors.New("unknown database type")
 	}
 	return s, err
 }
@@ -126,12 +126,13 @@ func (l *Logins) entry(from *origin, r *row, c *hook.Client, limit int) (rights.
 	src := from.source
 	e := rights.Entry{Username: c.Username, HasUsername: c.HasUsername, Since: time.Now(), Origin: from}
 	if limit > 0 && max(len(r.publish), len(r.subscribe)) > limit {
-		src.log.warn("the ACL of a client is too large, so it is refused", c, fmt.Sprintf("shorten it, or raise vmq_diversity.max_acl_size, %d", limit), nil)
-		return e, fmt.Errorf("its ACL in %s has more than %d bytes (vmq_diversity.max_acl_size)", src.Kind, limit)
+		src.log.warn("the ACL of a client is too large, so the client is refused", c, fmt.Sprintf("shorten the ACL, or raise "+
+			"vmq_diversity.max_acl_size (%d)", limit), nil)
+		return e, fmt.Errorf("the client's ACL in %s exceeds %d bytes (vmq_diversity.max_acl_size)", src.Kind, limit)
 	}
 	acl, err := l.acls.parse(r.publish, r.subscribe, c.Version)
 	if err != nil {
-		src.log.warn("parts of the ACL of a client cannot be used", c, "correct its row", err)
+		src.log.warn("parts of the ACL of a client are invalid", c, "fix the client's record in the database", err)
 	}
 	e.ACL = acl
 	return e, nil

@@ -33,7 +33,8 @@ func openTable(d Database) (*table, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &table{db: db, limitLast: true, query: db.Statement("SELECT client_id, password, left(publish_acl::text, $4::int), left(subscribe_acl::text, $4::int)" +
+	return &table{db: db, limitLast: true, query: db.Statement("SELECT client_id, password, left(publish_acl::text, $4::int), " +
+		"left(subscribe_acl::text, $4::int)" +
 		" FROM vmq_auth_acl WHERE mountpoint = $1 AND username = $2 AND client_id IN ($3, '*')")}, nil
 }
 

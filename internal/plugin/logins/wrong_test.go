@@ -30,7 +30,7 @@ func TestWrongDatabases(t *testing.T) {
 			s.User, s.Password = "broker", "wrong-one"
 		}, "check vmq_diversity.mysql2.user and vmq_diversity.mysql2.password"},
 		{"no database", "postgres", nil, func(s *dbpool.Settings) { s.Database = "none" }, "check vmq_diversity.postgres.database"},
-		{"not allowed", "postgres", []string{postgresTable, "DROP ROLE IF EXISTS nobody", "CREATE ROLE nobody LOGIN"}, func(s *dbpool.Settings) { s.User = "nobody" }, "let the user read"},
+		{"not allowed", "postgres", []string{postgresTable, "DROP ROLE IF EXISTS nobody", "CREATE ROLE nobody LOGIN"}, func(s *dbpool.Settings) { s.User = "nobody" }, "grant the database user read access"},
 	} {
 		t.Run(x.kind+"/"+x.name, func(t *testing.T) {
 			kind, method := x.kind, "bcrypt"
@@ -74,8 +74,8 @@ func TestWrongRows(t *testing.T) {
 		want    string
 	}{
 		{"long", false, "vmq_diversity.max_acl_size"},
-		{"rubbish", true, "publish_acl is no JSON"},
-		{"plain", false, "no hash of bcrypt"},
+		{"rubbish", true, "publish_acl is not valid JSON"},
+		{"plain", false, "not a bcrypt hash"},
 		{"good", true, ""},
 	} {
 		before := len(log.String())

@@ -20,9 +20,9 @@ func tableOf(v any) (vernemq.Table, error) {
 	t, ok := v.(vernemq.Table)
 	switch {
 	case !ok:
-		return nil, errors.New("want a table with names, not a list")
+		return nil, errors.New("expected a table with string keys, not a list")
 	case len(t) == 0:
-		return nil, errors.New("an empty table changes nothing: return true")
+		return nil, errors.New("an empty table of modifiers changes nothing; return true instead")
 	}
 	return t, nil
 }
@@ -65,7 +65,7 @@ func topicsOf(v any, version byte) ([]any, error) {
 	if t, ok := v.(vernemq.Table); ok && version == packet.V5 {
 		for key := range t {
 			if key != "topics" {
-				return nil, fmt.Errorf("%.100q is no modifier of this hook", key)
+				return nil, fmt.Errorf("%.100q is not a modifier of this hook", key)
 			}
 		}
 		v = t["topics"]
@@ -75,7 +75,7 @@ func topicsOf(v any, version byte) ([]any, error) {
 		return nil, errors.New("want {topics = {…}}")
 	}
 	if !ok {
-		return nil, errors.New("want a list of topics")
+		return nil, errors.New("expected a list of topics")
 	}
 	return list, nil
 }

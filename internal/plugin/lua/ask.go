@@ -47,7 +47,7 @@ func ask[M any](ctx context.Context, e *Engine, h vernemq.Hook, c *hook.Client, 
 		case verdict == hook.OK:
 			return m, hook.Allow()
 		case verdict == hook.Refuse:
-			return none, hook.Deny(refusalReason(h), "").Because("script " + s.path + " refuses it")
+			return none, hook.Deny(refusalReason(h), "").Because("script " + s.path + " refused the request")
 		}
 	}
 	return none, hook.Pass()

@@ -1,10 +1,9 @@
-// Package lua runs VerneMQ's Lua scripts: plugin vmq_diversity. A script defines functions for
-// hooks in a global table. It authorizes and observes clients, and changes their packets, with the
-// modules of VerneMQ's scripts.
+// Package lua runs VerneMQ's Lua scripts for the plugin vmq_diversity. A script lists its hook functions in a global
+// table. The functions can authorize and observe clients and modify their packets, using the same modules as in VerneMQ.
 //
-// Each script has several interpreters, its states (package vm), of which each runs one call at a
-// time. Other calls wait in a queue with a limit. The error of a script is logged with file and
-// line, and the operation is refused: the script might have refused it.
+// Each script has one or more interpreters, called states (package vm). A state runs one call at a time, and further
+// calls wait in a queue of limited size. If a script fails, the error is logged with file and line and the operation is
+// refused, because the script might have refused it.
 package lua
 
 import (
@@ -37,7 +36,7 @@ const Name = "vmq_diversity"
 // Errors of Load, Reload and Unload.
 var (
 	// ErrLoaded: the script is loaded.
-	ErrLoaded = errors.New("script is loaded already")
+	ErrLoaded = errors.New("script is already loaded")
 	// ErrNotLoaded: there is no such script.
 	ErrNotLoaded = errors.New("script is not loaded")
 	// ErrScript: the script has a mistake.
@@ -135,8 +134,8 @@ func New(c Config, o Options) *Engine {
 	e.table.Store(&table{})
 	e.behind.Store(&behind{})
 	e.count.calls = o.Metrics.Counter("script_calls", "Calls of hooks in Lua scripts.")
-	e.count.errors = o.Metrics.Counter("script_errors", "Calls of hooks in Lua scripts that failed: raised errors, answers that cannot be used, exceeded limits.")
-	e.count.refused = o.Metrics.Counter("script_calls_refused", "Calls of hooks in Lua scripts that were not made because too many waited.")
+	e.count.errors = o.Metrics.Counter("script_errors", "Calls of hooks in Lua scripts that raised an error, returned an invalid result or exceeded a limit.")
+	e.count.refused = o.Metrics.Counter("script_calls_refused", "Calls of hooks in Lua scripts that were refused because too many calls were waiting.")
 	return e
 }
 

@@ -31,9 +31,9 @@ func TestMistakes(t *testing.T) {
 		"loop":         {`while true do end`, "mistake.lua:3: exceeded the time limit of 500ms"},
 		"memory":       {`local t = {} while true do t[#t + 1] = ("x"):rep(100000) .. #t end`, "mistake.lua:3: exceeded the memory limit"},
 		"exit":         {`os.exit(0)`, "mistake.lua:3: os.exit: a script cannot end the broker"},
-		"unknown key":  {`return {clean_start = true}`, `mistake.lua:2: \"clean_start\" is no modifier`},
-		"wrong type":   {`return {username = 7}`, "mistake.lua:2: username: want a string, not a number"},
-		"empty table":  {`return {}`, "mistake.lua:2: an empty table changes nothing: return true"},
+		"unknown key":  {`return {clean_start = true}`, `mistake.lua:2: \"clean_start\" is not a modifier`},
+		"wrong type":   {`return {username = 7}`, "mistake.lua:2: username: expected a string, not a number"},
+		"empty table":  {`return {}`, "mistake.lua:2: an empty table of modifiers changes nothing; return true"},
 		"cycle":        {`local t = {} t.username = t return t`, "mistake.lua:2: a table is nested deeper"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -69,10 +69,10 @@ func TestLoad(t *testing.T) {
 	want(t, p.chain.Has(hook.PointAuthOnPublish), false)
 	for source, text := range map[string]string{
 		"hooks = {\nauth_on_publish = function() return true end":          "bad.lua:2: '}' is missing",
-		"hooks = {auth_on_pubish = print}":                                 "hooks.auth_on_pubish: there is no such hook",
-		"hooks = {auth_on_publish = auth_on_publish_function_typo, x = 1}": "hooks.x: there is no such hook",
-		"hooks = {auth_on_publish = 1}":                                    "hooks.auth_on_publish is a number: want a function",
-		"num_states = 0":                                                   "num_states = 0: want a number from 1 to 1024",
+		"hooks = {auth_on_pubish = print}":                                 "hooks.auth_on_pubish: unknown hook",
+		"hooks = {auth_on_publish = auth_on_publish_function_typo, x = 1}": "hooks.x: unknown hook",
+		"hooks = {auth_on_publish = 1}":                                    "hooks.auth_on_publish is a number: expected a function",
+		"num_states = 0":                                                   "num_states = 0: expected a number from 1 to 1024",
 		"num_states = 'x'":                                                 "num_states is a string",
 		"error('no database')":                                             "bad.lua:1: no database",
 	} {
@@ -197,7 +197,7 @@ func TestKept(t *testing.T) {
 		_, topic := p.publish(client("c", "", 4), "t", "")
 		got += topic
 	}
-	if strings.Count(got, "n1n2n3") < 2 || !strings.Contains(p.log.String(), "it is made anew") {
+	if strings.Count(got, "n1n2n3") < 2 || !strings.Contains(p.log.String(), "was recreated") {
 		t.Errorf("%s\n%s", got, p.log)
 	}
 }

@@ -43,7 +43,7 @@ func (st *state) api() map[string]gopher.LGFunction {
 func (st *state) sessions() Sessions {
 	s := st.script.engine.o.Sessions
 	if s == nil {
-		st.L.RaiseError("vmq_api works when the broker runs, not while scripts are loaded")
+		st.L.RaiseError("vmq_api cannot be used while a script is being loaded")
 	}
 	return s
 }

@@ -45,7 +45,7 @@ const (
 	prefixSize = len("$2a$12$")
 )
 
-var errSalt = errors.New("want a salt of bcrypt.gen_salt, or a hash such as $2a$12$…")
+var errSalt = errors.New("expected a salt from bcrypt.gen_salt, or a hash such as $2a$12$…")
 
 // hashPassword makes a hash with the salt of another one, which x/crypto/bcrypt does not.
 // It ends early when stop returns an error.

@@ -34,7 +34,7 @@ func (st *state) insertRights(L *gopher.LState) int {
 	acl, err := rights.Parse(st.aclList(4), st.aclList(5), c.Version)
 	if err != nil {
 		if more, ok := st.script.repeats.claimLogLine(err.Error()); ok {
-			st.script.log.Warn("auth_cache.insert: a part of the rights cannot be used and is left out", "client", c.ID.String(), "error", err, "repeated", more)
+			st.script.log.Warn("auth_cache.insert: some permissions are invalid and are ignored", "client", c.ID.String(), "error", err, "repeated", more)
 		}
 	}
 	st.cacheRights(c, rights.Entry{ACL: acl, Username: c.Username, HasUsername: hasUser, Since: time.Now()})
@@ -80,7 +80,7 @@ func (st *state) aclList(argument int) []any {
 	}
 	list, ok := converted.([]any)
 	if t, isTable := converted.(map[string]any); !ok && (!isTable || len(t) > 0) {
-		st.L.ArgError(argument, `want a list of entries such as {pattern = "a/#"}`)
+		st.L.ArgError(argument, `expected a list of entries such as {pattern = "a/#"}`)
 	}
 	return list
 }

@@ -38,7 +38,7 @@ func (st *state) crypto() map[string]gopher.LGFunction {
 			newHash, ok := hashes[name]
 			if !ok {
 				names := slices.Sorted(maps.Keys(hashes))
-				L.RaiseError("crypto.hash: there is no hash %q; there are %s", name, strings.Join(names, ", "))
+				L.RaiseError("crypto.hash: unknown hash %q; the available hashes are %s", name, strings.Join(names, ", "))
 			}
 			h := newHash()
 			_, _ = h.Write([]byte(value.CheckString(L, 2))) // a hash has no errors

@@ -127,7 +127,7 @@ func (d *jsonDecoder) decodeValue(depth int) (gopher.LValue, error) {
 	case json.Number:
 		n, _ := value.ParseNumber(t.String()) // each number of JSON is one of Lua
 		if !n.IsInt && !strings.ContainsAny(t.String(), ".eE") {
-			d.state.RaiseError("json.decode: the integer %.40s does not fit 64 bits", t.String())
+			d.state.RaiseError("json.decode: the integer %.40s does not fit in 64 bits", t.String())
 		}
 		return n.Value(), nil
 	case bool:

@@ -71,7 +71,7 @@ func (st *state) ensureTable(L *gopher.LState) int {
 	name := cmp.Or(gopher.LVAsString(options.RawGetString("name")), "simple_kv")
 	kind := cmp.Or(gopher.LVAsString(options.RawGetString("type")), "set")
 	if !slices.Contains([]string{"set", "ordered_set", "bag", "duplicate_bag"}, kind) {
-		L.ArgError(1, "type is none of set, ordered_set, bag, duplicate_bag")
+		L.ArgError(1, "type must be set, ordered_set, bag or duplicate_bag")
 	}
 	s := &st.script.engine.kv
 	s.mu.Lock()

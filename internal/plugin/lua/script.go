@@ -83,7 +83,7 @@ func newScript(e *Engine, path string) *script {
 func (s *script) load() error {
 	info, err := os.Stat(s.path)
 	if err == nil && info.Size() > maxScript {
-		err = fmt.Errorf("%s: the file has %d MB, a script has %d at most", s.path, info.Size()>>20, maxScript>>20)
+		err = fmt.Errorf("%s: the file has %d MB, but the limit for a script is %d MB", s.path, info.Size()>>20, maxScript>>20)
 	}
 	var data []byte
 	if err == nil {
@@ -156,17 +156,17 @@ func (p *pool) read(st *state) (int, error) {
 	case *gopher.LNilType:
 	case gopher.LNumber:
 		if n = int(v); n < 1 || n > maxStates {
-			return 0, fmt.Errorf("num_states = %s: want a number from 1 to %d", value.Text(v), maxStates)
+			return 0, fmt.Errorf("num_states = %s: expected a number from 1 to %d", value.Text(v), maxStates)
 		}
 	default:
-		return 0, fmt.Errorf("num_states is a %s: want a number from 1 to %d", v.Type(), maxStates)
+		return 0, fmt.Errorf("num_states is a %s: expected a number from 1 to %d", v.Type(), maxStates)
 	}
 	hooks, ok := st.Global("hooks").(*gopher.LTable)
 	switch v := st.Global("hooks"); {
 	case v == gopher.LNil:
 		return n, nil // a script may only do something when it is loaded
 	case !ok:
-		return 0, fmt.Errorf("hooks is a %s: want a table", value.TypeName(v))
+		return 0, fmt.Errorf("hooks is a %s: expected a table", value.TypeName(v))
 	}
 	var err error
 	hooks.ForEach(func(key, f gopher.LValue) {
@@ -176,9 +176,9 @@ func (p *pool) read(st *state) (int, error) {
 		case !known && isOfBroker:
 			st.script.log.Warn("the hook is not called for scripts, as in VerneMQ", "hook", key.String())
 		case !known:
-			err = errors.Join(err, fmt.Errorf("hooks.%.100s: there is no such hook", key.String()))
+			err = errors.Join(err, fmt.Errorf("hooks.%.100s: unknown hook", key.String()))
 		case !isFunction:
-			err = errors.Join(err, fmt.Errorf("hooks.%s is a %s: want a function", h, value.TypeName(f)))
+			err = errors.Join(err, fmt.Errorf("hooks.%s is a %s: expected a function", h, value.TypeName(f)))
 		default:
 			p.hooks[h] = true
 		}
@@ -211,8 +211,8 @@ func (st *state) ready(p *pool) {
 
 // Errors of calls that were not made.
 var (
-	errBusy       = errors.New("too many calls wait for the script")
-	errLoadFailed = errors.New("it could not be loaded: fix it and run mqadmin script reload, or remove it with mqadmin script unload")
+	errBusy       = errors.New("too many calls are waiting for the script")
+	errLoadFailed = errors.New("the script failed to load: fix it and run mqadmin script reload, or remove it with mqadmin script unload")
 )
 
 // take returns an idle state and how long the call may still last.
@@ -229,7 +229,7 @@ func (s *script) take(ctx context.Context, p *pool) (*state, time.Duration, erro
 	if s.waiting.Add(1) > int64(c.Waiting) {
 		s.waiting.Add(-1)
 		s.engine.count.refused.Inc()
-		return nil, 0, fmt.Errorf("%w: set num_states in it, or raise vmq_diversity.max_waiting_calls (%d)", errBusy, c.Waiting)
+		return nil, 0, fmt.Errorf("%w: set num_states in the script, or raise vmq_diversity.max_waiting_calls (%d)", errBusy, c.Waiting)
 	}
 	defer s.waiting.Add(-1)
 	start := time.Now()
@@ -241,12 +241,14 @@ func (s *script) take(ctx context.Context, p *pool) (*state, time.Duration, erro
 	case <-ctx.Done():
 		return nil, 0, context.Cause(ctx)
 	case <-timer.C:
-		return nil, 0, fmt.Errorf("%w of %s while waiting for a free state: set num_states in the script", vm.ErrTimeout, c.Timeout)
+		return nil, 0, fmt.Errorf("%w of %s while waiting for a free Lua state: set num_states in the script", vm.ErrTimeout, c.Timeout)
 	}
 }
 
 // call calls the function of a hook: argument makes its argument, read takes its result.
-func (s *script) call(ctx context.Context, h vernemq.Hook, client *hook.Client, argument func(*state) gopher.LValue, read func(*state, gopher.LValue) error) error {
+func (s *script) call(
+	ctx context.Context, h vernemq.Hook, client *hook.Client, argument func(*state) gopher.LValue, read func(*state, gopher.LValue) error,
+) error {
 	start := time.Now()
 	p := s.pool.Load()
 	s.engine.count.calls.Inc()
@@ -286,11 +288,11 @@ func (s *script) run(ctx context.Context, p *pool, st *state, client *hook.Clien
 func (s *script) renew(p *pool, old *state) *state {
 	st, err := s.newState(p, old.number)
 	if err != nil {
-		s.log.Error("a state holds too much memory and cannot be made anew", "error", err)
+		s.log.Error("a Lua state uses too much memory and cannot be recreated", "error", err)
 		return old
 	}
 	st.ready(p)
-	s.log.Warn("a state held too much memory: it is made anew, and what keep_state kept is gone", "state", old.number)
+	s.log.Warn("a Lua state used too much memory and was recreated; the values preserved by keep_state are lost", "state", old.number)
 	return st
 }
 
@@ -308,9 +310,9 @@ func (s *script) report(h vernemq.Hook, st *state, err error) {
 	}
 	switch {
 	case errors.Is(err, vm.ErrTimeout):
-		text = "a script took too long: its call was ended; see vmq_diversity.call_timeout"
+		text = "a script took too long and was aborted; see vmq_diversity.call_timeout"
 	case errors.Is(err, vm.ErrMemory):
-		text = "a script took too much memory: its call was ended; see vmq_diversity.max_state_memory"
+		text = "a script used too much memory and was aborted; see vmq_diversity.max_state_memory"
 	}
 	if more, ok := s.repeats.claimLogLine(err.Error()); ok {
 		s.log.Error(text, "hook", h.String(), "error", err, "repeated", more)

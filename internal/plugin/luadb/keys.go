@@ -21,7 +21,7 @@ func (d *Databases) redis() map[string]lua.LGFunction {
 		"cmd": func(l *lua.LState) int {
 			words := strings.Split(value.CheckString(l, 2), " ") // an empty value stays an argument
 			if words[0] == "" {
-				l.ArgError(2, "want a command")
+				l.ArgError(2, "expected a command")
 			}
 			for i := 3; i <= l.GetTop(); i++ {
 				words = append(words, value.CheckString(l, i))
@@ -95,7 +95,7 @@ func (d *Databases) memcached() map[string]lua.LGFunction {
 	}
 	return map[string]lua.LGFunction{
 		"ensure_pool": d.ensure(kind, func(s dbpool.Settings) (closer, error) {
-			d.o.Logger.Info("scripts store plain keys and values in memcached, so they do not find what VerneMQ has stored there", "plugin", "vmq_diversity")
+			d.o.Logger.Info("scripts store plain keys and values in memcached, so they cannot read entries that VerneMQ stored there", "plugin", "vmq_diversity")
 			return dbpool.OpenMemcached(s), nil
 		}),
 		"get": run(func(c *memcache.Client, l *lua.LState) (lua.LValue, error) {

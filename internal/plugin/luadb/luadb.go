@@ -1,7 +1,6 @@
-// Package luadb gives Lua scripts the database modules of VerneMQ: mysql, mysql2, postgres,
-// cockroachdb, mongodb, redis and memcached. They are loaders for gopher-lua, so that they
-// need to know nothing of the plugin that runs the scripts. Pools belong to all scripts
-// together and are opened by the first ensure_pool of their name.
+// Package luadb provides VerneMQ's database modules to Lua scripts: mysql, mysql2, postgres, cockroachdb, mongodb, redis
+// and memcached. The modules are gopher-lua loaders, so they do not depend on the plugin that runs the scripts. All
+// scripts share the connection pools; the first ensure_pool call with a new name opens one.
 package luadb
 
 import (

@@ -42,7 +42,7 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 			for i, v := range given {
 				var ok bool
 				if documents[i], ok = v.(map[string]any); !ok {
-					l.ArgError(3, "want a document, or a list of documents")
+					l.ArgError(3, "expected a document, or a list of documents")
 				}
 			}
 			ids, err := pool[*dbpool.Mongo](d, l, mongodb).Insert(contextOf(l), value.CheckString(l, 2), documents...)
@@ -109,7 +109,7 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 func cursorOf(l *lua.LState) *cursor {
 	c, ok := l.CheckUserData(1).Value.(*cursor)
 	if !ok {
-		l.ArgError(1, "want what mongodb.find has returned")
+		l.ArgError(1, "expected the result of mongodb.find")
 	}
 	return c
 }
@@ -144,7 +144,7 @@ func object(l *lua.LState, n int) map[string]any {
 	}
 	o, ok := v.(map[string]any)
 	if !ok {
-		l.ArgError(n, "want a table with names")
+		l.ArgError(n, "expected a table with string keys")
 	}
 	return o
 }

@@ -79,10 +79,10 @@ func (d *Databases) settings(kind string, t *lua.LTable) (dbpool.Settings, error
 	}
 	s.OnChange = func(err error) {
 		if err != nil {
-			log.Error("a database of Lua scripts is unreachable", "error", err)
+			log.Error("a database used by Lua scripts is unreachable", "error", err)
 			return
 		}
-		log.Info("a database of Lua scripts answers again")
+		log.Info("a database used by Lua scripts is available again")
 	}
 	return s, errors.Join(o.errs...)
 }

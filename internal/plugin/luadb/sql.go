@@ -35,7 +35,7 @@ func (d *Databases) sql(kind string, open func(dbpool.Settings) (*dbpool.SQL, er
 			switch e, ok := errors.AsType[*dbpool.Error](err); {
 			case err == nil:
 			case ok && e.Kind >= dbpool.Missing: // the statement is wrong
-				d.o.Logger.Warn("a statement of a script failed", "plugin", "vmq_diversity", "database", kind, "error", err)
+				d.o.Logger.Warn("an SQL statement of a script failed", "plugin", "vmq_diversity", "database", kind, "error", err)
 				l.Push(lua.LFalse)
 				return 1
 			default:

@@ -53,7 +53,7 @@ func Parse(publish, subscribe []any, version byte) (*ACL, error) {
 			"allowed_retain": func(v any) error {
 				allowed, ok := v.(bool)
 				if !ok {
-					return errors.New("want true or false")
+					return errors.New("expected true or false")
 				}
 				r.noRetain = !allowed
 				return nil
@@ -61,7 +61,7 @@ func Parse(publish, subscribe []any, version byte) (*ACL, error) {
 			"modifiers": func(v any) (err error) {
 				t, ok := v.(vernemq.Table)
 				if !ok {
-					return errors.New("want an object")
+					return errors.New("expected an object")
 				}
 				r.modifiers, err = vernemq.ParsePublish(t, packet.V5, vernemq.Format{})
 				return err
@@ -91,7 +91,7 @@ const maxQoS = 2
 func replacements(v any, version byte) ([]hook.TopicModifier, error) {
 	list, ok := v.([]any)
 	if !ok || len(list) == 0 {
-		return nil, errors.New(`want a list of filters with their QoS: [["new/topic", 1]]`)
+		return nil, errors.New(`expected a list of filters with their QoS: [["new/topic", 1]]`)
 	}
 	m, err := vernemq.ParseSubscribe(list, packet.V5)
 	if err != nil {
@@ -136,13 +136,13 @@ func (p *problems) err() error {
 func (p *problems) read(at string, v any, pattern *string, known map[string]func(any) error) bool {
 	t, ok := v.(vernemq.Table)
 	if !ok {
-		p.add(at, errors.New(`want an object such as {"pattern": "a/#"}`))
+		p.add(at, errors.New(`expected an object such as {"pattern": "a/#"}`))
 		return false
 	}
 	*pattern, ok = t["pattern"].(string)
 	if err := checkPattern(*pattern); !ok || err != nil {
 		if !ok {
-			err = errors.New("want a string")
+			err = errors.New("expected a string")
 		}
 		p.add(at+".pattern", err)
 		return false
@@ -189,10 +189,10 @@ func number(v any, limit int) (int, error) {
 	case int:
 		f = float64(n)
 	default:
-		return 0, errors.New("want a number")
+		return 0, errors.New("expected a number")
 	}
 	if f != math.Trunc(f) || f < 0 || f > float64(limit) {
-		return 0, fmt.Errorf("want a number from 0 to %d", limit)
+		return 0, fmt.Errorf("expected a number from 0 to %d", limit)
 	}
 	return int(f), nil
 }

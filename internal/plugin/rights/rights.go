@@ -1,8 +1,8 @@
-// Package rights has the rights of connected clients to publish and subscribe, from the database or
-// script of their login: VerneMQ's auth_cache. They alone decide about a client that has an entry.
+// Package rights caches the publish and subscribe permissions that connected clients got at login from a database, a
+// script or a token. It corresponds to VerneMQ's auth_cache.
 //
-// An entry belongs to a connection and ends with it. So there are never more entries than
-// connections, and a client that takes over a session does not get the rights of the former one.
+// An entry belongs to a connection and is removed when the connection ends. There are therefore never more entries than
+// connections, and a client that takes over a session does not inherit the permissions of the previous client.
 package rights
 
 import (
@@ -194,14 +194,14 @@ func (e *Entry) Publish(p *hook.Publish) (*hook.PublishModifiers, hook.Result) {
 	n := e.names(&p.Client)
 	r := e.ACL.allowPublish(&n, p)
 	if r == nil {
-		return nil, hook.Deny(packet.NotAuthorized, "").Because("no entry of the client's publish_acl allows it")
+		return nil, hook.Deny(packet.NotAuthorized, "").Because("no entry in the client's publish_acl allows this topic")
 	}
 	return r.modifiers, hook.Allow()
 }
 
 // Subscribe decides about each filter for itself.
 func (e *Entry) Subscribe(s *hook.Subscribe) (*hook.SubscribeModifiers, hook.Result) {
-	const cause = "no entry of the client's subscribe_acl allows it"
+	const cause = "no entry in the client's subscribe_acl allows this filter"
 	n := e.names(&s.Client)
 	m := &hook.SubscribeModifiers{Topics: make([]hook.TopicModifier, len(s.Subscriptions))}
 	refused, changed := 0, false

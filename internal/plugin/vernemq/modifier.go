@@ -32,7 +32,7 @@ const mqtt5 = 5
 func ParseRegister(t Table, version byte, o Format) (*hook.RegisterModifiers, error) {
 	_, client := t["client_id"]
 	if _, mountpoint := t["mountpoint"]; client != mountpoint {
-		return nil, errors.New("client_id and mountpoint: one of them is missing, they change only together")
+		return nil, errors.New("client_id and mountpoint must be changed together, but one of them is missing")
 	}
 	return read(t, o, pick(version, register, register5))
 }
@@ -106,7 +106,7 @@ type requested struct {
 func subscription(v any, version byte) (hook.TopicModifier, error) {
 	t, ok := pairToTable(v).(Table)
 	if !ok {
-		return hook.TopicModifier{}, fmt.Errorf(": want an object with topic and qos, not %s", kind(v))
+		return hook.TopicModifier{}, fmt.Errorf(": expected an object with topic and qos, not %s", kind(v))
 	}
 	r, err := read(t, Format{}, pick(version, subscribe, subscribe5))
 	switch {
@@ -128,7 +128,7 @@ func subscription(v any, version byte) (hook.TopicModifier, error) {
 	case qos >= 0x80:
 		m.Refuse = packet.Reason(qos)
 	default:
-		return m, fmt.Errorf(".qos: %d is no QoS and no reason code of a refusal", qos)
+		return m, fmt.Errorf(".qos: %d is neither a QoS nor an error reason code", qos)
 	}
 	return m, nil
 }

@@ -113,19 +113,19 @@ func TestAuth(t *testing.T) {
 // TestErrors: each names the key, and none shows a value that may be a secret.
 func TestErrors(t *testing.T) {
 	for answer, want := range map[string]string{
-		`{"clean_start":true}`:                                `"clean_start" is no modifier`,
+		`{"clean_start":true}`:                                `"clean_start" is not a modifier`,
 		`{"zzz":1,"aaa":1}`:                                   `"aaa"`,
 		`{"client_id":"c"}`:                                   "client_id and mountpoint",
-		`{"username":7}`:                                      "username: want a string, not a number",
-		`{"username":null}`:                                   "username: want a string, not null",
-		`{"max_message_size":"7"}`:                            "max_message_size: want a number",
+		`{"username":7}`:                                      "username: expected a string, not a number",
+		`{"username":null}`:                                   "username: expected a string, not null",
+		`{"max_message_size":"7"}`:                            "max_message_size: expected a number",
 		`{"max_message_size":-1}`:                             "max_message_size: -1 is not between",
 		`{"max_connection_lifetime":1e300}`:                   "max_connection_lifetime: 1e+300 is not between",
-		`{"queue_type":"stack"}`:                              `queue_type: "stack" is none of fifo, lifo`,
-		`{"properties":[1]}`:                                  "properties: want an object, not a list",
-		`{"properties":{"user_property":[]}}`:                 `properties: "user_property" is no modifier`,
-		`{"properties":{"p_user_property":[{"key":"YQ=="}]}}`: "properties: p_user_property: [0].val: want a string, not null",
-		`{"properties":{"p_user_property":[{"key":"%"}]}}`:    "[0].key: want base64",
+		`{"queue_type":"stack"}`:                              `queue_type: "stack" is not one of fifo, lifo`,
+		`{"properties":[1]}`:                                  "properties: expected an object, not a list",
+		`{"properties":{"user_property":[]}}`:                 `properties: "user_property" is not a modifier`,
+		`{"properties":{"p_user_property":[{"key":"YQ=="}]}}`: "properties: p_user_property: [0].val: expected a string, not null",
+		`{"properties":{"p_user_property":[{"key":"%"}]}}`:    "[0].key: expected base64",
 	} {
 		if _, err := ParseRegister(table(t, answer), 5, Format{Base64: true}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", answer, err, want)
@@ -135,11 +135,11 @@ func TestErrors(t *testing.T) {
 		t.Error("MQTT 3 has no properties")
 	}
 	for topics, want := range map[string]string{
-		`["a"]`:                    "topics[0]: want an object",
+		`["a"]`:                    "topics[0]: expected an object",
 		`[{"topic":"a"}]`:          "topics[0].qos is missing",
 		`[{"qos":1}]`:              "topics[0].topic is missing",
-		`[{"topic":"a","qos":5}]`:  "topics[0].qos: 5 is no QoS",
-		`[{"topic":"a","qos":[]}]`: "topics[0].qos: want a number, not a list",
+		`[{"topic":"a","qos":5}]`:  "topics[0].qos: 5 is neither a QoS",
+		`[{"topic":"a","qos":[]}]`: "topics[0].qos: expected a number, not a list",
 	} {
 		if _, err := ParseSubscribe(list(t, topics), 5); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", topics, err, want)

@@ -73,7 +73,7 @@ func word(words ...string) func(any, Format) (string, error) {
 	return func(v any, o Format) (string, error) {
 		s, err := text(v, o)
 		if err == nil && !slices.Contains(words, s) {
-			err = fmt.Errorf("%.100q is none of %s", s, strings.Join(words, ", "))
+			err = fmt.Errorf("%.100q is not one of %s", s, strings.Join(words, ", "))
 		}
 		return s, err
 	}
@@ -105,7 +105,7 @@ func continues(v any, o Format) (bool, error) {
 	case n == int(packet.ContinueAuthentication):
 		return true, nil
 	case n != int(packet.Success):
-		return false, fmt.Errorf("want 0 (authenticated) or 24 (another step), not %d", n)
+		return false, fmt.Errorf("expected 0 (authenticated) or 24 (continue authentication), not %d", n)
 	}
 	return false, nil
 }
@@ -122,7 +122,7 @@ func encoded(v any, o Format) ([]byte, error) {
 	}
 	b, err := base64.StdEncoding.DecodeString(s)
 	if err != nil {
-		return nil, errors.New("want base64")
+		return nil, errors.New("expected base64")
 	}
 	return b, nil
 }
@@ -165,7 +165,7 @@ func userProperties(v any, o Format) ([]message.UserProperty, error) {
 }
 
 // wanted is the error for a value of another type.
-func wanted(what string, v any) error { return fmt.Errorf("want %s, not %s", what, kind(v)) }
+func wanted(what string, v any) error { return fmt.Errorf("expected %s, not %s", what, kind(v)) }
 
 // kind names the type of a value as its author knows it. The value itself may be secret.
 func kind(v any) string {

@@ -33,7 +33,7 @@ func parseAnswer(body []byte) (*answer, error) {
 		Topics    []any `json:"topics"`
 	}
 	if err := json.Unmarshal(bytes.TrimPrefix(body, []byte("\ufeff")), &parsed); err != nil {
-		return nil, fmt.Errorf("its answer is not the JSON that is wanted: %w", err)
+		return nil, fmt.Errorf("decoding the JSON response: %w", err)
 	}
 	a := &answer{topics: parsed.Topics}
 	switch r := parsed.Result.(type) {
@@ -54,7 +54,7 @@ func parseAnswer(body []byte) (*answer, error) {
 		}
 	}
 	if a.verdict != hook.OK {
-		return nil, errors.New(`its answer has no "result" that is "ok", "next" or {"error": "reason"}`)
+		return nil, errors.New(`the response must have a "result" of "ok", "next" or {"error": "reason"}`)
 	}
 	switch m := parsed.Modifiers.(type) {
 	case nil:
@@ -62,10 +62,10 @@ func parseAnswer(body []byte) (*answer, error) {
 		a.modifiers = m
 	case []any:
 		if len(m) > 0 { // an empty one is how PHP writes an object without members
-			return nil, errors.New(`its "modifiers" are a list instead of an object`)
+			return nil, errors.New(`"modifiers" in the response is a list instead of an object`)
 		}
 	default:
-		return nil, errors.New(`its "modifiers" are no object`)
+		return nil, errors.New(`"modifiers" in the response is not an object`)
 	}
 	return a, nil
 }
@@ -91,7 +91,7 @@ func (a *answer) filters() ([]any, error) {
 	for key, v := range a.modifiers {
 		list, ok := v.([]any)
 		if key != "topics" || !ok {
-			return nil, fmt.Errorf("%.100q: want only topics, a list", key)
+			return nil, fmt.Errorf("%.100q: the only allowed modifier is the list topics", key)
 		}
 		topics = list
 	}

@@ -33,16 +33,16 @@ func TestAnswers(t *testing.T) {
 		{"PHP's empty object", `{"result":"ok","modifiers":[]}`, 0, ""},
 		{"byte-order mark", "\ufeff" + `{"result":"ok"}`, 0, ""},
 		{"next", `{"result":"next"}`, packet.NotAuthorized, "no plugin allows it"},
-		{"refusal", `{"result":{"error":"not_allowed"}}`, packet.BadUserNameOrPassword, "refuses it: not_allowed"},
-		{"refusal with an object", `{"result":{"error":{"reason_code":1}}}`, packet.BadUserNameOrPassword, `refuses it: {"reason_code":1}`},
-		{"error", `{"result":"error"}`, packet.BadUserNameOrPassword, "refuses it"},
-		{"nothing", `{}`, packet.ServerUnavailable, `no "result"`},
-		{"null", `{"result":null}`, packet.ServerUnavailable, `no "result"`},
-		{"a list", `[]`, packet.ServerUnavailable, "not the JSON"},
-		{"a page", `<html>`, packet.ServerUnavailable, "not the JSON"},
-		{"empty", ``, packet.ServerUnavailable, "not the JSON"},
-		{"unknown modifier", `{"result":"ok","modifiers":{"clean_start":true}}`, packet.ServerUnavailable, `"clean_start" is no modifier`},
-		{"wrong modifier", `{"result":"ok","modifiers":{"username":1}}`, packet.ServerUnavailable, "username: want a string"},
+		{"refusal", `{"result":{"error":"not_allowed"}}`, packet.BadUserNameOrPassword, "refused the request: not_allowed"},
+		{"refusal with an object", `{"result":{"error":{"reason_code":1}}}`, packet.BadUserNameOrPassword, `refused the request: {"reason_code":1}`},
+		{"error", `{"result":"error"}`, packet.BadUserNameOrPassword, "refused the request"},
+		{"nothing", `{}`, packet.ServerUnavailable, `must have a "result"`},
+		{"null", `{"result":null}`, packet.ServerUnavailable, `must have a "result"`},
+		{"a list", `[]`, packet.ServerUnavailable, "decoding the JSON response"},
+		{"a page", `<html>`, packet.ServerUnavailable, "decoding the JSON response"},
+		{"empty", ``, packet.ServerUnavailable, "decoding the JSON response"},
+		{"unknown modifier", `{"result":"ok","modifiers":{"clean_start":true}}`, packet.ServerUnavailable, `"clean_start" is not a modifier`},
+		{"wrong modifier", `{"result":"ok","modifiers":{"username":1}}`, packet.ServerUnavailable, "username: expected a string"},
 		{"large", `{"result":"ok","x":"` + strings.Repeat("x", 10<<20) + `"}`, packet.ServerUnavailable, "max_response_size"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -155,14 +155,14 @@ func TestBadEndpoints(t *testing.T) {
 	defer secure.Close()
 	plain, _ := answering(t, `{"result":"ok"}`)
 	for url, want := range map[string]string{
-		"http://" + silent.Addr().String():           "no answer within 100ms: make it faster, or raise its response_timeout",
-		"http://" + dead.Addr().String():             "connection refused; start it",
-		status(http.StatusFound):                     "it redirects (status 302 Found)",
-		status(http.StatusNoContent):                 "status 204 No Content, where only 200 counts",
-		status(http.StatusUnauthorized):              "another login",
+		"http://" + silent.Addr().String():           "no response within 100ms: make the endpoint faster, or raise its response_timeout",
+		"http://" + dead.Addr().String():             "connection refused; check that it is running",
+		status(http.StatusFound):                     "the endpoint redirects (status 302 Found)",
+		status(http.StatusNoContent):                 "status 204 No Content instead of 200",
+		status(http.StatusUnauthorized):              "denied access",
 		status(http.StatusBadGateway):                "cannot reach it",
-		secure.URL:                                   "put that into vmq_webhooks.cafile",
-		strings.Replace(plain, "http:", "https:", 1): "it does not speak TLS",
+		secure.URL:                                   "add the CA certificate to vmq_webhooks.cafile",
+		strings.Replace(plain, "http:", "https:", 1): "does not use TLS",
 	} {
 		f := newFixture(t, testConfig())
 		timeout := 20 * time.Second
@@ -217,10 +217,10 @@ func TestRegisterErrors(t *testing.T) {
 		e    Endpoint
 		want string
 	}{
-		{Endpoint{Hook: "on_publish", URL: "http://u:pw@127.0.0.1:1/x", Timeout: 1}, "registered already"},
-		{Endpoint{Hook: "on_nothing", URL: "http://127.0.0.1:1", Timeout: 1}, `no hook "on_nothing"`},
-		{Endpoint{Hook: "on_publish", URL: "127.0.0.1:1", Timeout: 1}, "no URL such as"},
-		{Endpoint{Hook: "on_publish", URL: "ftp://u:pw@h/", Timeout: 1}, "want a URL"},
+		{Endpoint{Hook: "on_publish", URL: "http://u:pw@127.0.0.1:1/x", Timeout: 1}, "already registered"},
+		{Endpoint{Hook: "on_nothing", URL: "http://127.0.0.1:1", Timeout: 1}, `unknown hook "on_nothing"`},
+		{Endpoint{Hook: "on_publish", URL: "127.0.0.1:1", Timeout: 1}, "expected a URL such as"},
+		{Endpoint{Hook: "on_publish", URL: "ftp://u:pw@h/", Timeout: 1}, "expected a URL"},
 		{Endpoint{Hook: "on_publish", URL: "http://127.0.0.1:1"}, "response_timeout"},
 	} {
 		if err := f.Register(tc.e); err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "pw") {

@@ -44,7 +44,7 @@ func ask[M any](ctx context.Context, p *Plugin, q *question, read func(*endpoint
 		var m M
 		if err == nil && a.verdict == hook.OK {
 			if m, err = read(e, a); err != nil {
-				err = &fault{text: "its modifiers cannot be used: " + err.Error() + "; correct the endpoint"}
+				err = &fault{text: "the response has invalid modifiers: " + err.Error() + "; fix the endpoint"}
 			}
 		}
 		switch {
@@ -55,7 +55,7 @@ func ask[M any](ctx context.Context, p *Plugin, q *question, read func(*endpoint
 		case a.verdict == hook.Refuse:
 			p.count.refusals.Inc()
 			p.count.of[q.hook].errors.Inc()
-			return none, hook.Deny(q.refused, "").Because("webhook " + e.target.shown + " refuses it: " + a.text)
+			return none, hook.Deny(q.refused, "").Because("webhook " + e.target.shown + " refused the request: " + a.text)
 		}
 		if a.keep > 0 && isCached(q.hook) {
 			p.cache.put(e, q, m, a.keep, epoch)
@@ -119,7 +119,7 @@ func (p *Plugin) attempt(ctx context.Context, e *endpoint, body []byte) (*answer
 	}
 	a, err := parseAnswer(r.body)
 	if err != nil {
-		return nil, &fault{text: err.Error() + "; correct the endpoint"}
+		return nil, &fault{text: err.Error() + "; fix the endpoint"}
 	}
 	a.keep = maxAge(r.header)
 	return a, nil
@@ -138,10 +138,11 @@ func (p *Plugin) call(ctx context.Context, e *endpoint, body []byte) (*reply, *f
 	switch {
 	case f == nil, !f.away && !f.left: // it answers, be it nonsense
 		if e.target.recordSuccess() {
-			p.log.Info("webhook endpoint answers again", "endpoint", e.target.shown)
+			p.log.Info("webhook endpoint is available again", "endpoint", e.target.shown)
 		}
 	case f.away && e.target.breaker.RecordFailure(f, c.MaxFailures):
-		p.log.Warn("webhook endpoint has failed several times in a row: until it answers, it is tried now and then, clients that need it are refused at once, and notifications wait",
+		p.log.Warn("webhook endpoint has failed several times in a row and is retried periodically; "+
+			"until it responds, clients that need it are refused immediately and notifications are queued",
 			"endpoint", e.target.shown, "failures", c.MaxFailures)
 	}
 	if f != nil && !f.left {
@@ -154,7 +155,7 @@ func (p *Plugin) call(ctx context.Context, e *endpoint, body []byte) (*reply, *f
 const goneInterval = 200 * time.Millisecond
 
 // errGone is the cause of a context that ended with its client.
-var errGone = errors.New("the client has hung up")
+var errGone = errors.New("the client has disconnected")
 
 // untilGone returns a context that ends when the client hangs up.
 func untilGone(ctx context.Context, gone func() bool) (context.Context, func()) {

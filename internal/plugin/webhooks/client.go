@@ -53,13 +53,14 @@ type client struct {
 func newClient(c Config) (*client, error) {
 	secure, err := c.TLS.Config()
 	if err != nil {
-		return nil, fmt.Errorf("TLS of webhook endpoints: %w", err)
+		return nil, fmt.Errorf("TLS settings for webhook endpoints: %w", err)
 	}
 	if c.CheckRevoked && !c.TLS.Insecure {
 		secure.VerifyConnection = newRevocations().verify(secure.VerifyConnection)
 	}
 	return &client{Config: c, transport: &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: connectTimeout, TLSClientConfig: secure,
+		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: connectTimeout,
+		TLSClientConfig: secure,
 		MaxConnsPerHost: c.MaxConnections, MaxIdleConnsPerHost: c.MaxConnections, IdleConnTimeout: c.IdleTimeout,
 		DisableCompression: true,
 	}}, nil
@@ -115,7 +116,7 @@ func (c *client) post(ctx context.Context, e *endpoint, body []byte) (*reply, *f
 	case err != nil:
 		return nil, c.explain(ctx, e, err)
 	case int64(len(data)) > c.MaxResponseSize:
-		return nil, &fault{text: fmt.Sprintf("its answer has more than %d bytes: correct the endpoint, or raise %s.max_response_size", c.MaxResponseSize, Name)}
+		return nil, &fault{text: fmt.Sprintf("the response exceeds %d bytes: fix the endpoint, or raise %s.max_response_size", c.MaxResponseSize, Name)}
 	}
 	return &reply{resp.Header, data}, nil
 }
@@ -126,13 +127,13 @@ func checkStatus(resp *http.Response, isAsked bool) *fault {
 	case code == http.StatusOK, !isAsked && code/100 == 2:
 		return nil
 	case code/100 == 3:
-		return &fault{text: "it redirects (status " + resp.Status + "), which is not followed: register the URL that it leads to"}
+		return &fault{text: "the endpoint redirects (status " + resp.Status + "), but redirects are not followed: register the final URL"}
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
-		return &fault{text: "it wants another login (status " + resp.Status + "): put user:password@ into its URL, or let this broker in"}
+		return &fault{text: "the endpoint denied access (status " + resp.Status + "): add user:password@ to its URL, or configure it to accept this broker"}
 	case code == http.StatusBadGateway, code == http.StatusServiceUnavailable, code == http.StatusGatewayTimeout:
-		return &fault{away: true, text: "what stands before it cannot reach it (status " + resp.Status + "): start it"}
+		return &fault{away: true, text: "a proxy in front of the endpoint cannot reach it (status " + resp.Status + "): check that the endpoint is running"}
 	default:
-		return &fault{text: "it answers with status " + resp.Status + ", where only 200 counts: look into its log"}
+		return &fault{text: "the endpoint responded with status " + resp.Status + " instead of 200: check its log"}
 	}
 }
 
@@ -146,19 +147,20 @@ func (c *client) explain(ctx context.Context, e *endpoint, err error) *fault {
 	case errors.Is(context.Cause(ctx), errGone), errors.Is(ctx.Err(), context.Canceled):
 		return &fault{left: true, text: errGone.Error()}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return &fault{away: true, slow: true, text: fmt.Sprintf("no answer within %s: make it faster, or raise its response_timeout", e.Timeout)}
+		return &fault{away: true, slow: true, text: fmt.Sprintf("no response within %s: make the endpoint faster, or raise its response_timeout", e.Timeout)}
 	case errors.As(err, &unknown):
-		return &fault{away: true, text: "its certificate is signed by an authority that is not known here: put that into " + Name + ".cafile"}
+		return &fault{away: true, text: "the endpoint's certificate is signed by an unknown CA: add the CA certificate to " + Name + ".cafile"}
 	case errors.As(err, &host):
-		return &fault{away: true, text: "its certificate is for another host (" + host.Error() + "): use the name in the certificate, or renew that"}
+		return &fault{away: true, text: "the endpoint's certificate is for another host (" + host.Error() + "): use a host name from the certificate in " +
+			"the URL, or issue a new certificate"}
 	case errors.As(err, &invalid):
-		return &fault{away: true, text: "its certificate is not valid: " + invalid.Error() + "; renew it"}
+		return &fault{away: true, text: "the endpoint's certificate is not valid: " + invalid.Error() + "; renew it"}
 	case errors.As(err, &record):
-		return &fault{away: true, text: "it does not speak TLS: use http:// in its URL, or another port"}
+		return &fault{away: true, text: "the endpoint does not use TLS: use http:// in its URL, or another port"}
 	}
 	var op *net.OpError
 	if errors.As(err, &op) { // without the ports, which differ each time
 		err = fmt.Errorf("%s: %w", op.Op, op.Err)
 	}
-	return &fault{away: true, text: "it cannot be reached: " + err.Error() + "; start it, or correct its URL"}
+	return &fault{away: true, text: "the endpoint cannot be reached: " + err.Error() + "; check that it is running and that its URL is correct"}
 }

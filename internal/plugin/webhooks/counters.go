@@ -24,10 +24,12 @@ type hookCounters struct {
 
 func newCounters(m *metrics.Registry, p *Plugin) *counters {
 	c := &counters{
-		failures: m.Counter("webhooks_endpoint_failures", "Questions to which a webhook endpoint gave no usable answer: it was away, slow, or answered something else."),
-		refusals: m.Counter("webhooks_endpoint_refusals", "Questions that a webhook endpoint answered with a refusal."),
-		skipped:  m.Counter("webhooks_endpoint_skipped", "Calls of webhook endpoints that were not made, because the endpoint had failed several times in a row."),
-		dropped:  m.Counter("webhooks_notifications_dropped", "Notifications for webhook endpoints that were dropped, because vmq_webhooks.max_notifications or max_notification_bytes waited already."),
+		failures: m.Counter("webhooks_endpoint_failures", "Webhook calls that failed because the endpoint was unreachable, too slow, or returned an "+
+			"invalid response."),
+		refusals: m.Counter("webhooks_endpoint_refusals", "Webhook calls that the endpoint answered with a refusal."),
+		skipped:  m.Counter("webhooks_endpoint_skipped", "Webhook calls that were skipped because the endpoint had failed several times in a row."),
+		dropped: m.Counter("webhooks_notifications_dropped", "Webhook notifications dropped because vmq_webhooks.max_notifications or "+
+			"max_notification_bytes was reached."),
 	}
 	for h := range vernemq.HookCount {
 		name := "webhooks_" + h.String()
@@ -37,19 +39,20 @@ func newCounters(m *metrics.Registry, p *Plugin) *counters {
 			sent:     m.Counter(name+"_bytes_sent", "Bytes in the bodies of requests to webhook endpoints for "+h.String()+"."),
 		}
 		if h == vernemq.AuthOnRegister || h == vernemq.AuthOnRegister5 {
-			c.of[h].cancelled = m.Counter(name+"_cancelled", "Calls for "+h.String()+" that were given up, because the client hung up.")
-			c.of[h].timeouts = m.Counter(name+"_timeouts", "Calls for "+h.String()+" that were not answered in time.")
-			c.of[h].elapsed = m.Counter(name+"_elapsed_ms", "Milliseconds that calls for "+h.String()+" took, in all.")
+			c.of[h].cancelled = m.Counter(name+"_cancelled", "Calls for "+h.String()+" that were cancelled because the client disconnected.")
+			c.of[h].timeouts = m.Counter(name+"_timeouts", "Calls for "+h.String()+" that timed out.")
+			c.of[h].elapsed = m.Counter(name+"_elapsed_ms", "Total duration of the calls for "+h.String()+", in milliseconds.")
 		}
 	}
 	for _, h := range []string{"on_message_drop", "on_topic_unsubscribed", "on_config_change"} { // VerneMQ has them, always 0
 		m.Counter("webhooks_"+h+"_requests", "Always 0: endpoints are not called for "+h+".")
-		m.Counter("webhooks_"+h+"_errors", "Always 0, as webhooks_"+h+"_requests.")
-		m.Counter("webhooks_"+h+"_bytes_sent", "Always 0, as webhooks_"+h+"_requests.")
+		m.Counter("webhooks_"+h+"_errors", "Always 0, like webhooks_"+h+"_requests.")
+		m.Counter("webhooks_"+h+"_bytes_sent", "Always 0, like webhooks_"+h+"_requests.")
 	}
-	m.Gauge("webhooks_notifications_waiting", "Notifications that wait for webhook endpoints.", func() int64 { return int64(p.notices.waiting()) })
-	m.Gauge("webhooks_endpoints_away", "Webhook endpoints that have failed several times in a row and not answered since.", p.countAway)
-	m.Gauge("webhooks_cache_entries", "Answers of webhook endpoints in the cache.", func() int64 { return int64(p.cache.len()) })
+	m.Gauge("webhooks_notifications_waiting", "Notifications that are waiting to be sent to webhook endpoints.",
+		func() int64 { return int64(p.notices.waiting()) })
+	m.Gauge("webhooks_endpoints_away", "Webhook endpoints that are down: they have failed several times in a row and have not responded since.", p.countAway)
+	m.Gauge("webhooks_cache_entries", "Cached responses of webhook endpoints.", func() int64 { return int64(p.cache.len()) })
 	return c
 }
 

@@ -85,7 +85,8 @@ func (n *notices) drop(e *endpoint) {
 	n.p.count.dropped.Inc()
 	if now := time.Now(); now.Sub(n.fullSaid) >= logInterval {
 		n.fullSaid = now
-		n.p.log.Error("notifications for webhook endpoints are dropped, because too many wait: make the endpoint faster, or raise "+Name+".max_notifications and "+Name+".max_notification_bytes",
+		n.p.log.Error("webhook notifications are being dropped because too many are waiting: make the endpoint faster, or raise "+
+			Name+".max_notifications and "+Name+".max_notification_bytes",
 			"endpoint", e.target.shown, "waiting", n.count, "bytes", n.bytes)
 	}
 }

@@ -88,7 +88,7 @@ func TestCircuit(t *testing.T) {
 		t.Errorf("the first login came %s after the endpoint was back", took)
 	}
 	log := f.log.String()
-	for _, want := range []string{"connection refused; start it", "has failed several times in a row", "answers again"} {
+	for _, want := range []string{"connection refused; check that it is running", "has failed several times in a row", "is available again"} {
 		if strings.Count(log, want) != 1 {
 			t.Errorf("%q is not there once: %s", want, log)
 		}

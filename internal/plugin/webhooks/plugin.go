@@ -88,7 +88,7 @@ func (p instance) Check(before, after *config.Config) error {
 		return nil
 	}
 	if err := next.Check(); err != nil {
-		return fmt.Errorf("vmq_webhooks is not changed: %w", err)
+		return fmt.Errorf("vmq_webhooks was not changed: %w", err)
 	}
 	return nil
 }

@@ -59,11 +59,11 @@ func (r *revocations) check(chain []*x509.Certificate) error {
 		}
 		list, err := r.list(c.CRLDistributionPoints, chain[i+1])
 		if err != nil {
-			return fmt.Errorf("whether its certificate is revoked cannot be found out: %w; set %s.use_crls = off if it shall be accepted all the same", err, Name)
+			return fmt.Errorf("cannot check whether the endpoint's certificate is revoked: %w; to skip this check, set %s.use_crls = off", err, Name)
 		}
 		for _, e := range list.RevokedCertificateEntries {
 			if e.SerialNumber.Cmp(c.SerialNumber) == 0 {
-				return errors.New("its certificate is revoked: renew it")
+				return errors.New("the endpoint's certificate is revoked: renew it")
 			}
 		}
 	}
@@ -72,7 +72,7 @@ func (r *revocations) check(chain []*x509.Certificate) error {
 
 // list returns the revocation list of an issuer from the first place that has it.
 func (r *revocations) list(places []string, issuer *x509.Certificate) (*x509.RevocationList, error) {
-	err := errors.New("its list is at no http address")
+	err := errors.New("the certificate has no HTTP URL for its revocation list")
 	for _, place := range places {
 		if !strings.HasPrefix(place, "http://") {
 			continue
@@ -87,7 +87,7 @@ func (r *revocations) list(places []string, issuer *x509.Certificate) (*x509.Rev
 			continue
 		}
 		if err = list.CheckSignatureFrom(issuer); err != nil {
-			err = fmt.Errorf("list at %s: %w", place, err)
+			err = fmt.Errorf("revocation list at %s: %w", place, err)
 			continue
 		}
 		if list.NextUpdate.IsZero() {
@@ -112,11 +112,11 @@ func (r *revocations) fetch(place string) (*x509.RevocationList, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("list at %s: status %s", place, resp.Status)
+		return nil, fmt.Errorf("revocation list at %s: status %s", place, resp.Status)
 	}
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxCRL))
 	if err != nil {
-		return nil, fmt.Errorf("list at %s: %w", place, err)
+		return nil, fmt.Errorf("revocation list at %s: %w", place, err)
 	}
 	return x509.ParseRevocationList(data)
 }

@@ -89,9 +89,9 @@ func TestRevoked(t *testing.T) {
 		{a.chain(8, s.URL+"/list"), ""},
 		{a.chain(9, s.URL+"/none", s.URL+"/list"), ""},
 		{a.chain(7, s.URL+"/list"), "is revoked: renew it"},
-		{a.chain(8, s.URL+"/none"), "status 404 Not Found; set vmq_webhooks.use_crls = off"},
+		{a.chain(8, s.URL+"/none"), "status 404 Not Found; to skip this check, set vmq_webhooks.use_crls = off"},
 		{a.chain(8, s.URL+"/foreign"), "list at " + s.URL + "/foreign"},
-		{a.chain(8, "ldap://h/x"), "at no http address"},
+		{a.chain(8, "ldap://h/x"), "no HTTP URL"},
 	} {
 		err := r.check(tc.chain)
 		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {

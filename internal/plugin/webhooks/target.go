@@ -93,7 +93,8 @@ func (t *target) openFault() *fault {
 	since, _ := t.breaker.FailingSince()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return &fault{away: true, skipped: true, text: "not asked, because it has failed since " + since.Format(time.TimeOnly) + ": " + t.last}
+	return &fault{away: true, skipped: true, text: "the call was skipped because the endpoint has been failing since " + since.Format(time.TimeOnly) +
+		": " + t.last}
 }
 
 // logInterval is how often the same failure is logged.
@@ -111,6 +112,6 @@ func (t *target) logFailure(log *slog.Logger, h vernemq.Hook, f *fault) {
 	}
 	t.mu.Unlock()
 	if isNew {
-		log.Error("webhook endpoint gives no usable answer", "endpoint", t.shown, "hook", h.String(), "error", f.text)
+		log.Error("webhook call failed", "endpoint", t.shown, "hook", h.String(), "error", f.text)
 	}
 }

@@ -1,8 +1,7 @@
-// Package webhooks lets HTTP endpoints authorize clients, and notifies them of events: VerneMQ's
-// vmq_webhooks, with its requests and answers. Only the client of a request waits for the answer;
-// notifications are sent through a queue. An endpoint with many failures in a row is not called for
-// a moment, see circuit. Positive answers are cached for the time that the endpoint sets, see
-// cache.
+// Package webhooks calls HTTP endpoints to authorize clients and to report events. It implements VerneMQ's vmq_webhooks,
+// with the same requests and responses. An authorization request delays only the client that it concerns, and
+// notifications are sent from a queue. A circuit breaker skips endpoints that are down (see target). Positive responses
+// are cached for as long as the endpoint allows (see cache).
 package webhooks
 
 import (
@@ -29,7 +28,7 @@ const Name = "vmq_webhooks"
 // Errors of Register and Deregister.
 var (
 	// ErrRegistered: the endpoint is registered for that hook.
-	ErrRegistered = errors.New("endpoint is registered already")
+	ErrRegistered = errors.New("endpoint is already registered")
 	// ErrNotRegistered: there is no such endpoint at that hook.
 	ErrNotRegistered = errors.New("endpoint is not registered")
 	// ErrEndpoint: the endpoint cannot be called as it is described.
@@ -109,7 +108,7 @@ func New(c Config, o Options) (*Plugin, error) {
 func (p *Plugin) Configure(c Config) error {
 	cl, err := newClient(c)
 	if err != nil {
-		p.log.Error("settings of webhooks cannot be used; the former ones stay in force", "error", err)
+		p.log.Error("the new webhook settings cannot be used; the previous settings remain in use", "error", err)
 		return err
 	}
 	former := p.client.Swap(cl)
@@ -138,14 +137,14 @@ func (p *Plugin) Run(ctx context.Context) {
 func (p *Plugin) Register(e Endpoint) error {
 	h, ok := vernemq.ParseHook(e.Hook)
 	if !ok {
-		return fmt.Errorf("%w: there is no hook %q", ErrEndpoint, e.Hook)
+		return fmt.Errorf("%w: unknown hook %q", ErrEndpoint, e.Hook)
 	}
 	u, err := parseURL(e.URL)
 	if err != nil {
 		return err
 	}
 	if e.Timeout <= 0 {
-		return fmt.Errorf("%w: response_timeout must be more than 0", ErrEndpoint)
+		return fmt.Errorf("%w: response_timeout must be greater than 0", ErrEndpoint)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -168,7 +167,7 @@ func (p *Plugin) Register(e Endpoint) error {
 func (p *Plugin) Deregister(hookName, address string) error {
 	h, ok := vernemq.ParseHook(hookName)
 	if !ok {
-		return fmt.Errorf("%w: there is no hook %q", ErrEndpoint, hookName)
+		return fmt.Errorf("%w: unknown hook %q", ErrEndpoint, hookName)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -177,7 +176,7 @@ func (p *Plugin) Deregister(hookName, address string) error {
 	if i < 0 && strings.Contains(address, redact.Mask) {
 		isShownSo := func(o *endpoint) bool { return Redact(o.URL) == Redact(address) }
 		if i = slices.IndexFunc(next[h], isShownSo); i >= 0 && slices.ContainsFunc(next[h][i+1:], isShownSo) {
-			return fmt.Errorf("%w: several endpoints are shown as %s; give the URL with its secrets", ErrEndpoint, address)
+			return fmt.Errorf("%w: several endpoints are shown as %s; give the full URL, including its credentials and query", ErrEndpoint, address)
 		}
 	}
 	if i < 0 {
@@ -246,9 +245,9 @@ func parseURL(address string) (*url.URL, error) {
 	u, err := url.Parse(address)
 	switch {
 	case err != nil: // the error has the URL, and so a password perhaps
-		return nil, fmt.Errorf("%w: it is no URL such as http://127.0.0.1:8080/mqtt", ErrEndpoint)
+		return nil, fmt.Errorf("%w: expected a URL such as http://127.0.0.1:8080/mqtt", ErrEndpoint)
 	case u.Scheme != "http" && u.Scheme != "https", u.Host == "":
-		return nil, fmt.Errorf("%w: want a URL such as http://127.0.0.1:8080/mqtt, not %.200q", ErrEndpoint, Redact(address))
+		return nil, fmt.Errorf("%w: expected a URL such as http://127.0.0.1:8080/mqtt, not %.200q", ErrEndpoint, Redact(address))
 	}
 	return u, nil
 }

@@ -394,7 +394,7 @@ func TestBridgeToItself(t *testing.T) {
 	}
 	await(t, func() error {
 		r := n.Admin(t.Context(), "bridge", "show", "--format=csv")
-		if strings.Count(r.Stdout, "belongs to this cluster itself") != 2 {
+		if strings.Count(r.Stdout, "is a node of this cluster") != 2 {
 			return fmt.Errorf("%+v", r)
 		}
 		return nil

@@ -16,7 +16,7 @@ systemctl daemon-reload
 invoke=systemctl # Debian's other program asks the administrator's policy first
 if command -v deb-systemd-invoke >/dev/null; then invoke=deb-systemd-invoke; fi
 if systemctl --quiet is-enabled mqadmin.service; then
-	$invoke restart mqadmin.service || echo 'mqadmin does not start; the reason: journalctl -u mqadmin' >&2
+	$invoke restart mqadmin.service || echo 'mqadmin failed to start; for details, run: journalctl -u mqadmin' >&2
 else
 	systemctl try-restart mqadmin.service || :
 fi

@@ -14,5 +14,5 @@ if [ ! -e /etc/vernemq/vmq.passwd ]; then
 fi
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	systemctl try-restart mqadmin.service || echo 'mqadmin does not start; the reason: journalctl -u mqadmin' >&2
+	systemctl try-restart mqadmin.service || echo 'mqadmin failed to start; for details, run: journalctl -u mqadmin' >&2
 fi

@@ -1,6 +1,6 @@
-// Package syntax parses Lua 5.3 into a tree for the compiler of gopher-lua, which knows Lua 5.1. Operations that differ
-// between the versions, above all those on numbers, become calls of functions that the owner of the interpreter provides.
-// So do the operations that the owner has to observe: the assignment to a field, and the concatenation of strings.
+// Package syntax parses Lua 5.3 into a syntax tree for gopher-lua's compiler, which implements Lua 5.1. Operations that
+// differ between the two versions, mainly those on numbers, are turned into calls to functions that package vm provides.
+// The same is done for the operations that vm has to track: field assignment and string concatenation.
 package syntax
 
 import (

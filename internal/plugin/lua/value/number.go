@@ -1,5 +1,4 @@
-// Package value has the values that cross between Lua scripts and Go: the numbers of Lua 5.3, and the conversion of
-// tables.
+// Package value implements the numbers of Lua 5.3, and converts values and tables between Lua and Go.
 //
 // gopher-lua has one type of number, a float64, whereas Lua 5.3 has 64-bit integers and floats. A lua.LNumber without a
 // fraction therefore stands for an integer, and any other lua.LNumber for a float. The two remaining cases have types

@@ -1,10 +1,9 @@
-// Package vm runs Lua 5.3 on gopher-lua, which knows 5.1, within bounds: a call has a
-// time, a state an amount of memory, and os.exit ends nothing but the call. It has the
-// libraries that VerneMQ's scripts find, and knows nothing of MQTT.
+// Package vm runs Lua 5.3 on gopher-lua, which implements Lua 5.1. It limits the duration of each call and the memory
+// of each state, and os.exit ends only the current call. It provides the standard libraries that VerneMQ's scripts
+// expect, and does not depend on MQTT.
 //
-// Package syntax lets the assignment to a field and the concatenation of strings go
-// through functions of this package. So it knows what a call changes and can undo it,
-// and how large a string will be before it is made.
+// Package syntax routes field assignments and string concatenations through this package. That lets vm undo the changes
+// made by a call, and check the size of a string before it is allocated.
 package vm
 
 import (
@@ -291,7 +290,8 @@ const maxOuter = 255
 // file itself run while it is loaded, so they count only in code that a call loads.
 func (c *code) scan(p *lua.FunctionProto, itself bool) error {
 	if len(p.DbgUpvalues) > maxOuter {
-		return &syntax.Error{File: p.SourceName, Line: p.LineDefined, Text: fmt.Sprintf("a function uses more than %d variables of functions around it", maxOuter)}
+		return &syntax.Error{File: p.SourceName, Line: p.LineDefined, Text: fmt.Sprintf("a function uses more than %d variables of "+
+			"functions around it", maxOuter)}
 	}
 	if itself {
 		for _, instruction := range p.Code {
