@@ -111,7 +111,7 @@ func formatOf(words []string) string {
 		case (w == "--format" || w == "-o") && i+1 < len(words):
 			value = words[i+1]
 		}
-		if slices.Contains(output.Formats(), value) {
+		if slices.Contains(output.FlagValues(), value) {
 			found = value
 		}
 	}
@@ -157,20 +157,57 @@ func newTree(f *command.Factory) *cobra.Command {
 		if f.Color != "" && !slices.Contains(command.Colours(), f.Color) {
 			return command.Usage("--color %q: valid values are {%s}", f.Color, strings.Join(command.Colours(), "|"))
 		}
-		if _, err := output.ParseFormat(f.Format, command.Formats(cmd)...); err != nil {
-			f.Format = ""
-			return command.Usage("%v", err)
-		}
-		return nil
+		return checkOutputFlags(f, cmd)
 	}
+	addVersionFlag(root)
 	root.SetHelpCommand(newHelp(root))
 	f.Equip(root)
 	return root
 }
 
+// checkOutputFlags validates --format, --jq and --no-headers, and compiles the query.
+func checkOutputFlags(f *command.Factory, cmd *cobra.Command) error {
+	if _, err := output.ParseFormat(f.Format, command.Formats(cmd)...); err != nil {
+		f.Format = ""
+		return command.Usage("%v", err)
+	}
+	if jq := cmd.Flag("jq"); jq.Changed {
+		if cmd.Flag("format").Changed && !f.IsAPIFormat() {
+			return command.Usage("--jq filters the output of --format api and cannot be used with --format %s", f.Format)
+		}
+		query, err := output.ParseQuery(jq.Value.String())
+		if err != nil {
+			return command.Usage("--jq %q: %v", jq.Value, err)
+		}
+		f.Format, f.Query = string(output.API), query
+	}
+	if format := f.OutputFormat(); f.NoHeaders && format != output.Human && format != output.CSV {
+		return command.Usage("--no-headers applies only to the formats human and csv")
+	}
+	return nil
+}
+
+// addVersionFlag makes --version an alias of the version command.
+func addVersionFlag(root *cobra.Command) {
+	isSet := root.Flags().Bool("version", false, "print the version of this program")
+	root.RunE = func(root *cobra.Command, _ []string) error {
+		if !*isSet {
+			return root.Help()
+		}
+		cmd, _, err := root.Find([]string{"version"})
+		if err != nil {
+			return err
+		}
+		cmd.SetContext(root.Context())
+		return cmd.RunE(cmd, nil)
+	}
+}
+
 func globals(f *command.Factory, root *cobra.Command) {
 	fs := root.PersistentFlags()
-	fs.StringVarP(&f.Format, "format", "o", string(output.Human), "output format {"+strings.Join(output.Formats(), "|")+"}")
+	fs.StringVarP(&f.Format, "format", "o", string(output.Human), "output format {"+strings.Join(output.FlagValues(), "|")+"}")
+	fs.String("jq", "", "filter the output of --format api with this jq expression")
+	fs.BoolVar(&f.NoHeaders, "no-headers", false, "print tables as tab-separated rows, without header and borders")
 	fs.StringVar(&f.Color, "color", "auto", "when to use color {"+strings.Join(command.Colours(), "|")+"}")
 	fs.StringVar(&f.Socket, "socket", "", "path of the broker's admin socket (or "+command.SocketEnv+")")
 	fs.StringVar(&f.Address, "address", "", "host:port of a broker's admin listener; requires a client certificate or an API key")
@@ -184,7 +221,7 @@ func globals(f *command.Factory, root *cobra.Command) {
 	fs.DurationVar(&f.Timeout, "timeout", command.DefaultTimeout, "maximum time to wait for the broker")
 	fs.BoolVarP(&f.Yes, "yes", "y", false, "do not ask for confirmation")
 	kv.CompleteFlag(root, "format", func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-		return append(output.Formats(), command.Formats(cmd)...), cobra.ShellCompDirectiveNoFileComp
+		return append(output.FlagValues(), command.Formats(cmd)...), cobra.ShellCompDirectiveNoFileComp
 	})
 	kv.CompleteFlag(root, "color", cobra.FixedCompletions(command.Colours(), cobra.ShellCompDirectiveNoFileComp))
 }

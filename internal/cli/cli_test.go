@@ -272,6 +272,7 @@ func TestExamplesWork(t *testing.T) {
 		if code := execute(t.Context(), f, words[1:]); code != 0 {
 			t.Errorf("%s: exit %d: %s", line, code, stderr)
 		}
+		checkAPIFormat(t, f, words[1:])
 	}
 	protoregistry.GlobalFiles.RangeFilesByPackage("mqadmin.v1", func(fd protoreflect.FileDescriptor) bool {
 		for i := range fd.Services().Len() {

@@ -25,6 +25,9 @@ func New(f *command.Factory) *cobra.Command {
 		newShow(f, nil))
 }
 
+// maxLimit is the largest number of entries that a broker returns.
+const maxLimit = 100_000
+
 type showOptions struct {
 	limit          uint32
 	since          time.Duration
@@ -80,6 +83,10 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	if o.since > 0 {
 		req.Since = timestamppb.New(time.Now().Add(-o.since))
 	}
+	if f.IsAPIFormat() && o.limit < maxLimit {
+		req.Limit++ // one more entry shows that the list is cut short
+	}
+	entries := []command.Message{}
 	stream, err := pb.NewAuditServiceClient(conn).ShowAudit(ctx, req)
 	if err != nil {
 		return err
@@ -94,9 +101,14 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 			t = f.Table("Node", "Time", "Caller", "For", "Remote", "Method", "Arguments", "Target", "Code", "Error", "Took")
 		}
 		if err != nil {
+			f.SetNewest("entries", entries, o.limit)
+			if len(entries) == maxLimit && o.limit == maxLimit { // the broker cannot send one more
+				f.SetField("truncated", true)
+			}
 			return f.CloseTable(t, "no audit log entries match")
 		}
 		for _, e := range resp.GetEntries() {
+			entries = append(entries, command.Message{Message: e})
 			if err := t.Row(row(e)...); err != nil {
 				return err
 			}

@@ -55,6 +55,10 @@ type Globals struct {
 	Watch time.Duration
 	// Wide shows people the columns that the command hides from them.
 	Wide bool
+	// NoHeaders prints tables as bare rows.
+	NoHeaders bool
+	// Query is the compiled --jq expression, or nil.
+	Query *output.Query
 }
 
 // Factory provides the resources of commands on demand.
@@ -78,12 +82,18 @@ type Factory struct {
 	hidden []string
 	// widths keep the columns of all results of --watch in place; nil without it.
 	widths output.Widths
+	// result collects the output of --format api while a command runs; nil in other formats.
+	result *apiResult
 }
 
-// OutputFormat returns the value of --format, which the root has checked.
+// OutputFormat returns the format in which a command writes its tables, messages and errors.
+// For --format api that is JSON, which runWithAPIFormat replaces with the response.
 func (f *Factory) OutputFormat() output.Format {
-	if f.Format == "" {
+	switch {
+	case f.Format == "":
 		return output.Human
+	case f.IsAPIFormat():
+		return output.JSON
 	}
 	return output.Format(f.Format)
 }
@@ -145,7 +155,11 @@ func (f *Factory) CloseTable(t *output.Table, none string) error {
 }
 
 func (f *Factory) newTable(columns ...string) *output.Table {
-	t := output.NewTable(f.IO.Out, f.OutputFormat(), columns...)
+	format := f.OutputFormat()
+	if f.NoHeaders {
+		format = format.WithoutHeader()
+	}
+	t := output.NewTable(f.IO.Out, format, columns...)
 	t.KeepWidths(f.widths)
 	if !f.Wide {
 		t.Hide(f.hidden...)

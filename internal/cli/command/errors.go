@@ -90,6 +90,17 @@ func Explain(ctx context.Context, err error, program, path string) *Failure {
 	return f
 }
 
+// ExitCode returns the exit code for an error, which may be nil.
+func ExitCode(err error) int {
+	if err == nil {
+		return ExitOK
+	}
+	return explain(err, "").Code
+}
+
+// Reason returns the code of an error in machine-readable output, such as ALREADY_MEMBER.
+func Reason(err error) string { return explain(err, "").Reason }
+
 func interrupted(cause error) *Failure {
 	if strings.HasPrefix(cause.Error(), "terminated") { // signal.NotifyContext names the signal
 		return &Failure{Code: ExitTerminated, Reason: "TERMINATED", Message: "terminated"}

@@ -27,6 +27,9 @@ func (f *Factory) Progress() *Progress { return &Progress{f: f} }
 
 // Report shows the present step. line describes all of it. A terminal shows bars instead.
 func (p *Progress) Report(line string, bars ...Bar) {
+	if p.f.IsAPIFormat() { // scripts read the error object from stderr
+		return
+	}
 	if len(bars) > 0 && p.f.IO.ErrTTY {
 		p.draw(bars)
 		return

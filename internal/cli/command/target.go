@@ -26,10 +26,16 @@ const NodeKey = "mqadmin-node"
 // member of --node, if one is named.
 func (f *Factory) Conn(ctx context.Context) (grpc.ClientConnInterface, error) {
 	conn, err := f.Dial(ctx)
-	if err != nil || f.Node == "" {
-		return conn, err
+	if err != nil {
+		return nil, err
 	}
-	return target{conn, f.Node}, nil
+	if f.Node != "" {
+		conn = target{conn, f.Node}
+	}
+	if f.result != nil {
+		conn = recordingConn{conn, f.result}
+	}
+	return conn, nil
 }
 
 // target is a connection on which every call names the member that shall
@@ -89,14 +95,17 @@ func Complete(candidates func(context.Context) []string) cobra.CompletionFunc {
 func (f *Factory) Equip(root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		f.Equip(cmd)
-		if cmd.RunE == nil || cmd.Annotations[offline] != "" || cmd.Annotations[group] != "" {
+		if cmd.RunE == nil || cmd.Annotations[group] != "" {
 			continue
 		}
-		f.equip(cmd)
+		if cmd.Annotations[offline] == "" {
+			f.addFlags(cmd)
+		}
+		f.wrapRun(cmd)
 	}
 }
 
-func (f *Factory) equip(cmd *cobra.Command) {
+func (f *Factory) addFlags(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	if fs.Lookup("node") == nil {
 		fs.StringVarP(&f.Node, "node", freeLetter(cmd, "n"), "", "run the command on this node instead of the connected one")
@@ -112,6 +121,9 @@ func (f *Factory) equip(cmd *cobra.Command) {
 	if cmd.Annotations[wide] != "" {
 		fs.BoolVar(&f.Wide, "wide", false, "also show the columns "+strings.ReplaceAll(cmd.Annotations[wide], ",", ", "))
 	}
+}
+
+func (f *Factory) wrapRun(cmd *cobra.Command) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, words []string) error {
 		f.hidden = strings.Split(cmd.Annotations[wide], ",")
@@ -123,6 +135,9 @@ func (f *Factory) equip(cmd *cobra.Command) {
 			return Usage("--watch must be a positive duration, such as 2s")
 		case f.All:
 			once = func() error { return f.runOnAllNodes(cmd.Context(), func() error { return run(cmd, words) }) }
+		}
+		if plain := once; f.IsAPIFormat() {
+			once = func() error { return f.runWithAPIFormat(cmd.Context(), plain) }
 		}
 		if f.Watch > 0 {
 			return f.watch(cmd.Context(), once)
@@ -188,10 +203,15 @@ func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 	defer func() { f.merged, f.Node = nil, "" }()
 	var failed []string
 	var first error
+	var results []object
 	for _, name := range names {
 		f.Node, m.node = name, name
 		err := run()
+		result, encodeErr := f.takeNodeResult(name, err)
+		results = append(results, result)
 		switch {
+		case encodeErr != nil:
+			return encodeErr
 		case err == nil:
 			continue
 		case ctx.Err() != nil || errors.Is(err, ErrRefused):
@@ -202,6 +222,7 @@ func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 			first = err
 		}
 	}
+	f.SetField("nodes", results)
 	if len(failed) == len(names) {
 		return first
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -149,6 +150,11 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 	if err != nil {
 		return err
 	}
+	if req.GetFollow() {
+		f.StreamResponses()
+	} else if f.IsAPIFormat() {
+		return collect(ctx, f, pb.NewEventServiceClient(conn), req)
+	}
 	stream, err := pb.NewEventServiceClient(conn).WatchEvents(ctx, req)
 	if err != nil {
 		return err
@@ -192,6 +198,34 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 	if isEmpty && !req.GetFollow() {
 		f.Note("no events match")
 	}
+	return missing.Err()
+}
+
+// collect makes the past events one object for --format api.
+func collect(ctx context.Context, f *command.Factory, client pb.EventServiceClient, req *pb.WatchEventsRequest) error {
+	limit := uint32(math.MaxUint32)
+	if req.Limit != nil && req.GetLimit() < limit {
+		limit = req.GetLimit()
+		req.Limit = new(limit + 1) // one more event shows that the list is cut short
+	}
+	stream, err := client.WatchEvents(command.Unrecorded(ctx), req)
+	events, missingNodes := []command.Message{}, []string{}
+	var missing command.Missing
+	for err == nil {
+		var r *pb.WatchEventsResponse
+		switch r, err = stream.Recv(); {
+		case r.GetEvent() != nil:
+			events = append(events, command.Message{Message: r.GetEvent()})
+		case r.GetMissingNode() != "":
+			missingNodes = append(missingNodes, r.GetMissingNode())
+			missing.Add(r.GetMissingNode(), r.GetOutdated())
+		}
+	}
+	if !errors.Is(err, io.EOF) {
+		return err
+	}
+	f.SetNewest("events", events, limit)
+	f.SetField("missing_nodes", missingNodes)
 	return missing.Err()
 }
 

@@ -180,7 +180,7 @@ func (c *columnFlag) Set(s string) error {
 			break
 		}
 	}
-	if isTime(c.name) {
+	if command.IsTimeField(c.name) {
 		c.o.Filters = append(c.o.Filters, timeFilters(f)...)
 		return nil
 	}
@@ -365,13 +365,8 @@ func each[R proto.Message](next Stream[R], fn func(R) error) (Summary, error) {
 
 // report writes to stderr which part of the whole list the rows are.
 func (t *listSummary) report(f *command.Factory) error {
-	if t.first > 0 && t.shown > 0 {
-		f.Note("showing %d-%d of %d", t.first+1, t.first+t.shown, t.total)
-	} else {
-		f.Note("showing %d of %d", t.shown, t.total)
-	}
-	if t.next != "" {
-		f.Note("for the next page, add --page-token=%s", t.next)
+	if !f.IsAPIFormat() { // the response has the same facts
+		t.reportRange(f)
 	}
 	if t.skipped > 0 {
 		f.Note("warning: %d sessions are missing because reading them timed out; increase --rowtimeout", t.skipped)
@@ -389,6 +384,17 @@ func (t *listSummary) report(f *command.Factory) error {
 	return command.Partial("no answer from %s", strings.Join(names, ", "))
 }
 
+func (t *listSummary) reportRange(f *command.Factory) {
+	if t.first > 0 && t.shown > 0 {
+		f.Note("showing %d-%d of %d", t.first+1, t.first+t.shown, t.total)
+	} else {
+		f.Note("showing %d of %d", t.shown, t.total)
+	}
+	if t.next != "" {
+		f.Note("for the next page, add --page-token=%s", t.next)
+	}
+}
+
 // newCells returns a func that takes the columns out of a row.
 func newCells[R proto.Message](fields []string, format output.Format) func(R) []any {
 	var zero R
@@ -404,7 +410,7 @@ func newCells[R proto.Message](fields []string, format output.Format) func(R) []
 			if m.Has(fd) {
 				out[i] = m.Get(fd).Interface()
 			}
-			if ms, ok := out[i].(int64); ok && format == output.Human && isTime(fields[i]) {
+			if ms, ok := out[i].(int64); ok && format == output.Human && command.IsTimeField(fields[i]) {
 				out[i] = time.UnixMilli(ms)
 			}
 		}

@@ -88,11 +88,6 @@ func (o *Options) completeWord(cmd *cobra.Command, words []string, typed string)
 	return kv.Candidates(values), directive
 }
 
-// isTime reports whether a field has a time. The API has it as Unix ms.
-func isTime(field string) bool {
-	return strings.HasSuffix(field, "_at") || strings.HasSuffix(field, "_since")
-}
-
 // timeFilters are the filters for a field with a time, which people write as they
 // see it: in whole seconds.
 func timeFilters(f *pb.Filter) []*pb.Filter {

@@ -96,6 +96,7 @@ func show(ctx context.Context, f *command.Factory, req *pb.ShowLossesRequest) er
 	if err != nil {
 		return err
 	}
+	f.SetField("truncated", resp.GetOthers().GetMessages() > 0)
 	t := f.Table(columns(req.GetBy())...)
 	for _, l := range resp.GetLosses() {
 		if err := t.Row(row(f, req.GetBy(), l, "")...); err != nil {

@@ -191,6 +191,7 @@ func (in *importer) session(ctx context.Context, t *tally, s *session, node stri
 
 // summarize prints the results, and the data that stays on VerneMQ.
 func (in *importer) summarize(o *options, sessions []*session) error {
+	in.f.DropResponse()
 	table := in.f.Table("Kind", "Created", "Updated", "Unchanged", "Kept", "Failed")
 	failed, kept := 0, 0
 	for _, t := range in.tallies {

@@ -144,6 +144,9 @@ func receive[T interface{ GetData() []byte }](w io.Writer, next func() (T, error
 func save(ctx context.Context, f *command.Factory, name, otherwise string, write func(context.Context, io.Writer) error) error {
 	ctx, cancel := f.LongContext(ctx)
 	defer cancel()
+	if name == "-" && f.IsAPIFormat() {
+		return command.Usage("file=- cannot be used with --format api or --jq")
+	}
 	if name == "-" {
 		return write(ctx, f.IO.Out)
 	}
@@ -165,5 +168,7 @@ func save(ctx context.Context, f *command.Factory, name, otherwise string, write
 	if err := os.Rename(tmp.Name(), name); err != nil {
 		return fmt.Errorf("writing %s: %w", name, err)
 	}
+	f.DropResponse()
+	f.SetField("file", name)
 	return f.Done(name)
 }

@@ -26,17 +26,25 @@ const (
 	CSV   Format = "csv"   // RFC 4180, header first
 	YAML  Format = "yaml"  // a list of mappings
 	JSONL Format = "jsonl" // one object per row and line
+	API   Format = "api"   // the response of the admin API; package command prints it
+
+	// --no-headers selects these instead of Human and CSV.
+	bareRows Format = "bare"
+	bareCSV  Format = "bare csv"
 )
 
-// Formats lists those that every command has, for usage texts and completion.
+// Formats lists the formats in which this package prints tables.
 func Formats() []string {
 	return []string{string(Human), string(JSON), string(CSV), string(YAML), string(JSONL)}
 }
 
+// FlagValues lists the values of --format that every command accepts.
+func FlagValues() []string { return append(Formats(), string(API)) }
+
 // ParseFormat checks the value of --format. more are formats that one command
 // has besides.
 func ParseFormat(s string, more ...string) (Format, error) {
-	valid := append(Formats(), more...)
+	valid := append(FlagValues(), more...)
 	if slices.Contains(valid, s) {
 		return Format(s), nil
 	}
@@ -45,6 +53,14 @@ func ParseFormat(s string, more ...string) (Format, error) {
 
 // Structured reports whether values keep their types: cells may then be maps.
 func (f Format) Structured() bool { return f == JSON || f == YAML || f == JSONL }
+
+// WithoutHeader returns the format that prints a table as rows only: tab-separated for Human, and as CSV for CSV.
+func (f Format) WithoutHeader() Format {
+	if f == CSV {
+		return bareCSV
+	}
+	return bareRows
+}
 
 // Table writes rows as they come, except in the human format, which needs all
 // of them to know the widths.
@@ -70,10 +86,12 @@ type Table struct {
 func NewTable(w io.Writer, format Format, columns ...string) *Table {
 	t := &Table{w: bufio.NewWriter(w), format: format, columns: columns}
 	switch format {
-	case CSV:
-		t.csv = csv.NewWriter(t.w)
+	case CSV, bareCSV:
+		t.format, t.csv = CSV, csv.NewWriter(t.w)
 		t.csv.UseCRLF = true
-		_ = t.csv.Write(columns) // an error sticks and comes back from Close
+		if format == CSV {
+			_ = t.csv.Write(columns) // Close returns the error
+		}
 	case JSON:
 		fmt.Fprint(t.w, `{"type":"table","table":[`)
 	default: // the table for people needs all rows first, all others have no heading
@@ -125,6 +143,15 @@ func (t *Table) Row(cells ...any) error {
 		return t.yamlRow(cells)
 	case CSV:
 		return t.csv.Write(texts(cells, escapeCSV))
+	case bareRows:
+		var shown []string
+		for i, cell := range texts(cells, escapeCell) {
+			if !slices.Contains(t.hidden, t.columns[i]) {
+				shown = append(shown, cell)
+			}
+		}
+		_, err := fmt.Fprintln(t.w, strings.Join(shown, "\t"))
+		return err
 	default:
 		t.human = append(t.human, texts(cells, escapeCell))
 		return nil
@@ -166,7 +193,7 @@ func (t *Table) Close() error {
 		}
 	case CSV:
 		t.csv.Flush()
-	case JSONL:
+	case JSONL, bareRows:
 	default:
 		if err := t.box(); err != nil {
 			return err

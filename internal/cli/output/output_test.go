@@ -59,6 +59,31 @@ func TestTableInEveryFormat(t *testing.T) {
 	}
 }
 
+func TestTableWithoutHeader(t *testing.T) {
+	for format, want := range map[Format]string{Human: "a\\tb\t\t1\n", CSV: "a\\tb,x,,1\r\n"} {
+		var b bytes.Buffer
+		table := NewTable(&b, format.WithoutHeader(), "id", "wide", "none", "n")
+		table.Hide("wide")
+		if err := errors.Join(table.Row("a\tb", "x", nil, 1), table.Close()); err != nil || b.String() != want {
+			t.Errorf("%s: %q, %v", format, &b, err)
+		}
+	}
+}
+
+func TestQueryEscapesStringsOnlyForATerminal(t *testing.T) {
+	q, err := ParseQuery(`"\(.id)\t1", [.id], env`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for isTerminal, first := range map[bool]string{true: `a\x1b`, false: "a\x1b"} {
+		var b bytes.Buffer
+		err := q.Write(t.Context(), &b, map[string]any{"id": "a\x1b"}, isTerminal)
+		if want := first + "\t1\n" + `["a\u001b"]` + "\n{}\n"; err != nil || b.String() != want {
+			t.Errorf("got %q, want %q: %v", &b, want, err)
+		}
+	}
+}
+
 func TestEmptyTable(t *testing.T) {
 	for format, want := range map[Format]string{
 		Human: "", JSON: `{"type":"table","table":[]}` + "\n", CSV: "a,b\r\n", YAML: "[]\n", JSONL: "",

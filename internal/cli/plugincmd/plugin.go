@@ -76,6 +76,17 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	return cmd
 }
 
+// excludes reports whether the flags leave a plugin out.
+func (o showOptions) excludes(p *pb.Plugin) bool {
+	switch {
+	case o.hook != "" && !slices.Contains(p.GetHooks(), o.hook):
+		return true
+	case o.plugin != "":
+		return p.GetPlugin() != o.plugin
+	}
+	return !o.internal && (!p.GetEnabled() || p.GetType() == "internal")
+}
+
 func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	resp, err := command.Ask(ctx, f, pb.NewPluginServiceClient, pb.PluginServiceClient.ShowPlugins, &pb.ShowPluginsRequest{})
 	if err != nil {
@@ -89,11 +100,8 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		}
 	}
 	t := f.Table("Plugin", "Type", "Hook(s)", "M:F/A")
-	for _, p := range list {
-		hidden := !p.GetEnabled() || p.GetType() == "internal"
-		if o.plugin != "" && p.GetPlugin() != o.plugin || hidden && !o.internal && o.plugin == "" {
-			continue
-		}
+	resp.Plugins = slices.DeleteFunc(list, o.excludes) // in the response, for --format api
+	for _, p := range resp.GetPlugins() {
 		kind := p.GetType()
 		if !p.GetEnabled() {
 			kind += " (off)"

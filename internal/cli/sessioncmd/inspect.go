@@ -49,7 +49,8 @@ func newInspect(f *command.Factory, runF func(context.Context, *inspection) erro
 type inspection struct {
 	clientID, mountpoint string
 	parts                []part
-	missing              command.Missing // members without an answer about losses or events
+	recent               []command.Message // events, for --format api
+	missing              command.Missing   // members without an answer about losses or events
 }
 
 // part is one of the tables.
@@ -69,7 +70,8 @@ func (i *inspection) run(ctx context.Context, f *command.Factory) error {
 	if err != nil {
 		return err
 	}
-	i.parts, i.missing = nil, command.Missing{} // --watch repeats it
+	i.parts, i.recent, i.missing = nil, []command.Message{}, command.Missing{} // --watch repeats it
+	responses := map[string]map[string]any{}
 	for _, read := range []func(context.Context, grpc.ClientConnInterface) (part, error){
 		i.session, i.subscriptions, i.messages, i.losses, i.events,
 	} {
@@ -81,6 +83,13 @@ func (i *inspection) run(ctx context.Context, f *command.Factory) error {
 			return err
 		}
 		i.parts = append(i.parts, p)
+		if responses[p.name], err = f.TakeResult(); err != nil {
+			return err
+		}
+	}
+	responses["events"] = map[string]any{"events": i.recent} // each message of that stream is one event
+	for name, response := range responses {
+		f.SetField(name, response)
 	}
 	if err := i.print(f); err != nil {
 		return err
@@ -212,6 +221,7 @@ func (i *inspection) events(ctx context.Context, conn grpc.ClientConnInterface) 
 		}
 		if resp.GetEvent() != nil {
 			e := resp.GetEvent()
+			i.recent = append(i.recent, command.Message{Message: e})
 			kind := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(e.GetType().String(), "EVENT_TYPE_"), "_", " "))
 			p.Rows = append(p.Rows, []any{e.GetTime().AsTime(), kind, e.GetNode(), e.GetAddress(), e.GetReason()})
 		}

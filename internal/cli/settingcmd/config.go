@@ -159,7 +159,7 @@ func configReset(ctx context.Context, f *command.Factory, o configOptions) error
 		return err
 	}
 	if !all && !o.local {
-		noteShared(ctx, f, client, o)
+		noteShared(command.Unrecorded(ctx), f, client, o)
 	}
 	return changed(f, resp.GetNodes(), all, "reset")
 }

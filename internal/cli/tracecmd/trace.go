@@ -89,6 +89,7 @@ func client(ctx context.Context, f *command.Factory, o clientOptions) error {
 	if err != nil {
 		return err
 	}
+	f.StreamResponses()
 	t := f.Table(columns...)
 	if o.duration > 0 {
 		timer := time.AfterFunc(o.duration, cancel)
