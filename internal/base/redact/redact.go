@@ -1,7 +1,8 @@
 // Package redact hides the secrets in URLs, for logs and for the output of commands.
 //
-// A secret may be the password, the user name (services take API keys there), or any value of the query.
-// Host and path stay visible, so that people can tell URLs apart. A secret in the path is not recognized.
+// A secret may be the password, the user name (services take API keys there), any value of the query, or a
+// segment of an HTTP path. The host and those segments that consist of ordinary words and short numbers stay
+// visible, so that people can tell URLs apart. A secret that looks like such a word is not recognized.
 package redact
 
 import (
@@ -13,17 +14,17 @@ import (
 // Mask replaces a secret. It is that of url.URL.Redacted.
 const Mask = "xxxxx"
 
-// urlTail finds the part of a URL behind its scheme.
-var urlTail = regexp.MustCompile(`://[^\s"]+`)
+// urlInText finds a URL.
+var urlInText = regexp.MustCompile(`[A-Za-z]*://[^\s"]+`)
 
 // URLs returns a text without the secrets of the URLs in it.
 func URLs(text string) string {
 	if !strings.Contains(text, "://") {
 		return text
 	}
-	return urlTail.ReplaceAllStringFunc(text, func(tail string) string {
-		inner := strings.TrimRight(tail[len("://"):], `'\,:;)`) // the punctuation of the sentence around it
-		return "://" + hideQuery(hideUser(inner)) + tail[len("://")+len(inner):]
+	return urlInText.ReplaceAllStringFunc(text, func(found string) string {
+		address := strings.TrimRight(found, `'\,:;)`) // the punctuation of the sentence around it
+		return URL(address) + found[len(address):]
 	})
 }
 
@@ -33,7 +34,33 @@ func URL(address string) string {
 	if !ok {
 		return address
 	}
-	return scheme + "://" + hideQuery(hideUser(tail))
+	tail = hideQuery(hideUser(tail))
+	if webScheme.MatchString(scheme) {
+		tail = hidePath(tail)
+	}
+	return scheme + "://" + tail
+}
+
+// webScheme matches the schemes whose paths may contain a token. Other paths name files or databases.
+var webScheme = regexp.MustCompile(`(?i)(https?|wss?)$`)
+
+// plainSegment matches a path segment that consists of words and short numbers, such as auth_on_register_m5,
+// authOnRegister or v2.0. A random token of ordinary length is very unlikely to match.
+var plainSegment = func() *regexp.Regexp {
+	const word = `(?:(?:[A-Z]?[a-z]{1,16}(?:[A-Z][a-z]{1,16}){0,3}|[A-Z]{1,5})\d{0,2}|\d{1,5})`
+	return regexp.MustCompile(`^` + word + `?(?:[^A-Za-z0-9]+` + word + `?)*$`)
+}()
+
+// hidePath hides the path segments that may be tokens, in a URL without its scheme.
+func hidePath(tail string) string {
+	front, _, _ := strings.Cut(tail, "?")
+	segments := strings.Split(front, "/")
+	for i := 1; i < len(segments); i++ { // the first one is the host
+		if !plainSegment.MatchString(segments[i]) {
+			segments[i] = Mask
+		}
+	}
+	return strings.Join(segments, "/") + tail[len(front):]
 }
 
 // hideUser hides user name and password at the beginning of a URL without its scheme.

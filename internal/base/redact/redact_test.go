@@ -22,3 +22,21 @@ func TestURLs(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestSecretsInPaths(t *testing.T) {
+	for _, secret := range []string{
+		"s3cr3t", "T024BE7LD", "9fXq2LmZr7TbK1vPwYc4HdNa", "bot123456:AAHdqTcvCH1vGWJx", "3f2b8c1e-7a4d-4e09-b6f1-0c9d5a72e8b3", "qzmxkvbwnrtplsdgfhjcyu",
+	} {
+		if got, want := URLs(`Post "https://host/hooks/`+secret+`/auth?a=b": refused`), `Post "https://host/hooks/xxxxx/auth?a=xxxxx": refused`; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	for _, plain := range []string{
+		"http://10.0.0.1:8080/api/v2.0/auth_on_register_m5", "https://host/realms/Plant-7/.well-known/jwks.json", "wss://host/MQTT/authOnRegister/",
+		"file:///var/lib/9fXq2LmZr7TbK1vP",
+	} {
+		if got := URL(plain); got != plain {
+			t.Errorf("got %s, want %s", got, plain)
+		}
+	}
+}
