@@ -5,13 +5,14 @@ import (
 	"compress/gzip"
 	"io"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/observe/promtext"
 )
 
-// withDigits rewrites the text of Prometheus' library, which prints 1.209636e+06 from a million on. VerneMQ
-// prints digits, and tools for it parse them as integers. It also compresses the answer, which next must not do.
+// withDigits applies promtext.ToDigits to a response in the text format.
+// It also compresses the answer, which next must not do.
 func withDigits(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		page := &bufferedPage{ResponseWriter: w, status: http.StatusOK}
@@ -29,7 +30,7 @@ func withDigits(next http.Handler) http.Handler {
 			return
 		}
 		for line := range bytes.Lines(page.body.Bytes()) {
-			out.Write(toDigits(line))
+			out.Write(promtext.ToDigits(line))
 		}
 	})
 }
@@ -42,25 +43,6 @@ func acceptsGzip(r *http.Request) bool {
 		}
 	}
 	return false
-}
-
-// exponentForm finds the value of a sample, and the bound of a bucket.
-var exponentForm = regexp.MustCompile(`(?: |,le=")(-?[\d.]+e\+\d+)(?:\n|"\})`)
-
-// toDigits returns a line without numbers in exponent form.
-func toDigits(line []byte) []byte {
-	if line[0] == '#' || !bytes.Contains(line, []byte("e+")) {
-		return line
-	}
-	var out []byte
-	from := 0
-	for _, match := range exponentForm.FindAllSubmatchIndex(line, -1) {
-		if n, err := strconv.ParseFloat(string(line[match[2]:match[3]]), 64); err == nil {
-			out = strconv.AppendFloat(append(out, line[from:match[2]]...), n, 'f', -1, 64)
-			from = match[3]
-		}
-	}
-	return append(out, line[from:]...)
 }
 
 // bufferedPage keeps the status and body of an answer.

@@ -1,54 +1,49 @@
 package metricscmd
 
 import (
-	"bufio"
 	"io"
-	"strconv"
-	"strings"
+
+	dto "github.com/prometheus/client_model/go"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-)
-
-// The text format of Prometheus escapes these in help texts and in values of labels.
-var (
-	escapeHelp  = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
-	escapeLabel = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
+	"github.com/mqadmin/mqadmin/internal/observe/promtext"
 )
 
 // prometheusText writes the metrics as the node's page /metrics has them: with the namespace in the
 // names, and the node as the first label.
 func prometheusText(out io.Writer, resp *pb.ShowMetricsResponse) error {
-	w := bufio.NewWriter(out)
-	line := func(words ...string) { _, _ = w.WriteString(strings.Join(words, " ") + "\n") } // Flush returns the error
-	last := ""
+	var families []*dto.MetricFamily
 	for _, m := range resp.GetMetrics() {
-		name := resp.GetNamespace() + m.GetName()
-		if name != last {
-			line("# HELP", name, escapeHelp.Replace(m.GetDescription()))
-			line("# TYPE", name, typeName(m.GetType()))
-			last = name
+		sample, kind := toPrometheus(m, resp.GetNode())
+		if name := resp.GetNamespace() + m.GetName(); len(families) == 0 || families[len(families)-1].GetName() != name {
+			families = append(families, &dto.MetricFamily{Name: &name, Help: new(m.GetDescription()), Type: &kind})
 		}
-		all := []string{label("node", resp.GetNode())}
-		for _, l := range m.GetLabels() {
-			all = append(all, label(l.GetName(), l.GetValue()))
-		}
-		labels := strings.Join(all, ",")
-		if m.GetType() != pb.MetricType_METRIC_TYPE_HISTOGRAM {
-			line(name+"{"+labels+"}", strconv.FormatInt(m.GetValue(), 10))
-			continue
-		}
-		h := m.GetHistogram()
-		for _, b := range h.GetBuckets() {
-			bound := "+Inf"
-			if b.Bound != nil {
-				bound = strconv.FormatInt(b.GetBound(), 10)
-			}
-			line(name+"_bucket{"+labels+","+label("le", bound)+"}", strconv.FormatUint(b.GetCount(), 10))
-		}
-		line(name+"_sum{"+labels+"}", strconv.FormatInt(h.GetSum(), 10))
-		line(name+"_count{"+labels+"}", strconv.FormatUint(h.GetCount(), 10))
+		family := families[len(families)-1]
+		family.Metric = append(family.Metric, sample)
 	}
-	return w.Flush()
+	return promtext.Write(out, families)
 }
 
-func label(name, value string) string { return name + `="` + escapeLabel.Replace(value) + `"` }
+func toPrometheus(m *pb.Metric, node string) (*dto.Metric, dto.MetricType) {
+	out := &dto.Metric{Label: []*dto.LabelPair{{Name: new("node"), Value: &node}}}
+	for _, l := range m.GetLabels() {
+		out.Label = append(out.Label, &dto.LabelPair{Name: new(l.GetName()), Value: new(l.GetValue())})
+	}
+	switch value := float64(m.GetValue()); m.GetType() {
+	case pb.MetricType_METRIC_TYPE_COUNTER:
+		out.Counter = &dto.Counter{Value: &value}
+		return out, dto.MetricType_COUNTER
+	case pb.MetricType_METRIC_TYPE_HISTOGRAM:
+		h := m.GetHistogram()
+		out.Histogram = &dto.Histogram{SampleCount: new(h.GetCount()), SampleSum: new(float64(h.GetSum()))}
+		for _, b := range h.GetBuckets() {
+			if b.Bound != nil { // the library adds the bucket +Inf
+				out.Histogram.Bucket = append(out.Histogram.Bucket, &dto.Bucket{UpperBound: new(float64(b.GetBound())), CumulativeCount: new(b.GetCount())})
+			}
+		}
+		return out, dto.MetricType_HISTOGRAM
+	default:
+		out.Gauge = &dto.Gauge{Value: &value}
+		return out, dto.MetricType_GAUGE
+	}
+}
