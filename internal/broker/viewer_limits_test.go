@@ -42,7 +42,8 @@ func (c *client) publishPayload(topic string, payload []byte, retain bool) {
 }
 
 func TestRequestsOfViewersAreBounded(t *testing.T) {
-	b := serveBroker(t, append(openACL(t), everyModule, "max_retained_message_size = 16MB")...)
+	b := serveBroker(t, append(openACL(t), everyModule, "max_retained_message_size = 16MB", "admin.max_list_entries = 30",
+		"admin.max_viewer_message_size = 2MB")...)
 	secret := key(t, b, apikey.Management, "viewer")
 	viewer, operator := newHTTPCaller(t, b, secret), newHTTPCaller(t, b, key(t, b, apikey.Management, "operator"))
 	sleeper := enter(t, b, "sleeper", packet.Connect{SessionExpiry: 3600, HasSessionExpiry: true})
@@ -72,6 +73,11 @@ func TestRequestsOfViewersAreBounded(t *testing.T) {
 		}
 		viewer.expect("GET", "/api/v3/sessions?filters=client_id=~"+url.QueryEscape("^("+strings.Repeat("sensor-00001|", 400)+"device)$"), "", 200, "device")
 	})
+	t.Run("long requests", func(t *testing.T) {
+		viewer.expect("GET", "/api/v3/sessions?filters=user="+strings.Repeat("u", 9000), "", 414, `{"error":{"code":"TOO_LARGE"`)
+		newHTTPCaller(t, b, strings.Repeat("k", 5000)).expect("GET", "/api/v3/sessions", "", 431, `{"error":{"code":"TOO_LARGE"`)
+		viewer.expect("GET", "/api/v3/sessions?"+strings.Repeat("fields=user&", 31), "", 400, "admin.max_list_entries")
+	})
 	t.Run("rows that are held", func(t *testing.T) {
 		for _, path := range []string{"/api/v3/sessions/sleeper/messages?order_by=-topic", "/api/v3/sessions?fields=payload"} {
 			viewer.expect("GET", path, "", 429, "admin.max_viewer_bytes")
@@ -82,6 +88,13 @@ func TestRequestsOfViewersAreBounded(t *testing.T) {
 		viewer.expect("GET", "/api/v3/retained?topic_filter=large", "", 429, "admin.max_viewer_bytes")
 		viewer.expect("GET", "/api/v3/retained?topic_filter=large&fields=payload_size", "", 200, "9437184")
 		logIn(t, b, secret).expect("GET", "/console/topics", "", 200, "and 9.0 MiB more")
+	})
+	t.Run("large messages on disk", func(t *testing.T) {
+		device.publishPayload("r/large", make([]byte, 3<<20), false)
+		const path = "/api/v3/sessions/sleeper/messages?fields=payload_size"
+		viewer.expect("GET", path, "", 429, "admin.max_viewer_message_size")
+		viewer.expect("GET", path+"&limit=20", "", 200, `"shown":20,"total":21`)
+		operator.expect("GET", path, "", 200, "3145728")
 	})
 	t.Run("work ends with its caller", func(t *testing.T) {
 		isMatching := func() bool {

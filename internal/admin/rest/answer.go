@@ -62,6 +62,7 @@ func WriteError(w http.ResponseWriter, err error) {
 // statusCodes are the codes of errors that the HTTP server answers itself, where they differ from the
 // name of the status.
 var statusCodes = map[int]string{
+	http.StatusRequestURITooLong: "TOO_LARGE", http.StatusRequestHeaderFieldsTooLarge: "TOO_LARGE",
 	http.StatusUnauthorized: "NOT_AUTHENTICATED", http.StatusRequestEntityTooLarge: "TOO_LARGE", http.StatusTooManyRequests: "LOGIN_LIMITED",
 }
 

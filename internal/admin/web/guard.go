@@ -63,14 +63,28 @@ func newCounters(r *metrics.Registry) counters {
 	}
 }
 
-// bounded counts requests, refuses bodies, which no page takes, and adds the
-// headers that keep answers out of frames and caches.
-func (h *handler) bounded(next http.Handler) http.Handler {
+// withErrorFormat returns a ResponseWriter that writes errors in the format of the requested API.
+func withErrorFormat(w http.ResponseWriter, r *http.Request) http.ResponseWriter {
+	if strings.HasPrefix(r.URL.Path, restPath) {
+		return rest.JSONErrors(w)
+	}
+	return w
+}
+
+// site is the handler of one listener.
+type site struct{ http.Handler }
+
+// WriteError answers a request that the listener has refused before it reached the handler.
+func (site) WriteError(w http.ResponseWriter, r *http.Request, status int, text string) {
+	http.Error(withErrorFormat(w, r), text, status)
+}
+
+// withGuards counts requests, refuses bodies that are unexpected or too long, and adds the headers that keep
+// responses out of frames and caches.
+func (h *handler) withGuards(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.count.requests.Inc()
-		if strings.HasPrefix(r.URL.Path, restPath) {
-			w = rest.JSONErrors(w)
-		}
+		w = withErrorFormat(w, r)
 		header := w.Header()
 		header.Set("X-Content-Type-Options", "nosniff")
 		header.Set("Cache-Control", "no-store")
@@ -104,9 +118,9 @@ func (h *handler) refuseBody(w http.ResponseWriter, text string) {
 	http.Error(w, text, http.StatusRequestEntityTooLarge)
 }
 
-// ofScripts refuses requests that pages of other sites make a browser send. A browser adds the
+// refuseOtherSites refuses requests that pages of other sites make a browser send. A browser adds the
 // password that it has for this address, and the first API changes things with GET.
-func (h *handler) ofScripts(next http.Handler) http.Handler {
+func (h *handler) refuseOtherSites(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 			h.count.refused.Inc()

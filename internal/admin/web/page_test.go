@@ -73,3 +73,18 @@ assert.deepEqual(page.overviewRow({ a: node() }, {}, 10), [2, 1, 2, '', '', '', 
 		t.Errorf("%v: %s", err, out)
 	}
 }
+
+func TestStatusRedirectsToTheConsole(t *testing.T) {
+	c := Config{Readiness: &fake{}, Status: &fake{}, Console: http.NotFoundHandler(), Modules: []Module{{Name: ModuleStatus}}}
+	if w := get(newHandler(t, c), http.MethodGet, "/status"); w.Code != http.StatusOK {
+		t.Errorf("without the console module: %d", w.Code)
+	}
+	c.Modules = append(c.Modules, Module{Name: ModuleConsole})
+	h := newHandler(t, c)
+	if w := get(h, http.MethodGet, "/status"); w.Code != http.StatusFound || w.Header().Get("Location") != "/console/" {
+		t.Errorf("/status: %d %s", w.Code, w.Header())
+	}
+	if w := get(h, http.MethodGet, "/status.json"); w.Code != http.StatusOK {
+		t.Errorf("/status.json: %d", w.Code)
+	}
+}

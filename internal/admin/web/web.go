@@ -178,7 +178,7 @@ func Handler(c Config) (http.Handler, error) {
 				page = h.withKey(known.scope, page)
 			}
 			if known.api {
-				page = h.ofScripts(page)
+				page = h.refuseOtherSites(page)
 			}
 			if strings.Contains(pattern, " ") {
 				mux.Handle(pattern, page)
@@ -190,7 +190,7 @@ func Handler(c Config) (http.Handler, error) {
 			}
 		}
 	}
-	return h.bounded(mux), nil
+	return site{h.withGuards(mux)}, nil
 }
 
 // module is a part of the pages that listeners serve.
@@ -256,6 +256,9 @@ func (h *handler) statusRoutes() (map[string]http.Handler, error) {
 		return nil, nil
 	}
 	routes := pageRoutes()
+	if h.Console != nil && slices.ContainsFunc(h.Modules, func(m Module) bool { return m.Name == ModuleConsole }) {
+		routes["/status"] = http.RedirectHandler(console.Path, http.StatusFound) // not permanent: the modules may change
+	}
 	routes["/status.json"] = http.HandlerFunc(h.status)
 	return routes, nil
 }

@@ -2,6 +2,7 @@ package listener
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -54,13 +55,27 @@ func (e *entry) limit(srv *http.Server, next http.Handler) {
 	}
 	srv.MaxHeaderBytes = line + value + headerRoom
 	srv.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if status := tooLong(r, line, value); status != 0 {
-			w.Header().Set("Connection", "close")
-			http.Error(w, http.StatusText(status), status)
+		status := tooLong(r, line, value)
+		if status == 0 {
+			next.ServeHTTP(w, r)
 			return
 		}
-		next.ServeHTTP(w, r)
+		w.Header().Set("Connection", "close")
+		text := fmt.Sprintf("a header value is longer than %d bytes (max_header_value_length of the listener)", value)
+		if status == http.StatusRequestURITooLong {
+			text = fmt.Sprintf("the request line is longer than %d bytes (max_request_line_length of the listener)", line)
+		}
+		if h, ok := next.(errorWriter); ok {
+			h.WriteError(w, r, status, text)
+		} else {
+			http.Error(w, text, status)
+		}
 	})
+}
+
+// errorWriter is a handler that has its own format for errors.
+type errorWriter interface {
+	WriteError(w http.ResponseWriter, r *http.Request, status int, text string)
 }
 
 // tooLong returns the status for a request beyond its bounds, else 0.
