@@ -92,13 +92,15 @@ chaos: ## Kill the broker 50 times (KILLS), a cluster's nodes 20 times for each 
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/engine/session -seeds $(or $(SEEDS),3000)
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/storage/msgstore -seeds $(or $(SEEDS),3000)
 
-soak: ## Long queues at full length: a million messages (MESSAGES) offline, and in one burst; attacks on a broker process; the Raft log torn at every page and on full disks; 5,000 clusters (SEEDS) under faults; the largest packets of the protocol; 20,000 messages each way over a bridge whose ends are killed; the packages installed and removed; three containers started at once 50 times
+soak: ## Long queues at full length: a million messages (MESSAGES) offline, and in one burst; attacks on a broker process; the Raft log torn at every page and on full disks; 5,000 clusters (SEEDS) under faults; the largest packets of the protocol; 20,000 messages each way over a bridge whose ends are killed; 1,000 random runs of a bridge; the memory of single viewer requests; the packages installed and removed; three containers started at once 50 times
 	$(GO) test -count=1 -v -timeout 60m -run 'Long|Burst' ./internal/engine/queue -messages $(or $(MESSAGES),1000000)
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/hostile -soak
 	$(GO) test -count=1 -timeout 30m ./internal/storage/raftlog -torn-every 1 -rapid.checks 2000
 	$(GO) test -count=1 -v -timeout 180m -run 'RandomWorkload|Linearizable' ./internal/test/simulation -seeds $(or $(SEEDS),5000) -linear-seeds $(or $(SEEDS),1000)
 	$(GO) test -count=1 -v -timeout 60m -run LargestPackets ./internal/test/clustertest -largest 268435455
 	$(GO) test -count=1 -v -timeout 60m -run 'TestBridge(Bursts)?$$' ./internal/test/clustertest -bridged 20000
+	$(GO) test -count=1 -timeout 60m ./internal/test/bridgesim -seeds $(or $(SEEDS),1000)
+	$(GO) test -count=1 -v -timeout 30m -run ViewerCost ./internal/test/clustertest -viewer-cost
 	$(GO) test -count=1 -v -timeout 30m ./scripts/packages -life
 	$(GO) -C scripts/image test -count=1 -timeout 30m -run ClusterOfContainers . -starts 50
 

@@ -38,6 +38,7 @@ type Diagnosis struct {
 func (a Diagnosis) Profile(ctx context.Context, kind pb.ProfileKind, d time.Duration, w io.Writer) error {
 	switch kind {
 	case pb.ProfileKind_PROFILE_KIND_HEAP:
+		runtime.GC() // the profile describes the heap at the last collection, which may be minutes ago
 		return pprof.Lookup("heap").WriteTo(w, 0)
 	case pb.ProfileKind_PROFILE_KIND_GOROUTINES: // the more detailed text would stop all goroutines meanwhile
 		return pprof.Lookup("goroutine").WriteTo(w, 1)

@@ -48,21 +48,20 @@ type viewerRequest struct {
 }
 
 func viewerRequests() []viewerRequest {
-	const limit = "admin.max_viewer_bytes"
 	return []viewerRequest{
 		{name: "queue/REST", path: "/api/v3/sessions/many/messages?limit=10000", minBytes: 150 << 20},
 		{name: "queue/v1", path: "/api/v1/queue/show?client-id=many&--all", minBytes: 150 << 20},
 		{name: "queue/console", path: "/console/client?id=many", minBytes: 50 * 256},
 		{name: "queue/gRPC", command: "queue show client-id=many --all", minBytes: 150 << 20},
 		{name: "queue/filter", path: "/api/v3/sessions/many/messages?filters=payload=~no-such-text"},
-		{name: "queue/sessions", path: "/api/v3/sessions?fields=routing_key&limit=10000", minBytes: 10_000},
+		{name: "queue/sessions", path: "/api/v3/sessions?fields=routing_key&filters=client_id=many&limit=10000", minBytes: 10_000},
 		{name: "7MB/REST", path: "/api/v3/sessions/medium/messages", minBytes: 140 << 20},
 		{name: "7MB/gRPC", command: "queue show client-id=medium", minBytes: 140 << 20},
 		{name: "20MB/REST", path: "/api/v3/sessions/large/messages?fields=topic&fields=payload_size", minBytes: 300},
-		{name: "20MB/v1", path: "/api/v1/queue/show?client-id=large", refusal: limit},
+		{name: "20MB/v1", path: "/api/v1/queue/show?client-id=large", refusal: "admin.max_viewer_bytes"},
 		{name: "20MB/console", path: "/console/client?id=large", minBytes: 8 * 256},
 		{name: "20MB/gRPC", command: "queue show client-id=large payload=~no-such-text --topic"},
-		{name: "120MB/REST", path: "/api/v3/sessions/huge/messages?fields=topic", refusal: limit},
+		{name: "120MB/REST", path: "/api/v3/sessions/huge/messages?fields=topic", refusal: "admin.max_viewer_message_size"},
 		{name: "retained/REST", path: "/api/v3/retained?limit=10000", minBytes: 150 << 20},
 		{name: "retained/gRPC", command: "retain show --all", minBytes: 150 << 20},
 		{name: "events/v1", path: "/api/v1/events", minBytes: 60 << 20},
@@ -87,7 +86,7 @@ func TestViewerCost(t *testing.T) {
 	folded := "(?i)" + strings.Repeat(`[B-\x{1E942}]`, 9) + strings.Repeat(".{1000}", 8) + "no-such-text"
 	for _, r := range []viewerRequest{
 		{name: "regexp", path: "/api/v3/sessions/medium/messages?filters=payload=~" + url.QueryEscape(folded)},
-		{name: "regexp-sessions", path: "/api/v3/sessions?fields=client_id&filters=routing_key=~" + url.QueryEscape(folded)},
+		{name: "regexp-sessions", path: "/api/v3/sessions?filters=client_id=many&filters=routing_key=~" + url.QueryEscape(folded)},
 		{name: "events", path: "/console/events"},
 	} {
 		for i, n := range lab.nodes {
@@ -236,6 +235,11 @@ func (lab *viewerLab) send(ctx context.Context, n *clustertest.Node, r viewerReq
 }
 
 func (lab *viewerLab) measureMemory(t *testing.T, entry *clustertest.Node, r viewerRequest) {
+	for _, n := range lab.nodes { // a heap profile starts with a collection, after which the broker knows how much it can return
+		if r := n.Admin(t.Context(), "node", "profile", "heap", "file=-"); r.Code != 0 {
+			t.Fatal(r.Stderr)
+		}
+	}
 	time.Sleep(trimTime)
 	var before []int
 	for _, n := range lab.nodes {
