@@ -75,7 +75,7 @@ func (s keyStore) Keys() []apikey.Key {
 
 func (s keyStore) Put(ctx context.Context, k apikey.Key) (bool, error) {
 	return s.b.meta.PutKey(ctx, &state.Key{
-		Hash: k.Hash[:], Scope: k.Scope, Role: k.Role, Expires: millis(k.Expires), Created: millis(k.Created), CreatedBy: k.CreatedBy,
+		Hash: k.Hash[:], Scope: k.Scope, Role: k.Role, Expires: unixMillis(k.Expires), Created: unixMillis(k.Created), CreatedBy: k.CreatedBy,
 	})
 }
 
@@ -90,8 +90,8 @@ func keyFromMeta(k *state.Key) apikey.Key {
 	}
 }
 
-// millis is 0 for no time.
-func millis(t time.Time) int64 {
+// unixMillis returns t in Unix milliseconds, or 0 for the zero time.
+func unixMillis(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}

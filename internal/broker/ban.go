@@ -56,8 +56,8 @@ func (d *banned) run(ctx context.Context) {
 	}
 }
 
-// reason says why a client is banned, for the log; "" if it is not.
-func (d *banned) reason(id message.SessionID, user string, address netip.Addr) string {
+// findReason returns why a client is banned, for the log, or "" if it is not.
+func (d *banned) findReason(id message.SessionID, user string, address netip.Addr) string {
 	b := d.Find(id, user, address)
 	if b == nil {
 		return ""

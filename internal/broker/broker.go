@@ -105,7 +105,7 @@ type Broker struct {
 	routing       atomic.Pointer[router.Settings]
 	onlineOnly    topicFilters
 	gate          gate
-	shared        everywhere
+	settingsSync  settingsSync
 
 	isOpen       atomic.Bool // the MQTT listeners were started
 	clusterPorts []net.Listener
@@ -301,7 +301,7 @@ func (b *Broker) openEngine() (err error) {
 		Settings: b.settings.load, Queues: b.queues, Router: b.router, Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
 		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, Notifier: b.notifier, Chain: b.chain, ConnackProperties: b.greetBridge,
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.WithdrawWill(id, w) },
-		Banned:       b.banned.reason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
+		Banned:       b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 	})
 	b.bans = &cluster.Bans{Meta: b.meta, Events: b.events, Max: func() int { return b.live.Config().Int("max_bans") }}
 	b.tracer = trace.New(b.sessions)
@@ -320,9 +320,9 @@ func (b *Broker) openEngine() (err error) {
 	})
 	b.port.SetReceiver(b.router)
 	b.followSettings()
-	b.shared = everywhere{b, make(chan struct{}, 1)}
+	b.settingsSync = settingsSync{b, make(chan struct{}, 1)}
 	b.gate.router.Store(b.router)
-	b.gate.attach(b.banned, b.cluster, b.router, b.shared) // the router sends a session's messages here once the cluster expects them
+	b.gate.attach(b.banned, b.cluster, b.router, b.settingsSync) // the router sends a session's messages here once the cluster expects them
 	return nil
 }
 

@@ -48,9 +48,8 @@ func (f openFiles) boundAdmin(configured int) int {
 	return min(configured, f.admin)
 }
 
-// warn says so if the listeners' max_connections are more than the process can
-// have.
-func (f openFiles) warn(cfg *config.Config, log *logging.Logger) {
+// warnIfTooLow logs a warning if the listeners' max_connections exceed what the open file limit allows.
+func (f openFiles) warnIfTooLow(cfg *config.Config, log *logging.Logger) {
 	configured, endless := 0, false
 	for _, l := range cfg.Listeners() {
 		if l.Cluster() || !l.MQTT() {

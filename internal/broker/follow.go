@@ -18,7 +18,7 @@ func (b *Broker) followSettings() {
 		b.settings.store(sessionSettings(after))
 		b.onlineOnly.store(after.String("online_only_topics"))
 		b.routing.Store(routerSettings(after))
-		b.reconfigure(before, after)
+		b.reconfigurePlugins(before, after)
 		b.setLogLevel(after)
 	})
 }

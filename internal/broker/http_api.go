@@ -19,8 +19,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
-// pages returns the handler for an http or https listener.
-func (b *Broker) pages(c *listener.Config) (http.Handler, error) {
+// newHTTPHandler returns the handler for an http or https listener.
+func (b *Broker) newHTTPHandler(c *listener.Config) (http.Handler, error) {
 	modules := make([]web.Module, len(c.Modules))
 	for i, name := range c.Modules {
 		modules[i] = web.Module{Name: name, APIKey: b.wantsKey(c, name)}

@@ -422,7 +422,7 @@ func BenchmarkHTTPClient(b *testing.B) {
 	broker := serveBroker(b)
 	connect(b, addressOf(b, broker, "listener.tcp.default"), "dev7", true)
 	secret := key(b, broker, apikey.API2, "")
-	h, err := broker.pages(&listener.Config{Key: listener.Key{Type: "http", Name: "default"}, Network: "tcp", Address: "127.0.0.1:1", Modules: []string{"vmq_http_v2_api"}})
+	h, err := broker.newHTTPHandler(&listener.Config{Key: listener.Key{Type: "http", Name: "default"}, Network: "tcp", Address: "127.0.0.1:1", Modules: []string{"vmq_http_v2_api"}})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -68,7 +68,7 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 	}
 	if _, err := disk.Stat(filepath.Join(id.dir, seekingFile)); err == nil {
 		if id.seeking = seeds; !seeds {
-			if err := id.found(); err != nil {
+			if err := id.markClusterFound(); err != nil {
 				return nil, err
 			}
 		}
@@ -84,8 +84,8 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 	return id, id.setIncarnation(uint32(last) + 1)
 }
 
-// found notes that this node has a cluster: its next start does not look for one.
-func (id *identity) found() error {
+// markClusterFound records that this node has a cluster, so that it does not search for one at its next start.
+func (id *identity) markClusterFound() error {
 	err := id.fs.Remove(filepath.Join(id.dir, seekingFile))
 	if err == nil {
 		err = atomicfile.SyncDir(id.fs, id.dir)

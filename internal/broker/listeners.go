@@ -36,7 +36,7 @@ func (b *Broker) openListeners() {
 	b.listeners = listener.New(listener.Options{
 		MaxClients: b.limits.clients, MaxRequests: b.limits.requests, MaxRefusals: b.limits.refusals,
 		MaxHandshakes: b.cfg.Int("listener.max_tls_handshakes"), HandshakePatience: b.cfg.Duration("listener.max_tls_handshake_wait"),
-		Listen: b.sys.Listen, Serve: b.serve, Refuse: b.refuse, Handler: b.pages, ReadFile: os.ReadFile,
+		Listen: b.sys.Listen, Serve: b.serveConn, Refuse: b.refuseConn, Handler: b.newHTTPHandler, ReadFile: os.ReadFile,
 		OnPanic: func(value any, stack []byte, info *listener.Info) {
 			b.log.Crash("connection from "+info.Peer.String(), value, stack)
 		},
@@ -94,17 +94,17 @@ func (b *Broker) refreshRevoked(ctx context.Context) {
 	}
 }
 
-// serve has one MQTT connection until it calls ended.
-func (b *Broker) serve(conn net.Conn, info *listener.Info, ended func()) {
-	b.sessions.Serve(conn, b.describe(info), ended)
+// serveConn serves one MQTT connection and calls ended when it is closed.
+func (b *Broker) serveConn(conn net.Conn, info *listener.Info, ended func()) {
+	b.sessions.Serve(conn, b.describeConn(info), ended)
 }
 
-func (b *Broker) refuse(conn net.Conn, info *listener.Info) bool {
-	return b.sessions.RefuseConnect(conn, b.describe(info))
+func (b *Broker) refuseConn(conn net.Conn, info *listener.Info) bool {
+	return b.sessions.RefuseConnect(conn, b.describeConn(info))
 }
 
-// describe says how a connection came in.
-func (b *Broker) describe(info *listener.Info) *session.ListenerInfo {
+// describeConn returns the listener and the transport details of a connection.
+func (b *Broker) describeConn(info *listener.Info) *session.ListenerInfo {
 	chain := b.chain
 	if len(info.AuthPlugins)+len(info.AuthzPlugins) > 0 {
 		var err error

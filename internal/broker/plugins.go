@@ -46,8 +46,8 @@ func findKind(kinds []plugin.Kind, name string) (plugin.Kind, bool) {
 	return kinds[i], true
 }
 
-// watched returns the files that are reloaded when they change.
-func (b *Broker) watched() []watch.Source {
+// watchedFiles returns the files that are reloaded when they change.
+func (b *Broker) watchedFiles() []watch.Source {
 	var out []watch.Source
 	for _, p := range b.plugins.all() {
 		if files := p.Files(); len(files) > 0 {
@@ -64,12 +64,14 @@ func (b *Broker) openPlugins() error {
 		return b.hooks.Attach("local_only", localOnly{})
 	}
 	all := slices.Clone(b.kinds)
-	slices.SortStableFunc(all, func(x, y plugin.Kind) int { return cmp.Compare(priority(b.cfg, x.Name), priority(b.cfg, y.Name)) })
+	slices.SortStableFunc(all, func(x, y plugin.Kind) int {
+		return cmp.Compare(pluginPriority(b.cfg, x.Name), pluginPriority(b.cfg, y.Name))
+	})
 	for _, k := range all {
 		if !b.cfg.Flag("plugins." + k.Name) {
 			continue
 		}
-		if err := b.attach(k); err != nil {
+		if err := b.enablePlugin(k); err != nil {
 			return err
 		}
 	}
@@ -92,8 +94,8 @@ func (b *Broker) warnOfAnonymous() {
 	}
 }
 
-// attach enables a plugin.
-func (b *Broker) attach(k plugin.Kind) error {
+// enablePlugin opens a plugin and attaches its hooks.
+func (b *Broker) enablePlugin(k plugin.Kind) error {
 	if b.plugins.has(k.Name) {
 		return fmt.Errorf("plugin %s: %w", k.Name, hook.ErrAttached)
 	}
@@ -169,7 +171,7 @@ func (b *Broker) switchPlugin(name string, on bool) (bool, error) {
 		b.hooks.Detach(k.Name)
 		return b.plugins.remove(k.Name), nil
 	}
-	err := b.attach(k)
+	err := b.enablePlugin(k)
 	if errors.Is(err, hook.ErrAttached) {
 		return false, nil
 	}
@@ -184,8 +186,8 @@ func (b *Broker) refreshWatch() {
 	}
 }
 
-// priority is a plugin's place in the order: low ones first.
-func priority(c *config.Config, name string) int {
+// pluginPriority returns a plugin's position in the calling order. Lower numbers come first.
+func pluginPriority(c *config.Config, name string) int {
 	key := "plugins." + name + ".priority"
 	if !c.IsSet(key) {
 		return math.MaxInt
@@ -193,8 +195,8 @@ func priority(c *config.Config, name string) int {
 	return c.Int(key)
 }
 
-// reconfigure gives plugins their changed settings.
-func (b *Broker) reconfigure(before, after *config.Config) {
+// reconfigurePlugins passes changed settings to the enabled plugins.
+func (b *Broker) reconfigurePlugins(before, after *config.Config) {
 	for _, p := range b.plugins.all() {
 		p.Configure(before, after)
 	}

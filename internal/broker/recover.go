@@ -13,17 +13,17 @@ import (
 // a peer's request must never end the process.
 
 func (b *Broker) recoverUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (resp any, err error) {
-	defer b.crashed(info.FullMethod, &err)
+	defer b.recoverPanic(info.FullMethod, &err)
 	return next(ctx, req)
 }
 
 func (b *Broker) recoverStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) (err error) {
-	defer b.crashed(info.FullMethod, &err)
+	defer b.recoverPanic(info.FullMethod, &err)
 	return next(srv, s)
 }
 
-// crashed is deferred: it turns a panic into an error.
-func (b *Broker) crashed(method string, err *error) {
+// recoverPanic must be deferred. It turns a panic into an error.
+func (b *Broker) recoverPanic(method string, err *error) {
 	if v := recover(); v != nil {
 		b.log.Crash("call "+method, v, debug.Stack())
 		*err = status.Error(codes.Internal, "internal error; see the crash log of the node that handled the request")

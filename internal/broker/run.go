@@ -44,11 +44,11 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	group.Go(func() error { b.recordRestore(serve); return nil })
 	b.waiting("waiting for a majority of the cluster")
 	b.awaitQuorum(ctx)
-	b.shared.take()
+	b.settingsSync.applySettings()
 	b.followExpiration() // not earlier: the cluster's value overrides that of the file
-	group.Go(func() error { b.shared.run(serve); return nil })
+	group.Go(func() error { b.settingsSync.run(serve); return nil })
 	group.Go(func() error { b.bridgeSessions.run(serve); return nil }) // after the cluster's settings, which may have bridges
-	b.limits.warn(b.cfg, b.log)
+	b.limits.warnIfTooLow(b.cfg, b.log)
 	switch {
 	case len(b.fatal) > 0: // it ends below, without having served a client
 	case b.cluster.IsSeeking():
@@ -62,7 +62,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 		}
 	}
 	if b.sys.Watch {
-		b.watch(serve, group)
+		b.watchFiles(serve, group)
 	}
 	if b.sys.Tend != nil {
 		group.Go(func() error { b.sys.Tend(serve, b.sessions.Messages); return nil })
@@ -107,10 +107,10 @@ func (b *Broker) openToClients(ctx context.Context, serving func(string)) error 
 	return nil
 }
 
-// watch reads files again when they change.
-func (b *Broker) watch(ctx context.Context, group *errgroup.Group) {
-	b.files.Store(watch.New(b.watched, b.log.With("part", "watch")))
-	for _, s := range b.watched() { // changed after they were read and before they were watched
+// watchFiles starts reloading files when they change.
+func (b *Broker) watchFiles(ctx context.Context, group *errgroup.Group) {
+	b.files.Store(watch.New(b.watchedFiles, b.log.With("part", "watch")))
+	for _, s := range b.watchedFiles() { // changed after they were read and before they were watched
 		s.Reload()
 	}
 	group.Go(func() error { b.files.Load().Run(ctx); return nil })
@@ -153,7 +153,7 @@ func (b *Broker) servingText() string {
 	return text
 }
 
-// drain ends connections and calls in the order in which clients notice least.
+// drain closes connections and admin calls in the order that disturbs clients least.
 func (b *Broker) drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), b.cfg.Duration("shutdown_timeout"))
 	defer cancel()

@@ -7,43 +7,42 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
-// everywhere brings this member the settings that were set on every member
-// while it was away, before it joined, or by its own former process: the
-// metadata keeps them.
-type everywhere struct {
-	b    *Broker
-	news chan struct{} // capacity 1
+// settingsSync applies the cluster-wide settings from the metadata to this node. They include those that were set while
+// the node was down, or before it joined.
+type settingsSync struct {
+	b       *Broker
+	changed chan struct{} // capacity 1
 }
 
 // Apply implements meta.Observer. Changing a setting may take longer than an
 // observer may, so run does that.
-func (e everywhere) Apply(_ uint64, events []state.Event) {
+func (e settingsSync) Apply(_ uint64, events []state.Event) {
 	for _, ev := range events {
 		if _, ok := ev.(state.SettingsChanged); ok {
-			latch.Signal(e.news)
+			latch.Signal(e.changed)
 		}
 	}
 }
 
 // Reset implements meta.Observer.
-func (e everywhere) Reset(uint64, *state.View) { latch.Signal(e.news) }
+func (e settingsSync) Reset(uint64, *state.View) { latch.Signal(e.changed) }
 
 // Quorum implements meta.Observer.
-func (e everywhere) Quorum(bool) {}
+func (e settingsSync) Quorum(bool) {}
 
-func (e everywhere) run(ctx context.Context) {
+func (e settingsSync) run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-e.news:
-			e.take()
+		case <-e.changed:
+			e.applySettings()
 		}
 	}
 }
 
-// take puts the cluster's settings in force.
-func (e everywhere) take() {
+// applySettings makes the cluster-wide settings take effect on this node.
+func (e settingsSync) applySettings() {
 	if err := e.b.live.Share(e.b.meta.View().Settings()); err != nil {
 		e.b.log.Error("cannot apply a cluster-wide setting on this node", "error", err)
 	}

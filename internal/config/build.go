@@ -37,7 +37,7 @@ type builder struct {
 func (b *builder) build(statements []statement, file string) (*Config, error) {
 	b.c = &Config{entries: map[string]*entry{}, hasFile: file != ""}
 	b.applyStatements(statements)
-	if b.report.full() {
+	if b.report.isFull() {
 		return nil, b.report.err()
 	}
 	if b.container = b.detectContainer(); b.container != nil {
@@ -47,7 +47,7 @@ func (b *builder) build(statements []statement, file string) (*Config, error) {
 		b.c.home = findInstallation(file)
 		b.readErlangFiles(filepath.Dir(file))
 	}
-	b.environment()
+	b.readEnvironment()
 	for _, key := range sorted(maps.Keys(b.opts.Flags)) {
 		at := Origin{Kind: FromFlag}
 		b.set(key, b.opts.Flags[key], at, at)
@@ -64,29 +64,29 @@ func (b *builder) build(statements []statement, file string) (*Config, error) {
 			}
 		}
 	}
-	b.directories(file)
+	b.chooseDirectories(file)
 	for _, key := range keys {
 		b.parse(b.c.entries[key])
 	}
 	b.defaultListeners()
-	b.listeners()
+	b.resolveListeners()
 	b.warnOfUnreachableNode()
-	b.syslog()
-	b.webhooks()
+	b.checkSyslog()
+	b.checkWebhooks()
 	for _, key := range keys {
-		b.judge(b.c.entries[key])
+		b.applyStatus(b.c.entries[key])
 	}
 	if err := b.report.err(); err != nil {
 		return nil, err
 	}
-	b.exposed()
+	b.warnOfExposedFiles()
 	return b.c, nil
 }
 
 // applyStatements records the values of a file.
 func (b *builder) applyStatements(statements []statement) {
 	for _, s := range statements {
-		if b.report.full() {
+		if b.report.isFull() {
 			return
 		}
 		b.set(s.key, s.value, s.at, s.valueAt)
@@ -120,8 +120,8 @@ func (b *builder) set(key, value string, at, valueAt Origin) {
 	b.c.entries[key] = &entry{key: key, set: s, value: value, at: at, valueAt: valueAt}
 }
 
-// directories chooses the values of the placeholders.
-func (b *builder) directories(file string) {
+// chooseDirectories chooses the values of the placeholders.
+func (b *builder) chooseDirectories(file string) {
 	c := b.c
 	given := func(key, otherwise string) string {
 		if e := c.entries[key]; e != nil && !e.bad && e.value != "" {
@@ -166,7 +166,7 @@ func (b *builder) parse(e *entry) {
 	if path, ok := v.(string); ok && (e.set.Type == TypeFile || e.set.Type == TypeDir) {
 		v = b.resolvePath(e, path)
 	}
-	e.parsed = b.c.place(e.set, v)
+	e.parsed = b.c.expandDirectories(e.set, v)
 }
 
 // shown is the value for an error message.
@@ -209,8 +209,8 @@ func (e *entry) nameHint() string {
 	return ""
 }
 
-// judge applies the status of a setting that was given.
-func (b *builder) judge(e *entry) {
+// applyStatus reports a setting that was given although it has no effect or is not supported.
+func (b *builder) applyStatus(e *entry) {
 	s := e.set
 	if e.bad || e.idle || e.at.Kind == FromDefault {
 		return
@@ -218,7 +218,7 @@ func (b *builder) judge(e *entry) {
 	if s.MustExist && e.value != "" {
 		b.mustExist(e)
 	}
-	if s.Needs != "" && !b.needed(e) {
+	if s.Needs != "" && !b.isEnabled(e) {
 		return
 	}
 	switch s.Status {
@@ -236,8 +236,8 @@ func (b *builder) judge(e *entry) {
 	}
 }
 
-// needed reports whether the flag that e depends on is on.
-func (b *builder) needed(e *entry) bool {
+// isEnabled reports whether the flag that e depends on is on.
+func (b *builder) isEnabled(e *entry) bool {
 	key := bind(e.set.words, e.key, e.set.Needs)
 	if n := b.c.entries[key]; n != nil {
 		return n.parsed == true
@@ -268,11 +268,11 @@ func (b *builder) mustExist(e *entry) {
 	}
 }
 
-// syslog refuses settings that a daemon with TLS does not understand.
-func (b *builder) syslog() {
+// checkSyslog rejects settings that do not work with syslog over TLS.
+func (b *builder) checkSyslog() {
 	c := b.c
 	e := c.entries["log.syslog.remote.protocol"]
-	if e == nil || e.bad || e.parsed != "tls" || !c.on("log.syslog") {
+	if e == nil || e.bad || e.parsed != "tls" || !c.isOn("log.syslog") {
 		return
 	}
 	if f := c.entries["log.syslog.format"]; f == nil || f.parsed != "rfc5424" {
@@ -283,8 +283,8 @@ func (b *builder) syslog() {
 	}
 }
 
-// on reports whether a flag is set to on; it may be bad, too.
-func (c *Config) on(key string) bool {
+// isOn reports whether a flag is set to on. Unlike Flag, it tolerates an invalid value.
+func (c *Config) isOn(key string) bool {
 	e := c.entries[key]
 	return e != nil && e.parsed == true
 }

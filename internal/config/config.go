@@ -105,11 +105,11 @@ func (c *Config) defaultOf(s *Setting) any {
 	if err != nil {
 		panic("config: the default of " + s.Key + " is not " + err.Error())
 	}
-	return c.place(s, v)
+	return c.expandDirectories(s, v)
 }
 
-// place puts the directories into paths.
-func (c *Config) place(s *Setting, v any) any {
+// expandDirectories replaces placeholders such as <data> with their directories.
+func (c *Config) expandDirectories(s *Setting, v any) any {
 	path, ok := v.(string)
 	if !ok || s.Type != TypeFile && s.Type != TypeDir || !strings.HasPrefix(path, "<") {
 		return v

@@ -46,15 +46,15 @@ func (c *Config) Keys() []string {
 		keys[key] = true
 	}
 	for _, s := range settings().all {
-		if names(s.words) == 0 && s.Default != "" && s.Status == Works && !c.idle(s) {
+		if countPlaceholders(s.words) == 0 && s.Default != "" && s.Status == Works && !c.isUnusedListenerOption(s) {
 			keys[s.Key] = true
 		}
 	}
 	return sortedKeys(keys)
 }
 
-// idle reports an option of a type of listener of which there is none.
-func (c *Config) idle(s *Setting) bool {
+// isUnusedListenerOption reports whether s is an option for a type of listener that is not configured.
+func (c *Config) isUnusedListenerOption(s *Setting) bool {
 	if s.words[0] != "listener" || len(s.words) < 3 {
 		return false
 	}
@@ -78,7 +78,7 @@ func Describe(key string) (string, error) {
 	key = canonicalKey(key)
 	s, ok := lookup(key)
 	if !ok {
-		return "", unknown(key)
+		return "", newUnknownError(key)
 	}
 	var b strings.Builder
 	b.WriteString(s.Key + "\n")
@@ -92,9 +92,9 @@ func Describe(key string) (string, error) {
 	field("Default", s.Default)
 	field("Inherits", s.Inherits)
 	field("Alias", strings.Join(s.Aliases, ", "))
-	field("Change", s.changes())
+	field("Change", s.describeChange())
 	field("Since", s.Since)
-	field("Status", s.status())
+	field("Status", s.describeStatus())
 	return b.String(), nil
 }
 
@@ -104,13 +104,13 @@ func (c *Config) Describe(key string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if s, _ := lookup(canonicalKey(key)); names(s.words) > 0 && strings.Contains(key, "$") {
+	if s, _ := lookup(canonicalKey(key)); countPlaceholders(s.words) > 0 && strings.Contains(key, "$") {
 		return text, nil
 	}
 	return text + fmt.Sprintf("  %-9s %s (%s)\n", "Value:", quote(c.Show(key)), c.Origin(key)), nil
 }
 
-func (s *Setting) changes() string {
+func (s *Setting) describeChange() string {
 	switch {
 	case s.Connect:
 		return "without a restart; applies to new connections"
@@ -120,7 +120,7 @@ func (s *Setting) changes() string {
 	return "requires a restart"
 }
 
-func (s *Setting) status() string {
+func (s *Setting) describeStatus() string {
 	text := s.Status.String()
 	if s.Reason != "" {
 		text += ": " + s.Reason

@@ -15,24 +15,24 @@ const (
 // envReserved are BROKER_ variables that are no settings.
 var envReserved = []string{"BROKER_CONFIG"}
 
-// environment reads BROKER_LISTENER__TCP__DEFAULT=… as listener.tcp.default.
+// readEnvironment reads BROKER_LISTENER__TCP__DEFAULT=… as listener.tcp.default.
 // A variable that fits no setting is warned about only: Kubernetes, for one,
 // injects BROKER_SERVICE_HOST beside a service of that name.
-func (b *builder) environment() {
+func (b *builder) readEnvironment() {
 	for _, prefix := range []string{dockerPrefix, envPrefix} {
 		for _, pair := range slices.Sorted(slices.Values(b.opts.Environ)) {
 			name, value, _ := strings.Cut(pair, "=")
 			rest, ok := strings.CutPrefix(name, prefix)
 			if ok && !slices.Contains(envReserved, name) && !strings.HasPrefix(name, dockerUser) {
-				b.variable(name, prefix, rest, value)
+				b.readVariable(name, prefix, rest, value)
 			}
 		}
 	}
 }
 
-// variable applies one variable of the environment, whose name continues with rest after its
+// readVariable applies one variable of the environment, whose name continues with rest after its
 // prefix.
-func (b *builder) variable(name, prefix, rest, value string) {
+func (b *builder) readVariable(name, prefix, rest, value string) {
 	key := canonicalKey(strings.ToLower(strings.ReplaceAll(rest, "__", ".")))
 	at := Origin{Kind: FromEnvironment, Name: name}
 	if _, known := lookup(key); !known {
@@ -46,7 +46,7 @@ func (b *builder) variable(name, prefix, rest, value string) {
 		if key = seedsKey; value == "" {
 			return
 		}
-	case prefix == dockerPrefix && joins(rest):
+	case prefix == dockerPrefix && isDiscoveryVariable(rest):
 		if b.container == nil {
 			b.warn(name, at, "has an effect only with the configuration file of the container image; "+
 				"to make this node join a cluster, list all nodes in BROKER_CLUSTER__SEEDS")
@@ -65,8 +65,8 @@ func (b *builder) variable(name, prefix, rest, value string) {
 	b.warnOfInvisible(key, value, at)
 }
 
-// joins reports a variable by which VerneMQ's images find the cluster that they join.
-func joins(name string) bool {
+// isDiscoveryVariable reports whether VerneMQ's images use a variable to find their cluster.
+func isDiscoveryVariable(name string) bool {
 	for _, prefix := range []string{"DISCOVERY_", "KUBERNETES", "SWARM", "COMPOSE"} {
 		if strings.HasPrefix(name, prefix) {
 			return true

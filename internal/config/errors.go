@@ -82,7 +82,7 @@ func (r *report) add(o Origin, format string, args ...any) {
 	r.errs = append(r.errs, e)
 }
 
-func (r *report) full() bool { return len(r.errs) > maxErrors }
+func (r *report) isFull() bool { return len(r.errs) > maxErrors }
 
 func (r *report) err() error {
 	if len(r.errs) == 0 {

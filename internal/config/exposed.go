@@ -10,10 +10,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
-// exposed warns about each file with a secret or a private key that every user of
+// warnOfExposedFiles warns about each file with a secret or a private key that every user of
 // the machine can read: with the cookie, any of them can join the cluster and
 // rule it.
-func (b *builder) exposed() {
+func (b *builder) warnOfExposedFiles() {
 	if runtime.GOOS == "windows" {
 		return // modes say nothing there
 	}

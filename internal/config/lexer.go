@@ -53,7 +53,7 @@ func lex(name string, text []byte, r *report) []statement {
 		return nil
 	}
 	var out []statement
-	for l.pos < len(l.text) && !r.full() {
+	for l.pos < len(l.text) && !r.isFull() {
 		if s, ok := l.statement(); ok {
 			out = append(out, s)
 		}
@@ -84,7 +84,7 @@ func (l *lexer) here() Origin {
 // statement reads the current line up to its end or the end of a multi-line
 // value; ok is false for blank lines and errors.
 func (l *lexer) statement() (statement, bool) {
-	l.blanks()
+	l.skipBlanks()
 	if l.endOfLine() {
 		return statement{}, false
 	}
@@ -93,10 +93,10 @@ func (l *lexer) statement() (statement, bool) {
 	if s.key, ok = l.key(); !ok {
 		return s, false
 	}
-	spaced := l.blanks()
+	spaced := l.skipBlanks()
 	if s.key == "include" && spaced && l.peek() != '=' && !l.endOfLine() {
 		s.include, s.valueAt = true, l.here()
-		s.value, _ = l.bare()
+		s.value, _ = l.readUnquoted()
 		s.value = unquote(s.value)
 		return s, true
 	}
@@ -104,12 +104,12 @@ func (l *lexer) statement() (statement, bool) {
 		if l.endOfLine() {
 			l.report.add(l.here(), "expected %q and a value after %q", "=", s.key)
 		} else {
-			l.report.add(l.here(), "expected %q after %q, found %q", "=", s.key, l.found())
+			l.report.add(l.here(), "expected %q after %q, found %q", "=", s.key, l.restOfLine())
 		}
 		return s, false
 	}
 	l.pos++
-	l.blanks()
+	l.skipBlanks()
 	s.valueAt = l.here()
 	return s, l.value(&s)
 }
@@ -143,7 +143,7 @@ func (l *lexer) key() (string, bool) {
 func (l *lexer) keyEnd(start int, at Origin, wordEmpty bool) (string, bool) {
 	switch {
 	case wordEmpty && l.pos == start:
-		l.report.add(at, "expected a setting (key = value), found %q", l.found())
+		l.report.add(at, "expected a setting (key = value), found %q", l.restOfLine())
 	case wordEmpty:
 		l.report.add(l.here(), "expected a name made of A-Z a-z 0-9 _ - after %q", ".")
 	case l.pos-start > maxKey:
@@ -174,7 +174,7 @@ func (l *lexer) value(s *statement) bool {
 		l.pos += end + 2
 		return l.afterQuote()
 	default:
-		s.value, s.glued = l.bare()
+		s.value, s.glued = l.readUnquoted()
 		return true
 	}
 }
@@ -194,16 +194,16 @@ func (l *lexer) multiLine(s *statement) bool {
 
 // afterQuote demands that only a comment follows a quoted value.
 func (l *lexer) afterQuote() bool {
-	l.blanks()
+	l.skipBlanks()
 	if l.endOfLine() {
 		return true
 	}
-	l.report.add(l.here(), "expected the end of the line after the quoted value, found %q", l.found())
+	l.report.add(l.here(), "expected the end of the line after the quoted value, found %q", l.restOfLine())
 	return false
 }
 
-// bare reads up to "#" or the end of the line. glued: the "#" follows without a blank.
-func (l *lexer) bare() (text string, glued bool) {
+// readUnquoted reads up to "#" or the end of the line. glued: the "#" follows without a blank.
+func (l *lexer) readUnquoted() (text string, glued bool) {
 	rest := l.text[l.pos:]
 	end := strings.IndexAny(rest, "#\n")
 	if end < 0 {
@@ -223,8 +223,8 @@ func unquote(s string) string {
 	return s
 }
 
-// found returns the rest of the line for an error message, shortened.
-func (l *lexer) found() string {
+// restOfLine returns the rest of the line for an error message, shortened.
+func (l *lexer) restOfLine() string {
 	rest := l.text[l.pos:]
 	if i := strings.IndexAny(rest, "\r\n"); i >= 0 {
 		rest = rest[:i]
@@ -240,7 +240,7 @@ func shorten(s string) string {
 	return string([]rune(s)[:most]) + "…"
 }
 
-func (l *lexer) blanks() bool {
+func (l *lexer) skipBlanks() bool {
 	start := l.pos
 	l.pos = len(l.text) - len(strings.TrimLeftFunc(l.text[start:], isBlank))
 	return l.pos > start

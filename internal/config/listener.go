@@ -123,7 +123,7 @@ func (b *builder) defaultListeners() {
 		if c.hasFile && (l.key != clusterListener || c.hasCluster()) {
 			continue
 		}
-		b.preset(l.key, l.address)
+		b.setDefault(l.key, l.address)
 	}
 	if c.hasFile {
 		return
@@ -135,12 +135,12 @@ func (b *builder) defaultListeners() {
 		}
 	}
 	c.local = true
-	b.preset("allow_anonymous", on)
-	b.preset("plugins.vmq_acl", off)
+	b.setDefault("allow_anonymous", on)
+	b.setDefault("plugins.vmq_acl", off)
 }
 
-// preset gives key a default of its own unless it was set.
-func (b *builder) preset(key, value string) {
+// setDefault sets the value of key unless the user has set it.
+func (b *builder) setDefault(key, value string) {
 	if b.c.entries[key] != nil {
 		return
 	}
@@ -172,14 +172,14 @@ func (c *Config) listener(key string, e *entry) (Listener, bool) {
 	return Listener{Type: w[1], Name: unescape(w[2]), Network: a.Network, Address: a.Address, Origin: e.at}, true
 }
 
-// listeners resolves every listener and checks them against each other.
-func (b *builder) listeners() {
+// resolveListeners resolves every listener and checks them against each other.
+func (b *builder) resolveListeners() {
 	c := b.c
 	for _, key := range sorted(maps.Keys(c.entries)) {
 		e := c.entries[key]
 		b.optionHasListener(key, e)
 		l, ok := c.listener(key, e)
-		if !ok || b.unresolved(key) {
+		if !ok || b.hasInvalidOption(key) {
 			continue
 		}
 		c.resolve(key, &l)
@@ -237,7 +237,7 @@ func (c *Config) resolve(key string, l *Listener) {
 	l.AuthPlugins, l.AuthzPlugins = list("auth_plugins"), list("authz_plugins")
 	if flag("proxy_xff_support") {
 		l.Forwarded = &Forwarded{
-			Trusted: prefixes(c.String(key + ".proxy_xff_trusted_intermediate")),
+			Trusted: parsePrefixes(c.String(key + ".proxy_xff_trusted_intermediate")),
 			UseCN:   flag("proxy_xff_use_cn_as_username"), CNHeader: c.String(key + ".proxy_xff_cn_header"),
 		}
 	}
@@ -296,9 +296,9 @@ func atoi(s string) int {
 	return n
 }
 
-// prefixes reads addresses and networks that commas, semicolons or blanks
-// separate; nil if one of them is neither.
-func prefixes(text string) []netip.Prefix {
+// parsePrefixes parses addresses and networks separated by commas, semicolons or spaces. It returns nil if one is
+// invalid.
+func parsePrefixes(text string) []netip.Prefix {
 	var out []netip.Prefix
 	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return strings.ContainsRune(",; ", r) }) {
 		p, err := netip.ParsePrefix(word)
@@ -318,7 +318,7 @@ func prefixes(text string) []netip.Prefix {
 
 func checkPrefixes(v any) bool {
 	text, _ := v.(string)
-	return text == "" || prefixes(text) != nil
+	return text == "" || parsePrefixes(text) != nil
 }
 
 func checkCurves(v any) bool {

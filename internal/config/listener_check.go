@@ -30,13 +30,12 @@ func (b *builder) checkListener(key string, l *Listener) {
 			b.warn(key, l.Origin, fmt.Sprintf("%s: unknown HTTP module %s is ignored; the available modules are %s", key, module, strings.Join(httpModules, ", ")))
 		}
 	}
-	b.chain(key, "auth_plugins", l.AuthPlugins)
-	b.chain(key, "authz_plugins", l.AuthzPlugins)
+	b.checkChain(key, "auth_plugins", l.AuthPlugins)
+	b.checkChain(key, "authz_plugins", l.AuthzPlugins)
 }
 
-// chain checks the plugins that a listener's own chain names: enabled, and
-// each once.
-func (b *builder) chain(listener, option string, plugins []string) {
+// checkChain checks that each plugin in a listener's own list is enabled and listed only once.
+func (b *builder) checkChain(listener, option string, plugins []string) {
 	if len(plugins) == 0 {
 		return
 	}
@@ -54,10 +53,10 @@ func (b *builder) chain(listener, option string, plugins []string) {
 	}
 }
 
-// unresolved reports that an option of the listener at key is bad already.
-func (b *builder) unresolved(key string) bool {
+// hasInvalidOption reports whether an error has already been found in an option of the listener at key.
+func (b *builder) hasInvalidOption(key string) bool {
 	for k, e := range b.c.entries {
-		if e.bad && strings.HasPrefix(k, "listener.") && (strings.HasPrefix(k, key+".") || names(e.set.words) == 0) {
+		if e.bad && strings.HasPrefix(k, "listener.") && (strings.HasPrefix(k, key+".") || countPlaceholders(e.set.words) == 0) {
 			return true
 		}
 	}

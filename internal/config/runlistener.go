@@ -49,12 +49,12 @@ func (c *Config) RunListener(listenerType, address string, options map[string]st
 		b.parse(e)
 	}
 	l, _ := d.listener(key, d.entries[key])
-	if !b.unresolved(key) && !d.entries[key].bad {
+	if !b.hasInvalidOption(key) && !d.entries[key].bad {
 		d.resolve(key, &l)
 		b.checkListener(key, &l)
 	}
 	for _, e := range own {
-		b.judge(e)
+		b.applyStatus(e)
 	}
 	if err := b.report.err(); err != nil {
 		var lines []string

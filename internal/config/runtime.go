@@ -37,7 +37,7 @@ func (c *Config) With(key, value string, everywhere bool) (*Config, error) {
 	s, ok := lookup(key)
 	switch {
 	case !ok:
-		return nil, unknown(key)
+		return nil, newUnknownError(key)
 	case !s.Runtime:
 		return nil, &runtimeError{key + " takes effect only after a restart", ErrRestart}
 	}
@@ -47,7 +47,7 @@ func (c *Config) With(key, value string, everywhere bool) (*Config, error) {
 	b := builder{opts: &Options{}, report: &report{}, c: d}
 	b.opts.defaults()
 	b.parse(d.entries[key])
-	b.judge(d.entries[key])
+	b.applyStatus(d.entries[key])
 	if err := b.report.err(); err != nil {
 		var lines []string
 		for _, e := range b.report.errs {
@@ -58,7 +58,7 @@ func (c *Config) With(key, value string, everywhere bool) (*Config, error) {
 	return d, nil
 }
 
-func unknown(key string) error {
+func newUnknownError(key string) error {
 	return &runtimeError{fmt.Sprintf("unknown setting %q%s", key, didYouMean(key)), ErrUnknown}
 }
 
@@ -114,7 +114,7 @@ func (c *Config) Reread(next *Config) (merged *Config, restart []string) {
 func CanonicalKey(key string) (string, error) {
 	k := canonicalKey(key)
 	if _, ok := lookup(k); !ok || strings.Contains(k, "$") {
-		return "", unknown(key)
+		return "", newUnknownError(key)
 	}
 	return k, nil
 }

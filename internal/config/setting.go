@@ -153,7 +153,7 @@ func buildIndex() *index {
 		}
 	}
 	for _, p := range x.patterns {
-		slices.SortStableFunc(p, func(a, b *Setting) int { return names(a.words) - names(b.words) })
+		slices.SortStableFunc(p, func(a, b *Setting) int { return countPlaceholders(a.words) - countPlaceholders(b.words) })
 	}
 	slices.SortFunc(x.all, func(a, b *Setting) int { return strings.Compare(a.Key, b.Key) })
 	return x
@@ -164,7 +164,7 @@ func (x *index) add(s *Setting) {
 	for _, a := range s.Aliases {
 		x.aliases[a] = s.Key
 	}
-	if names(s.words) == 0 {
+	if countPlaceholders(s.words) == 0 {
 		if x.literal[s.Key] != nil {
 			panic("config: the table holds " + s.Key + " twice")
 		}
@@ -174,8 +174,8 @@ func (x *index) add(s *Setting) {
 	x.patterns[len(s.words)] = append(x.patterns[len(s.words)], s)
 }
 
-// names counts the free names of a pattern.
-func names(words []string) int {
+// countPlaceholders returns the number of words such as $name in a key pattern.
+func countPlaceholders(words []string) int {
 	n := 0
 	for _, w := range words {
 		if strings.HasPrefix(w, "$") {

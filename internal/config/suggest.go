@@ -35,7 +35,7 @@ func nearest(key string, n int) []string {
 	var all []candidate
 	for _, s := range settings().all {
 		k := s.Key
-		if names(s.words) > 0 {
+		if countPlaceholders(s.words) > 0 {
 			if len(s.words) != len(words) {
 				continue
 			}

@@ -106,9 +106,9 @@ func checkEndpoint(v any) bool {
 	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
 }
 
-// webhooks reports a webhook that lacks its hook or its endpoint.
-func (b *builder) webhooks() {
-	if !b.c.on("plugins.vmq_webhooks") {
+// checkWebhooks reports a webhook that lacks its hook or its endpoint.
+func (b *builder) checkWebhooks() {
+	if !b.c.isOn("plugins.vmq_webhooks") {
 		return
 	}
 	for _, key := range sorted(maps.Keys(b.c.entries)) {

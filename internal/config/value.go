@@ -153,7 +153,7 @@ func (s *Setting) parseDuration(text string) (any, error) {
 	}
 	total, rest := time.Duration(0), text
 	for rest != "" {
-		n, unit, r, ok := amount(rest)
+		n, unit, r, ok := splitAmount(rest)
 		d, known := cuttlefishUnits[unit]
 		if !ok || !known || n > int64((Never-total)/d) {
 			return nil, s.expected()
@@ -180,7 +180,7 @@ var periodUnits = map[string]time.Duration{
 }
 
 func (s *Setting) parsePeriod(text string) (any, error) {
-	n, unit, rest, ok := amount(text)
+	n, unit, rest, ok := splitAmount(text)
 	d, known := periodUnits[unit]
 	if !ok || !known || rest != "" || n > int64(Never/d) {
 		return nil, s.expected()
@@ -188,8 +188,8 @@ func (s *Setting) parsePeriod(text string) (any, error) {
 	return time.Duration(n) * d, nil
 }
 
-// amount splits "10ms…" into the number, the letters after it and the rest.
-func amount(text string) (n int64, unit, rest string, ok bool) {
+// splitAmount splits "10ms…" into the number, the letters after it and the rest.
+func splitAmount(text string) (n int64, unit, rest string, ok bool) {
 	i := 0
 	for i < len(text) && text[i] >= '0' && text[i] <= '9' {
 		i++
@@ -283,11 +283,11 @@ func (s *Setting) typeText() string {
 	case TypeFlag:
 		return "on or off"
 	case TypeInt:
-		return s.bounded("an integer")
+		return s.describeRange("an integer")
 	case TypeBytes:
 		return "a size in bytes, KB, MB or GB (64KB)"
 	case TypePercent:
-		return s.bounded("a percentage")
+		return s.describeRange("a percentage")
 	case TypeDuration:
 		unit := [...]string{"milliseconds", "seconds", "minutes"}[s.Unit]
 		text := "a number of " + unit + " or a duration such as 90s or 1h30m"
@@ -310,7 +310,7 @@ func (s *Setting) typeText() string {
 	}
 }
 
-func (s *Setting) bounded(what string) string {
+func (s *Setting) describeRange(what string) string {
 	switch {
 	case s.Max <= s.Min:
 		return what

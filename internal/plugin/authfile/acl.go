@@ -49,7 +49,7 @@ func (a *ACL) Configure(path string, interval time.Duration) error {
 }
 
 // Interval returns how often the file is read again.
-func (a *ACL) Interval() time.Duration { return a.file.every() }
+func (a *ACL) Interval() time.Duration { return a.file.reloadInterval() }
 
 // Users returns how many users the loaded file gives rights of their own.
 func (a *ACL) Users() int {
@@ -74,7 +74,7 @@ func (a *ACL) Prompt() {}
 func (a *ACL) AuthOnPublish(_ context.Context, p *hook.Publish) (*hook.PublishModifiers, hook.Result) {
 	r := a.file.good.Load()
 	if r == nil {
-		return nil, hook.Pass().Because(a.file.missing())
+		return nil, hook.Pass().Because(a.file.whyNotLoaded())
 	}
 	if r.allows(accessWrite, &p.Client, p.Topic) {
 		return nil, hook.Allow()
@@ -86,7 +86,7 @@ func (a *ACL) AuthOnPublish(_ context.Context, p *hook.Publish) (*hook.PublishMo
 func (a *ACL) AuthOnSubscribe(_ context.Context, s *hook.Subscribe) (*hook.SubscribeModifiers, hook.Result) {
 	r := a.file.good.Load()
 	if r == nil {
-		return nil, hook.Pass().Because(a.file.missing())
+		return nil, hook.Pass().Because(a.file.whyNotLoaded())
 	}
 	for i := range s.Subscriptions {
 		if !r.allowsFilter(&s.Client, s.Subscriptions[i].Filter) {
@@ -213,13 +213,13 @@ func (n *node) add(filter string, pattern bool) {
 			n.hash = true
 			return
 		case level == "+":
-			n = child(&n.plus)
+			n = ensureChild(&n.plus)
 		case pattern && level == "%u":
-			n = child(&n.user)
+			n = ensureChild(&n.user)
 		case pattern && level == "%c":
-			n = child(&n.client)
+			n = ensureChild(&n.client)
 		case pattern && level == "%m":
-			n = child(&n.mount)
+			n = ensureChild(&n.mount)
 		default:
 			next := n.levels[level]
 			if next == nil {
@@ -235,8 +235,8 @@ func (n *node) add(filter string, pattern bool) {
 	n.end = true
 }
 
-// child returns *p, made if there was none.
-func child(p **node) *node {
+// ensureChild returns *p, and creates the node first if it is nil.
+func ensureChild(p **node) *node {
 	if *p == nil {
 		*p = &node{}
 	}

@@ -92,16 +92,16 @@ func newFile[T any](plugin string, o FileOptions, parse func(string, []byte) (*T
 func (f *file[T]) load() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	data, err := f.content(f.path)
+	data, err := f.readContent(f.path)
 	if err != nil {
 		return f.fail(err)
 	}
 	sum := sha256.Sum256(data)
 	if f.good.Load() != nil && sum == f.sum {
-		f.recovered()
+		f.clearFailure()
 		return nil
 	}
-	v, err := f.parsed(f.path, data)
+	v, err := f.parseContent(f.path, data)
 	if err != nil {
 		return f.fail(err)
 	}
@@ -110,13 +110,13 @@ func (f *file[T]) load() error {
 	if w, ok := any(v).(interface{ warning() string }); ok && w.warning() != "" {
 		f.log.Warn(w.warning(), "plugin", f.plugin, "file", f.path)
 	}
-	if !f.recovered() && !first {
+	if !f.clearFailure() && !first {
 		f.log.Info("file reloaded", "plugin", f.plugin, "file", f.path)
 	}
 	return nil
 }
 
-func (f *file[T]) content(path string) ([]byte, error) {
+func (f *file[T]) readContent(path string) ([]byte, error) {
 	data, err := f.read(path)
 	if err == nil && len(data) > maxFileSize {
 		err = ErrFileSize
@@ -127,7 +127,7 @@ func (f *file[T]) content(path string) ([]byte, error) {
 	return data, nil
 }
 
-func (f *file[T]) parsed(path string, data []byte) (*T, error) {
+func (f *file[T]) parseContent(path string, data []byte) (*T, error) {
 	v, err := f.parse(path, data)
 	if err != nil {
 		return nil, fmt.Errorf("reading the file of %s: %w", f.plugin, err)
@@ -137,9 +137,9 @@ func (f *file[T]) parsed(path string, data []byte) (*T, error) {
 
 // check returns an error if a file cannot be used.
 func (f *file[T]) check(path string) error {
-	data, err := f.content(path)
+	data, err := f.readContent(path)
 	if err == nil {
-		_, err = f.parsed(path, data)
+		_, err = f.parseContent(path, data)
 	}
 	return err
 }
@@ -165,16 +165,16 @@ func (f *file[T]) fail(err error) error {
 	return err
 }
 
-// missing returns the reason why no file has been loaded yet.
-func (f *file[T]) missing() string {
+// whyNotLoaded returns the reason why no file has been loaded yet.
+func (f *file[T]) whyNotLoaded() string {
 	if cause := f.cause.Load(); cause != nil {
 		return *cause
 	}
 	return "the file of " + f.plugin + " has not been loaded"
 }
 
-// recovered ends a failure and reports whether there was one; f.mu is held.
-func (f *file[T]) recovered() bool {
+// clearFailure clears the error state and reports whether it was set. f.mu must be held.
+func (f *file[T]) clearFailure() bool {
 	f.lastErr = ""
 	if !f.failed.Swap(false) {
 		return false
@@ -199,8 +199,8 @@ func (f *file[T]) name() string {
 	return f.path
 }
 
-// every returns the interval in use.
-func (f *file[T]) every() time.Duration {
+// reloadInterval returns the current reload interval.
+func (f *file[T]) reloadInterval() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.interval

@@ -167,7 +167,7 @@ func (p *Passwd) refusal(err error, cause string) hook.Result {
 func (p *Passwd) AuthOnStranger(ctx context.Context, r *hook.Register) hook.Result {
 	all := p.file.good.Load()
 	if all == nil {
-		return p.refusal(nil, p.file.missing())
+		return p.refusal(nil, p.file.whyNotLoaded())
 	}
 	if all.decoy == nil || !r.HasPassword {
 		return p.refusal(nil, unknownUser)

@@ -85,7 +85,7 @@ func (p *Passwd) Configure(path string, interval time.Duration) error {
 }
 
 // Interval returns how often the file is read again.
-func (p *Passwd) Interval() time.Duration { return p.file.every() }
+func (p *Passwd) Interval() time.Duration { return p.file.reloadInterval() }
 
 // Users returns how many users the loaded file has.
 func (p *Passwd) Users() int {
@@ -103,7 +103,7 @@ func (p *Passwd) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 		return nil, hook.Pass()
 	}
 	if all == nil {
-		return nil, hook.Pass().Because(p.file.missing())
+		return nil, hook.Pass().Because(p.file.whyNotLoaded())
 	}
 	u := all.byName[r.Client.Username]
 	if u == nil {

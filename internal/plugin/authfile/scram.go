@@ -55,14 +55,14 @@ func saltedPassword(password, salt []byte, iterations int) ([]byte, error) {
 	return pbkdf2.Key(sha256.New, text, salt, iterations, sha256.Size)
 }
 
-func keyed(key []byte, text string) []byte {
+func computeHMAC(key []byte, text string) []byte {
 	m := hmac.New(sha256.New, key)
 	m.Write([]byte(text))
 	return m.Sum(nil)
 }
 
 func storedKey(salted []byte) []byte {
-	sum := sha256.Sum256(keyed(salted, "Client Key"))
+	sum := sha256.Sum256(computeHMAC(salted, "Client Key"))
 	return sum[:]
 }
 
@@ -81,7 +81,7 @@ func newVerifier(password []byte, iterations int) (string, error) {
 		return "", fmt.Errorf("hashing password: %w", err)
 	}
 	enc := base64.StdEncoding.EncodeToString
-	return fmt.Sprintf("%s%d:%s$%s:%s", scramPrefix, iterations, enc(salt), enc(storedKey(salted)), enc(keyed(salted, "Server Key"))), nil
+	return fmt.Sprintf("%s%d:%s$%s:%s", scramPrefix, iterations, enc(salt), enc(storedKey(salted)), enc(computeHMAC(salted, "Server Key"))), nil
 }
 
 // parseSCRAM parses the part behind scramPrefix. The returned hash also verifies passwords in
@@ -168,8 +168,8 @@ func (p *Passwd) credentials(name string) (scram.StoredCredentials, error) {
 	if v == nil {
 		key := p.key[:]
 		v = &verifier{
-			salt: keyed(key, "salt of "+name)[:scramSaltLength], iterations: DefaultSCRAMIterations,
-			storedKey: keyed(key, "stored key of "+name), serverKey: keyed(key, "server key of "+name),
+			salt: computeHMAC(key, "salt of "+name)[:scramSaltLength], iterations: DefaultSCRAMIterations,
+			storedKey: computeHMAC(key, "stored key of "+name), serverKey: computeHMAC(key, "server key of "+name),
 		}
 	}
 	return scram.StoredCredentials{

@@ -156,19 +156,19 @@ func (b *bridge) run(ctx context.Context) {
 			continue
 		}
 		if node := b.broker.RunsElsewhere(b.session()); node != "" {
-			b.enter(Standby, node)
+			b.setState(Standby, node)
 			b.setSubscribed()
 			b.memory = newMemory(b.cfg)
 			cadence.Pause(ctx, lookAgain+rand.N(lookAgain/4)) // of several nodes one is the first
 			continue
 		}
 		began := time.Now()
-		if err := b.own(ctx); ctx.Err() == nil && b.broker.RunsElsewhere(b.session()) == "" {
+		if err := b.runHere(ctx); ctx.Err() == nil && b.broker.RunsElsewhere(b.session()) == "" {
 			if time.Since(began) > b.cfg.Retry {
 				wait = shortWait
 			}
 			b.reportFailure(err)
-			b.enter(Waits, "")
+			b.setState(Waits, "")
 			cadence.Pause(ctx, wait)
 			wait = backoff.Next(wait, shortWait, b.cfg.firstWait())
 		}
@@ -177,12 +177,12 @@ func (b *bridge) run(ctx context.Context) {
 
 var errTaken = errors.New("another connection has taken over the bridge's session")
 
-// own runs the bridge on this node until something goes wrong here, as when another node takes
-// its session. Failures of the remote broker do not end it.
-func (b *bridge) own(ctx context.Context) error {
+// runHere runs the bridge on this node until a local error occurs, for example when another node takes over its
+// session. Failures of the remote broker do not end it.
+func (b *bridge) runHere(ctx context.Context) error {
 	var pause time.Duration
 	for wait := b.cfg.firstWait(); ; {
-		held, release, err := b.hold(ctx)
+		held, release, err := b.holdSession(ctx)
 		if err != nil {
 			return err
 		}
@@ -214,7 +214,7 @@ func (b *bridge) own(ctx context.Context) error {
 func (b *bridge) connect(ctx context.Context, pause time.Duration, wait *time.Duration) *end {
 	for {
 		if pause > shortWait {
-			b.enter(Waits, "")
+			b.setState(Waits, "")
 		}
 		if pause > 0 && !cadence.Pause(ctx, pause) {
 			return nil
@@ -222,7 +222,7 @@ func (b *bridge) connect(ctx context.Context, pause time.Duration, wait *time.Du
 		if b.broker.RunsElsewhere(b.session()) != "" { // two nodes that held the session have joined
 			return nil
 		}
-		b.enter(Connecting, "")
+		b.setState(Connecting, "")
 		remote, err := b.dial(ctx)
 		if err == nil || ctx.Err() != nil {
 			return remote
@@ -250,10 +250,10 @@ func (b *bridge) relay(ctx context.Context, remote *end) ending {
 	m.outBackoff.isRenumbered = m.outBackoff.isRenumbered || reset
 	m.expectsLate = m.expectsLate || b.broker.IsIncomplete(id) || !m.hasRelayed && b.broker.Waiting(id) > 0
 	m.hasRelayed = true
-	if m.level.isBridge() || remote.version == packet.V5 || !b.cfg.returns() {
+	if m.level.isBridge() || remote.version == packet.V5 || !b.cfg.mayEcho() {
 		m.echoes = nil
 	} else if m.echoes == nil {
-		m.echoes = newEchoes(b.cfg.takes)
+		m.echoes = newEchoes(b.cfg.isSubscribedRemotely)
 	}
 	keepAlive := b.cfg.KeepAlive
 	if remote.ack.HasServerKeepAlive {
@@ -270,7 +270,7 @@ func (b *bridge) relay(ctx context.Context, remote *end) ending {
 	return r.conclude(r.run(ctx, keepAlive))
 }
 
-func (b *bridge) enter(s State, node string) {
+func (b *bridge) setState(s State, node string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.status.State != s || b.status.Node != node {

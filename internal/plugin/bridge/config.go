@@ -138,8 +138,8 @@ func (c *Config) route(name string, out bool) (to route) {
 	return to
 }
 
-// takes reports whether the bridge is subscribed to a topic at the remote broker.
-func (c *Config) takes(name string) bool {
+// isSubscribedRemotely reports whether the bridge is subscribed to a topic at the remote broker.
+func (c *Config) isSubscribedRemotely(name string) bool {
 	for i := range c.Rules {
 		if c.Rules[i].toLocal(name) != "" {
 			return true
@@ -148,8 +148,8 @@ func (c *Config) takes(name string) bool {
 	return false
 }
 
-// returns reports whether a message that is sent may come back.
-func (c *Config) returns() bool {
+// mayEcho reports whether a message that is sent may come back.
+func (c *Config) mayEcho() bool {
 	for i := range c.Rules {
 		for j := range c.Rules {
 			if c.Rules[i].Out && c.Rules[j].In && mayMeet(c.Rules[i].remoteFilter(), c.Rules[j].remoteFilter()) {
@@ -177,17 +177,18 @@ func mayMeet(a, b string) bool {
 	return len(rest) == 0 || rest[0] == "#"
 }
 
-// sent lists the subscriptions at this broker, received those at the remote one.
-func (c *Config) sent() []message.Subscription {
+// localSubscriptions returns the subscriptions of the bridge at this broker.
+func (c *Config) localSubscriptions() []message.Subscription {
 	return c.subscriptions((*Rule).localFilter, func(r *Rule) bool { return r.Out })
 }
 
-func (c *Config) received() []message.Subscription {
+// remoteSubscriptions returns the subscriptions of the bridge at the remote broker.
+func (c *Config) remoteSubscriptions() []message.Subscription {
 	return c.subscriptions((*Rule).remoteFilter, func(r *Rule) bool { return r.In })
 }
 
-// retaining lists the subscriptions at this broker whose messages keep their retain flag.
-func (c *Config) retaining() []message.Subscription {
+// retainingSubscriptions lists the subscriptions at this broker whose messages keep their retain flag.
+func (c *Config) retainingSubscriptions() []message.Subscription {
 	return c.subscriptions((*Rule).localFilter, func(r *Rule) bool { return r.Out && r.Retain })
 }
 
@@ -210,8 +211,8 @@ func (c *Config) subscriptions(filter func(*Rule) string, ok func(*Rule) bool) (
 	return out
 }
 
-// connect is the CONNECT for the remote broker.
-func (c *Config) connect(l level, cluster string) *packet.Connect {
+// newConnect returns the CONNECT packet for the remote broker.
+func (c *Config) newConnect(l level, cluster string) *packet.Connect {
 	p := &packet.Connect{
 		Version: l.version(), Bridge: l.isBridge(), ClientID: c.ClientID, CleanStart: c.CleanStart,
 		KeepAlive: uint16(min(c.KeepAlive/time.Second, 65535)), Username: c.Username, HasUsername: c.Username != "",

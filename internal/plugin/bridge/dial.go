@@ -91,7 +91,7 @@ func (b *bridge) dialAs(ctx context.Context, l level) (*end, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, hello := b.memory, b.cfg.connect(l, b.broker.Cluster())
+	m, hello := b.memory, b.cfg.newConnect(l, b.broker.Cluster())
 	e, err := open(ctx, nc, hello)
 	if _, isRefusal := errors.AsType[*refusal](err); err != nil {
 		m.unanswered[l] = m.unanswered[l] || !isRefusal
@@ -126,7 +126,7 @@ func (b *bridge) dialSocket(ctx context.Context) (net.Conn, error) {
 	secure := tls.Client(nc, c)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		nc.Close()
-		return nil, fmt.Errorf("TLS handshake: %s", describe(err))
+		return nil, fmt.Errorf("TLS handshake: %s", describeError(err))
 	}
 	return secure, nil
 }

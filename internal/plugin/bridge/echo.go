@@ -37,8 +37,8 @@ func (e *echoes) key(p *packet.Publish) uint64 {
 	return h.Sum64()
 }
 
-// note remembers a message that was sent.
-func (e *echoes) note(p *packet.Publish) {
+// recordSent remembers a message that was sent.
+func (e *echoes) recordSent(p *packet.Publish) {
 	if e == nil || !e.subscribed(p.Topic) {
 		return
 	}
@@ -65,8 +65,8 @@ func (e *echoes) sweep(now time.Time) {
 	}
 }
 
-// take reports whether a message that comes was sent by the bridge, once for each time.
-func (e *echoes) take(p *packet.Publish) bool {
+// consumeEcho reports whether an incoming message is one that the bridge has sent. Each sent message matches only once.
+func (e *echoes) consumeEcho(p *packet.Publish) bool {
 	if e == nil {
 		return false
 	}

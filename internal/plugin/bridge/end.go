@@ -23,8 +23,8 @@ const (
 
 var errNoConnack = errors.New("the connection was closed without a response to CONNECT")
 
-// describe returns the text of a connection's error without its addresses, whose port differs each time.
-func describe(err error) string {
+// describeError returns the text of a connection's error without its addresses, whose port differs each time.
+func describeError(err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Err.Error()
 	}
@@ -78,7 +78,7 @@ func open(ctx context.Context, nc net.Conn, c *packet.Connect) (*end, error) {
 	e.more.L = &e.mu
 	e.maxMessage = maxControl
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
-	p, err := e.ask(c)
+	p, err := e.roundTrip(c)
 	e.maxMessage = 0
 	e.ack, _ = p.(*packet.Connack)
 	_, isUnreadable := errors.AsType[*packet.Error](err)
@@ -103,17 +103,17 @@ func open(ctx context.Context, nc net.Conn, c *packet.Connect) (*end, error) {
 	return e, nil
 }
 
-// ask writes a packet and returns the next one that comes.
-func (e *end) ask(p packet.Packet) (packet.Packet, error) {
+// roundTrip writes a packet and returns the next incoming one.
+func (e *end) roundTrip(p packet.Packet) (packet.Packet, error) {
 	if _, err := e.nc.Write(packet.Append(nil, e.version, p)); err != nil {
 		return nil, err
 	}
 	return e.next()
 }
 
-// settle sends SUBSCRIBE or UNSUBSCRIBE and returns once that is answered.
-func (e *end) settle(p packet.Packet) error {
-	answer, err := e.ask(p)
+// sendAndAwaitAck sends SUBSCRIBE or UNSUBSCRIBE and waits for its acknowledgement.
+func (e *end) sendAndAwaitAck(p packet.Packet) error {
+	answer, err := e.roundTrip(p)
 	for ; err == nil; answer, err = e.next() {
 		switch a := answer.(type) {
 		case *packet.Suback:

@@ -32,7 +32,7 @@ func (r *relay) onPublish(f *flow, p *packet.Publish, isOversized bool, now time
 	if !f.isOut() && !isOversized {
 		isOld, isRepeated := r.checkReplayed(p, now)
 		t.msg.Retain = t.msg.Retain && !isOld
-		isKnown = isKnown || isRepeated || !p.Retain && r.echoes.take(p)
+		isKnown = isKnown || isRepeated || !p.Retain && r.echoes.consumeEcho(p)
 	}
 	if !f.isOut() && p.QoS > 0 {
 		r.unreleased.onUsed(p.PacketID, p.Dup && p.QoS == 2, now)
@@ -99,7 +99,7 @@ func (r *relay) onSent(f *flow, p *packet.Publish) {
 		return
 	}
 	r.b.count.sent[p.QoS].Inc()
-	r.echoes.note(p)
+	r.echoes.recordSent(p)
 }
 
 // onCrossed is called when the destination has accepted a copy.

@@ -33,9 +33,9 @@ func (b *bridge) openLocal(ctx context.Context, o LocalOptions, window int) (*en
 	return e, nil
 }
 
-// hold keeps the bridge's session on this node while there is no connection to the remote broker. The context
+// holdSession keeps the bridge's session on this node while there is no connection to the remote broker. The context
 // ends when the session is taken.
-func (b *bridge) hold(ctx context.Context) (held context.Context, release func(), err error) {
+func (b *bridge) holdSession(ctx context.Context) (held context.Context, release func(), err error) {
 	e, err := b.openLocal(ctx, LocalOptions{Offline: true}, 1)
 	if err != nil {
 		return nil, nil, err
@@ -56,7 +56,7 @@ func (b *bridge) hold(ctx context.Context) (held context.Context, release func()
 
 // subscribeHere makes the subscriptions of the session those of the rules.
 func (b *bridge) subscribeHere(e *end) error {
-	present, wanted := b.broker.Subscriptions(b.session()), b.cfg.sent()
+	present, wanted := b.broker.Subscriptions(b.session()), b.cfg.localSubscriptions()
 	var changed []message.Subscription
 	for _, s := range wanted {
 		s.RetainHandling = retainedDue
@@ -68,7 +68,7 @@ func (b *bridge) subscribeHere(e *end) error {
 		}
 	}
 	if len(changed) > 0 { // first, so that no message falls between an old filter and its replacement
-		if err := e.settle(&packet.Subscribe{PacketID: localRequestID, Subscriptions: changed}); err != nil {
+		if err := e.sendAndAwaitAck(&packet.Subscribe{PacketID: localRequestID, Subscriptions: changed}); err != nil {
 			return err
 		}
 	}
@@ -81,13 +81,13 @@ func (b *bridge) subscribeHere(e *end) error {
 	if len(obsolete) == 0 {
 		return nil
 	}
-	return e.settle(&packet.Unsubscribe{PacketID: localRequestID, Filters: obsolete})
+	return e.sendAndAwaitAck(&packet.Unsubscribe{PacketID: localRequestID, Filters: obsolete})
 }
 
 // hasSubscriptions reports whether the session has those of the rules.
 func (b *bridge) hasSubscriptions() bool {
 	present := b.broker.Subscriptions(b.session())
-	return !slices.ContainsFunc(b.cfg.sent(), func(s message.Subscription) bool { return !hasFilter(present, s.Filter) })
+	return !slices.ContainsFunc(b.cfg.localSubscriptions(), func(s message.Subscription) bool { return !hasFilter(present, s.Filter) })
 }
 
 func hasFilter(subs []message.Subscription, filter string) bool {

@@ -50,20 +50,20 @@ func (p *pipeEnd) RemoteAddr() net.Addr { return pipeAddr{} }
 
 // SetDeadline implements net.Conn.
 func (p *pipeEnd) SetDeadline(t time.Time) error {
-	p.in.limit(&p.in.reader, t)
-	p.out.limit(&p.out.writer, t)
+	p.in.setDeadline(&p.in.reader, t)
+	p.out.setDeadline(&p.out.writer, t)
 	return nil
 }
 
 // SetReadDeadline implements net.Conn.
 func (p *pipeEnd) SetReadDeadline(t time.Time) error {
-	p.in.limit(&p.in.reader, t)
+	p.in.setDeadline(&p.in.reader, t)
 	return nil
 }
 
 // SetWriteDeadline implements net.Conn.
 func (p *pipeEnd) SetWriteDeadline(t time.Time) error {
-	p.out.limit(&p.out.writer, t)
+	p.out.setDeadline(&p.out.writer, t)
 	return nil
 }
 
@@ -180,8 +180,8 @@ func (s *stream) end(reader bool) {
 	s.changed.Broadcast()
 }
 
-// limit sets a deadline of the stream.
-func (s *stream) limit(d *deadline, t time.Time) {
+// setDeadline sets a deadline of the stream.
+func (s *stream) setDeadline(d *deadline, t time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d.stop()

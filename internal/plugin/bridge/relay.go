@@ -236,7 +236,7 @@ func (r *relay) showState() {
 		r.b.log.Info("a bridge is connected", "remote", r.b.cfg.Address)
 	}
 	r.state = state
-	r.b.enter(state, "")
+	r.b.setState(state, "")
 }
 
 // isAhead reports whether a time is still to come. If so, advance is called then.
@@ -270,7 +270,7 @@ func (r *relay) conclude(err error) ending {
 	if _, isLocal := errors.AsType[localError](err); isLocal || errors.Is(err, context.Canceled) {
 		return ending{err: err}
 	}
-	now, cause := time.Now(), describe(err)
+	now, cause := time.Now(), describeError(err)
 	isSuspicious := !errors.Is(err, errSilent) && !errors.Is(err, errTwin)
 	if d, ok := errors.AsType[*disconnect](err); ok {
 		isSuspicious = isFinal(d.reason) || d.reason >= packet.UnspecifiedError && d.reason <= packet.ImplementationSpecificError

@@ -81,12 +81,12 @@ func (r *relay) loadRetained(ctx context.Context, mayBeLost bool) {
 	if s.crossed == nil {
 		s.seed, s.crossed, s.rejected = maphash.MakeSeed(), map[uint64]uint64{}, map[uint64]uint64{}
 		if slices.ContainsFunc(r.subscriptions, func(s *subscription) bool { return s.isTwoWay }) {
-			r.eachRetained(ctx, cfg.retaining(), func(m *message.Message, v retainedValue) { remember(s.crossed, s.keyOf(v.name), s.hashOf(m.Payload)) })
+			r.eachRetained(ctx, cfg.retainingSubscriptions(), func(m *message.Message, v retainedValue) { remember(s.crossed, s.keyOf(v.name), s.hashOf(m.Payload)) })
 		}
 	}
 	var due []message.Subscription
 	for _, sub := range r.b.broker.Subscriptions(r.b.session()) {
-		isLost := mayBeLost && hasFilter(cfg.retaining(), sub.Filter)
+		isLost := mayBeLost && hasFilter(cfg.retainingSubscriptions(), sub.Filter)
 		if isLost && sub.RetainHandling != retainedDue {
 			r.markRetained(retainedDue, sub)
 		}

@@ -63,10 +63,10 @@ func (s *Set) Run(ctx context.Context) {
 func (s *Set) start(r *running) {
 	r.stop = func() {}
 	if s.halted[r.cfg.Name] {
-		r.enter(Stopped, "")
+		r.setState(Stopped, "")
 		return
 	}
-	r.enter(Connecting, "")
+	r.setState(Connecting, "")
 	if s.ctx == nil {
 		return
 	}
@@ -149,12 +149,12 @@ func (s *Set) AwaitSubscribed(ctx context.Context) {
 }
 
 // Stop ends a bridge on this node until Start: another one may take it.
-func (s *Set) Stop(name string) error { return s.set(name, true) }
+func (s *Set) Stop(name string) error { return s.setHalted(name, true) }
 
 // Start lets a bridge connect anew, all of them with an empty name.
-func (s *Set) Start(name string) error { return s.set(name, false) }
+func (s *Set) Start(name string) error { return s.setHalted(name, false) }
 
-func (s *Set) set(name string, halt bool) error {
+func (s *Set) setHalted(name string, halt bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if name != "" && s.find(name) < 0 {

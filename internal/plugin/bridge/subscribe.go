@@ -31,7 +31,7 @@ type subscription struct {
 }
 
 func newSubscriptions(c *Config) (list []*subscription) {
-	for _, s := range c.received() {
+	for _, s := range c.remoteSubscriptions() {
 		list = append(list, &subscription{Subscription: s, isTwoWay: c.sendsRetainedTo(s.Filter)})
 	}
 	return list

@@ -32,7 +32,7 @@ const (
 	Failed
 )
 
-func (k Kind) isAway() bool { return k <= NoDatabase }
+func (k Kind) isOutage() bool { return k <= NoDatabase }
 
 // String describes the error.
 func (k Kind) String() string {

@@ -100,7 +100,7 @@ func (l *link) usePlace(ctx context.Context, call func(ctx context.Context) erro
 	defer cancel()
 	var e *Error
 	if err := call(limited); err != nil {
-		e = l.problem(err)
+		e = l.classifyError(err)
 	}
 	isRefused := e != nil && e.Kind == ConnectionLimit
 	refusedFor := l.trackRefusals(isRefused)
@@ -112,7 +112,7 @@ func (l *link) usePlace(ctx context.Context, call func(ctx context.Context) erro
 			cadence.Pause(ctx, probeInterval)
 		}
 		return false, nil
-	case e.Kind == Slow || e.Kind.isAway():
+	case e.Kind == Slow || e.Kind.isOutage():
 		l.startProbing(e)
 	}
 	return true, e
@@ -151,7 +151,7 @@ func (l *link) shrinkPool() bool {
 	return true
 }
 
-func (l *link) problem(err error) *Error {
+func (l *link) classifyError(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e
 	}
@@ -180,7 +180,7 @@ func (l *link) outage() error {
 // startProbing probes the database until it responds. It counts as down meanwhile, unless e is a timeout: a single
 // query may be slow.
 func (l *link) startProbing(e *Error) {
-	if e.Kind.isAway() {
+	if e.Kind.isOutage() {
 		l.markDown(e)
 	}
 	l.mu.Lock()
@@ -250,12 +250,12 @@ func (l *link) findOutage(err error) *Error {
 	if err == nil {
 		return nil
 	}
-	switch e := l.problem(err); {
+	switch e := l.classifyError(err); {
 	case e.Kind == Slow:
 		return &Error{Kind: Away, Err: e.Err}
 	case e.Kind == ConnectionLimit && l.outage() == nil: // slow calls occupy the connections
 		return nil
-	case e.Kind.isAway():
+	case e.Kind.isOutage():
 		return e
 	}
 	return nil

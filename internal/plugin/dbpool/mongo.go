@@ -119,8 +119,8 @@ func (m *Mongo) resolveOptions() *options.ClientOptions {
 	return options.MergeClientOptions(options.Client().ApplyURI(m.srvURI), m.options)
 }
 
-// collection calls with a collection when there is a connection for it.
-func (m *Mongo) collection(ctx context.Context, name string, call func(context.Context, *mongo.Collection) error) error {
+// withCollection calls a function with a collection as soon as a connection is available.
+func (m *Mongo) withCollection(ctx context.Context, name string, call func(context.Context, *mongo.Collection) error) error {
 	return m.link.do(ctx, func(ctx context.Context) error {
 		db, err := m.db()
 		if err != nil {
@@ -147,7 +147,7 @@ func (m *Mongo) Close() {
 // Its objects are map[string]any, its lists []any.
 func (m *Mongo) FindOne(ctx context.Context, collection string, fields, projection map[string]any) (map[string]any, error) {
 	var out map[string]any
-	err := m.collection(ctx, collection, func(ctx context.Context, c *mongo.Collection) error {
+	err := m.withCollection(ctx, collection, func(ctx context.Context, c *mongo.Collection) error {
 		var doc bson.M
 		err := c.FindOne(ctx, orAll(fields), options.FindOne().SetProjection(projection)).Decode(&doc)
 		if errors.Is(err, mongo.ErrNoDocuments) {
@@ -156,7 +156,7 @@ func (m *Mongo) FindOne(ctx context.Context, collection string, fields, projecti
 		if err != nil {
 			return err
 		}
-		out = plain(doc).(map[string]any)
+		out = toPlainValue(doc).(map[string]any)
 		return nil
 	})
 	return out, err
@@ -165,7 +165,7 @@ func (m *Mongo) FindOne(ctx context.Context, collection string, fields, projecti
 // Find returns at most limit documents that have the given fields.
 func (m *Mongo) Find(ctx context.Context, collection string, fields, projection map[string]any, limit int) ([]map[string]any, error) {
 	var out []map[string]any
-	err := m.collection(ctx, collection, func(ctx context.Context, c *mongo.Collection) error {
+	err := m.withCollection(ctx, collection, func(ctx context.Context, c *mongo.Collection) error {
 		cursor, err := c.Find(ctx, orAll(fields), options.Find().SetProjection(projection).SetLimit(int64(limit)))
 		if err != nil {
 			return err
@@ -175,7 +175,7 @@ func (m *Mongo) Find(ctx context.Context, collection string, fields, projection 
 			return err
 		}
 		for _, doc := range docs {
-			out = append(out, plain(doc).(map[string]any))
+			out = append(out, toPlainValue(doc).(map[string]any))
 		}
 		return nil
 	})
@@ -184,7 +184,7 @@ func (m *Mongo) Find(ctx context.Context, collection string, fields, projection 
 
 // Insert adds documents to a collection and returns their ids.
 func (m *Mongo) Insert(ctx context.Context, collection string, documents ...map[string]any) (ids []any, err error) {
-	err = m.collection(ctx, collection, func(ctx context.Context, c *mongo.Collection) error {
+	err = m.withCollection(ctx, collection, func(ctx context.Context, c *mongo.Collection) error {
 		r, err := c.InsertMany(ctx, documents)
 		if err == nil {
 			ids = r.InsertedIDs
@@ -196,7 +196,7 @@ func (m *Mongo) Insert(ctx context.Context, collection string, documents ...map[
 
 // Update sets fields of the first document that fits.
 func (m *Mongo) Update(ctx context.Context, collection string, fields, set map[string]any) error {
-	return m.collection(ctx, collection, func(ctx context.Context, c *mongo.Collection) error {
+	return m.withCollection(ctx, collection, func(ctx context.Context, c *mongo.Collection) error {
 		_, err := c.UpdateOne(ctx, orAll(fields), bson.M{"$set": set})
 		return err
 	})
@@ -204,13 +204,13 @@ func (m *Mongo) Update(ctx context.Context, collection string, fields, set map[s
 
 // Delete removes all documents that fit.
 func (m *Mongo) Delete(ctx context.Context, collection string, fields map[string]any) error {
-	return m.collection(ctx, collection, func(ctx context.Context, c *mongo.Collection) error {
+	return m.withCollection(ctx, collection, func(ctx context.Context, c *mongo.Collection) error {
 		_, err := c.DeleteMany(ctx, orAll(fields))
 		return err
 	})
 }
 
-// orAll returns the selector that fits all documents for none.
+// orAll turns a nil filter into one that matches every document.
 func orAll(fields map[string]any) map[string]any {
 	if fields == nil {
 		return map[string]any{}
@@ -218,25 +218,25 @@ func orAll(fields map[string]any) map[string]any {
 	return fields
 }
 
-// plain replaces the driver's types for objects and lists.
-func plain(v any) any {
+// toPlainValue replaces the driver's types for objects and lists.
+func toPlainValue(v any) any {
 	switch v := v.(type) {
 	case bson.M:
 		out := make(map[string]any, len(v))
 		for k, item := range v {
-			out[k] = plain(item)
+			out[k] = toPlainValue(item)
 		}
 		return out
 	case bson.D:
 		out := make(map[string]any, len(v))
 		for _, e := range v {
-			out[e.Key] = plain(e.Value)
+			out[e.Key] = toPlainValue(e.Value)
 		}
 		return out
 	case bson.A:
 		out := make([]any, len(v))
 		for i, item := range v {
-			out[i] = plain(item)
+			out[i] = toPlainValue(item)
 		}
 		return out
 	case int32:

@@ -118,7 +118,7 @@ func (s *Statement) run(ctx context.Context, calls []*call) error {
 		}
 		return nil
 	}
-	if !isRefusal(s.db.link.problem(err)) {
+	if !isRefusal(s.db.link.classifyError(err)) {
 		return err
 	}
 	for _, c := range calls {
@@ -127,7 +127,7 @@ func (s *Statement) run(ctx context.Context, calls []*call) error {
 			c.result = result
 			continue
 		}
-		e := s.db.link.problem(err)
+		e := s.db.link.classifyError(err)
 		if !isRefusal(e) {
 			return err
 		}
@@ -137,4 +137,4 @@ func (s *Statement) run(ctx context.Context, calls []*call) error {
 }
 
 // isRefusal reports whether the server has answered, and only the query was at fault.
-func isRefusal(e *Error) bool { return !e.Kind.isAway() && e.Kind != Slow }
+func isRefusal(e *Error) bool { return !e.Kind.isOutage() && e.Kind != Slow }

@@ -111,9 +111,8 @@ func (t *template) fill(claims map[string]any) (pattern string, ok bool) {
 // placeholders are the levels of patterns that stand for user, client id and mountpoint.
 var placeholders = []string{"%u", "%c", "%m", "${username}", "${clientid}"}
 
-// grants collects the entries of an ACL from the token and the settings; nil if neither
-// says anything.
-func grants(claims map[string]any, names []string, templates []template) ([]any, error) {
+// collectGrants collects the ACL entries from the token and the settings. It returns nil if there are none.
+func collectGrants(claims map[string]any, names []string, templates []template) ([]any, error) {
 	var out []any
 	for _, name := range names {
 		v, ok := claim(claims, name)
@@ -126,15 +125,15 @@ func grants(claims map[string]any, names []string, templates []template) ([]any,
 		switch v := v.(type) {
 		case string: // as in scope: separated by blanks
 			for pattern := range strings.FieldsSeq(v) {
-				out = append(out, entry(pattern))
+				out = append(out, newACLEntry(pattern))
 			}
 		case []any:
 			for _, e := range v {
 				if pattern, ok := e.(string); ok {
-					out = append(out, entry(pattern))
+					out = append(out, newACLEntry(pattern))
 					continue
 				}
-				out = append(out, plain(e))
+				out = append(out, convertNumbers(e))
 			}
 		default:
 			return nil, fmt.Errorf("the claim %s of the token is not a list of topic patterns", name)
@@ -145,15 +144,15 @@ func grants(claims map[string]any, names []string, templates []template) ([]any,
 			out = []any{}
 		}
 		if pattern, ok := templates[i].fill(claims); ok {
-			out = append(out, entry(pattern))
+			out = append(out, newACLEntry(pattern))
 		}
 	}
 	return out, nil
 }
 
-// entry is a pattern in the form of VerneMQ's ACLs. ${username} and ${clientid} are EMQX's
-// way to write %u and %c.
-func entry(pattern string) any {
+// newACLEntry converts a topic pattern to an entry of a VerneMQ ACL. It also accepts EMQX's ${username} and ${clientid}
+// for %u and %c.
+func newACLEntry(pattern string) any {
 	if strings.Contains(pattern, "${") {
 		levels := strings.Split(pattern, "/")
 		for i, level := range levels {
@@ -169,19 +168,19 @@ func entry(pattern string) any {
 	return map[string]any{"pattern": pattern}
 }
 
-// plain turns the numbers of an entry into float64.
-func plain(v any) any {
+// convertNumbers turns the numbers of an entry into float64.
+func convertNumbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:
 		f, _ := v.Float64() // larger values exceed every limit
 		return f
 	case []any:
 		for i := range v {
-			v[i] = plain(v[i])
+			v[i] = convertNumbers(v[i])
 		}
 	case map[string]any:
 		for k := range v {
-			v[k] = plain(v[k])
+			v[k] = convertNumbers(v[k])
 		}
 	}
 	return v

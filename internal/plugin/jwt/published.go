@@ -72,9 +72,9 @@ func (p *published) current() (keyring, error) {
 	return p.keys, p.err
 }
 
-// await has the keys read again and returns when that is done, ctx ends, or at once if
+// refreshAndWait has the keys read again and returns when that is done, ctx ends, or at once if
 // they have just been read: tokens with invented key ids must cost the issuer nothing.
-func (p *published) await(ctx context.Context) {
+func (p *published) refreshAndWait(ctx context.Context) {
 	p.mu.Lock()
 	if p.source.URL == "" || p.pending == nil && time.Since(p.asked) < p.source.Retry {
 		p.mu.Unlock()
@@ -94,10 +94,10 @@ func (p *published) await(ctx context.Context) {
 	}
 }
 
-// run reads the keys at once, at the interval, and when await wants them, until ctx ends.
+// run reads the keys at once, at the interval, and when refreshAndWait requests them, until ctx ends.
 func (p *published) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		timer := time.NewTimer(p.pause())
+		timer := time.NewTimer(p.nextDelay())
 		select {
 		case <-ctx.Done():
 		case <-p.wake:
@@ -108,8 +108,8 @@ func (p *published) run(ctx context.Context) {
 	}
 }
 
-// pause is the time until the next request.
-func (p *published) pause() time.Duration {
+// nextDelay returns the time until the next request.
+func (p *published) nextDelay() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -182,7 +182,7 @@ func (p *published) replaceKeys(set *keySet) {
 func (p *published) fetch(ctx context.Context, s Source) (*keySet, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	client, err := p.client(s)
+	client, err := p.newClient(s)
 	if err != nil {
 		return nil, err
 	}
@@ -216,9 +216,9 @@ func (p *published) fetch(ctx context.Context, s Source) (*keySet, error) {
 	return parseJWKs(bytes.TrimSpace(textfile.Decode(data)), false)
 }
 
-// client is made for each request: there is one in minutes, and the file of authorities
-// may have changed.
-func (p *published) client(s Source) (*http.Client, error) {
+// newClient returns a new HTTP client for each request, because requests are minutes apart and the CA file may have
+// changed.
+func (p *published) newClient(s Source) (*http.Client, error) {
 	secured, err := clienttls.Options{CAFile: s.CAFile}.Config()
 	if err != nil {
 		return nil, fmt.Errorf("vmq_jwt.jwks_cafile: %w", err)

@@ -12,11 +12,11 @@ import (
 // grant notes the patterns of topics that the token and the settings give a client. If
 // neither gives any, other plugins decide.
 func (p *Plugin) grant(ctx context.Context, s *rules, c *hook.Client, claims proof) *refusal {
-	publish, err := grants(claims, s.publishClaims, s.publish)
+	publish, err := collectGrants(claims, s.publishClaims, s.publish)
 	if err != nil {
 		return refuse("%v", err)
 	}
-	subscribe, err := grants(claims, s.subscribeClaims, s.subscribe)
+	subscribe, err := collectGrants(claims, s.subscribeClaims, s.subscribe)
 	if err != nil {
 		return refuse("%v", err)
 	}

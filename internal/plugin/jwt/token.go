@@ -19,8 +19,8 @@ type refusal struct {
 	text string
 	// unknownKey: newer keys may help.
 	unknownKey bool
-	// away: the keys could not be read, which is no fault of the client.
-	away bool
+	// isIssuerDown: the keys could not be read, which is no fault of the client.
+	isIssuerDown bool
 }
 
 func (r *refusal) Error() string { return r.text }
@@ -29,7 +29,7 @@ func refuse(format string, args ...any) *refusal { return &refusal{text: fmt.Spr
 
 // reason returns the reason code for the client.
 func (r *refusal) reason() packet.Reason {
-	if r.away {
+	if r.isIssuerDown {
 		return packet.ServerUnavailable
 	}
 	return packet.BadUserNameOrPassword
@@ -46,7 +46,7 @@ func (p *Plugin) verify(ctx context.Context, token string) (jwtlib.MapClaims, *r
 	r := p.rules.Load()
 	claims, refused := p.parse(r, token)
 	if refused != nil && refused.unknownKey && r.Source.URL != "" {
-		p.published.await(ctx)
+		p.published.refreshAndWait(ctx)
 		claims, refused = p.parse(r, token)
 	}
 	if refused != nil {
@@ -62,7 +62,7 @@ func (p *Plugin) parse(r *rules, text string) (jwtlib.MapClaims, *refusal) {
 	_, err := r.parser.ParseWithClaims(text, claims, func(t *jwtlib.Token) (any, error) {
 		var keys jwtlib.VerificationKeySet
 		if refused = r.checkHeader(t.Header); refused == nil {
-			keys, isNamed, refused = p.find(r, t)
+			keys, isNamed, refused = p.findKeys(r, t)
 		}
 		if refused != nil {
 			return nil, refused
@@ -79,7 +79,7 @@ func (p *Plugin) parse(r *rules, text string) (jwtlib.MapClaims, *refusal) {
 			"(vmq_jwt.key_file, vmq_jwt.secret_file, vmq_jwt.jwks_url)")
 		refused.unknownKey = !isNamed // the issuer may have a new key (OpenID Connect Core §10.1.1)
 		if _, err := p.published.current(); err != nil && !isNamed {
-			refused.away, refused.text = true, fmt.Sprintf("the token is not signed with a known key, and vmq_jwt.jwks_url cannot be fetched: %v", err)
+			refused.isIssuerDown, refused.text = true, fmt.Sprintf("the token is not signed with a known key, and vmq_jwt.jwks_url cannot be fetched: %v", err)
 		}
 		return nil, refused
 	case errors.Is(err, jwtlib.ErrTokenMalformed), errors.Is(err, jwtlib.ErrTokenUnverifiable):
@@ -112,9 +112,9 @@ func normalizeType(typ string) string {
 	return strings.TrimPrefix(strings.ToLower(typ), "application/")
 }
 
-// find returns the keys that may have signed a token: those with its key id (isNamed), or else
+// findKeys returns the keys that may have signed a token: those with its key id (isNamed), or else
 // those without one.
-func (p *Plugin) find(r *rules, t *jwtlib.Token) (set jwtlib.VerificationKeySet, isNamed bool, _ *refusal) {
+func (p *Plugin) findKeys(r *rules, t *jwtlib.Token) (set jwtlib.VerificationKeySet, isNamed bool, _ *refusal) {
 	algorithm := t.Method.Alg()
 	if algorithm == jwtlib.SigningMethodNone.Alg() {
 		return set, false, refuse("the token is not signed (alg none), which is never accepted: the issuer has to sign it")
@@ -145,7 +145,7 @@ func (p *Plugin) find(r *rules, t *jwtlib.Token) (set jwtlib.VerificationKeySet,
 	case len(set.Keys) > 0:
 		return set, len(named) > 0, nil
 	case away != nil:
-		return set, false, &refusal{unknownKey: true, away: true, text: fmt.Sprintf("the token's key (kid %.64q) is unknown, and vmq_jwt.jwks_url cannot "+
+		return set, false, &refusal{unknownKey: true, isIssuerDown: true, text: fmt.Sprintf("the token's key (kid %.64q) is unknown, and vmq_jwt.jwks_url cannot "+
 			"be fetched: %v", id, away)}
 	case fits:
 		return set, false, &refusal{unknownKey: true, text: fmt.Sprintf("the token's key (kid %.64q) is unknown: "+
@@ -164,18 +164,18 @@ func explainTimes(err error, claims jwtlib.MapClaims) *refusal {
 	const clocks = "compare the clocks of the issuer and the broker, or raise vmq_jwt.leeway"
 	switch {
 	case errors.Is(err, jwtlib.ErrTokenExpired):
-		return refuse("the token has expired (at %s): the client needs a new one", when(claims.GetExpirationTime()))
+		return refuse("the token has expired (at %s): the client needs a new one", formatTime(claims.GetExpirationTime()))
 	case errors.Is(err, jwtlib.ErrTokenNotValidYet):
-		return refuse("the token is not valid before %s: %s", when(claims.GetNotBefore()), clocks)
+		return refuse("the token is not valid before %s: %s", formatTime(claims.GetNotBefore()), clocks)
 	case errors.Is(err, jwtlib.ErrTokenUsedBeforeIssued):
-		return refuse("the token was issued in the future, at %s: %s", when(claims.GetIssuedAt()), clocks)
+		return refuse("the token was issued in the future, at %s: %s", formatTime(claims.GetIssuedAt()), clocks)
 	case errors.Is(err, jwtlib.ErrTokenRequiredClaimMissing):
 		return refuse("the token has no expiry (claim exp), but vmq_jwt.require_expiry is on")
 	}
 	return refuse("the claims of the token are not valid: %v", err)
 }
 
-func when(d *jwtlib.NumericDate, _ error) string {
+func formatTime(d *jwtlib.NumericDate, _ error) string {
 	if d == nil {
 		return "an unknown time"
 	}

@@ -31,8 +31,8 @@ func (a *acls) parse(publish, subscribe string, version byte) (*rights.ACL, erro
 	if acl != nil {
 		return acl, nil
 	}
-	publishACL, err1 := list("publish_acl", publish)
-	subscribeACL, err2 := list("subscribe_acl", subscribe)
+	publishACL, err1 := parseColumn("publish_acl", publish)
+	subscribeACL, err2 := parseColumn("subscribe_acl", subscribe)
 	acl, err := rights.Parse(publishACL, subscribeACL, version)
 	if err = errors.Join(err1, err2, err); err != nil {
 		return acl, err // the error is logged for each client
@@ -53,9 +53,9 @@ func (a *acls) forget(key [sha256.Size]byte) {
 	}
 }
 
-// list reads one column. NULL, an empty text, null and {}, which is how scripts write an
+// parseColumn reads one column. NULL, an empty text, null and {}, which is how scripts write an
 // empty list, give no rights.
-func list(column, text string) ([]any, error) {
+func parseColumn(column, text string) ([]any, error) {
 	if text == "" {
 		return nil, nil
 	}

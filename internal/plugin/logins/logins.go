@@ -192,7 +192,7 @@ func (l *Logins) login(ctx context.Context, s *state, r *hook.Register) (_ hook.
 			l.refused.Inc()
 			return hook.DenyCredentials().Because("wrong password"), nil
 		}
-		e, err := l.entry(&origin{source: src, hash: found.hash}, found, &r.Client, s.MaxACL)
+		e, err := l.newEntry(&origin{source: src, hash: found.hash}, found, &r.Client, s.MaxACL)
 		if err != nil {
 			l.failed.Inc()
 			return hook.Deny(packet.NotAuthorized, "").Because(err.Error()), nil
@@ -269,7 +269,7 @@ func (l *Logins) AuthOnPublish(ctx context.Context, p *hook.Publish) (*hook.Publ
 		return nil, l.noRights()
 	}
 	if l.isOld(&e) {
-		e = l.renewed(ctx, &p.Client, e)
+		e = l.refreshIfStale(ctx, &p.Client, e)
 	}
 	return e.Publish(p)
 }
@@ -281,7 +281,7 @@ func (l *Logins) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.
 		return nil, l.noRights()
 	}
 	if l.isOld(&e) {
-		e = l.renewed(ctx, &s.Client, e)
+		e = l.refreshIfStale(ctx, &s.Client, e)
 	}
 	return e.Subscribe(s)
 }

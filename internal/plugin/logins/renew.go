@@ -28,9 +28,9 @@ func (l *Logins) isOld(e *rights.Entry) bool {
 	return age > 0 && time.Since(e.Since) > age && e.Origin != nil
 }
 
-// renewed reads old rights again. If that fails, the client keeps them.
-func (l *Logins) renewed(ctx context.Context, c *hook.Client, old rights.Entry) rights.Entry {
-	e, err := l.reread(ctx, c, &old)
+// refreshIfStale reloads permissions that are too old. If that fails, the client keeps the old ones.
+func (l *Logins) refreshIfStale(ctx context.Context, c *hook.Client, old rights.Entry) rights.Entry {
+	e, err := l.reloadRights(ctx, c, &old)
 	if err != nil {
 		old.Since = time.Now().Add(retryAge - l.state.Load().MaxAge)
 		e = old
@@ -59,15 +59,15 @@ func (l *Logins) loadRightsByName(ctx context.Context, c *hook.Client) error {
 
 // loadRights reads and stores the rights that replace old.
 func (l *Logins) loadRights(ctx context.Context, c *hook.Client, old *rights.Entry) error {
-	e, err := l.reread(ctx, c, old)
+	e, err := l.reloadRights(ctx, c, old)
 	if err == nil {
 		l.rights.Insert(ctx, c, e)
 	}
 	return err
 }
 
-// reread returns the present rights of an authenticated client.
-func (l *Logins) reread(ctx context.Context, c *hook.Client, old *rights.Entry) (rights.Entry, error) {
+// reloadRights returns the current permissions of an authenticated client.
+func (l *Logins) reloadRights(ctx context.Context, c *hook.Client, old *rights.Entry) (rights.Entry, error) {
 	s := l.state.Load()
 	user := *c
 	user.Username, user.HasUsername = old.Username, old.HasUsername
@@ -95,7 +95,7 @@ func (l *Logins) reread(ctx context.Context, c *hook.Client, old *rights.Entry) 
 		}
 		// Another row has another password, which the client has never sent.
 		if i := slices.IndexFunc(rows, func(r row) bool { return hash == "" || r.hash == hash }); i >= 0 {
-			return l.entry(&origin{source: src, hash: hash}, &rows[i], &user, s.MaxACL)
+			return l.newEntry(&origin{source: src, hash: hash}, &rows[i], &user, s.MaxACL)
 		}
 	}
 	none := *old // the row has been deleted, or its password changed

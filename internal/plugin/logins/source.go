@@ -121,8 +121,8 @@ func (s *source) explain(err error) error {
 	return fmt.Errorf("%s at %s %s", s.Kind, s.Address(), e.Kind)
 }
 
-// entry makes the rights of a client of a row.
-func (l *Logins) entry(from *origin, r *row, c *hook.Client, limit int) (rights.Entry, error) {
+// newEntry builds the permissions of a client from its row.
+func (l *Logins) newEntry(from *origin, r *row, c *hook.Client, limit int) (rights.Entry, error) {
 	src := from.source
 	e := rights.Entry{Username: c.Username, HasUsername: c.HasUsername, Since: time.Now(), Origin: from}
 	if limit > 0 && max(len(r.publish), len(r.subscribe)) > limit {

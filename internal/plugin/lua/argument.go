@@ -81,7 +81,7 @@ func (o object) listener(c *hook.Connection) {
 	}
 }
 
-func (st *state) registering(r *hook.Register) gopher.LValue {
+func (st *state) newRegisterArgument(r *hook.Register) gopher.LValue {
 	o := st.object(10)
 	o.peer(&r.Client)
 	o.listener(r.Client.Connection)
@@ -95,7 +95,7 @@ func (st *state) registering(r *hook.Register) gopher.LValue {
 	return o.LTable
 }
 
-func (st *state) registered(r *hook.Register) gopher.LValue {
+func (st *state) newRegisteredArgument(r *hook.Register) gopher.LValue {
 	o := st.object(6)
 	o.peer(&r.Client)
 	if r.Client.Version == packet.V5 {
@@ -104,7 +104,7 @@ func (st *state) registered(r *hook.Register) gopher.LValue {
 	return o.LTable
 }
 
-func (st *state) publishing(p *hook.Publish) gopher.LValue {
+func (st *state) newPublishArgument(p *hook.Publish) gopher.LValue {
 	o := st.object(8)
 	o.client(&p.Client)
 	o.message(p.Topic, p.Payload, p.QoS, p.Retain)
@@ -124,7 +124,7 @@ func (o object) message(topic string, payload []byte, qos byte, retain bool) {
 	o.flag("retain", retain)
 }
 
-func (st *state) delivering(d *hook.Deliver) gopher.LValue {
+func (st *state) newDeliverArgument(d *hook.Deliver) gopher.LValue {
 	o := st.object(8)
 	o.client(&d.Client)
 	o.message(d.Topic, d.Payload, d.QoS, d.Retain)
@@ -141,14 +141,14 @@ func (st *state) delivering(d *hook.Deliver) gopher.LValue {
 	return o.LTable
 }
 
-func (st *state) stored(m *hook.Message) gopher.LValue {
+func (st *state) newStoredArgument(m *hook.Message) gopher.LValue {
 	o := st.object(6)
 	o.session(m.Session)
 	o.message(m.Message.Topic, m.Message.Payload, m.QoS, m.Message.Retain)
 	return o.LTable
 }
 
-func (st *state) named(id message.SessionID) gopher.LValue {
+func (st *state) newSessionArgument(id message.SessionID) gopher.LValue {
 	o := st.object(2)
 	o.session(id)
 	return o.LTable
@@ -156,9 +156,9 @@ func (st *state) named(id message.SessionID) gopher.LValue {
 
 var retainHandlings = [...]string{"send_retain", "send_if_new_sub", "dont_send"}
 
-// subscribing has the filters of a SUBSCRIBE, or only those that were granted, as
+// newSubscribeArgument has the filters of a SUBSCRIBE, or only those that were granted, as
 // {filter, qos} or {filter, {qos, {options}}}.
-func (st *state) subscribing(s *hook.Subscribe, onlyGranted bool) gopher.LValue {
+func (st *state) newSubscribeArgument(s *hook.Subscribe, onlyGranted bool) gopher.LValue {
 	o := st.object(5)
 	o.client(&s.Client)
 	topics := st.L.CreateTable(len(s.Subscriptions), 0)
@@ -189,7 +189,7 @@ func (st *state) subscribing(s *hook.Subscribe, onlyGranted bool) gopher.LValue 
 	return o.LTable
 }
 
-func (st *state) unsubscribing(u *hook.Unsubscribe) gopher.LValue {
+func (st *state) newUnsubscribeArgument(u *hook.Unsubscribe) gopher.LValue {
 	o := st.object(5)
 	o.client(&u.Client)
 	topics := st.L.CreateTable(len(u.Filters), 0)
@@ -203,7 +203,7 @@ func (st *state) unsubscribing(u *hook.Unsubscribe) gopher.LValue {
 	return o.LTable
 }
 
-func (st *state) authenticating(a *hook.Auth) gopher.LValue {
+func (st *state) newAuthArgument(a *hook.Auth) gopher.LValue {
 	o := st.object(4)
 	o.client(&a.Client)
 	properties := object{st.connectProperties(a.Connect)}

@@ -86,7 +86,7 @@ func (e *Engine) notify(h vernemq.Hook, c *hook.Client, arg argument) {
 func (e *Engine) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.RegisterModifiers, hook.Result) {
 	version := r.Client.Version
 	m, res := ask(ctx, e, vernemq.AuthOnRegister.Of(version), &r.Client,
-		func(st *state) gopher.LValue { return st.registering(r) },
+		func(st *state) gopher.LValue { return st.newRegisterArgument(r) },
 		func(v any) (*hook.RegisterModifiers, error) { return registerAnswer(v, version) })
 	if h, ok := e.behind.Load().hooks.(hook.AuthOnRegister); ok && res.Verdict == hook.Next {
 		return h.AuthOnRegister(ctx, r)
@@ -125,7 +125,7 @@ func (e *Engine) AuthOnPublish(ctx context.Context, p *hook.Publish) (*hook.Publ
 		return entry.Publish(p)
 	}
 	m, res := ask(ctx, e, vernemq.AuthOnPublish.Of(p.Client.Version), &p.Client,
-		func(st *state) gopher.LValue { return st.publishing(p) },
+		func(st *state) gopher.LValue { return st.newPublishArgument(p) },
 		func(v any) (*hook.PublishModifiers, error) { return publishAnswer(v, p.Client.Version) })
 	if behind && res.Verdict == hook.Next {
 		return h.AuthOnPublish(ctx, p)
@@ -143,7 +143,7 @@ func (e *Engine) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.
 		return entry.Subscribe(s)
 	}
 	m, res := ask(ctx, e, vernemq.AuthOnSubscribe.Of(s.Client.Version), &s.Client,
-		func(st *state) gopher.LValue { return st.subscribing(s, false) },
+		func(st *state) gopher.LValue { return st.newSubscribeArgument(s, false) },
 		func(v any) (*hook.SubscribeModifiers, error) { return subscribeAnswer(v, s.Client.Version) })
 	if behind && res.Verdict == hook.Next {
 		return h.AuthOnSubscribe(ctx, s)
@@ -162,7 +162,7 @@ func (e *Engine) Renew(ctx context.Context, c *hook.Client) error {
 // OnUnsubscribe implements the hook. Unless a script replaces the filters, cached rights rewrite them as for SUBSCRIBE.
 func (e *Engine) OnUnsubscribe(ctx context.Context, u *hook.Unsubscribe) ([]string, hook.Result) {
 	filters, res := ask(ctx, e, vernemq.OnUnsubscribe.Of(u.Client.Version), &u.Client,
-		func(st *state) gopher.LValue { return st.unsubscribing(u) },
+		func(st *state) gopher.LValue { return st.newUnsubscribeArgument(u) },
 		func(v any) ([]string, error) { return unsubscribeAnswer(v, u.Client.Version) })
 	if filters != nil {
 		return filters, res
@@ -180,13 +180,13 @@ func (e *Engine) OnUnsubscribe(ctx context.Context, u *hook.Unsubscribe) ([]stri
 // OnDeliver implements the hook.
 func (e *Engine) OnDeliver(ctx context.Context, d *hook.Deliver) (*hook.DeliverModifiers, hook.Result) {
 	return ask(ctx, e, vernemq.OnDeliver.Of(d.Client.Version), &d.Client,
-		func(st *state) gopher.LValue { return st.delivering(d) },
+		func(st *state) gopher.LValue { return st.newDeliverArgument(d) },
 		func(v any) (*hook.DeliverModifiers, error) { return deliverAnswer(v, d.Client.Version) })
 }
 
 // OnAuth implements the hook.
 func (e *Engine) OnAuth(ctx context.Context, a *hook.Auth) (hook.AuthAnswer, hook.Result) {
-	m, res := ask(ctx, e, vernemq.OnAuth5, &a.Client, func(st *state) gopher.LValue { return st.authenticating(a) }, authAnswer)
+	m, res := ask(ctx, e, vernemq.OnAuth5, &a.Client, func(st *state) gopher.LValue { return st.newAuthArgument(a) }, authAnswer)
 	if h, ok := e.behind.Load().hooks.(hook.OnAuth); ok && res.Verdict == hook.Next {
 		return h.OnAuth(ctx, a)
 	}
@@ -195,7 +195,7 @@ func (e *Engine) OnAuth(ctx context.Context, a *hook.Auth) (hook.AuthAnswer, hoo
 
 // OnRegister implements the hook.
 func (e *Engine) OnRegister(r *hook.Register) {
-	e.notify(vernemq.OnRegister.Of(r.Client.Version), &r.Client, func(st *state) gopher.LValue { return st.registered(r) })
+	e.notify(vernemq.OnRegister.Of(r.Client.Version), &r.Client, func(st *state) gopher.LValue { return st.newRegisteredArgument(r) })
 	if h, ok := e.behind.Load().hooks.(hook.OnRegister); ok {
 		h.OnRegister(r)
 	}
@@ -203,22 +203,22 @@ func (e *Engine) OnRegister(r *hook.Register) {
 
 // OnPublish implements the hook.
 func (e *Engine) OnPublish(p *hook.Publish) {
-	e.notify(vernemq.OnPublish.Of(p.Client.Version), &p.Client, func(st *state) gopher.LValue { return st.publishing(p) })
+	e.notify(vernemq.OnPublish.Of(p.Client.Version), &p.Client, func(st *state) gopher.LValue { return st.newPublishArgument(p) })
 }
 
 // OnSubscribe implements the hook.
 func (e *Engine) OnSubscribe(s *hook.Subscribe) {
-	e.notify(vernemq.OnSubscribe.Of(s.Client.Version), &s.Client, func(st *state) gopher.LValue { return st.subscribing(s, true) })
+	e.notify(vernemq.OnSubscribe.Of(s.Client.Version), &s.Client, func(st *state) gopher.LValue { return st.newSubscribeArgument(s, true) })
 }
 
 // OnOfflineMessage implements the hook.
 func (e *Engine) OnOfflineMessage(m *hook.Message) {
-	e.notify(vernemq.OnOfflineMessage, nil, func(st *state) gopher.LValue { return st.stored(m) })
+	e.notify(vernemq.OnOfflineMessage, nil, func(st *state) gopher.LValue { return st.newStoredArgument(m) })
 }
 
 // OnClientWakeup implements the hook.
 func (e *Engine) OnClientWakeup(id message.SessionID) {
-	e.notify(vernemq.OnClientWakeup, nil, func(st *state) gopher.LValue { return st.named(id) })
+	e.notify(vernemq.OnClientWakeup, nil, func(st *state) gopher.LValue { return st.newSessionArgument(id) })
 }
 
 // OnClientOffline implements the hook.
@@ -248,7 +248,7 @@ func (e *Engine) OnSessionExpired(id message.SessionID) {
 // forget ends the rights that a script gave to a session without being called by it.
 func (e *Engine) forget(id message.SessionID, h vernemq.Hook) {
 	e.o.Rights.Remove(id)
-	e.notify(h, nil, func(st *state) gopher.LValue { return st.named(id) })
+	e.notify(h, nil, func(st *state) gopher.LValue { return st.newSessionArgument(id) })
 }
 
 // isUsedBehind reports whether the plugin behind the scripts uses a hook, as the registry would.

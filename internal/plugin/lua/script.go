@@ -104,14 +104,14 @@ func (s *script) load() error {
 	}
 	s.warnOfUnusedHooks(p, first)
 	p.idle = make(chan *state, n)
-	first.ready(p)
+	first.finishLoading(p)
 	p.idle <- first
 	for i := 2; i <= n; i++ {
 		st, err := s.newState(p, i)
 		if err != nil {
 			return err
 		}
-		st.ready(p)
+		st.finishLoading(p)
 		p.idle <- st
 	}
 	s.pool.Store(p)
@@ -198,8 +198,8 @@ func (s *script) warnOfUnusedHooks(p *pool, st *state) {
 	}
 }
 
-// ready ends the loading of a state.
-func (st *state) ready(p *pool) {
+// finishLoading ends the loading of a state.
+func (st *state) finishLoading(p *pool) {
 	if hooks, ok := st.Global("hooks").(*gopher.LTable); ok {
 		for h := range p.hooks {
 			st.functions[h], _ = hooks.RawGetString(vernemq.Hook(h).String()).(*gopher.LFunction)
@@ -215,8 +215,8 @@ var (
 	errLoadFailed = errors.New("the script failed to load: fix it and run mqadmin script reload, or remove it with mqadmin script unload")
 )
 
-// take returns an idle state and how long the call may still last.
-func (s *script) take(ctx context.Context, p *pool) (*state, time.Duration, error) {
+// acquireState returns an idle state and how long the call may still last.
+func (s *script) acquireState(ctx context.Context, p *pool) (*state, time.Duration, error) {
 	if p.idle == nil {
 		return nil, 0, errLoadFailed
 	}
@@ -252,7 +252,7 @@ func (s *script) call(
 	start := time.Now()
 	p := s.pool.Load()
 	s.engine.count.calls.Inc()
-	st, timeout, err := s.take(ctx, p)
+	st, timeout, err := s.acquireState(ctx, p)
 	if err == nil && st.functions[h] == nil { // a reload has taken the hook away
 		p.idle <- st
 		return nil
@@ -276,7 +276,7 @@ func (s *script) run(ctx context.Context, p *pool, st *state, client *hook.Clien
 	defer func() {
 		st.ctx, st.client = s.engine.life, nil
 		if st.Exhausted() {
-			st = s.renew(p, st)
+			st = s.replaceState(p, st)
 		}
 		p.idle <- st
 	}()
@@ -284,14 +284,14 @@ func (s *script) run(ctx context.Context, p *pool, st *state, client *hook.Clien
 	return call()
 }
 
-// renew replaces a state that keeps more than it may.
-func (s *script) renew(p *pool, old *state) *state {
+// replaceState replaces a state that holds more memory than allowed.
+func (s *script) replaceState(p *pool, old *state) *state {
 	st, err := s.newState(p, old.number)
 	if err != nil {
 		s.log.Error("a Lua state uses too much memory and cannot be recreated", "error", err)
 		return old
 	}
-	st.ready(p)
+	st.finishLoading(p)
 	s.log.Warn("a Lua state used too much memory and was recreated; the values preserved by keep_state are lost", "state", old.number)
 	return st
 }

@@ -62,17 +62,17 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 			return 1
 		},
 		"update": func(l *lua.LState) int {
-			return done(l, pool[*dbpool.Mongo](d, l, mongodb).Update(contextOf(l), value.CheckString(l, 2), object(l, 3), object(l, 4)))
+			return pushSuccess(l, pool[*dbpool.Mongo](d, l, mongodb).Update(contextOf(l), value.CheckString(l, 2), object(l, 3), object(l, 4)))
 		},
 		"delete": func(l *lua.LState) int {
-			return done(l, pool[*dbpool.Mongo](d, l, mongodb).Delete(contextOf(l), value.CheckString(l, 2), object(l, 3)))
+			return pushSuccess(l, pool[*dbpool.Mongo](d, l, mongodb).Delete(contextOf(l), value.CheckString(l, 2), object(l, 3)))
 		},
 		"find_one": func(l *lua.LState) int {
 			docs := d.find(l, 1)
 			if len(docs) == 0 {
-				return found(l, nil, false)
+				return pushOrFalse(l, nil, false)
 			}
-			return found(l, docs[0], true)
+			return pushOrFalse(l, docs[0], true)
 		},
 		"find": func(l *lua.LState) int {
 			docs := d.find(l, maxFound+1)
@@ -87,9 +87,9 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 		"next": func(l *lua.LState) int {
 			docs := cursorOf(l).take(1)
 			if len(docs) == 0 {
-				return found(l, nil, false)
+				return pushOrFalse(l, nil, false)
 			}
-			return found(l, docs[0], true)
+			return pushOrFalse(l, docs[0], true)
 		},
 		"take": func(l *lua.LState) int {
 			docs := cursorOf(l).take(value.CheckInt(l, 2))
@@ -97,11 +97,11 @@ func (d *Databases) mongodb() map[string]lua.LGFunction {
 			for i := range docs {
 				list[i] = docs[i]
 			}
-			return found(l, list, len(list) > 0)
+			return pushOrFalse(l, list, len(list) > 0)
 		},
 		"close": func(l *lua.LState) int {
 			cursorOf(l).documents = nil
-			return done(l, nil)
+			return pushSuccess(l, nil)
 		},
 	}
 }
@@ -114,8 +114,8 @@ func cursorOf(l *lua.LState) *cursor {
 	return c
 }
 
-// found pushes a value, or false if there is none.
-func found(l *lua.LState, v any, ok bool) int {
+// pushOrFalse pushes a value, or false if there is none.
+func pushOrFalse(l *lua.LState, v any, ok bool) int {
 	if ok {
 		l.Push(toLua(l, v, undefined))
 	} else {
@@ -124,8 +124,8 @@ func found(l *lua.LState, v any, ok bool) int {
 	return 1
 }
 
-// done pushes true, or raises.
-func done(l *lua.LState, err error) int {
+// pushSuccess pushes true, or raises the error.
+func pushSuccess(l *lua.LState, err error) int {
 	if err != nil {
 		fail(l, mongodb, err)
 	}

@@ -68,7 +68,7 @@ func ask[M any](ctx context.Context, p *Plugin, q *question, read func(*endpoint
 // fail returns the result if no endpoint has answered.
 func (p *Plugin) fail(e *endpoint, q *question, err error) hook.Result {
 	var f *fault
-	if errors.As(err, &f) && !f.left {
+	if errors.As(err, &f) && !f.clientLeft {
 		p.count.failures.Inc()
 		if !f.counted && !f.skipped {
 			p.count.of[q.hook].errors.Inc()
@@ -88,7 +88,7 @@ func (p *Plugin) consult(ctx context.Context, e *endpoint, q *question) (*answer
 	}
 	for {
 		a, err := p.attempt(ctx, e, body)
-		if err == nil || !q.patient || !err.away || ctx.Err() != nil {
+		if err == nil || !q.patient || !err.isDown || ctx.Err() != nil {
 			return a, asError(err)
 		}
 		c := p.client.Load()
@@ -134,18 +134,18 @@ func (p *Plugin) call(ctx context.Context, e *endpoint, body []byte) (*reply, *f
 	}
 	started := time.Now()
 	r, f := c.post(ctx, e, body)
-	p.count.called(e.hook, len(body), time.Since(started), f)
+	p.count.countCall(e.hook, len(body), time.Since(started), f)
 	switch {
-	case f == nil, !f.away && !f.left: // it answers, be it nonsense
+	case f == nil, !f.isDown && !f.clientLeft: // it answers, be it nonsense
 		if e.target.recordSuccess() {
 			p.log.Info("webhook endpoint is available again", "endpoint", e.target.shown)
 		}
-	case f.away && e.target.breaker.RecordFailure(f, c.MaxFailures):
+	case f.isDown && e.target.breaker.RecordFailure(f, c.MaxFailures):
 		p.log.Warn("webhook endpoint has failed several times in a row and is retried periodically; "+
 			"until it responds, clients that need it are refused immediately and notifications are queued",
 			"endpoint", e.target.shown, "failures", c.MaxFailures)
 	}
-	if f != nil && !f.left {
+	if f != nil && !f.clientLeft {
 		e.target.logFailure(p.log, e.hook, f)
 	}
 	return r, f

@@ -69,12 +69,12 @@ func newClient(c Config) (*client, error) {
 // fault is why an endpoint has given no usable answer, with the remedy.
 type fault struct {
 	text string
-	// away: it cannot be reached, or does not answer. That may pass.
-	away bool
+	// isDown means that the endpoint is unreachable or does not respond, which may be temporary.
+	isDown bool
 	// slow: the endpoint has not answered in time, and may have carried out the request.
 	slow bool
-	// left: the client has closed the connection meanwhile.
-	left bool
+	// clientLeft: the client has closed the connection meanwhile.
+	clientLeft bool
 	// skipped: it was not called.
 	skipped bool
 	// counted: it is in the hook's errors.
@@ -131,7 +131,7 @@ func checkStatus(resp *http.Response, isAsked bool) *fault {
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
 		return &fault{text: "the endpoint denied access (status " + resp.Status + "): add user:password@ to its URL, or configure it to accept this broker"}
 	case code == http.StatusBadGateway, code == http.StatusServiceUnavailable, code == http.StatusGatewayTimeout:
-		return &fault{away: true, text: "a proxy in front of the endpoint cannot reach it (status " + resp.Status + "): check that the endpoint is running"}
+		return &fault{isDown: true, text: "a proxy in front of the endpoint cannot reach it (status " + resp.Status + "): check that the endpoint is running"}
 	default:
 		return &fault{text: "the endpoint responded with status " + resp.Status + " instead of 200: check its log"}
 	}
@@ -145,22 +145,22 @@ func (c *client) explain(ctx context.Context, e *endpoint, err error) *fault {
 	var record tls.RecordHeaderError
 	switch {
 	case errors.Is(context.Cause(ctx), errGone), errors.Is(ctx.Err(), context.Canceled):
-		return &fault{left: true, text: errGone.Error()}
+		return &fault{clientLeft: true, text: errGone.Error()}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return &fault{away: true, slow: true, text: fmt.Sprintf("no response within %s: make the endpoint faster, or raise its response_timeout", e.Timeout)}
+		return &fault{isDown: true, slow: true, text: fmt.Sprintf("no response within %s: make the endpoint faster, or raise its response_timeout", e.Timeout)}
 	case errors.As(err, &unknown):
-		return &fault{away: true, text: "the endpoint's certificate is signed by an unknown CA: add the CA certificate to " + Name + ".cafile"}
+		return &fault{isDown: true, text: "the endpoint's certificate is signed by an unknown CA: add the CA certificate to " + Name + ".cafile"}
 	case errors.As(err, &host):
-		return &fault{away: true, text: "the endpoint's certificate is for another host (" + host.Error() + "): use a host name from the certificate in " +
+		return &fault{isDown: true, text: "the endpoint's certificate is for another host (" + host.Error() + "): use a host name from the certificate in " +
 			"the URL, or issue a new certificate"}
 	case errors.As(err, &invalid):
-		return &fault{away: true, text: "the endpoint's certificate is not valid: " + invalid.Error() + "; renew it"}
+		return &fault{isDown: true, text: "the endpoint's certificate is not valid: " + invalid.Error() + "; renew it"}
 	case errors.As(err, &record):
-		return &fault{away: true, text: "the endpoint does not use TLS: use http:// in its URL, or another port"}
+		return &fault{isDown: true, text: "the endpoint does not use TLS: use http:// in its URL, or another port"}
 	}
 	var op *net.OpError
 	if errors.As(err, &op) { // without the ports, which differ each time
 		err = fmt.Errorf("%s: %w", op.Op, op.Err)
 	}
-	return &fault{away: true, text: "the endpoint cannot be reached: " + err.Error() + "; check that it is running and that its URL is correct"}
+	return &fault{isDown: true, text: "the endpoint cannot be reached: " + err.Error() + "; check that it is running and that its URL is correct"}
 }

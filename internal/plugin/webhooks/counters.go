@@ -51,13 +51,14 @@ func newCounters(m *metrics.Registry, p *Plugin) *counters {
 	}
 	m.Gauge("webhooks_notifications_waiting", "Notifications that are waiting to be sent to webhook endpoints.",
 		func() int64 { return int64(p.notices.waiting()) })
-	m.Gauge("webhooks_endpoints_away", "Webhook endpoints that are down: they have failed several times in a row and have not responded since.", p.countAway)
+	m.Gauge("webhooks_endpoints_away", "Webhook endpoints that are down: they have failed several times in a row and have not responded since.",
+		p.countDownEndpoints)
 	m.Gauge("webhooks_cache_entries", "Cached responses of webhook endpoints.", func() int64 { return int64(p.cache.len()) })
 	return c
 }
 
-// countAway returns the number of endpoints that are left alone.
-func (p *Plugin) countAway() int64 {
+// countDownEndpoints returns the number of endpoints that are left alone.
+func (p *Plugin) countDownEndpoints() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := int64(0)
@@ -69,12 +70,12 @@ func (p *Plugin) countAway() int64 {
 	return n
 }
 
-// called counts a call that has ended.
-func (c *counters) called(h vernemq.Hook, size int, took time.Duration, f *fault) {
+// countCall counts a call that has ended.
+func (c *counters) countCall(h vernemq.Hook, size int, took time.Duration, f *fault) {
 	of := &c.of[h]
 	of.requests.Inc()
 	of.sent.Add(size)
-	if f != nil && !f.left {
+	if f != nil && !f.clientLeft {
 		of.errors.Inc()
 		f.counted = true
 	}
@@ -84,7 +85,7 @@ func (c *counters) called(h vernemq.Hook, size int, took time.Duration, f *fault
 	of.elapsed.Add(int(took.Milliseconds()))
 	switch {
 	case f == nil:
-	case f.left:
+	case f.clientLeft:
 		of.cancelled.Inc()
 	case f.slow:
 		of.timeouts.Inc()

@@ -16,7 +16,7 @@ func (p *Plugin) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 		hook: vernemq.AuthOnRegister.Of(version), client: &r.Client, gone: r.Gone, failed: packet.ServerUnavailable,
 		// VerneMQ's codes: 5 for MQTT 3, 0x86 for MQTT 5.
 		refused: packet.NotAuthorized,
-		body:    func(*endpoint) any { return registering(r) },
+		body:    func(*endpoint) any { return newRegisterRequest(r) },
 	}
 	if version == packet.V5 {
 		q.refused = packet.BadUserNameOrPassword
@@ -24,7 +24,7 @@ func (p *Plugin) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 	if !p.has(q.hook) {
 		return nil, passFrom(q.hook)
 	}
-	q.sum = hashRequest(registering(r).withoutPort())
+	q.sum = hashRequest(newRegisterRequest(r).withoutPort())
 	return ask(ctx, p, &q, func(e *endpoint, a *answer) (*hook.RegisterModifiers, error) {
 		if len(a.modifiers) == 0 {
 			return nil, nil // nothing is changed
@@ -56,7 +56,7 @@ func (p *Plugin) AuthOnPublish(ctx context.Context, r *hook.Publish) (*hook.Publ
 	}
 	q := question{
 		hook: at, client: &r.Client, sum: hashPublish(r), patient: !r.Will, failed: packet.NotAuthorized, refused: packet.NotAuthorized,
-		body: func(e *endpoint) any { return publishing(r, e.Base64, e.NoPayload) },
+		body: func(e *endpoint) any { return newPublishRequest(r, e.Base64, e.NoPayload) },
 	}
 	version := r.Client.Version
 	return ask(ctx, p, &q, func(e *endpoint, a *answer) (*hook.PublishModifiers, error) {
@@ -72,12 +72,12 @@ func (p *Plugin) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.
 	version := s.Client.Version
 	q := question{
 		hook: vernemq.AuthOnSubscribe.Of(version), client: &s.Client, patient: true, failed: packet.NotAuthorized, refused: packet.NotAuthorized,
-		body: func(*endpoint) any { return subscribing(s, false) },
+		body: func(*endpoint) any { return newSubscribeRequest(s, false) },
 	}
 	if !p.has(q.hook) {
 		return nil, passFrom(q.hook)
 	}
-	q.sum = hashRequest(subscribing(s, false))
+	q.sum = hashRequest(newSubscribeRequest(s, false))
 	return ask(ctx, p, &q, func(_ *endpoint, a *answer) (*hook.SubscribeModifiers, error) {
 		topics, err := a.filters()
 		if err != nil || len(topics) == 0 {
@@ -91,7 +91,7 @@ func (p *Plugin) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.
 func (p *Plugin) OnAuth(ctx context.Context, a *hook.Auth) (hook.AuthAnswer, hook.Result) {
 	q := question{
 		hook: vernemq.OnAuth5, client: &a.Client, failed: packet.ServerUnavailable, refused: packet.NotAuthorized,
-		body: func(*endpoint) any { return authenticating(a) },
+		body: func(*endpoint) any { return newAuthRequest(a) },
 	}
 	return ask(ctx, p, &q, func(e *endpoint, a *answer) (hook.AuthAnswer, error) {
 		return vernemq.ParseAuth(a.modifiers, e.options())
@@ -103,7 +103,7 @@ func (p *Plugin) OnDeliver(ctx context.Context, d *hook.Deliver) (*hook.DeliverM
 	version := d.Client.Version
 	q := question{
 		hook: vernemq.OnDeliver.Of(version), client: &d.Client,
-		body: func(e *endpoint) any { return delivering(d, e.Base64) },
+		body: func(e *endpoint) any { return newDeliverRequest(d, e.Base64) },
 	}
 	return ask(ctx, p, &q, func(e *endpoint, a *answer) (*hook.DeliverModifiers, error) {
 		if len(a.modifiers) == 0 {
@@ -117,7 +117,7 @@ func (p *Plugin) OnDeliver(ctx context.Context, d *hook.Deliver) (*hook.DeliverM
 func (p *Plugin) OnUnsubscribe(ctx context.Context, u *hook.Unsubscribe) ([]string, hook.Result) {
 	q := question{
 		hook: vernemq.OnUnsubscribe.Of(u.Client.Version), client: &u.Client,
-		body: func(*endpoint) any { return unsubscribing(u) },
+		body: func(*endpoint) any { return newUnsubscribeRequest(u) },
 	}
 	return ask(ctx, p, &q, func(_ *endpoint, a *answer) ([]string, error) {
 		topics, err := a.filters()
@@ -130,22 +130,22 @@ func (p *Plugin) OnUnsubscribe(ctx context.Context, u *hook.Unsubscribe) ([]stri
 
 // OnRegister implements hook.OnRegister.
 func (p *Plugin) OnRegister(r *hook.Register) {
-	p.notify(vernemq.OnRegister.Of(r.Client.Version), r.Client.ID, func(*endpoint) any { return registered(r) })
+	p.notify(vernemq.OnRegister.Of(r.Client.Version), r.Client.ID, func(*endpoint) any { return newRegisteredRequest(r) })
 }
 
 // OnPublish implements hook.OnPublish.
 func (p *Plugin) OnPublish(r *hook.Publish) {
-	p.notify(vernemq.OnPublish.Of(r.Client.Version), r.Client.ID, func(e *endpoint) any { return publishing(r, e.Base64, false) })
+	p.notify(vernemq.OnPublish.Of(r.Client.Version), r.Client.ID, func(e *endpoint) any { return newPublishRequest(r, e.Base64, false) })
 }
 
 // OnSubscribe implements hook.OnSubscribe.
 func (p *Plugin) OnSubscribe(s *hook.Subscribe) {
-	p.notify(vernemq.OnSubscribe.Of(s.Client.Version), s.Client.ID, func(*endpoint) any { return subscribing(s, true) })
+	p.notify(vernemq.OnSubscribe.Of(s.Client.Version), s.Client.ID, func(*endpoint) any { return newSubscribeRequest(s, true) })
 }
 
 // OnOfflineMessage implements hook.OnOfflineMessage.
 func (p *Plugin) OnOfflineMessage(m *hook.Message) {
-	p.notify(vernemq.OnOfflineMessage, m.Session, func(e *endpoint) any { return stored(m, e.Base64) })
+	p.notify(vernemq.OnOfflineMessage, m.Session, func(e *endpoint) any { return newStoredRequest(m, e.Base64) })
 }
 
 // OnClientWakeup implements hook.OnClientWakeup.

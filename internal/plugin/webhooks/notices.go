@@ -97,8 +97,8 @@ func (n *notices) send(e *endpoint, body []byte) {
 	for {
 		_, f := n.p.call(n.life, e, body)
 		c := n.p.client.Load()
-		n.setDown(e.target, f != nil && f.away && !e.target.isOutageShorterThan(c.OutageTimeout))
-		if f == nil || !f.away || f.slow || n.isEnding() || e.target.removed.Load() {
+		n.setDown(e.target, f != nil && f.isDown && !e.target.isOutageShorterThan(c.OutageTimeout))
+		if f == nil || !f.isDown || f.slow || n.isEnding() || e.target.removed.Load() {
 			return
 		}
 		if !cadence.Pause(n.life, c.RetryInterval) {

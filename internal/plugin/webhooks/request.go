@@ -96,7 +96,7 @@ type registerRequest struct {
 	Properties *properties `json:"properties,omitempty"`
 }
 
-func registering(r *hook.Register) *registerRequest {
+func newRegisterRequest(r *hook.Register) *registerRequest {
 	out := &registerRequest{peerFields: peerOf(&r.Client), listenerFields: listenerOf(r.Client.Connection)}
 	if r.HasPassword {
 		out.Password = new(string(r.Password))
@@ -124,7 +124,7 @@ type registeredRequest struct {
 	Properties *properties `json:"properties,omitempty"`
 }
 
-func registered(r *hook.Register) *registeredRequest {
+func newRegisteredRequest(r *hook.Register) *registeredRequest {
 	out := &registeredRequest{peerFields: peerOf(&r.Client)}
 	if r.Client.Version == packet.V5 {
 		out.Properties = connackProperties(r.Connack)
@@ -142,7 +142,7 @@ type publishRequest struct {
 	Properties *properties `json:"properties,omitempty"`
 }
 
-func publishing(r *hook.Publish, inBase64, noPayload bool) *publishRequest {
+func newPublishRequest(r *hook.Publish, inBase64, noPayload bool) *publishRequest {
 	out := &publishRequest{clientFields: clientOf(&r.Client), QoS: r.QoS, Topic: r.Topic, Retain: r.Retain}
 	if !noPayload {
 		out.Payload = payloadText(r.Payload, inBase64)
@@ -153,7 +153,7 @@ func publishing(r *hook.Publish, inBase64, noPayload bool) *publishRequest {
 	return out
 }
 
-func delivering(d *hook.Deliver, inBase64 bool) *publishRequest {
+func newDeliverRequest(d *hook.Deliver, inBase64 bool) *publishRequest {
 	return &publishRequest{
 		clientFields: clientOf(&d.Client), QoS: d.QoS, Topic: d.Topic, Payload: payloadText(d.Payload, inBase64), Retain: d.Retain,
 		Properties: deliverProperties(d),
@@ -176,7 +176,7 @@ type storedRequest struct {
 	Retain  bool    `json:"retain"`
 }
 
-func stored(m *hook.Message, inBase64 bool) *storedRequest {
+func newStoredRequest(m *hook.Message, inBase64 bool) *storedRequest {
 	return &storedRequest{
 		sessionFields: sessionFields{m.Session.Mountpoint, m.Session.ClientID},
 		QoS:           m.QoS, Topic: m.Message.Topic, Payload: payloadText(m.Message.Payload, inBase64), Retain: m.Message.Retain,
@@ -204,9 +204,9 @@ var retainHandlings = [...]string{"send_retain", "send_if_new_sub", "dont_send"}
 // refusedQoS stands for a refused filter, as in the SUBACK of MQTT 3.
 const refusedQoS = 128
 
-// subscribing has the filters of a SUBSCRIBE. After the decision, VerneMQ marks the refused ones for
-// MQTT 3 and leaves them out for MQTT 5.
-func subscribing(s *hook.Subscribe, isDecided bool) *subscribeRequest {
+// newSubscribeRequest returns the request for a SUBSCRIBE. After authorization, VerneMQ marks the refused filters for
+// MQTT 3 and omits them for MQTT 5.
+func newSubscribeRequest(s *hook.Subscribe, isDecided bool) *subscribeRequest {
 	out := &subscribeRequest{clientFields: clientOf(&s.Client), Topics: make([]filterFields, 0, len(s.Subscriptions))}
 	for i := range s.Subscriptions {
 		sub := &s.Subscriptions[i]
@@ -239,7 +239,7 @@ type unsubscribeRequest struct {
 	Properties *properties `json:"properties,omitempty"`
 }
 
-func unsubscribing(u *hook.Unsubscribe) *unsubscribeRequest {
+func newUnsubscribeRequest(u *hook.Unsubscribe) *unsubscribeRequest {
 	out := &unsubscribeRequest{clientFields: clientOf(&u.Client), Topics: u.Filters}
 	if u.Client.Version == packet.V5 {
 		out.Properties = &properties{User: userProperties(u.User)}
@@ -253,7 +253,7 @@ type authRequest struct {
 	Properties *properties `json:"properties"`
 }
 
-func authenticating(a *hook.Auth) *authRequest {
+func newAuthRequest(a *hook.Auth) *authRequest {
 	p := connectProperties(a.Connect)
 	p.AuthMethod, p.AuthData, p.User = &a.Method, a.Data, userProperties(a.User)
 	return &authRequest{clientFields: clientOf(&a.Client), Properties: p}

@@ -125,10 +125,10 @@ func TestRequestOptions(t *testing.T) {
 	p := publishOf(packet.V311)
 	p.Payload = []byte("h\xffi")
 	for want, got := range map[string]any{
-		`{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t","payload":"h\ufffdi","retain":false}`:       publishing(p, false, false),
-		`{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t","retain":false}`:                            publishing(p, true, true),
-		`{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t","payload":"aP9p","retain":false}`:           publishing(p, true, false),
-		`{"peer_addr":"local","peer_port":0,"username":null,"mountpoint":"","client_id":"","password":null,"clean_session":false}`: registering(&hook.Register{}),
+		`{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t","payload":"h\ufffdi","retain":false}`:       newPublishRequest(p, false, false),
+		`{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t","retain":false}`:                            newPublishRequest(p, true, true),
+		`{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t","payload":"aP9p","retain":false}`:           newPublishRequest(p, true, false),
+		`{"peer_addr":"local","peer_port":0,"username":null,"mountpoint":"","client_id":"","password":null,"clean_session":false}`: newRegisterRequest(&hook.Register{}),
 	} {
 		if s := string(encode(got)); s != want {
 			t.Errorf("%s\nwant %s", s, want)

@@ -93,7 +93,7 @@ func (t *target) openFault() *fault {
 	since, _ := t.breaker.FailingSince()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return &fault{away: true, skipped: true, text: "the call was skipped because the endpoint has been failing since " + since.Format(time.TimeOnly) +
+	return &fault{isDown: true, skipped: true, text: "the call was skipped because the endpoint has been failing since " + since.Format(time.TimeOnly) +
 		": " + t.last}
 }
 
