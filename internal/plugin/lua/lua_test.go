@@ -30,7 +30,7 @@ func TestMistakes(t *testing.T) {
 		"field of nil": {`return reg.user.name`, "mistake.lua:3: attempt to index"},
 		"loop":         {`while true do end`, "mistake.lua:3: exceeded the time limit of 500ms"},
 		"memory":       {`local t = {} while true do t[#t + 1] = ("x"):rep(100000) .. #t end`, "mistake.lua:3: exceeded the memory limit"},
-		"exit":         {`os.exit(0)`, "mistake.lua:3: os.exit: a script cannot end the broker"},
+		"exit":         {`os.exit(0)`, "mistake.lua:3: os.exit: a script cannot stop the broker"},
 		"unknown key":  {`return {clean_start = true}`, `mistake.lua:2: \"clean_start\" is not a modifier`},
 		"wrong type":   {`return {username = 7}`, "mistake.lua:2: username: expected a string, not a number"},
 		"empty table":  {`return {}`, "mistake.lua:2: an empty table of modifiers changes nothing; return true"},

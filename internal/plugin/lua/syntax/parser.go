@@ -99,7 +99,7 @@ func (p *parser) expectEnd(k kind, what string, line int) int {
 }
 
 func (p *parser) unexpected(want string) {
-	p.fail(p.line(), "found %s, want %s", p.token(), want)
+	p.fail(p.line(), "found %s, expected %s", p.token(), want)
 }
 
 func (p *parser) name() string {

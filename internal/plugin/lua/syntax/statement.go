@@ -177,7 +177,7 @@ func (p *parser) local() ast.Stmt {
 	for more := true; more; more = p.accept(",") {
 		s.Names = append(s.Names, p.name())
 		if p.token().kind == "<" {
-			p.fail(p.line(), "attributes of local variables are of Lua 5.4; this is 5.3")
+			p.fail(p.line(), "attributes of local variables require Lua 5.4; this is Lua 5.3")
 		}
 	}
 	if !p.accept("=") {

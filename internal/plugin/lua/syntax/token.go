@@ -199,7 +199,7 @@ func (s *scanner) number() (string, lua.LValue) {
 			case !ok:
 				s.fail(s.line, "malformed number %s", text)
 			case !n.IsInt && !strings.ContainsAny(text, ".eEpP"): // Lua would round it
-				s.fail(s.line, "the integer %s does not fit 64 bits: write it as a string, or as a float with .0", text)
+				s.fail(s.line, "the integer %s does not fit in 64 bits: write it as a string, or as a float with .0", text)
 			}
 			return text, n.Value()
 		}
@@ -228,7 +228,7 @@ func (s *scanner) long(level int, what string) string {
 	end := "]" + strings.Repeat("=", level) + "]"
 	i := strings.Index(s.src[s.pos:], end)
 	if i < 0 {
-		s.fail(line, "the %s that begins here has no end: %s is missing", what, end)
+		s.fail(line, "the %s that begins here is not closed: %s is missing", what, end)
 	}
 	text := s.src[s.pos : s.pos+i]
 	s.pos += i + len(end)
@@ -244,7 +244,7 @@ func (s *scanner) quoted(quote byte) string {
 		c := s.at(0)
 		switch {
 		case s.pos >= len(s.src) || c == '\n':
-			s.fail(line, "the string that begins here has no end: %c is missing", quote)
+			s.fail(line, "the string that begins here is not closed: %c is missing", quote)
 		case c == quote:
 			s.pos++
 			return b.String()
@@ -277,12 +277,12 @@ func (s *scanner) escape(b *strings.Builder) {
 		b.WriteByte(byte(s.code(1, 3, 10, 255)))
 	case c == 'u':
 		if s.at(0) != '{' {
-			s.fail(s.line, `\u wants braces, as in \u{20AC}`)
+			s.fail(s.line, `\u requires braces, as in \u{20AC}`)
 		}
 		s.pos++
 		b.Write(AppendCodePoint(nil, rune(s.code(1, 8, 16, utf8.MaxRune))))
 		if s.at(0) != '}' {
-			s.fail(s.line, `\u{ has no end: } is missing`)
+			s.fail(s.line, `\u{ is not closed: } is missing`)
 		}
 		s.pos++
 	case c == 'z':
@@ -316,7 +316,7 @@ func (s *scanner) code(shortest, longest, base int, largest uint64) uint64 {
 	}
 	v, err := strconv.ParseUint(s.src[s.pos:s.pos+n], base, 64)
 	if n < shortest || err != nil || v > largest {
-		s.fail(s.line, "the number of the character after the backslash is wrong")
+		s.fail(s.line, "invalid character code after the backslash")
 	}
 	s.pos += n
 	return v

@@ -11,7 +11,9 @@ const MaxNesting = 100
 
 var errTooDeep = fmt.Errorf("a table is nested deeper than %d levels: does it contain itself?", MaxNesting)
 
-func errCannotLeave(v lua.LValue) error { return fmt.Errorf("a %s cannot leave the script", v.Type()) }
+func errCannotLeave(v lua.LValue) error {
+	return fmt.Errorf("a %s cannot be passed out of the script", v.Type())
+}
 
 // Estimates of the memory that converted values take, in bytes.
 const (

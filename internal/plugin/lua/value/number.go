@@ -99,7 +99,7 @@ func (n Number) Integer() (int64, bool) {
 }
 
 // ParseNumber parses a numeral of Lua with an optional sign. As in Lua, a hexadecimal integer wraps around, and a
-// decimal integer that does not fit 64 bits becomes a float.
+// decimal integer that does not fit in 64 bits becomes a float.
 func ParseNumber(text string) (Number, bool) {
 	if strings.ContainsAny(text, "_nNiI") { // Go also accepts 1_000, NaN and Inf
 		return Number{}, false

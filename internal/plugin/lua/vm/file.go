@@ -42,7 +42,7 @@ func (s *State) open(L *lua.LState) int {
 	case "a":
 		f.out, err = os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	default:
-		L.ArgError(2, "invalid mode: want r, w or a")
+		L.ArgError(2, "invalid mode: expected r, w or a")
 	}
 	if err != nil {
 		L.Push(lua.LNil)
@@ -83,7 +83,7 @@ func fileArgument(L *lua.LState) *file {
 func (s *State) read(L *lua.LState) int {
 	f := fileArgument(L)
 	if f == nil || f.out != nil {
-		L.ArgError(1, "want a file that is open for reading: use f:read(…)")
+		L.ArgError(1, "expected a file that is open for reading: use f:read(…)")
 	}
 	v := lua.LNil
 	switch format := value.Key(L.Get(2)).(type) {

@@ -101,7 +101,7 @@ func (s *State) require(L *lua.LState) int {
 	}
 	loaded, ok := pkg.RawGetString("loaded").(*lua.LTable)
 	if !ok {
-		L.RaiseError("package.loaded is no table")
+		L.RaiseError("package.loaded is not a table")
 	}
 	if v := loaded.RawGetString(name); v != lua.LNil {
 		L.Push(v)

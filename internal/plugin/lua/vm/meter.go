@@ -80,9 +80,9 @@ func (m *meter) check() {
 	switch {
 	case m.err != nil:
 	case m.Context.Err() != nil:
-		m.stop(fmt.Errorf("the caller is gone: %w", context.Cause(m.Context)))
+		m.stop(fmt.Errorf("the call was cancelled: %w", context.Cause(m.Context)))
 	case time.Now().After(m.deadline):
-		m.stop(fmt.Errorf("%w of %s: is there a loop without end?", ErrTimeout, m.timeout))
+		m.stop(fmt.Errorf("%w of %s: check for an endless loop", ErrTimeout, m.timeout))
 	case m.grown > m.allowed:
 		m.measure(0)
 	}
@@ -102,7 +102,7 @@ func (m *meter) measure(more int64) {
 }
 
 func (m *meter) tooMuch() error {
-	return fmt.Errorf("%w of %d MB for one state of a script", ErrMemory, m.limit>>20)
+	return fmt.Errorf("%w of %d MB for one Lua state", ErrMemory, m.limit>>20)
 }
 
 // stop lets the interpreter fail at each further instruction, so that no pcall catches it.

@@ -205,7 +205,7 @@ func (m *matcher) close(s, p int) int {
 // balanced is %bxy.
 func (m *matcher) balanced(s, p int) int {
 	if p+1 >= len(m.pattern) {
-		m.fail("'%%b' wants two characters")
+		m.fail("'%%b' requires two characters")
 	}
 	if s >= len(m.text) || m.text[s] != m.pattern[p] {
 		return -1

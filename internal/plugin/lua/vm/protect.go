@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	maxProtected = 100 // calls of pcall within each other
+	maxProtected = 100 // nested calls of pcall
 	keptThreads  = 2   // threads that stay allocated between calls
 )
 
@@ -44,7 +44,7 @@ func (s *State) protect(L *lua.LState, first int) (results int, raised lua.LValu
 // enterThread makes the next stack the current one.
 func (s *State) enterThread() *lua.LState {
 	if s.depth == maxProtected {
-		s.L.RaiseError("stack overflow: more than %d calls of pcall within each other", maxProtected)
+		s.L.RaiseError("stack overflow: more than %d nested calls of pcall", maxProtected)
 	}
 	if s.depth++; s.depth == len(s.threads) {
 		s.L.RemoveContext() // NewThread would derive a context from the meter

@@ -200,7 +200,7 @@ func (s *State) explain(err error) error {
 	}
 	text, _, _ = strings.Cut(nameNumbers(text), "\nstack traceback:")
 	if api.Type == lua.ApiErrorPanic || strings.Contains(text, " overflow") {
-		text = fmt.Sprintf("%s: %s: is there a recursion without end? More than %d calls within calls are not possible", s.file, text, maxFrames)
+		text = fmt.Sprintf("%s: %s: calls can be nested at most %d deep; check for endless recursion", s.file, text, maxFrames)
 	}
 	return &Error{Text: strings.TrimSpace(text), Cause: s.meter.err}
 }
@@ -291,7 +291,7 @@ const maxOuter = 255
 func (c *code) scan(p *lua.FunctionProto, itself bool) error {
 	if len(p.DbgUpvalues) > maxOuter {
 		return &syntax.Error{File: p.SourceName, Line: p.LineDefined, Text: fmt.Sprintf("a function uses more than %d variables of "+
-			"functions around it", maxOuter)}
+			"enclosing functions", maxOuter)}
 	}
 	if itself {
 		for _, instruction := range p.Code {

@@ -29,7 +29,7 @@ func (s *State) systemFunctions() map[string]lua.LGFunction {
 		"difftime": func(L *lua.LState) int { return pushFloat(L, checkFloat(L, 1)-checkFloat(L, 2)) },
 		"time":     systemTime, "date": date, "execute": s.execute,
 		"exit": func(L *lua.LState) int {
-			L.RaiseError("os.exit: a script cannot end the broker; use return to end a function")
+			L.RaiseError("os.exit: a script cannot stop the broker; use return to leave a function")
 			return 0
 		},
 		"getenv": func(L *lua.LState) int {

@@ -171,10 +171,10 @@ func TestRemovedKeys(t *testing.T) {
 func TestSyntaxErrors(t *testing.T) {
 	for source, want := range map[string]string{
 		"x = 1\nif x then\ny = 2":     "script.lua:3: 'end' is missing: it closes the 'if' of line 2",
-		"x = = 2":                     "script.lua:1: found '=', want an expression",
-		"\nlocal s = \"abc\nx":        "script.lua:2: the string that begins here has no end",
-		"--[[ x\n\n":                  "script.lua:1: the comment that begins here has no end",
-		"x = 12345678901234567890":    "script.lua:1: the integer 12345678901234567890 does not fit 64 bits",
+		"x = = 2":                     "script.lua:1: found '=', expected an expression",
+		"\nlocal s = \"abc\nx":        "script.lua:2: the string that begins here is not closed",
+		"--[[ x\n\n":                  "script.lua:1: the comment that begins here is not closed",
+		"x = 12345678901234567890":    "script.lua:1: the integer 12345678901234567890 does not fit in 64 bits",
 		"local x <const> = 1":         "Lua 5.4",
 		"return 1\nx = 2":             "script.lua:2: found 'x' after return",
 		"f() = 1":                     "script.lua:1: only variables and fields can be assigned to",
@@ -187,7 +187,7 @@ func TestSyntaxErrors(t *testing.T) {
 		"x = {" + strings.Repeat("1,", 26_000) + "}": "more than 25000 values",
 		"error('at load')":                           "script.lua:1: at load",
 		"local json = require 'no/such'":             "module 'no/such' not found: there is no ",
-		"os.exit()":                                  "script.lua:1: os.exit: a script cannot end the broker",
+		"os.exit()":                                  "script.lua:1: os.exit: a script cannot stop the broker",
 		"x = 1 >>> 2":                                "script.lua:1: found '>'",
 	} {
 		o := options(t)
