@@ -1,0 +1,22 @@
+"""Prints every session of a cluster. Usage: MQADMIN_API_KEY=KEY python3 sessions.py URL"""
+import json
+import os
+import sys
+import urllib.parse
+import urllib.request
+
+
+def sessions(url, key):
+    query = {"limit": 1000}
+    while True:
+        request = urllib.request.Request(f"{url}/api/v3/sessions?{urllib.parse.urlencode(query)}", headers={"x-api-key": key})
+        with urllib.request.urlopen(request, timeout=30) as response:
+            page = json.load(response)
+        yield from page.get("sessions", [])
+        if not page.get("next_page_token"):
+            return
+        query["page_token"] = page["next_page_token"]
+
+
+for session in sessions(sys.argv[1], os.environ["MQADMIN_API_KEY"]):
+    print(session["client_id"], "online" if session.get("is_online") else "offline")
