@@ -262,6 +262,10 @@ const (
 	portRanges   = 50
 )
 
+// ReleasedPort is the first of the three cluster ports that are stored in the data of released
+// versions (testdata/released). FreeAddress leaves them free.
+const ReleasedPort = 24881
+
 var portsGiven atomic.Uint32
 
 // FreeAddress returns a loopback address that nothing listens on now and that
@@ -271,6 +275,9 @@ func FreeAddress() (string, error) {
 	var err error
 	for range portsPerTest {
 		port := base + int(portsGiven.Add(1)-1)%portsPerTest
+		if port >= ReleasedPort && port < ReleasedPort+3 {
+			continue
+		}
 		var ln net.Listener
 		if ln, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
 			ln.Close()

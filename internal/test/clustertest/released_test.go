@@ -1,0 +1,179 @@
+package clustertest_test
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+// TestReleasedData starts today's broker on the data directories of every released data format.
+// Each archive comes from a cluster of three nodes, of which n1 and n2 were stopped and n3 was
+// killed. The checks below describe what the cluster contained.
+func TestReleasedData(t *testing.T) {
+	skipShort(t)
+	for format := 1; format <= 2; format++ {
+		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
+			nodes := startArchivedCluster(t, fmt.Sprintf("testdata/released/format-%d.tar.gz", format))
+			checkReleasedQueues(t, nodes)
+			checkReleasedRetained(t, nodes[2])
+			expectOutput(t, nodes[1], `"max_inflight_messages":"33"`, "show", "max_inflight_messages")
+			expectOutput(t, nodes[2], `"mgmt"`, "api-key", "show")
+			if format >= 2 {
+				expectOutput(t, nodes[1], `"banned-one"`, "ban", "show")
+			}
+		})
+	}
+}
+
+// checkReleasedQueues resumes each session on a node other than the one that has its queue.
+func checkReleasedQueues(t *testing.T, nodes []*clustertest.Node) {
+	var all, second, jobs, inFlight []string
+	for i := range 20 {
+		all = append(all, fmt.Sprintf("a/%d %d", i%3, i))
+		if i%3 == 1 {
+			second = append(second, all[i])
+		}
+	}
+	for i := range 10 {
+		jobs = append(jobs, fmt.Sprint("work ", i))
+	}
+	for i := range 5 {
+		inFlight = append(inFlight, fmt.Sprint("fly ", i))
+	}
+	for _, s := range []struct {
+		id   string
+		node *clustertest.Node
+		want []string
+	}{
+		{"queue-1", nodes[1], all},
+		{"queue-2", nodes[2], append(all[:20:20], "ä/€ text")},
+		{"queue-3", nodes[0], second},
+		{"member", nodes[0], jobs},        // of a shared group
+		{"in-flight", nodes[1], inFlight}, // sent before the stop, but not acknowledged
+	} {
+		c := connect(t, who{Addr: s.node.MQTT, ID: s.id, Version: 4, Durable: true})
+		if !c.Present {
+			t.Errorf("the session of %s is missing", s.id)
+		}
+		messages := c.take(t, len(s.want))
+		awaitSession(t, s.node, s.id, consumed(s.node)) // any surplus message has arrived by then
+		var got []string
+		for _, m := range append(messages, c.peek()...) {
+			got = append(got, m.Topic+" "+m.Payload)
+		}
+		if diff := diffOf(s.want, got); diff != "" {
+			t.Errorf("the queue of %s (-want +got):\n%s", s.id, diff)
+		}
+		c.close()
+	}
+}
+
+// checkReleasedRetained expects kept/1 to kept/29. The message of kept/0 was deleted.
+func checkReleasedRetained(t *testing.T, n *clustertest.Node) {
+	want, got := map[string]string{}, map[string]string{}
+	for i := 1; i < 30; i++ {
+		want["kept/"+strconv.Itoa(i)] = "value " + strconv.Itoa(i)
+	}
+	c := connect(t, who{Addr: n.MQTT, ID: "reader", Version: 4})
+	c.subscribe(t, "kept/#", 0)
+	for _, m := range c.take(t, len(want)) {
+		got[m.Topic] = m.Payload
+	}
+	if diff := diffOf(want, got); diff != "" {
+		t.Errorf("retained messages (-want +got):\n%s", diff)
+	}
+}
+
+func expectOutput(t *testing.T, n *clustertest.Node, want string, args ...string) {
+	t.Helper()
+	if r := n.Admin(t.Context(), append(args, "--format", "json")...); r.Code != 0 || !strings.Contains(r.Stdout, want) {
+		t.Errorf("%s does not print %s: %+v", strings.Join(args, " "), want, r)
+	}
+}
+
+// startArchivedCluster unpacks three data directories and starts their nodes together.
+func startArchivedCluster(t *testing.T, archive string) []*clustertest.Node {
+	t.Helper()
+	dir := t.TempDir()
+	if err := unpack(archive, dir); err != nil {
+		t.Fatal(err)
+	}
+	var nodes []*clustertest.Node
+	for i, name := range []string{"n1", "n2", "n3"} {
+		address := fmt.Sprint("127.0.0.1:", clustertest.ReleasedPort+i)
+		ln, err := net.Listen("tcp", address)
+		if err != nil {
+			t.Fatalf("the archived nodes need their original cluster ports: %v", err)
+		}
+		ln.Close()
+		n, err := clustertest.New(clustertest.Config{Bin: bin(), Dir: filepath.Join(dir, name), Name: name + "@127.0.0.1", Cluster: address})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(n.Kill)
+		nodes = append(nodes, n)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	defer cancel()
+	var starts errgroup.Group
+	for _, n := range nodes {
+		starts.Go(func() error { return n.Start(ctx) })
+	}
+	if err := starts.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	awaitMembers(t, nodes...)
+	return nodes
+}
+
+func unpack(archive, dir string) error {
+	f, err := os.Open(archive)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	unzipped, err := gzip.NewReader(f)
+	if err != nil {
+		return err
+	}
+	for files := tar.NewReader(unzipped); ; {
+		header, err := files.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		path := filepath.Join(dir, header.Name)
+		if header.Typeflag == tar.TypeDir {
+			err = os.MkdirAll(path, 0o700)
+		} else {
+			err = copyToFile(path, files)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func copyToFile(path string, content io.Reader) error {
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, content)
+	return errors.Join(err, f.Close())
+}
