@@ -55,7 +55,7 @@ var acceptTests = []struct {
 	{"will", 0, false, connect4(0x2E, "a", "t", "p"), base(4, "a", func(c *Connect) {
 		c.Will = &Will{Topic: "t", Payload: []byte("p"), QoS: 1, Retain: true}
 	})},
-	{"empty will payload", 0, false, connect5(6, props(), "a", props(), "t", ""), base(5, "a", func(c *Connect) { // mochi.md 11
+	{"empty will payload", 0, false, connect5(6, props(), "a", props(), "t", ""), base(5, "a", func(c *Connect) {
 		c.Will = &Will{Topic: "t"}
 	})},
 	{"all will properties", 0, false, connect5(6, props(), "a", props(0x18, uint32(5), 0x01, 1, 0x02, uint32(0), 0x03, "ct",
@@ -110,7 +110,7 @@ var acceptTests = []struct {
 
 	{"DISCONNECT", 4, false, []byte{0xE0, 0x00}, &Disconnect{}},
 	{"DISCONNECT v5 short", 5, false, []byte{0xE0, 0x00}, &Disconnect{}},
-	{"DISCONNECT 0x04 in one byte", 5, false, []byte{0xE0, 0x01, 0x04}, &Disconnect{Reason: DisconnectWithWill}}, // mochi.md 11
+	{"DISCONNECT 0x04 in one byte", 5, false, []byte{0xE0, 0x01, 0x04}, &Disconnect{Reason: DisconnectWithWill}},
 	{"DISCONNECT with session expiry", 5, false, raw(0xE0, 0x04, props(0x11, uint32(0), 0x1F, "r", userBytes)), &Disconnect{
 		Reason: DisconnectWithWill, HasSessionExpiry: true, ReasonString: "r", User: user,
 	}},

@@ -12,7 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// TestV3SeesNothingOfV5 encodes packets full of MQTT 5 for 3.x (mochi.md 19).
+// TestV3SeesNothingOfV5 encodes packets full of MQTT 5 for 3.x.
 func TestV3SeesNothingOfV5(t *testing.T) {
 	tests := []struct {
 		p    Packet
@@ -50,8 +50,8 @@ func TestV3SeesNothingOfV5(t *testing.T) {
 	}
 }
 
-// TestNothingAdded: what the publisher did not set is not sent (mochi.md 10),
-// and no code that a packet does not have (mochi.md 13).
+// TestNothingAdded: what the publisher did not set is not sent,
+// and no code that a packet does not have.
 func TestNothingAdded(t *testing.T) {
 	if got, want := Append(nil, V5, &Publish{Topic: "a"}), raw(0x30, "a", 0); !bytes.Equal(got, want) {
 		t.Errorf("PUBLISH % x, want % x", got, want)

@@ -11,7 +11,7 @@ import (
 )
 
 // TestNoMemoryFromLength: a fixed header that promises 256 MiB takes nothing
-// (mochi.md 7), with and without a limit.
+// with and without a limit.
 func TestNoMemoryFromLength(t *testing.T) {
 	promise := []byte{0x10, 0xFF, 0xFF, 0xFF, 0x7F, 0x00, 0x04, 'M', 'Q', 'T', 'T', 5, 2, 0, 0}
 	for name, b := range map[string][]byte{
@@ -87,7 +87,7 @@ func TestAmplification(t *testing.T) {
 }
 
 // TestLinearCost: 65,535 slashes, once in a PUBLISH and in a SUBSCRIBE
-// (mochi.md 8), and a packet of a million properties.
+// and a packet of a million properties.
 func TestLinearCost(t *testing.T) {
 	deep := strings.Repeat("/", 65535)
 	start := time.Now()

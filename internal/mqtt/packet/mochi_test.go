@@ -68,7 +68,7 @@ var mochiOpts = cmp.Options{
 // notMQTT are packets of mochi's table that it calls valid and that are not,
 // each with the reason that we refuse it for.
 var notMQTT = map[string]Reason{
-	// MQTT 5's codes in a CONNACK of 3.1.1 (mochi.md 19).
+	// MQTT 5's codes in a CONNACK of 3.1.1.
 	"CONNACK miscellaneous protocol violation": MalformedPacket,
 	"CONNACK bad protocol version":             MalformedPacket,
 	"CONNACK bad client id":                    MalformedPacket,
@@ -157,7 +157,7 @@ func TestMochiReadsOurs(t *testing.T) {
 			t.Errorf("%s: mochi refuses ours: %v", tt.name, err)
 			continue
 		}
-		if tt.name == "DISCONNECT 0x04 in one byte" && theirs.ReasonCode != 0x04 { // mochi.md 11
+		if tt.name == "DISCONNECT 0x04 in one byte" && theirs.ReasonCode != 0x04 {
 			continue
 		}
 		if diff := cmp.Diff(theirs, again, mochiOpts, cmpopts.IgnoreFields(packets.Packet{}, "ReservedBit")); diff != "" {

@@ -36,7 +36,7 @@ var refuseTests = []struct {
 	{"client gets SUBSCRIBE", 5, true, raw(0x82, uint16(1), 0, "a", 0), ProtocolError, 5},
 	{"client gets DISCONNECT of 3.1.1", 4, true, []byte{0xE0, 0x00}, ProtocolError, 0},
 
-	// CONNECT, mochi.md 19 and 21.
+	// CONNECT.
 	{"MQTT-3.1.2-1 protocol name", 0, false, raw(0x10, "MQTX", 4, 2, uint16(0), "a"), UnsupportedProtocolVersion, 0},
 	{"protocol name in lower case", 0, false, raw(0x10, "mqtt", 4, 2, uint16(0), "a"), UnsupportedProtocolVersion, 0},
 	{"MQTT-3.1.2-2 level 6", 0, false, raw(0x10, "MQTT", 6, 2, uint16(0), 0, "a"), UnsupportedProtocolVersion, 4},
@@ -65,7 +65,7 @@ var refuseTests = []struct {
 	{"empty will topic", 0, false, connect4(6, "a", "", "p"), TopicNameInvalid, 0},
 	{"too short", 0, false, []byte{0x10, 0x02, 0x00, 0x00}, MalformedPacket, 0},
 
-	// Properties, mochi.md 20.
+	// Properties.
 	{"unknown property", 0, false, connect5(2, props(0x7F, 0), "a"), MalformedPacket, 5},
 	{"identifier 0", 0, false, connect5(2, props(0x00, 0), "a"), MalformedPacket, 5},
 	{"property of another packet", 0, false, connect5(2, props(0x01, 0), "a"), MalformedPacket, 5},
@@ -108,7 +108,7 @@ var refuseTests = []struct {
 	{"MQTT-3.3.2-14 response topic with wildcard", 5, false, raw(0x30, "a", props(0x08, "r/#")), ProtocolError, 5},
 	{"content type twice", 5, false, raw(0x30, "a", props(0x03, "t", 0x03, "t")), ProtocolError, 5},
 
-	// Acknowledgements, mochi.md 23.
+	// Acknowledgements.
 	{"PUBACK packet id 0", 4, false, raw(0x40, uint16(0)), ProtocolError, 0},
 	{"PUBACK trailing bytes v4", 4, false, raw(0x40, uint16(1), 0), MalformedPacket, 0},
 	{"PUBACK too short", 5, false, raw(0x40, 1), MalformedPacket, 5},
@@ -122,7 +122,7 @@ var refuseTests = []struct {
 	{"PINGREQ with content", 4, false, []byte{0xC0, 0x01, 0x00}, MalformedPacket, 0},
 	{"PINGREQ with content, not yet here", 4, false, []byte{0xC0, 0x01}, MalformedPacket, 0},
 
-	// SUBSCRIBE and UNSUBSCRIBE, mochi.md 1 and 22.
+	// SUBSCRIBE and UNSUBSCRIBE.
 	{"no options byte", 5, false, []byte{0x82, 0x06, 0x00, 0x01, 0x00, 0x00, 0x01, 'a'}, MalformedPacket, 5},
 	{"no options byte on the last of two", 5, false, raw(0x82, uint16(1), 0, "a", 0, "b"), MalformedPacket, 5},
 	{"no QoS byte v4", 4, false, raw(0x82, uint16(1), "a"), MalformedPacket, 0},

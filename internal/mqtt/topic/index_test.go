@@ -192,7 +192,7 @@ func TestLargeEntry(t *testing.T) {
 	}
 }
 
-// TestLinearCost: 65,535 slashes cost mochi 13 CPU seconds (mochi.md 8).
+// TestLinearCost: 65,535 slashes cost mochi 13 CPU seconds.
 func TestLinearCost(t *testing.T) {
 	x, s := NewIndex[int, int](), NewStore[int]()
 	deep := strings.Repeat("/", MaxLength)

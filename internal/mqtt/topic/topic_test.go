@@ -56,7 +56,7 @@ func TestValidateFilter(t *testing.T) {
 		{"#/", 0, ErrHash},
 		{"##", 0, ErrHash},
 		{"a/b#", 0, ErrHash},
-		{"ab/+e", 0, ErrPlus}, // [MQTT-4.7.1-2], mochi.md 22
+		{"ab/+e", 0, ErrPlus}, // [MQTT-4.7.1-2]
 		{"a+/b", 0, ErrPlus},
 		{"++", 0, ErrPlus},
 		{"+#", 0, ErrPlus},
@@ -116,7 +116,7 @@ var matchTests = []struct {
 	{"a/#", "a/b/c", true},
 	{"a/#", "ab", false},
 	{"+/#", "a", true},
-	{"foo/+/baz/#", "foo/bar/baz", true}, // mochi.md 15
+	{"foo/+/baz/#", "foo/bar/baz", true},
 	{"foo/+/baz/#", "foo/bar/baz/x/y", true},
 	{"foo/+/baz/#", "foo/bar", false},
 	{"+", "a", true},
