@@ -52,7 +52,7 @@ func TestMonitoring(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(page), "| metric to alert on |")
+	_, table, _ := strings.Cut(string(page), "| Metric to alert on |")
 	rows := regexp.MustCompile("(?m)^\\| (`.*?) \\| ").FindAllStringSubmatch(table, -1)
 	if len(rows) != 10 || len(alerts(t)) != 10 {
 		t.Errorf("%d metrics and %d alerts, want 10", len(rows), len(alerts(t)))

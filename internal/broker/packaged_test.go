@@ -65,16 +65,16 @@ func startsWith(t *testing.T, file string) *config.Config {
 	return cfg
 }
 
-// The files that the README gives for two hosts start the broker, and one host serves
+// The files that the first tutorial gives for two hosts start the broker, and one host serves
 // while the other is down.
-func TestReadmeFilesStart(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
+func TestTutorialFilesStart(t *testing.T) {
+	page, err := os.ReadFile("../../docs/getting-started/first-cluster.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := regexp.MustCompile("(?s)<!-- file: [^\n]*/broker.conf -->\n```ini\n(.*?)```").FindAllSubmatch(readme, -1)
+	files := regexp.MustCompile("(?s)<!-- file: [^\n]*/broker.conf -->\n```ini\n(.*?)```").FindAllSubmatch(page, -1)
 	if len(files) != 2 {
-		t.Fatalf("README.md has %d files", len(files))
+		t.Fatalf("the tutorial has %d files", len(files))
 	}
 	for _, f := range files {
 		path := filepath.Join(t.TempDir(), "broker.conf")

@@ -12,10 +12,10 @@ def sessions(url, key):
         request = urllib.request.Request(f"{url}/api/v3/sessions?{urllib.parse.urlencode(query)}", headers={"x-api-key": key})
         with urllib.request.urlopen(request, timeout=30) as response:
             page = json.load(response)
-        yield from page.get("sessions", [])
-        if not page.get("next_page_token"):
+        yield from page["rows"]
+        query["page_token"] = page["summary"]["next_page_token"]
+        if not query["page_token"]:
             return
-        query["page_token"] = page["next_page_token"]
 
 
 for session in sessions(sys.argv[1], os.environ["MQADMIN_API_KEY"]):

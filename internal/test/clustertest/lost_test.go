@@ -81,7 +81,9 @@ func TestLostMajorityAsDocumented(t *testing.T) {
 		nodes = append(nodes, n)
 	}
 	a, b := nodes[0], nodes[1]
-	asDocumented(t, b, "fresh", nodes...)
+	if r := b.Admin(t.Context(), "cluster", "join", "discovery-node="+discovery(a)); r.Code != 0 {
+		t.Fatalf("%+v", r)
+	}
 	awaitMembers(t, nodes...)
 	c := connect(t, who{Addr: b.MQTT, ID: "kept", Version: 5, Durable: true})
 	c.subscribe(t, "kept", 1)
@@ -128,7 +130,9 @@ func TestLostMajorityAsDocumented(t *testing.T) {
 		return nil
 	})
 	asDocumented(t, a, "diverged", nodes...)
-	asDocumented(t, b, "fresh", nodes...)
+	if r := b.Admin(t.Context(), "cluster", "join", "discovery-node="+discovery(a)); r.Code != 0 {
+		t.Fatalf("%+v", r)
+	}
 	awaitMembers(t, nodes...)
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-// updatePages makes the tests write the output of the commands of docs/guides/operate.md into the page.
+// updatePages makes the tests write the output of the commands into the pages.
 var updatePages = os.Getenv("UPDATE_GOLDEN") != ""
 
 // operatorPrelude is the reader's shell on one machine. The service is a process of the test, and
@@ -62,8 +62,9 @@ func newOperator(t *testing.T) *operator {
 
 // shell runs commands on a machine and returns their output.
 func (o *operator) shell(ctx context.Context, host, commands string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, 3*patience)
 	defer cancel()
+	commands = strings.ReplaceAll(commands, "/var/lib/mqadmin", o.nodes[host].DataDir())
 	for _, n := range o.nodes {
 		commands = strings.ReplaceAll(commands, "discovery-node="+n.Name, "discovery-node="+discovery(n))
 	}
@@ -93,14 +94,24 @@ func (o *operator) prepare(what string) {
 	case "":
 	case "without 125":
 		o.do("125", "systemctl stop")
-	case "fresh": // the package has started it
-		o.wipe("125")
-		o.do("125", "systemctl start")
-	case "alone, unpacked":
-		for host := range o.nodes {
-			o.do(host, "systemctl stop")
+	case "fresh":
+		o.install("125")
+	case "with 125":
+		o.install("125")
+		o.do("125", "mqadmin cluster join discovery-node=broker@192.168.100.123")
+	case "all lost": // the page has backed up 124
+		for _, host := range []string{"125", "123"} {
+			o.do(host, "systemctl stop; tar -C / -czf node-"+host+".tar.gz etc/mqadmin var/lib/mqadmin; systemctl start")
+			o.do(host, "mqadmin cluster show --wait-ready --timeout 15s")
 		}
-		o.wipe("124")
+		o.stopAll()
+		o.install("123")
+	case "others restored":
+		o.restore("125")
+		o.restore("124")
+	case "only 124 restored":
+		o.stopAll()
+		o.restore("124")
 	case "with oven":
 		n := o.nodes["124"]
 		c := connect(o.t, who{Addr: n.MQTT, ID: "oven", Version: 5, Durable: true})
@@ -112,13 +123,20 @@ func (o *operator) prepare(what string) {
 		p.close()
 		awaitSession(o.t, n, "oven", offline(n, 1))
 	default:
-		o.t.Fatalf("docs/guides/operate.md: nobody knows how to prepare %q", what)
+		o.t.Fatalf("unknown situation %q", what)
 	}
 }
 
-func (o *operator) wipe(host string) {
-	if err := os.RemoveAll(o.nodes[host].DataDir()); err != nil {
-		o.t.Fatal(err)
+// install does what the package does on a new machine: it starts a node without data.
+func (o *operator) install(host string) { o.do(host, "rm -rf /var/lib/mqadmin; systemctl start") }
+
+func (o *operator) restore(host string) {
+	o.do(host, "rm -rf /var/lib/mqadmin; tar -C / -xzf node-"+host+".tar.gz; systemctl start")
+}
+
+func (o *operator) stopAll() {
+	for host := range o.nodes {
+		o.do(host, "systemctl stop")
 	}
 }
 
@@ -128,18 +146,22 @@ var (
 	pageRow   = regexp.MustCompile(`(?m)^[|+].*\n`)
 )
 
-// TestOperatePage follows docs/guides/operate.md from its first command to its last.
-func TestOperatePage(t *testing.T) {
+// TestOperatePages follows the guides about lost messages and about operating a cluster, on one cluster.
+func TestOperatePages(t *testing.T) {
 	skipShort(t)
-	const page = repository + "/docs/guides/operate.md"
+	o := newOperator(t)
+	o.install("123")
+	o.install("124")
+	o.do("124", "mqadmin cluster join discovery-node=broker@192.168.100.123")
+	o.follow(repository + "/docs/guides/losses.md")
+	o.follow(repository + "/docs/guides/operate.md")
+}
+
+func (o *operator) follow(page string) {
+	t := o.t
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
-	}
-	o := newOperator(t)
-	o.do("123", "systemctl start")
-	for _, host := range []string{"124", "125"} {
-		o.do(host, "systemctl start && mqadmin cluster join discovery-node=broker@192.168.100.123")
 	}
 	now := pageBlock.ReplaceAllStringFunc(string(text), func(block string) string {
 		m := pageBlock.FindStringSubmatch(block)
@@ -208,7 +230,7 @@ func same(want, got string) error {
 type pageError struct{ diff string }
 
 func (e *pageError) Error() string {
-	return "docs/guides/operate.md has another output (-page +now):\n" + e.diff
+	return "the page shows different output; UPDATE_GOLDEN=1 updates it (-page +now):\n" + e.diff
 }
 
 // redrawn draws tables again after the addresses in their cells were replaced.

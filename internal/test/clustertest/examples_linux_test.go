@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,12 +18,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-// example is a section of docs/guides/access.md or docs/guides/integrate.md: the files that it shows, and its commands.
+// example is a section of a guide: the files that it shows, and its commands.
 type example struct {
 	title string
 	files map[string]string // by path
 	lines []string
 	stdin string
+	// needsCertificates is set if the section links to the commands that create test certificates.
+	needsCertificates bool
 }
 
 // examples returns the sections of a page with examples that run. A comment before a block
@@ -56,6 +59,8 @@ func examples(t *testing.T, page string) []example {
 			if !inside {
 				mode = ""
 			}
+		case strings.Contains(line, "#test-certificates)"):
+			out[len(out)-1].needsCertificates = true
 		case inside && mode == "file":
 			out[len(out)-1].files[path] += line + "\n"
 		case inside && mode == "run":
@@ -117,44 +122,28 @@ func (e *example) script() string {
 
 func quoteForShell(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
-// TestAccessPage follows docs/guides/access.md: each of its examples works as it stands there.
-func TestAccessPage(t *testing.T) {
+// TestGuides runs the examples of the guides exactly as they are written.
+func TestGuides(t *testing.T) {
 	skipShort(t)
-	for _, name := range []string{"mosquitto_pub", "mosquitto_sub", "openssl", "bash", "python3", "psql"} {
-		if _, err := exec.LookPath(name); err != nil {
-			t.Skip("the page's examples want " + name)
-		}
-	}
-	followPage(t, "docs/guides/access.md")
-}
-
-// TestIntegratePage follows docs/guides/integrate.md in the same way.
-func TestIntegratePage(t *testing.T) {
-	skipShort(t)
-	for _, name := range []string{"mosquitto", "mosquitto_pub", "mosquitto_sub", "openssl", "curl", "bash"} {
-		if _, err := exec.LookPath(name); err != nil {
-			t.Skip("the page's examples want " + name)
-		}
-	}
-	followPage(t, "docs/guides/integrate.md")
-}
-
-// TestTLSPage follows docs/guides/tls.md in the same way.
-func TestTLSPage(t *testing.T) {
-	skipShort(t)
-	for _, name := range []string{"mosquitto_pub", "mosquitto_sub", "openssl", "bash"} {
-		if _, err := exec.LookPath(name); err != nil {
-			t.Skip("the page's examples want " + name)
-		}
-	}
-	followPage(t, "docs/guides/tls.md")
-}
-
-func followPage(t *testing.T, page string) {
-	for _, e := range examples(t, page) {
-		if len(e.lines) > 0 {
-			t.Run(e.title, func(t *testing.T) { e.follow(t) })
-		}
+	certificates := examples(t, "docs/guides/tls.md")[0]
+	for page, programs := range map[string][]string{
+		"access": {"python3", "psql"}, "bridges": {"mosquitto"}, "integrate": {"curl"}, "scripting": {"jq", "python3"}, "settings": nil, "tls": nil,
+	} {
+		t.Run(page, func(t *testing.T) {
+			for _, name := range append(programs, "mosquitto_pub", "mosquitto_sub", "openssl", "bash") {
+				if _, err := exec.LookPath(name); err != nil {
+					t.Skip("the page's examples need " + name)
+				}
+			}
+			for _, e := range examples(t, "docs/guides/"+page+".md") {
+				if e.needsCertificates {
+					e.lines = append(slices.Clone(certificates.lines), e.lines...)
+				}
+				if len(e.lines) > 0 {
+					t.Run(e.title, func(t *testing.T) { e.follow(t) })
+				}
+			}
+		})
 	}
 }
 
