@@ -10,56 +10,61 @@ MODULES := . scripts/browser scripts/image scripts/shape
 LINT    := $$($(GO) tool -n -modfile=scripts/tools/lint.mod golangci-lint)
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test race lint fmt proto generated released man cross fuzz nightly bench microbench chaos soak check clean packages image release install
+.PHONY: help build demo test test-short race lint fmt proto generated released man cross fuzz nightly bench microbench chaos soak check clean packages image release install
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' Makefile
 
-build: ## Build bin/broker and bin/mqadmin, version stamped
+build: ## Build bin/broker and bin/mqadmin
 	$(BUILD) -o bin/ ./cmd/broker ./cmd/mqadmin
 
-bin/ferretdb: scripts/ferretdb/build.sh scripts/ferretdb/go.mod # stands for MongoDB in tests
+bin/ferretdb: scripts/ferretdb/build.sh scripts/ferretdb/go.mod # replaces MongoDB in tests
 	mkdir -p bin && GO="$(GO)" scripts/ferretdb/build.sh $(CURDIR)/bin/ferretdb
 
 # On a terminal the demo is a job of its own (set -m), so that Ctrl-C, which ends it, does not end make as well.
-demo: build ## Start a three-node cluster, prove that nothing is lost, leave it running until Ctrl-C
+demo: build ## Start a three-node cluster, check that no message is lost, and keep it running until Ctrl-C
 	@if [ -t 0 ] && [ -t 1 ]; then set -m; fi; $(GO) run ./scripts/demo -bin bin; exit $$?
 
-test: ## Run every test, on the code that is shipped: without C
+test: ## Run all tests of all modules, without cgo like the released programs
 	status=0; for m in $(MODULES); do CGO_ENABLED=0 $(GO) -C $$m test ./... || status=1; done; exit $$status
 
-race: ## Run every test under the race detector; RACE=./internal/engine/queue/... for some
-	$(GO) test -race -tags pebblegozstd -vet=off $(or $(RACE),./...)
+# The system tests in internal/test and scripts start broker processes or need other programs.
+test-short: ## Run the unit tests and a few simulation seeds; needs no root and no servers
+	CGO_ENABLED=0 $(GO) test -short -vet=off -ldflags=-w $$($(GO) list ./internal/... | grep -v /internal/test/) ./internal/test/manual
+	CGO_ENABLED=0 $(GO) test -short -vet=off -ldflags=-w ./internal/test/simulation -run '^TestBasicWorkload$$' -basic-seeds 3
 
-lint: ## Check style and likely bugs, those of go vet included
+race: ## Run the tests with the race detector; RACE=./internal/engine/queue selects packages
+	$(GO) test -race -tags pebblegozstd -vet=off $(RACE_FLAGS) $(or $(RACE),./...)
+
+lint: ## Run the linters, including go vet
 	lint=$(LINT) && for m in $(MODULES); do (cd $$m && "$$lint" run) || exit 1; done
 
-fmt: ## Rewrite the sources in the house's format
+fmt: ## Format the source code
 	lint=$(LINT) && for m in $(MODULES); do (cd $$m && "$$lint" fmt) || exit 1; done
 
-proto: ## Generate Go code, docs/reference/api.md and the OpenAPI document from the .proto files; check that the API only grows
+proto: ## Generate the Go code, the API reference and the OpenAPI document; check that the API stays compatible
 	scripts/proto.sh
 
-generated: proto ## Fail when committed generated code is not current
+generated: proto ## Fail if the committed generated code is out of date
 	@git diff --exit-code -- api docs/reference/api.md internal/admin/rest/openapi.json internal/cluster/meta/metapb internal/cluster/clusterpb || { echo 'generated code is stale: commit what "make proto" wrote' >&2; exit 1; }
 
-released: ## Make the API of now the one that later ones are compared with (for a release)
+released: ## Record the current API as the baseline for compatibility checks; run it for each release
 	$(GO) tool -modfile=scripts/tools/buf.mod buf build proto --exclude-source-info -o proto/released.binpb
 
-man: ## Write the man pages into dist/man, and completions into dist/completion
+man: ## Write man pages to dist/man and shell completions to dist/completion
 	$(GO) run ./scripts/man -completion dist/completion dist/man
 
 packages: ## Build .deb and .rpm for amd64 and arm64 into dist/packages
 	scripts/packages/build.sh dist/packages
 
-image: ## Write a container image for amd64 and arm64 as an OCI archive, dist/mqadmin.oci.tar
+image: ## Build a container image for amd64 and arm64, dist/mqadmin.oci.tar
 	version=$$(scripts/version.sh) && scripts/programs.sh dist/programs "$$version" && \
 		$(GO) -C scripts/image run . -programs $(CURDIR)/dist/programs -version "$$version" -o $(CURDIR)/dist/mqadmin.oci.tar
 
-release: ## Build all that a release has into dist/release: archives, packages, the image, bills of materials, checksums
+release: ## Build archives, packages, the image, bills of materials and checksums in dist/release
 	scripts/release.sh dist/release
 
-install: build man ## Install programs, man pages and completions below PREFIX (/usr/local); DESTDIR is put before it
+install: build man ## Install the programs, man pages and completions under DESTDIR and PREFIX (/usr/local)
 	install -d '$(DESTDIR)$(PREFIX)/bin' '$(DESTDIR)$(PREFIX)/share/man/man1'
 	install bin/broker bin/mqadmin '$(DESTDIR)$(PREFIX)/bin/'
 	install -m 644 dist/man/*.1 '$(DESTDIR)$(PREFIX)/share/man/man1/'
@@ -67,7 +72,7 @@ install: build man ## Install programs, man pages and completions below PREFIX (
 	install -D -m 644 -t '$(DESTDIR)$(PREFIX)/share/zsh/site-functions' dist/completion/zsh/*
 	install -D -m 644 -t '$(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d' dist/completion/fish/*
 
-cross: ## Compile for the other systems that we support; CROSS=windows/amd64 for one
+cross: ## Compile for the other supported systems; CROSS=windows/amd64 selects one
 	@for t in $(or $(CROSS),linux/arm64 darwin/arm64 windows/amd64); do \
 		echo "build $$t"; \
 		GOOS=$${t%/*} GOARCH=$${t#*/} CGO_ENABLED=0 $(GO) build -o /dev/null ./cmd/broker && \
@@ -80,19 +85,19 @@ fuzz: ## Run every fuzz target for FUZZTIME (5s), two at a time
 nightly: ## Run every fuzz target for a minute
 	scripts/fuzz.sh 60s
 
-bench: ## Measure the broker beside mosquitto, mochi and nats-server (docs/reference/performance.md); BENCH=-quick for a short one
+bench: ## Compare the broker with mosquitto, mochi and nats-server; BENCH=-quick for a short run
 	$(GO) run ./scripts/bench $(BENCH)
 
 microbench: ## Run the benchmarks of every package
 	$(GO) test -run '^$$' -bench . -benchmem ./internal/...
 
-chaos: ## Kill the broker 50 times (KILLS), a cluster's nodes 20 times for each fault (RUNS), cut links and upgrade a cluster in network namespaces 3 times (LAB_RUNS), cut the disk 3000 times (SEEDS); write docs/reliability.md
+chaos: ## Kill nodes, cut links and simulate disk failures under load, and update docs/reliability.md (KILLS, RUNS, LAB_RUNS, SEEDS)
 	$(GO) test -count=1 -v -timeout 90m ./internal/test/chaos -kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),10000) \
 		-lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -write $(VERSION)
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/engine/session -seeds $(or $(SEEDS),3000)
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/storage/msgstore -seeds $(or $(SEEDS),3000)
 
-soak: ## Long queues at full length: a million messages (MESSAGES) offline, and in one burst; attacks on a broker process; the Raft log torn at every page and on full disks; 5,000 clusters (SEEDS) under faults; the largest packets of the protocol; 20,000 messages each way over a bridge whose ends are killed; 1,000 random runs of a bridge; the memory of single viewer requests; the packages installed and removed; three containers started at once 50 times
+soak: ## Run the long tests: large queues and packets, thousands of simulated clusters, bridges, packages (MESSAGES, SEEDS)
 	$(GO) test -count=1 -v -timeout 60m -run 'Long|Burst' ./internal/engine/queue -messages $(or $(MESSAGES),1000000)
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/hostile -soak
 	$(GO) test -count=1 -timeout 30m ./internal/storage/raftlog -torn-every 1 -rapid.checks 2000
@@ -104,7 +109,7 @@ soak: ## Long queues at full length: a million messages (MESSAGES) offline, and 
 	$(GO) test -count=1 -v -timeout 30m ./scripts/packages -life
 	$(GO) -C scripts/image test -count=1 -timeout 30m -run ClusterOfContainers . -starts 50
 
-check: test race lint generated cross fuzz ## What CI runs, the race detector, and the fuzz targets for 5 s each
+check: test race lint generated cross fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
 
-clean: ## Remove what was built and the demo's data
+clean: ## Remove the build output and ./data
 	rm -rf bin dist data

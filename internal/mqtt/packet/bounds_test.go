@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// TestNoMemoryFromLength: a fixed header that promises 256 MiB takes nothing
+// TestNoMemoryFromLength: a fixed header that promises 256 MiB takes nothing,
 // with and without a limit.
 func TestNoMemoryFromLength(t *testing.T) {
 	promise := []byte{0x10, 0xFF, 0xFF, 0xFF, 0x7F, 0x00, 0x04, 'M', 'Q', 'T', 'T', 5, 2, 0, 0}
@@ -86,7 +86,7 @@ func TestAmplification(t *testing.T) {
 	}
 }
 
-// TestLinearCost: 65,535 slashes, once in a PUBLISH and in a SUBSCRIBE
+// TestLinearCost: 65,535 slashes, once in a PUBLISH and in a SUBSCRIBE,
 // and a packet of a million properties.
 func TestLinearCost(t *testing.T) {
 	deep := strings.Repeat("/", 65535)

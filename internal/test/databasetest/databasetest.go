@@ -196,6 +196,9 @@ func IsMissing(err error) bool {
 // it ends with the test.
 func get(t testing.TB, name string, open func(dir string, port int) (*Server, error)) *Server {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts a database server; not with -short")
+	}
 	shared.mu.Lock()
 	defer shared.mu.Unlock()
 	if s := shared.servers[name]; s != nil {

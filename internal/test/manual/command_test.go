@@ -28,9 +28,10 @@ func newPrograms() programs {
 var (
 	// invocation matches one of our programs at the start of a shell command.
 	invocation = regexp.MustCompile(`(?:^|\$\(|[|;] |\bdo )(?:sudo )?(?:bin/)?(mqadmin|broker) `)
+	loneFlag   = regexp.MustCompile(`^--[a-z]`)
 	shellWord  = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|\S)+`)
 	// placeholder matches words such as NODE, <id> and […], which stand for something else.
-	placeholder = regexp.MustCompile(`^[A-Z<\[$]|…|\.\.\.`)
+	placeholder = regexp.MustCompile(`^[A-Z\d<\[$]|…|\.\.\.`)
 )
 
 // checkLine checks every command of our programs in a line of shell.
@@ -47,7 +48,9 @@ func (p programs) checkLine(line string) error {
 func (p programs) checkSpan(span string) error {
 	words := splitArguments(span)
 	switch {
-	case len(words) == 1 && strings.HasPrefix(span, "--"):
+	case len(words) == 0 || strings.Contains(span, " = "): // a setting
+		return nil
+	case len(words) == 1 && loneFlag.MatchString(span):
 		name, _, _ := strings.Cut(span[2:], "=")
 		if !isFlagAnywhere(p["mqadmin"], name) && !isFlagAnywhere(p["broker"], name) {
 			return fmt.Errorf("no command has the flag --%s", name)

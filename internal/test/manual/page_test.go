@@ -137,7 +137,9 @@ func (r *repository) addFile(name, text string) {
 	switch {
 	case strings.HasSuffix(name, ".md"):
 		r.pages[name] = parsePage(name, text)
-		return
+		if name != "docs/reference/metrics.md" { // it is generated from the metrics, some of whose names are built at run time
+			return
+		}
 	case strings.HasPrefix(name, "internal/test/manual/"):
 		return
 	case name == "Makefile":

@@ -1,0 +1,84 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 4 * * 1" # finds vulnerabilities that were published since the last commit
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the version number is derived from the history
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          cache: false # the tests run as root, which has its own caches
+      # As root, the script installs the test servers, and tests can create network namespaces.
+      - run: sudo env "PATH=$PATH" .ci/run
+
+  vulnerabilities:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          check-latest: true
+      - run: go run golang.org/x/vuln/cmd/govulncheck@latest ./...
+
+  windows:
+    runs-on: windows-latest
+    timeout-minutes: 20
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+      - name: Build
+        run: go build -o bin/ ./cmd/broker ./cmd/mqadmin
+      - name: Install and start the service
+        run: |
+          mkdir C:/mqadmin
+          cat >C:/mqadmin/broker.conf <<'EOF'
+          listener.tcp.default = 127.0.0.1:1883
+          listener.http.default = 127.0.0.1:8888
+          data_dir = C:/mqadmin/data
+          run_dir = C:/mqadmin/run
+          log_dir = C:/mqadmin/log
+          EOF
+          bin/broker.exe install --config C:/mqadmin/broker.conf
+          bin/broker.exe start --config C:/mqadmin/broker.conf
+      - name: Check that it serves
+        run: |
+          sc.exe query mqadmin | grep RUNNING
+          curl --fail --silent --show-error http://127.0.0.1:8888/health
+          bin/mqadmin.exe --socket C:/mqadmin/run/admin.sock cluster show --wait-ready
+      - name: Stop and remove the service
+        run: |
+          bin/broker.exe stop --config C:/mqadmin/broker.conf
+          bin/broker.exe uninstall
+      - name: Show the logs
+        if: failure()
+        run: tail -n 100 C:/mqadmin/log/*.log
