@@ -28,6 +28,9 @@ import (
 // TestKeysOpenEveryMember makes a key on one of two members and uses it on the
 // other's admin listener, which strangers try in all ways.
 func TestKeysOpenEveryMember(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	ca := admintest.New(t)
 	certFile, keyFile := ca.Issue("broker", "")
 	address, err := clustertest.FreeAddress()

@@ -148,6 +148,9 @@ func readToEnd[T any](stream grpc.ServerStreamingClient[T], err error) error {
 }
 
 func TestStreamsEndWithTheirKey(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	a, b, conn := serveTwoMembers(t)
 	deleted := key(t, a, apikey.Management, "operator")
 	expiring, _, err := a.keys.Create(t.Context(), apikey.Request{Role: "viewer", Expires: time.Now().Add(3 * time.Second)})

@@ -17,6 +17,9 @@ import (
 // TestLinesOfAClientThatCannotConnect lets one client fail in the usual ways. One search
 // for its id must find why; docs/guides/client-problems.md shows these lines.
 func TestLinesOfAClientThatCannotConnect(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	const id, page = "thermo-17", "../../docs/guides/client-problems.md"
 	dir := t.TempDir()
 	console := filepath.Join(dir, "console.log")

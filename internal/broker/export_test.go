@@ -39,6 +39,9 @@ func openACL(t *testing.T) []string {
 
 // A client of each version watches $SYS, and cannot write there.
 func TestSysTopics(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for _, version := range []byte{4, 5} {
 		t.Run(fmt.Sprintf("MQTT %d", version), func(t *testing.T) {
 			b := serveBroker(t, append(openACL(t), "systree_interval = 100", "systree_qos = 1")...)

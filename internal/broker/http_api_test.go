@@ -378,6 +378,9 @@ func TestREST(t *testing.T) {
 // TestGeneratedClient lists sessions with a client in JavaScript that a generator has made of
 // the OpenAPI document.
 func TestGeneratedClient(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Skip(err)

@@ -212,6 +212,9 @@ func probes(dir string) map[string]probe {
 // TestRuntimeSettingsAreSeenByTheirUsers checks all run-time settings of the table: each takes
 // effect by set and by a file that is read again, and is removed by reset.
 func TestRuntimeSettingsAreSeenByTheirUsers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	dir := t.TempDir()
 	lines := []string{
 		"log.syslog = on", "plugins.vmq_passwd = on", "plugins.vmq_acl = on", "plugins.vmq_webhooks = on", "plugins.vmq_diversity = on",

@@ -17,6 +17,9 @@ import (
 // Files in the styles of VerneMQ's packages, container images and charts start the broker
 // as they are. Only directories, and the addresses that are really bound, are the test's.
 func TestVerneMQFilesStart(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	files, err := filepath.Glob("testdata/vernemq/*.conf")
 	if err != nil || len(files) != 20 {
 		t.Fatal(len(files), err)

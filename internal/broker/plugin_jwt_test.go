@@ -60,6 +60,9 @@ func tokenProbes(t *testing.T, dir string) map[string]probe {
 // Clients log in with tokens, get names and rights from them, and are refused with one
 // line in the log each.
 func TestTokens(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	dir := t.TempDir()
 	secret, acl, log := filepath.Join(dir, "secret"), filepath.Join(dir, "acl"), filepath.Join(dir, "console.log")
 	writeFile(t, secret, tokenSecret+"\n")
@@ -147,6 +150,9 @@ func TestTokens(t *testing.T) {
 
 // A client of MQTT 5 that sends a new token in time stays connected.
 func TestTokenIsRenewed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	secret := filepath.Join(t.TempDir(), "secret")
 	writeFile(t, secret, tokenSecret)
 	b := serveBroker(t, "allow_anonymous = off", "authentication_methods = OAUTH2-JWT", "plugins.vmq_jwt = on", "vmq_jwt.secret_file = "+secret, "vmq_jwt.leeway = 0")

@@ -34,6 +34,9 @@ func loginToScript(t *testing.T, b *Broker, version byte, id, user, password str
 // TestScriptOfManual: clients of both versions log in by the example of the manual, once the
 // script with a mistake that precedes it has been removed.
 func TestScriptOfManual(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "lua"), 0o700); err != nil {
 		t.Fatal(err)

@@ -23,6 +23,9 @@ import (
 // Each plugin can be turned on and off while clients connect and publish. Clients of other plugins
 // are not affected, and a plugin that is off admits no client.
 func TestPluginsAreTurnedUnderLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	dir := t.TempDir()
 	secret, acl := filepath.Join(dir, "secret"), filepath.Join(dir, "acl")
 	script := filepath.Join(dir, "login.lua")

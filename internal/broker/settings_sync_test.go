@@ -16,6 +16,9 @@ import (
 // A setting that was set everywhere holds on members that come later and after
 // restarts, until it is taken back everywhere.
 func TestSetEverywhereReachesWhoComesLater(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	const key, cookie = "max_inflight_messages", "distributed_cookie = a-cookie-of-some-length"
 	ctx := t.Context()
 	a := serveBroker(t, "nodename = a@127.0.0.1", cookie)

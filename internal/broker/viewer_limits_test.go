@@ -42,6 +42,9 @@ func (c *client) publishPayload(topic string, payload []byte, retain bool) {
 }
 
 func TestRequestsOfViewersAreBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	b := serveBroker(t, append(openACL(t), everyModule, "max_retained_message_size = 16MB", "admin.max_list_entries = 30",
 		"admin.max_viewer_message_size = 2MB")...)
 	secret := key(t, b, apikey.Management, "viewer")

@@ -16,6 +16,9 @@ import (
 // Files of a running broker take effect when they are written. An invalid one leaves the last valid
 // content in force; the error has file and line, and a gauge is set.
 func TestFilesAreReadWhenTheyChange(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	acl, passwd := filepath.Join(t.TempDir(), "vmq.acl"), passwordFile(t, "alice", "first")
 	cert, key := pemFiles(t)
 	writeFile(t, acl, "topic a\n")

@@ -266,6 +266,9 @@ func TestListenersHaveTheirOwnChains(t *testing.T) {
 
 // Beyond the limit a client gets an answer. A silent one delays no other.
 func TestMaxConnectionsIsAnswered(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	socket := filepath.Join(t.TempDir(), "mqtt.sock")
 	cert, key := pemFiles(t)
 	b := serveBroker(

@@ -233,6 +233,9 @@ func everything(called map[string]bool) *clitest.API {
 // TestExamplesWork runs every example of every help page, and so finds that
 // every call of the API is reachable from a command.
 func TestExamplesWork(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	called := map[string]bool{}
 	f, _, stderr := clitest.Factory(t, everything(called))
 	home := t.TempDir()

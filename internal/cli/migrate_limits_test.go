@@ -18,6 +18,9 @@ import (
 
 // TestMigrationWithinLimits: migrate copies everything in spite of VerneMQ's limits, or says what is missing.
 func TestMigrationWithinLimits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	const count = 300
 	type old = vernemqtest.VerneMQ
 	topicOf := func(i int) string { return fmt.Sprintf("devices/00000000-0000-0000-0000-%012d/state", i) }

@@ -47,6 +47,9 @@ func runMigrateFor(t *testing.T, want int, n *realNode, old *vernemqtest.VerneMQ
 // a client that has not connected yet, and a second run does not change sessions that clients have
 // changed since.
 func TestMigration(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	const retained, sessions = 10_000, 1000
 	old := &vernemqtest.VerneMQ{Retained: map[string]string{}}
 	for i := range retained {
@@ -141,6 +144,9 @@ func TestMigration(t *testing.T) {
 // Without the HTTP API, and from an old version, the messages that VerneMQ sends at a subscription
 // are imported. The command cannot know that these are all.
 func TestMigrationWithoutAPI(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	old := (&vernemqtest.VerneMQ{Retained: map[string]string{"a/1": "x", "a/2": "y", "b": "z"}, Old: true}).Start(t)
 	n := newRealNode(t, 1)
 	n.start(t)

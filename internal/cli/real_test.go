@@ -115,6 +115,9 @@ func newRealNode(t *testing.T, i int, settings ...string) *realNode {
 // make the cluster; those with stop_ come later, because they end brokers, and
 // those with alone_ last, when one is left of two.
 func TestRealScript(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	ca := admintest.New(t)
 	for _, role := range []string{"viewer", "operator"} {
 		ca.Issue(role, role)

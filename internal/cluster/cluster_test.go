@@ -377,6 +377,9 @@ func TestLeaveMovesQueuesAndRemovesTheNode(t *testing.T) {
 
 // A leave waits until the messages of a session that moved earlier are fetched.
 func TestLeaveWaitsForQueuesThatMove(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	a, b := startTwo(t)
 	r := durable("mover")
 	b.register(t, r)
@@ -416,6 +419,9 @@ func TestStoppedDuringALeave(t *testing.T) {
 
 // A node serves again after a failed or cancelled leave, unless it was out of service before.
 func TestLeaveTakenBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	a, b := startTwo(t)
 	leave := func(kill, cancel bool, want pb.LeaveOutcome, fails pb.ErrorReason, cordoned bool) {
 		t.Helper()
@@ -456,6 +462,9 @@ func TestLeaveOfOnlyMemberStopsIt(t *testing.T) {
 }
 
 func TestDeadNodeIsDeclaredDownAndCanBeForgotten(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	a, b, c := startThree(t)
 	clean, kept := session.RegisterRequest{ID: message.SessionID{ClientID: "clean"}, CleanStart: true}, durable("kept")
 	c.register(t, clean)
@@ -534,6 +543,9 @@ func TestUnownedSessionsAreTakenOver(t *testing.T) {
 }
 
 func TestTwoNodesCannotForgetEachOther(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	a, b := startTwo(t)
 	b.stop()
 	await(t, "the quorum is lost", func() error {

@@ -17,6 +17,9 @@ import (
 // not wait for that member, and the former owner stays a source until the member returns or is
 // removed.
 func TestAbsentMemberKeepsTheSource(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	a, b, c := startThree(t)
 	r := durable("mover")
 	a.register(t, r)
@@ -55,6 +58,9 @@ func TestAbsentMemberKeepsTheSource(t *testing.T) {
 
 // The queue of a session is opened even if its client has given up the registration.
 func TestArrivalWithoutItsClient(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	a, b := startTwo(t)
 	r := durable("mover")
 	reg := a.register(t, r)

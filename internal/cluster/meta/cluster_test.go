@@ -84,6 +84,9 @@ func TestRestartFromDisk(t *testing.T) {
 }
 
 func TestRegisterOnFollowerIsVisibleEverywhere(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	nodes := cluster(t, 3)
 	var slowest time.Duration
 	for i := range 20 {
@@ -106,6 +109,9 @@ func TestRegisterOnFollowerIsVisibleEverywhere(t *testing.T) {
 }
 
 func TestTakeoverNamesSources(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	nodes := cluster(t, 2)
 	a := mustRegister(t, nodes[0], durable("c"), Options{})
 	mustSubscribe(t, nodes[0], "c", a.Epoch, Options{}, "f")
@@ -136,6 +142,9 @@ func TestTakeoverNamesSources(t *testing.T) {
 }
 
 func TestLeaderKilled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	nodes := cluster(t, 3)
 	var wg sync.WaitGroup
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -178,6 +187,9 @@ func TestLeaderKilled(t *testing.T) {
 }
 
 func TestTwoNodesOneStoppedAndBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	quick := func(c *Config) { c.NetsplitGrace = 1500 * time.Millisecond }
 	nodes := cluster(t, 2, quick)
 	a, b := nodes[0], nodes[1]
@@ -238,6 +250,9 @@ func TestTwoNodesOneStoppedAndBack(t *testing.T) {
 }
 
 func TestDeadMemberDelaysVisibilityByItsLease(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	nodes := cluster(t, 3)
 	lead := leaderOf(t, nodes)
 	for _, n := range nodes {
@@ -298,6 +313,9 @@ func TestOnlyWhatIsAwaitedIsReportedAtOnce(t *testing.T) {
 // TestResignedMemberDelaysNobody: no command waits for a node that stops in order, leading or not.
 // When Resign returns, the leader has ended its lease.
 func TestResignedMemberDelaysNobody(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	nodes := cluster(t, 3)
 	for _, leads := range []bool{false, true} {
 		lead := leaderOf(t, nodes)
@@ -336,6 +354,9 @@ func TestAbandonedRegistrationIsEnded(t *testing.T) {
 }
 
 func TestSnapshotsReachFollowersAndRestarts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	small := func(c *Config) { c.SnapshotBytes = 4 << 10 }
 	nodes := cluster(t, 2, small)
 	lead := leaderOf(t, nodes)

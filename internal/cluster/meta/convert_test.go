@@ -18,6 +18,9 @@ import (
 // TestConvertLog: a log of release 0.1.0 is converted completely, wherever the first start was
 // interrupted, and its files are removed.
 func TestConvertLog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	log := newStore(Config{}).log
 	for _, kind := range []string{"raft-wal", "bbolt"} {
 		interrupted := 0

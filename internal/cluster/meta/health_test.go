@@ -9,6 +9,9 @@ import (
 
 // TestStalled: only states that a restart can end count as stalled.
 func TestStalled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	look := func(t *testing.T, n *testNode, what string, want bool) {
 		t.Helper()
 		time.Sleep(2 * stalledAfter)

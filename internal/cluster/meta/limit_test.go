@@ -35,6 +35,9 @@ func filters(subs []message.Subscription) (out []string) {
 // TestManyLongFilters: one client of a follower subscribes to 6 MB of filters, more than the port
 // of the leader accepts in one message.
 func TestManyLongFilters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	nodes := cluster(t, 3)
 	lead := leaderOf(t, nodes)
 	f := except(nodes, lead)[0]

@@ -130,6 +130,9 @@ func TestDuringAMerge(t *testing.T) {
 }
 
 func TestRemoveMember(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	nodes := cluster(t, 3)
 	lead := leaderOf(t, nodes)
 	if err := nodes[1].store.RemoveMember(t.Context(), lead.id); err != nil {
@@ -269,6 +272,9 @@ func TestJoinNeedsTheLeader(t *testing.T) {
 // TestNameTakenMeanwhile: a node is started with a new name that another member got while the node
 // was away. The node ends, because it could not check the name before.
 func TestNameTakenMeanwhile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	nodes := cluster(t, 3)
 	away, other := nodes[1], nodes[2]
 	away.stop()

@@ -24,6 +24,9 @@ import (
 // TestPitfalls has one test for each known way in which a cluster on hashicorp/raft loses its
 // leader or its data, or diverges.
 func TestPitfalls(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for _, p := range []struct {
 		name string
 		test func(*testing.T)

@@ -10,6 +10,9 @@ import (
 // TestRacingRegistrations: several clients register one id through all nodes at the same time. All
 // succeed, with different epochs.
 func TestRacingRegistrations(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	nodes := cluster(t, 3)
 	var all sync.WaitGroup
 	var mu sync.Mutex

@@ -9,6 +9,9 @@ import (
 // TestTombstonesAreBounded: while a member is away, possibly for ever, each client with a new name
 // leaves a tombstone.
 func TestTombstonesAreBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	nodes := cluster(t, 3, func(c *Config) { c.MaxTombstones = 20 })
 	lead := leaderOf(t, nodes)
 	for _, n := range nodes {

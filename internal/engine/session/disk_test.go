@@ -133,6 +133,9 @@ func diskWays() []diskWay {
 // MQTT 3: the connection ends) and all other packets are handled. A gauge and the log report the
 // state. Once the disk accepts writes, the broker recovers without a restart.
 func TestDiskRefuses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for _, way := range diskWays() {
 		t.Run(way.name, func(t *testing.T) { diskRefuses(t, way) })
 	}

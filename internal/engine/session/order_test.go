@@ -90,6 +90,9 @@ func (s *subscriber) publish(p *packet.Publish, name string) {
 // late, with connections that break while messages come: each first delivery
 // is in order, and QoS 2 comes once.
 func TestOrderAcrossReconnects(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	const count = 400
 	for window := 1; window <= 30; window++ {
 		for qos := byte(1); qos <= 2; qos++ {
@@ -161,6 +164,9 @@ func heap() uint64 {
 // TestDeafSubscriber: a subscriber that does not read delays neither other subscribers nor the
 // publisher, and uses no more memory than the limit of its queue.
 func TestDeafSubscriber(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	const count, batch, limit, size = 6000, 100, 200, 4 << 10
 	for qos := byte(0); qos <= 2; qos++ {
 		t.Run(fmt.Sprint(qos), func(t *testing.T) {

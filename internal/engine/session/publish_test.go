@@ -129,6 +129,9 @@ func numbered(count int) []string {
 }
 
 func TestOrder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	const count = 400
 	for _, version := range []byte{4, 5} {
 		for _, qos := range []byte{1, 2} {

@@ -43,6 +43,9 @@ func (c *client) numbers(count int) {
 }
 
 func TestRoundReachesEverybodyInOrder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for qos := range byte(2) {
 		t.Run(fmt.Sprintf("QoS %d", qos), func(t *testing.T) {
 			n := newNode(t, sockets)

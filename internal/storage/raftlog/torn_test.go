@@ -59,6 +59,9 @@ func (im image) write(t *testing.T, dir string) vfs.FS {
 // A crash tears the write that is under way at any 4 KiB of the last megabyte: every
 // entry that was stored before it is there, and the log goes on.
 func TestTornWrite(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	const megabyte, page = 1 << 20, 4 << 10
 	fs := vfs.NewMem()
 	l, err := raftlog.Open(raftlog.Config{FS: fs, Dir: "log", MemTableBytes: 3 * megabyte})
