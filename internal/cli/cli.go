@@ -210,7 +210,7 @@ func globals(f *command.Factory, root *cobra.Command) {
 	fs.BoolVar(&f.NoHeaders, "no-headers", false, "print tables as tab-separated rows, without header and borders")
 	fs.StringVar(&f.Color, "color", "auto", "when to use color {"+strings.Join(command.Colours(), "|")+"}")
 	fs.StringVar(&f.Socket, "socket", "", "path of the broker's admin socket (or "+command.SocketEnv+")")
-	fs.StringVar(&f.Address, "address", "", "host:port of a broker's admin listener; requires a client certificate or an API key")
+	fs.StringVar(&f.Address, "address", "", "host:port of a broker's admin listener, or a comma-separated list to try in order")
 	fs.StringVar(&f.CACert, "cacert", "", "CA certificate file for verifying the broker (default: the system's CAs)")
 	fs.StringVar(&f.Cert, "cert", "", "client certificate file")
 	fs.StringVar(&f.Key, "key", "", "private key file for the client certificate")

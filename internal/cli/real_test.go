@@ -141,6 +141,9 @@ func TestRealScript(t *testing.T) {
 		},
 	}).Start(t)
 	env := map[string]string{"ADMIN": address, "CERTS": filepath.Dir(ca.File), "VERNEMQ": old.Address, "VERNEMQ_API": old.API}
+	if env["CLOSED"], err = clustertest.FreeAddress(); err != nil {
+		t.Fatal(err)
+	}
 	for _, n := range nodes {
 		n.start(t)
 		t.Cleanup(func() { n.end(t) })

@@ -53,7 +53,8 @@ func takeFlag(cmd *cobra.Command, words []string, name string, target *string, f
 }
 
 func hasPort(address string) bool {
-	_, port, err := net.SplitHostPort(address)
+	first, _, _ := strings.Cut(address, ",")
+	_, port, err := net.SplitHostPort(first)
 	if err == nil {
 		_, err = strconv.ParseUint(port, 10, 16)
 	}

@@ -64,7 +64,7 @@ func (a *API) node(ctx context.Context) error {
 		return nil
 	}
 	md, _ := metadata.FromIncomingContext(ctx)
-	return a.NodeFunc(strings.Join(md.Get(command.NodeKey), ""))
+	return a.NodeFunc(strings.Join(md.Get("mqadmin-node"), ""))
 }
 
 type clusterServer struct {

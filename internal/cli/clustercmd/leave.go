@@ -94,6 +94,7 @@ func (o *leaveOptions) bind(cmd *cobra.Command) {
 	fs.StringVar(&o.acceptRisk, "accept-risk", "", "continue despite this risk: {quorum-loss}")
 	kv.CompleteFlag(cmd, "accept-risk", cobra.FixedCompletions([]string{riskQuorumLoss}, cobra.ShellCompDirectiveNoFileComp))
 	command.MarkDestructive(cmd)
+	command.MarkOneNode(cmd)
 }
 
 func (o leaveOptions) validate() error {

@@ -78,6 +78,8 @@ type Factory struct {
 	Close func()
 	// merged collects the results of several members while All is worked on.
 	merged *merged
+	// isNodeImplied is set if the command acts on the connected node. Failing over would make it act on another one.
+	isNodeImplied bool
 	// hidden are the columns that the running command shows with Wide only.
 	hidden []string
 	// widths keep the columns of all results of --watch in place; nil without it.

@@ -2,21 +2,16 @@ package command
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
-	"os"
 	"strings"
 	"sync"
 	"syscall"
-	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/mqadmin/mqadmin/internal/base/textfile"
+	"github.com/mqadmin/mqadmin/api/client"
 )
 
 // Environment variables that replace flags. An API key has no flag, because other users can see flags in the process
@@ -27,13 +22,6 @@ const (
 	TokenEnv     = "MQADMIN_TOKEN"
 	TokenFileEnv = "MQADMIN_TOKEN_FILE"
 )
-
-// dialTimeout limits the time to connect.
-const dialTimeout = 2 * time.Second
-
-// maxResponse is the largest response accepted from a broker, in bytes. It has room for a row with the largest MQTT
-// payload.
-const maxResponse = 512 << 20
 
 // Connect sets f.Dial and f.Close to reach a real broker.
 func Connect(f *Factory) {
@@ -68,48 +56,51 @@ func (f *Factory) dial(ctx context.Context) (*grpc.ClientConn, error) {
 	if err := f.resolve(); err != nil {
 		return nil, err
 	}
-	if address := f.address(); address != "" {
-		return f.dialTLS(ctx, address)
-	}
-	if f.CACert+f.Cert+f.Key+f.ServerName+f.TokenFile != "" {
-		return nil, Usage("--cacert, --cert, --key, --token-file and --server-name require --address")
-	}
-	path, err := f.socket()
+	config, err := f.buildConfig()
 	if err != nil {
 		return nil, err
 	}
-	return client(ctx, path, func(ctx context.Context) (net.Conn, error) {
-		c, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
-		if err != nil {
-			return nil, socketError(path, err)
-		}
-		return c, nil
-	})
+	conn, err := client.Dial(ctx, config)
+	_, isUnreachable := errors.AsType[*client.UnreachableError](err)
+	switch {
+	case err == nil:
+		return conn, nil
+	case !isUnreachable:
+		return nil, Usage("%v", err)
+	case config.Socket != "":
+		return nil, socketError(config.Socket, err)
+	}
+	return nil, &Failure{
+		Code: ExitUnreachable, Reason: "UNREACHABLE", Message: err.Error(),
+		Hint: "check that the address is the broker's admin.listener, and that --cacert has the CA of the broker's certificate",
+	}
 }
 
-// client returns a gRPC client on a connection that dial has already made, so that a failure is
-// reported at once, with the system's error. dial also encrypts.
-func client(ctx context.Context, address string, dial func(context.Context) (net.Conn, error), more ...grpc.DialOption) (*grpc.ClientConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	conn, err := dial(ctx)
-	if err != nil {
-		return nil, err
+// buildConfig combines the flags, which resolve has completed from the context, with the environment.
+func (f *Factory) buildConfig() (c client.Config, err error) {
+	c = client.Config{Address: f.address(), CACert: f.CACert, Cert: f.Cert, Key: f.Key, TokenFile: f.TokenFile, ServerName: f.ServerName}
+	if c.Address == "" {
+		if c != (client.Config{}) {
+			return c, Usage("--cacert, --cert, --key, --token-file and --server-name require --address")
+		}
+		c.Socket, err = f.socket()
+		return c, err
 	}
-	first := make(chan net.Conn, 1)
-	first <- conn
-	return grpc.NewClient("passthrough:///"+address, append(more,
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDisableServiceConfig(),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponse)),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			select {
-			case c := <-first:
-				return c, nil
-			default:
-				return dial(ctx)
-			}
-		}))...)
+	if c.TokenFile == "" {
+		c.Token, c.TokenFile = f.Getenv(TokenEnv), f.Getenv(TokenFileEnv)
+	}
+	switch {
+	case (c.Cert == "") != (c.Key == ""):
+		return c, Usage("--cert and --key must be used together")
+	case c.Cert+c.Token+c.TokenFile == "":
+		return c, Usage("--address requires a client certificate (--cert, --key) or an API key (--token-file, %s)", TokenEnv)
+	case f.isNodeImplied && strings.Contains(c.Address, ","):
+		return c, &Failure{
+			Code: ExitUsage, Reason: "USAGE", Message: "this command acts on one node, but there are several addresses and any of them could be used",
+			Hint: "select the node with --node, or connect to a single --address",
+		}
+	}
+	return c, nil
 }
 
 // socket finds the socket: flag, environment, then that of the broker which is
@@ -148,105 +139,4 @@ func (f *Factory) address() string {
 		return f.Address
 	}
 	return f.Getenv(AddressEnv)
-}
-
-func (f *Factory) dialTLS(ctx context.Context, address string) (*grpc.ClientConn, error) {
-	token, err := f.token()
-	if err != nil {
-		return nil, err
-	}
-	if (f.Cert == "") != (f.Key == "") {
-		return nil, Usage("--cert and --key must be used together")
-	}
-	if f.Cert == "" && token == "" {
-		return nil, Usage("--address requires a client certificate (--cert, --key) or an API key (--token-file, %s)", TokenEnv)
-	}
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil, Usage("--address %q is not host:port", address)
-	}
-	if f.ServerName != "" {
-		host = f.ServerName
-	}
-	cfg, err := clientTLS(f.CACert, f.Cert, f.Key, host)
-	if err != nil {
-		return nil, &Failure{Code: ExitUsage, Reason: "USAGE", Message: err.Error()}
-	}
-	var more []grpc.DialOption
-	if token != "" {
-		more = append(more, grpc.WithPerRPCCredentials(bearer(token)))
-	}
-	d := tls.Dialer{Config: cfg}
-	return client(ctx, address, func(ctx context.Context) (net.Conn, error) {
-		c, err := d.DialContext(ctx, "tcp", address)
-		if err != nil {
-			return nil, &Failure{
-				Code: ExitUnreachable, Reason: "UNREACHABLE",
-				Message: fmt.Sprintf("cannot reach a broker at %s: %v", address, err),
-				Hint:    "check that the address is the broker's admin.listener, and that --cacert has the CA of the broker's certificate",
-			}
-		}
-		return c, nil
-	}, more...)
-}
-
-// bearer sends an API key with every call.
-type bearer string
-
-// GetRequestMetadata implements credentials.PerRPCCredentials.
-func (b bearer) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{"authorization": "Bearer " + string(b)}, nil
-}
-
-// RequireTransportSecurity is false because gRPC does not know of the TLS that
-// dialTLS makes: it would refuse.
-func (bearer) RequireTransportSecurity() bool { return false }
-
-// maxToken bounds the file of an API key, in bytes.
-const maxToken = 4096
-
-// token finds the API key: the flag's file, the environment's, the environment.
-func (f *Factory) token() (string, error) {
-	path := f.TokenFile
-	if path == "" {
-		if t := f.Getenv(TokenEnv); t != "" {
-			return t, nil
-		}
-		if path = f.Getenv(TokenFileEnv); path == "" {
-			return "", nil
-		}
-	}
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return "", &Failure{Code: ExitUsage, Reason: "USAGE", Message: fmt.Sprintf("--token-file: %v", err)}
-	}
-	token := strings.TrimSpace(string(b))
-	if token == "" || len(b) > maxToken || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", Usage("--token-file: %s must contain exactly one API key", path)
-	}
-	return token, nil
-}
-
-// clientTLS loads the certificate files. Without caFile it trusts the system's CAs; without certFile it sends no client
-// certificate.
-func clientTLS(caFile, certFile, keyFile, serverName string) (*tls.Config, error) {
-	cfg := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: serverName, NextProtos: []string{"h2"}}
-	if certFile != "" {
-		cert, err := tls.LoadX509KeyPair(certFile, keyFile)
-		if err != nil {
-			return nil, fmt.Errorf("--cert, --key: %w", err)
-		}
-		cfg.Certificates = []tls.Certificate{cert}
-	}
-	if caFile == "" {
-		return cfg, nil
-	}
-	data, err := os.ReadFile(caFile)
-	if err != nil {
-		return nil, fmt.Errorf("--cacert: %w", err)
-	}
-	if cfg.RootCAs, err = textfile.Pool(data); err != nil {
-		return nil, fmt.Errorf("--cacert: %s contains no usable certificate: %w", caFile, err)
-	}
-	return cfg, nil
 }

@@ -74,6 +74,11 @@ func Partial(format string, args ...any) error {
 	return &Failure{Code: ExitPartial, Reason: "PARTIAL", Message: fmt.Sprintf(format, args...)}
 }
 
+// CheckFailed returns the error of a check that came out false.
+func CheckFailed(reason string) error {
+	return &Failure{Code: ExitCheck, Reason: "CHECK_FAILED", Message: reason}
+}
+
 // Explain describes an error for the user of the command. path has the command's words without the
 // program's name, program. An interrupt, as the cause of ctx, precedes the errors that it causes.
 func Explain(ctx context.Context, err error, program, path string) *Failure {

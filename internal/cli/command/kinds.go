@@ -12,6 +12,8 @@ const (
 	Destructive = "mqadmin_destructive"
 	// perNode: its answer is one member's, so that --all makes sense.
 	perNode = "mqadmin_per_node"
+	// oneNode: it acts on the connected node, and has no --all that runs it on each node.
+	oneNode = "mqadmin_one_node"
 	// offline: it asks no broker.
 	offline = "mqadmin_offline"
 	// reading: it changes nothing, so that --watch makes sense.
@@ -30,6 +32,10 @@ func MarkDestructive(cmds ...*cobra.Command) { mark(Destructive, "true", cmds) }
 // MarkPerNode marks commands whose answer is that of one member. They get --all, which merges the
 // answers of all members.
 func MarkPerNode(cmds ...*cobra.Command) { mark(perNode, "true", cmds) }
+
+// MarkOneNode marks commands that act on the connected node. With several addresses they require --node, so that
+// they never fail over to a different node. Commands marked by MarkPerNode and not by MarkReading do the same.
+func MarkOneNode(cmds ...*cobra.Command) { mark(oneNode, "true", cmds) }
 
 // MarkOffline marks commands that ask no broker. They get no --node.
 func MarkOffline(cmds ...*cobra.Command) { mark(offline, "true", cmds) }

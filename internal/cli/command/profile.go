@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,87 +8,38 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/mqadmin/mqadmin/api/client"
 )
 
 // ContextEnv names the environment variable with the name of a context.
 const ContextEnv = "MQADMIN_CONTEXT"
 
-// Profile is a named way to reach a broker. It holds no secrets, only the files
-// that have them.
-type Profile struct {
-	Socket     string `yaml:"socket,omitempty"`
-	Address    string `yaml:"address,omitempty"`
-	CACert     string `yaml:"cacert,omitempty"`
-	Cert       string `yaml:"cert,omitempty"`
-	Key        string `yaml:"key,omitempty"`
-	TokenFile  string `yaml:"token-file,omitempty"`
-	ServerName string `yaml:"server-name,omitempty"`
-}
+// Profile is a context: saved connection settings.
+type Profile = client.Config
 
-// Profiles is the content of the configuration file.
-type Profiles struct {
-	Current  string             `yaml:"current,omitempty"`
-	Contexts map[string]Profile `yaml:"contexts,omitempty"`
-}
+// Profiles is the content of the file of contexts.
+type Profiles = client.Contexts
 
-// ProfileFile is the path of the configuration file.
-func (f *Factory) ProfileFile() (string, error) {
-	dir := f.Getenv("XDG_CONFIG_HOME")
-	if dir == "" {
-		home := f.Getenv("HOME")
-		if home == "" {
-			home = f.Getenv("USERPROFILE")
-		}
-		if home == "" {
-			return "", errors.New("cannot save contexts: neither XDG_CONFIG_HOME nor HOME is set")
-		}
-		dir = filepath.Join(home, ".config")
-	}
-	return filepath.Join(dir, "mqadmin", "config.yaml"), nil
-}
-
-// LoadProfiles reads the configuration file; a missing one is empty. A file that other users can
-// write is refused, as it chooses the broker.
+// LoadProfiles reads the file of contexts.
 func (f *Factory) LoadProfiles() (*Profiles, error) {
-	p := &Profiles{Contexts: map[string]Profile{}}
-	path, err := f.ProfileFile()
+	path, err := client.ContextsPath(f.Getenv)
 	if err != nil {
-		return p, nil //nolint:nilerr // a service without a home has no contexts
+		return &Profiles{Contexts: map[string]Profile{}}, nil //nolint:nilerr // a service without a home directory has no contexts
 	}
-	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return p, nil
+	all, err := client.ReadContexts(path)
+	if _, isUnreadable := errors.AsType[*fs.PathError](err); err != nil && !isUnreadable {
+		return nil, Usage("%v", err)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("reading contexts: %w", err)
-	}
-	if info.Mode().Perm()&0o022 != 0 && runtime.GOOS != "windows" {
-		return nil, &Failure{
-			Code: ExitUsage, Reason: "USAGE", Message: fmt.Sprintf("%s is writable by other users", path), Hint: "chmod 600 " + path,
-		}
-	}
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("reading contexts: %w", err)
-	}
-	d := yaml.NewDecoder(bytes.NewReader(b))
-	d.KnownFields(true)
-	if err := d.Decode(p); err != nil && len(bytes.TrimSpace(b)) > 0 {
-		return nil, Usage("%s: %v", path, err)
-	}
-	if p.Contexts == nil {
-		p.Contexts = map[string]Profile{}
-	}
-	return p, nil
+	return all, err
 }
 
 // SaveProfiles writes the configuration file, as a whole or not at all.
 func (f *Factory) SaveProfiles(p *Profiles) error {
-	path, err := f.ProfileFile()
+	path, err := client.ContextsPath(f.Getenv)
 	if err != nil {
 		return err
 	}

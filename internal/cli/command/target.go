@@ -11,16 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
+	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
-
-// NodeKey is the metadata key of a call that names the member which shall
-// answer it. The one that is asked passes the call on.
-const NodeKey = "mqadmin-node"
 
 // Conn returns the connection to the broker. Calls on it are answered by the
 // member of --node, if one is named.
@@ -46,11 +42,11 @@ type target struct {
 }
 
 func (t target) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	return t.ClientConnInterface.Invoke(metadata.AppendToOutgoingContext(ctx, NodeKey, t.node), method, args, reply, opts...)
+	return t.ClientConnInterface.Invoke(client.OnNode(ctx, t.node), method, args, reply, opts...)
 }
 
 func (t target) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	return t.ClientConnInterface.NewStream(metadata.AppendToOutgoingContext(ctx, NodeKey, t.node), desc, method, opts...)
+	return t.ClientConnInterface.NewStream(client.OnNode(ctx, t.node), desc, method, opts...)
 }
 
 // Members returns the names of all members, as the one we talk to knows them.
@@ -127,6 +123,7 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, words []string) error {
 		f.hidden = strings.Split(cmd.Annotations[wide], ",")
+		f.isNodeImplied = isNodeImplied(cmd)
 		once := func() error { return run(cmd, words) }
 		switch {
 		case f.All && f.Node != "":
@@ -144,6 +141,15 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 		}
 		return once()
 	}
+}
+
+// isNodeImplied reports whether cmd would change or judge whichever node it is connected to.
+func isNodeImplied(cmd *cobra.Command) bool {
+	isForOneNode := cmd.Annotations[oneNode] != "" || cmd.Annotations[perNode] != "" && cmd.Annotations[reading] == ""
+	return isForOneNode && !slices.ContainsFunc([]string{"node", "all", "global"}, func(name string) bool {
+		flag := cmd.Flags().Lookup(name)
+		return flag != nil && flag.Value.String() != flag.DefValue
+	})
 }
 
 // freeLetter returns letter unless cmd uses it.

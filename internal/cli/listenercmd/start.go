@@ -103,6 +103,7 @@ func newStart(f *command.Factory, runF func(context.Context, startOptions) error
 		}
 		fs.String(s.name, "", s.usage)
 	}
+	command.MarkOneNode(cmd)
 	return cmd
 }
 

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	adminclient "github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
@@ -183,7 +183,7 @@ func (in *importer) session(ctx context.Context, t *tally, s *session, node stri
 	ctx, cancel := in.f.Context(ctx)
 	defer cancel()
 	if node != "" {
-		ctx = metadata.AppendToOutgoingContext(ctx, command.NodeKey, node)
+		ctx = adminclient.OnNode(ctx, node)
 	}
 	resp, err := pb.NewSessionServiceClient(in.conn).ImportSession(ctx, req)
 	return in.count(t, s.id.ClientID, resp.GetOutcome(), err)

@@ -29,6 +29,7 @@ func newStop(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 		},
 	}
 	command.MarkDestructive(cmd)
+	command.MarkOneNode(cmd)
 	return cmd
 }
 

@@ -33,15 +33,18 @@ func newAdd(f *command.Factory) *cobra.Command {
 		Short: "Add or replace a context",
 		Long: "Saves the socket or address of a broker, and the paths of the credential files. The first context\n" +
 			"that you add becomes the current one. The context stores only the path of an API key file, never the\n" +
-			"key.",
+			"key.\n\n" +
+			"With several addresses, a command uses the first one that accepts a connection. Commands that change\n" +
+			"a single node, such as \"node stop\", then require --node, so that they cannot reach the wrong node.",
 		Example: "  mqadmin context add prod address=mqtt1.example.com:8443 cacert=/etc/mq/ca.pem token-file=/etc/mq/token\n" +
+			"  mqadmin context add ha address=mqtt1.example.com:8443,mqtt2.example.com:8443 token-file=/etc/mq/token\n" +
 			"  mqadmin context add name=local socket=/run/mqadmin/admin.sock",
 		RunE: func(*cobra.Command, []string) error { return add(f, name, p) },
 	}
 	kv.Bind(cmd,
 		kv.Arg{Key: "name", Usage: "name of the context", Value: &name, Required: true, Bare: true},
 		kv.Arg{Key: "socket", Usage: "path of an admin socket", Value: &p.Socket},
-		kv.Arg{Key: "address", Usage: "host:port of an admin listener", Value: &p.Address},
+		kv.Arg{Key: "address", Usage: "host:port of an admin listener, or a comma-separated list to try in order", Value: &p.Address},
 		kv.Arg{Key: "cacert", Usage: "CA certificate file for verifying the broker", Value: &p.CACert},
 		kv.Arg{Key: "cert", Usage: "client certificate file", Value: &p.Cert},
 		kv.Arg{Key: "key", Usage: "private key file for the client certificate", Value: &p.Key},
@@ -59,6 +62,9 @@ func add(f *command.Factory, name string, p command.Profile) error {
 		return command.Usage("socket= cannot be combined with certificates, an API key or server-name=")
 	case (p.Cert == "") != (p.Key == ""):
 		return command.Usage("cert= and key= must be used together")
+	}
+	if _, err := p.Addresses(); err != nil && p.Address != "" {
+		return command.Usage("%v", err)
 	}
 	for _, path := range []*string{&p.Socket, &p.CACert, &p.Cert, &p.Key, &p.TokenFile} {
 		if *path == "" {

@@ -137,6 +137,7 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 	fs.BoolVar(&o.global, "global", false, "reset only changes made with \"set --all\"")
 	o.bind(f, cmd)
 	command.MarkDestructive(cmd)
+	command.MarkOneNode(cmd)
 	return cmd
 }
 

@@ -50,6 +50,7 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 	o.bind(f, cmd)
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "validate the values without changing anything")
 	command.MarkDestructive(cmd)
+	command.MarkOneNode(cmd)
 	return cmd
 }
 

@@ -135,7 +135,7 @@ func check(ctx context.Context, f *command.Factory, validity time.Duration) erro
 	if err := t.Close(); err != nil {
 		return err
 	}
-	return &command.Failure{Code: command.ExitCheck, Reason: "CHECK_FAILED", Message: "certificates expire soon, have expired, or are not valid yet"}
+	return command.CheckFailed("certificates expire soon, have expired, or are not valid yet")
 }
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }

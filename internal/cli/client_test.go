@@ -1,0 +1,113 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/mqadmin/mqadmin/api/client"
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/admintest"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+func freeAddress(t *testing.T) string {
+	t.Helper()
+	address, err := clustertest.FreeAddress()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return address
+}
+
+// TestClientFailsOver stops the broker that a connection of package client uses.
+func TestClientFailsOver(t *testing.T) {
+	ca := admintest.New(t)
+	certFile, keyFile := ca.Issue("broker", "")
+	config := client.Config{CACert: ca.File, ServerName: "localhost"}
+	config.Cert, config.Key = ca.Issue("viewer", "viewer")
+	var nodes []*realNode
+	var addresses []string
+	for i := range 2 {
+		addresses = append(addresses, freeAddress(t))
+		n := newRealNode(t, i+1, "admin.listener = "+addresses[i], "admin.certfile = "+certFile, "admin.keyfile = "+keyFile, "admin.cafile = "+ca.File)
+		n.start(t)
+		t.Cleanup(func() { n.end(t) })
+		nodes = append(nodes, n)
+	}
+	config.Address = strings.Join(addresses, ", ")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	conn, err := client.Dial(ctx, config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for _, n := range nodes {
+		var pong *pb.PingNodeResponse
+		err := clustertest.Await(ctx, func() (err error) { // a call fails if it starts before the client notices the stop
+			pong, err = pb.NewNodeServiceClient(conn).PingNode(ctx, &pb.PingNodeRequest{}, grpc.WaitForReady(true))
+			return err
+		})
+		if err != nil || pong.GetNode() != n.name {
+			t.Errorf("%q answered, want %s: %v", pong.GetNode(), n.name, err)
+		}
+		n.end(t)
+	}
+	if _, err := client.Dial(ctx, config); !errors.As(err, new(*client.UnreachableError)) {
+		t.Errorf("without brokers: %v", err)
+	}
+}
+
+// TestClientExamples runs the example programs of package client against a broker with one client.
+func TestClientExamples(t *testing.T) {
+	mqtt, http := freeAddress(t), freeAddress(t)
+	n := newRealNode(t, 1, "listener.tcp.example = "+mqtt, "listener.http.example = "+http, "listener.http.example.http_modules = [rest_api]")
+	n.start(t)
+	t.Cleanup(func() { n.end(t) })
+	run(t, n, "cluster", "wait")
+	nc, err := net.Dial("tcp", mqtt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	nc.Write(packet.Append(nil, packet.V311, &packet.Connect{Version: packet.V311, ClientID: "sensor-17", CleanStart: true}))
+	if _, err := nc.Read(make([]byte, 4)); err != nil {
+		t.Fatal(err)
+	}
+	home := t.TempDir()
+	getenv := func(name string) string { return map[string]string{"XDG_CONFIG_HOME": home}[name] }
+	var out strings.Builder
+	if code := Run(t.Context(), []string{"mqadmin", "context", "add", "here", "socket=" + n.socket()}, System{Out: &out, Err: &out, Getenv: getenv}); code != 0 {
+		t.Fatal(&out)
+	}
+	lines := strings.Fields(run(t, n, "api-key", "create", "role=viewer"))
+	program := t.TempDir() + "/online.exe"
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "../../api/client/examples/online").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for name, args := range map[string][]string{
+		"Go with a socket":  {program, "-socket", n.socket()},
+		"Go with a context": {program},
+		"Python":            {"python3", "../../api/client/examples/online.py", "http://" + http},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if _, err := exec.LookPath(args[0]); err != nil {
+				t.Skip(err)
+			}
+			cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+			cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+home, "MQADMIN_CONTEXT=", "MQADMIN_TOKEN="+lines[len(lines)-1], "no_proxy=127.0.0.1")
+			if out, err := cmd.CombinedOutput(); err != nil || strings.TrimSpace(string(out)) != `"sensor-17" `+n.name {
+				t.Errorf("%v: %s", err, out)
+			}
+		})
+	}
+}
