@@ -308,21 +308,15 @@ func TestFit(t *testing.T) {
 
 func TestWriteSections(t *testing.T) {
 	var b strings.Builder
-	widths := Widths{}
-	sections := func(value string) []Section {
-		return []Section{
-			{Title: "Clients\x1b", Columns: []string{"name", "mountpoint"}, Rows: [][]any{{value, "m"}}, Hidden: []string{"mountpoint"}, Widths: widths},
-			{Title: "Topics", Columns: []string{"topic"}},
-		}
-	}
-	WriteSections(&b, 0, sections("oven-12"))
-	b.Reset()
-	WriteSections(&b, 0, sections("a"))
+	WriteSections(&b, []Section{
+		{Title: "Clients\x1b", Columns: []string{"name", "mountpoint"}, Rows: [][]any{{"oven-12", "m"}}, Hidden: []string{"mountpoint"}},
+		{Title: "Topics", Columns: []string{"topic"}},
+	})
 	want := `Clients\x1b
 +---------+
 | name    |
 +---------+
-| a       |
+| oven-12 |
 +---------+
 
 Topics

@@ -12,14 +12,11 @@ type Section struct {
 	Rows    [][]any
 	// Hidden are columns that the box leaves out.
 	Hidden []string
-	// Widths, if not nil, keep the columns in place when the section is written again.
-	Widths Widths
 }
 
-// WriteSections writes each section as its title and a box, with an empty line between two.
-// A box fits into so many columns of a terminal; with 0 it may have any width. w is a buffer,
-// which keeps an error for its owner.
-func WriteSections(w io.Writer, columns int, sections []Section) {
+// WriteSections writes each section as a title and a table, with an empty line between sections.
+// It ignores write errors, so w must be a buffer that reports them when it is flushed.
+func WriteSections(w io.Writer, sections []Section) {
 	for i, s := range sections {
 		if i > 0 {
 			fmt.Fprintln(w)
@@ -30,9 +27,7 @@ func WriteSections(w io.Writer, columns int, sections []Section) {
 			continue
 		}
 		t := NewTable(w, Human, s.Columns...)
-		t.Fit(columns)
 		t.Hide(s.Hidden...)
-		t.KeepWidths(s.Widths)
 		for _, row := range s.Rows {
 			_ = t.Row(row...) // rows for people are kept until Close
 		}

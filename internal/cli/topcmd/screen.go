@@ -1,14 +1,15 @@
 package topcmd
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	tea "charm.land/bubbletea/v2"
+	"github.com/charmbracelet/x/ansi"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -21,10 +22,7 @@ func watch(ctx context.Context, f *command.Factory, o *options) error {
 	if err != nil {
 		return err
 	}
-	s := &screen{ctx: ctx, f: f, o: o, last: first, at: time.Now(), shown: o.show, widths: map[string]output.Widths{}}
-	for _, name := range names() {
-		s.widths[name] = output.Widths{}
-	}
+	s := &screen{ctx: ctx, f: f, o: o, last: first, at: time.Now(), shown: o.show}
 	_, err = tea.NewProgram(s, tea.WithContext(ctx), tea.WithInput(f.IO.In), tea.WithOutput(f.IO.Out)).Run()
 	if errors.Is(err, tea.ErrProgramKilled) || errors.Is(err, tea.ErrInterrupted) { // the usual end of a command that watches
 		return nil
@@ -43,7 +41,6 @@ type screen struct {
 	err    error  // of the last attempt
 	shown  string // name of the only table; "" shows all
 	paused bool
-	widths map[string]output.Widths
 
 	width, height int
 }
@@ -97,26 +94,41 @@ func (s *screen) press(key string) tea.Cmd {
 
 // View implements tea.Model.
 func (s *screen) View() tea.View {
-	var b bytes.Buffer
+	v := tea.NewView(strings.Join(s.render(cmp.Or(s.width, 80), cmp.Or(s.height, 24)), "\n"))
+	v.AltScreen = true
+	return v
+}
+
+// render returns the lines of a terminal of the given size.
+func (s *screen) render(width, height int) []string {
 	state := "every " + s.o.interval.String()
 	if s.paused {
 		state = "paused"
 	}
-	fmt.Fprintf(&b, "%s  messages per second, %s   1 members  2 clients  3 topics  4 queues  0 all  p pause  q quit\n", s.at.Format(time.TimeOnly), state)
+	problem := ""
 	switch {
 	case s.err != nil:
-		fmt.Fprintf(&b, "no answer: %s\n", output.Escape(s.err.Error()))
+		problem = "not updated: " + output.Escape(command.Explain(s.ctx, s.err, s.f.Name, "").Message)
 	case len(s.last.GetFailures()) > 0:
-		fmt.Fprintf(&b, "no answer from %s\n", failures(s.last))
-	default:
-		fmt.Fprintln(&b)
+		problem = "no answer from " + failures(s.last)
 	}
-	writeAll(&b, s.last, s.shown, s.widths, s.width)
-	lines := strings.Split(strings.TrimRight(b.String(), "\n"), "\n")
-	if s.height > 1 && len(lines) > s.height {
-		lines = append(lines[:s.height-1], fmt.Sprintf("… %d more lines", len(lines)-s.height+1))
+	lines := []string{s.at.Format(time.TimeOnly) + " " + state + "  q quit  p pause  0 all  1 nodes 2 clients 3 topics 4 queues", problem}
+
+	panels := buildPanels(s.last)
+	if i := slices.Index(names(), s.shown); i >= 0 {
+		panels = panels[i : i+1]
 	}
-	v := tea.NewView(strings.Join(lines, "\n"))
-	v.AltScreen = true
-	return v
+	for i, rows := range shareRows(panels, height-len(lines)) {
+		table := panels[i].render(rows, width)
+		table[0] = ansi.Style{}.Reverse(true).Styled(table[0])
+		if i > 0 {
+			lines = append(lines, "")
+		}
+		lines = append(lines, table...)
+	}
+	lines = lines[:min(len(lines), height)]
+	for i, line := range lines {
+		lines[i] = ansi.Truncate(line, width, "…")
+	}
+	return lines
 }

@@ -70,21 +70,17 @@ func queueRows(r *pb.ShowActivityResponse) (rows [][]any) {
 	return rows
 }
 
-// writeAll writes the tables for people, or the one of that name. Columns keep the widths
-// that they have had; width is that of the terminal, 0 if there is none.
-func writeAll(w io.Writer, r *pb.ShowActivityResponse, name string, widths map[string]output.Widths, width int) {
+// writeAll writes all tables in the human format.
+func writeAll(w io.Writer, r *pb.ShowActivityResponse) {
 	var list []output.Section
 	for _, s := range sections() {
-		if name != "" && name != s.name {
-			continue
-		}
-		t := output.Section{Title: s.title, Columns: s.columns, Rows: s.rows(r), Widths: widths[s.name]}
+		t := output.Section{Title: s.title, Columns: s.columns, Rows: s.rows(r)}
 		if !hasMountpoint(t.Columns, t.Rows) {
 			t.Hidden = []string{"mountpoint"}
 		}
 		list = append(list, t)
 	}
-	output.WriteSections(w, width, list)
+	output.WriteSections(w, list)
 }
 
 // hasMountpoint reports whether any row is of another namespace than the default one.

@@ -17,6 +17,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
+// maxLimit is the largest number of rows of each kind that a broker returns.
+const maxLimit = 100
+
 type options struct {
 	show     string
 	interval time.Duration
@@ -29,12 +32,14 @@ func New(f *command.Factory) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "top",
-		Short: "Watch the busiest members, clients and topics",
-		Long: "Counts the messages of the whole cluster and shows rates per second: of members, of clients and topics with the most\n" +
-			"messages, and the clients for which the most wait; one that is online takes them too slowly. Nothing is counted while\n" +
-			"nobody looks.\n\n" +
-			"On a terminal the screen is renewed every --interval: 1 to 4 choose a table, 0 shows all, p pauses, q ends. Elsewhere,\n" +
-			"and with --once, it counts once. Formats for programs have one table: nodes, or that of show.",
+		Short: "Watch the busiest nodes, clients and topics",
+		Long: "Shows the load of each node, the clients and topics with the most messages per second, and the longest\n" +
+			"queues. A long queue of an online client means that the client receives messages too slowly. The nodes\n" +
+			"measure clients and topics only while this command runs.\n\n" +
+			"On a terminal, the screen is updated every --interval and shows as many rows as fit. Press 1 to 4 to\n" +
+			"show one table, 0 to show all, p to pause, and q to quit. A CPU value of 100 % is one busy processor.\n\n" +
+			"Without a terminal, or with --once, the command measures one interval and exits. Machine-readable\n" +
+			"formats print the table selected with show=, by default that of the nodes.",
 		Example: "  mqadmin top\n" +
 			"  mqadmin top --once\n" +
 			"  mqadmin top --once show=clients --limit=3 --format=json",
@@ -42,20 +47,23 @@ func New(f *command.Factory) *cobra.Command {
 			switch {
 			case o.interval < 100*time.Millisecond || o.interval > 10*time.Second:
 				return command.Usage("--interval must be between 100ms and 10s")
-			case o.limit == 0 || o.limit > 100:
-				return command.Usage("--limit must be between 1 and 100")
+			case o.limit == 0 || o.limit > maxLimit:
+				return command.Usage("--limit must be between 1 and %d", maxLimit)
 			}
 			if f.IO.InTTY && f.IO.OutTTY && !o.once && f.OutputFormat() == output.Human {
+				if !cmd.Flags().Changed("limit") {
+					o.limit = maxLimit // the screen shows those that fit
+				}
 				return watch(cmd.Context(), f, &o)
 			}
 			return printOnce(cmd.Context(), f, &o)
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "show", Usage: "one table instead of all", Value: &o.show, Enum: names()})
+	kv.Bind(cmd, kv.Arg{Key: "show", Usage: "show only this table", Value: &o.show, Enum: names()})
 	fs := cmd.Flags()
-	fs.DurationVar(&o.interval, "interval", 2*time.Second, "how long to count")
-	fs.Uint32Var(&o.limit, "limit", 10, "most rows of clients, topics and queues")
-	fs.BoolVar(&o.once, "once", false, "count once, then end")
+	fs.DurationVar(&o.interval, "interval", 2*time.Second, "length of each measurement")
+	fs.Uint32Var(&o.limit, "limit", 10, "maximum number of clients, topics and queues; unless set, a terminal is filled")
+	fs.BoolVar(&o.once, "once", false, "measure once and exit")
 	return cmd
 }
 
@@ -71,7 +79,7 @@ func printOnce(ctx context.Context, f *command.Factory, o *options) error {
 		return err
 	}
 	if f.OutputFormat() == output.Human && o.show == "" {
-		err = f.Lines(func(w io.Writer) { writeAll(w, resp, "", nil, 0) })
+		err = f.Lines(func(w io.Writer) { writeAll(w, resp) })
 	} else {
 		s := sections()[0]
 		for _, other := range sections() {
