@@ -155,10 +155,16 @@ func (o *batchOptions) finish(f *command.Factory, r *pb.DisconnectResult) error 
 		f.Note("note: there was nothing to do for client id %q", id)
 	}
 	text := "Done"
-	if o.dryRun {
+	switch {
+	case o.dryRun && o.cleanup:
+		text = command.Count(r.GetCleaned(), "session", "sessions") + " would be deleted"
+	case o.dryRun:
 		text = command.Count(r.GetDisconnected(), "connection", "connections") + " would be closed"
-	} else {
+	default:
 		f.Note("%s closed", command.Count(r.GetDisconnected(), "connection was", "connections were"))
+		if o.cleanup {
+			f.Note("%s deleted", command.Count(r.GetCleaned(), "session was", "sessions were"))
+		}
 	}
 	if err := f.Done(text); err != nil {
 		return err
