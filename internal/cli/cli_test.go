@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -117,12 +118,17 @@ func destructive() []string {
 	}
 }
 
+func voter(name string) *pb.Member {
+	return &pb.Member{Node: name, Running: true, Role: pb.MemberRole_MEMBER_ROLE_VOTER, Applied: new(uint64(1))}
+}
+
 // everything answers every call and notes which.
 func everything(called map[string]bool) *clitest.API {
+	var concurrent sync.Once // metrics show --sum calls all nodes at the same time
 	return &clitest.API{
 		ShowClusterFunc: func(*pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) {
 			called["ShowCluster"] = true
-			return &pb.ShowClusterResponse{HasQuorum: true}, nil
+			return &pb.ShowClusterResponse{HasQuorum: true, Node: "a", Members: []*pb.Member{voter("a"), voter("b"), voter("c")}}, nil
 		},
 		JoinClusterFunc: func(_ *pb.JoinClusterRequest, send func(*pb.JoinClusterResponse)) error {
 			called["JoinCluster"] = true
@@ -209,7 +215,7 @@ func everything(called map[string]bool) *clitest.API {
 			return nil
 		},
 		ShowMetricsFunc: func(*pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) {
-			called["ShowMetrics"] = true
+			concurrent.Do(func() { called["ShowMetrics"] = true })
 			return &pb.ShowMetricsResponse{Metrics: []*pb.Metric{
 				{Name: "mqtt_publish_received"}, {Name: "mqtt_publish_sent"}, {Name: "queue_message_drop"},
 			}}, nil

@@ -25,7 +25,8 @@ func newJoin(f *command.Factory, runF func(context.Context, joinOptions) error) 
 			"in the cluster. Both nodes must have the same distributed_cookie.\n\n" +
 			"The new node keeps its sessions, subscriptions and retained messages. Its cluster-wide settings and\n" +
 			"API keys are replaced by those of the cluster. A node that is already in a cluster with other nodes\n" +
-			"cannot join a different one. If the join fails, neither side is changed.",
+			"cannot join a different one. If the join fails, neither side is changed.\n\n" +
+			"If the node is already in that cluster, the command changes nothing and exits with 0.",
 		Example: "  mqadmin cluster join discovery-node=VerneMQ@192.168.100.124\n" +
 			"  mqadmin cluster join discovery-node=VerneMQ@192.168.100.124:44053\n" +
 			"  mqadmin cluster join VerneMQ@192.168.100.124",
@@ -40,6 +41,7 @@ func newJoin(f *command.Factory, runF func(context.Context, joinOptions) error) 
 		Key: "discovery-node", Usage: "any node in the cluster, as name@host or name@host:port",
 		Value: &o.discovery, Required: true, Bare: true,
 	})
+	command.MarkOneNode(cmd)
 	return cmd
 }
 
@@ -58,6 +60,13 @@ func join(ctx context.Context, f *command.Factory, o joinOptions) error {
 	defer report.Close()
 	for {
 		resp, err := stream.Recv()
+		if err != nil && command.Reason(err) == "ALREADY_MEMBER" {
+			report.Close()
+			f.Note("note: this node is already in the cluster of %s; nothing was changed", o.discovery)
+			f.DropResponse()
+			f.SetField("changed", false)
+			return f.Done("Done")
+		}
 		if err != nil {
 			return explainEOF(err)
 		}
@@ -69,6 +78,7 @@ func join(ctx context.Context, f *command.Factory, o joinOptions) error {
 			if d := r.GetDropped(); len(d) > 0 {
 				f.Note("replaced by the cluster's values: %s", strings.Join(d, ", "))
 			}
+			f.SetField("changed", true)
 			return f.Done("Done")
 		}
 	}

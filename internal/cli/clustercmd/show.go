@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -52,9 +51,6 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	return cmd
 }
 
-// waitInterval is how often --wait-ready asks.
-const waitInterval = 200 * time.Millisecond
-
 func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	ctx, cancel := f.Context(ctx)
 	defer cancel()
@@ -87,7 +83,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		f.Note("warning: %s cannot reach a majority of the nodes; it serves clients only as far as the allow_*_during_netsplit settings permit", resp.GetNode())
 	}
 	if why := findProblems(resp); why != "" && (o.check || o.wait) {
-		return &command.Failure{Code: command.ExitCheck, Reason: "CHECK_FAILED", Message: why}
+		return command.CheckFailed(why)
 	}
 	return nil
 }
@@ -105,37 +101,13 @@ func partedLine(p *pb.PartedNode) string {
 	return fmt.Sprintf("warning: %s was removed by a forced recovery and refuses clients until it joins again; run this on that node: %s", p.GetNode(), join)
 }
 
-// fetchMembers lists the members, with --wait until all are well. Members without an answer are queried
-// again; at the end of the time the last result is returned.
+// fetchMembers returns the state of the cluster, with --wait-ready once it is healthy or the time is up.
 func fetchMembers(ctx context.Context, f *command.Factory, o showOptions) (*pb.ShowClusterResponse, error) {
-	ask := func() (*pb.ShowClusterResponse, error) {
-		conn, err := f.Conn(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return pb.NewClusterServiceClient(conn).ShowCluster(ctx, &pb.ShowClusterRequest{})
+	if !o.wait {
+		return fetchCluster(ctx, f)
 	}
-	resp, err := ask()
-	tick := time.NewTicker(waitInterval)
-	defer tick.Stop()
-	for o.wait && (err != nil || findProblems(resp) != "") {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return resp, err
-		}
-		if next, e := ask(); !isExpired(ctx) {
-			resp, err = next, e
-		}
-	}
+	resp, _, err := poll(ctx, f, findProblems)
 	return resp, err
-}
-
-// isExpired reports that the time of ctx is up. A dial that ends then may see it a
-// moment before ctx does.
-func isExpired(ctx context.Context) bool {
-	end, ok := ctx.Deadline()
-	return ctx.Err() != nil || ok && !time.Now().Before(end)
 }
 
 // maxVoters is the number of members that vote in a large cluster. Further members are non-voters by design.

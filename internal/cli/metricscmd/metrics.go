@@ -28,6 +28,7 @@ func New(f *command.Factory) *cobra.Command {
 type showOptions struct {
 	descriptions bool
 	aggregate    bool
+	sum          bool
 	labels       map[string]*string
 	more         []string // name=value
 	names        []string // as they were typed
@@ -49,10 +50,13 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			"Series with the same name but different labels are added up, unless you set --aggregate=false. Label\n" +
 			"filters select the series that have all of the given label values. --format prometheus prints the\n" +
 			"same text as the /metrics endpoint and ignores --aggregate.\n\n" +
-			"In this command, -a means --aggregate. To see every node, write --all.",
+			"--all prints the values of each node, and --sum adds them up. If a node does not answer, the command\n" +
+			"names it and exits with 3. Some gauges, such as retain_messages, describe data that every node has a\n" +
+			"copy of, so their sum counts that data once per node. In this command, -a means --aggregate, not --all.",
 		Example: "  mqadmin metrics show\n" +
 			"  mqadmin metrics show mqtt_publish_received mqtt_publish_sent\n" +
 			"  mqadmin metrics show 'queue_message_*'\n" +
+			"  mqadmin metrics show --sum mqtt_publish_received\n" +
 			"  mqadmin metrics show -d\n" +
 			"  mqadmin metrics show --aggregate=false --mqtt_version=5\n" +
 			"  mqadmin metrics show --describe --label listener=tcp.default\n" +
@@ -71,6 +75,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	fs.BoolVarP(&o.descriptions, "with-descriptions", "d", false, "print the description of each metric")
 	fs.BoolVar(&o.descriptions, "describe", false, "the same as --with-descriptions")
 	fs.BoolVarP(&o.aggregate, "aggregate", "a", true, "add up series that differ only in their labels")
+	fs.BoolVar(&o.sum, "sum", false, "add up the values of all nodes")
 	kv.Optional(fs.Lookup("aggregate"), "true")
 	for _, l := range labelNames() {
 		o.labels[l] = fs.String(l, "", "show only series that have this value for the label")
@@ -87,6 +92,9 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	if format == prometheus && f.All {
 		return command.Usage("--format prometheus works for one node at a time; use --node NAME, or scrape each node")
 	}
+	if o.sum && (f.All || f.Node != "" || format == prometheus) {
+		return command.Usage("--sum cannot be used with --all, --node or --format prometheus")
+	}
 	req := &pb.ShowMetricsRequest{Aggregate: o.aggregate && format != prometheus}
 	for _, name := range labelNames() {
 		if v := *o.labels[name]; v != "" {
@@ -100,6 +108,9 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		}
 		req.Labels = append(req.Labels, &pb.Label{Name: name, Value: value})
 	}
+	if o.sum {
+		return showSum(ctx, f, o, req)
+	}
 	resp, err := command.Ask(ctx, f, pb.NewMetricsServiceClient, pb.MetricsServiceClient.ShowMetrics, req)
 	if err != nil {
 		return err
@@ -107,7 +118,11 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	if resp.Metrics, err = choose(resp.GetMetrics(), o.names, len(req.GetLabels()) > 0); err != nil {
 		return err
 	}
-	switch {
+	return printMetrics(f, o, resp)
+}
+
+func printMetrics(f *command.Factory, o showOptions, resp *pb.ShowMetricsResponse) error {
+	switch format := f.OutputFormat(); {
 	case format == output.Human:
 		return lines(f.Lines, o, resp.GetMetrics())
 	case f.HTTP && !f.All: // one text with all lines

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/clustercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -17,7 +18,8 @@ func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("node", "Inspect or stop a single node",
 		"These commands apply to the connected node, or to the node that you select with --node.",
 		"  mqadmin node status",
-		newStatus(f, nil), newPing(f, nil), newProfile(f, nil), newReport(f, nil), newStop(f, nil), newStart(f, nil), newUpgrade(nil))
+		newStatus(f, nil), newPing(f, nil), newProfile(f, nil), newReport(f, nil), clustercmd.NewSafeToStop(f),
+		newStop(f, nil), newStart(f, nil), newUpgrade(nil))
 }
 
 // Status returns "status", which is also a command by itself.

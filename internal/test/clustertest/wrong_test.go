@@ -103,10 +103,6 @@ func TestWrongMembership(t *testing.T) {
 			[]string{`itself`, `another node|other cluster`},
 		},
 		{
-			"join twice", admin(pair[1], "cluster", "join", "discovery-node="+pair[0].Discovery()), exitFailed,
-			[]string{`n1@127\.0\.0\.1`, `members of the same cluster already`, `cluster show`},
-		},
-		{
 			"join with other members", admin(pair[0], "cluster", "join", "discovery-node="+single.Discovery()), exitFailed,
 			[]string{`n1@127\.0\.0\.1`, `other members \(n2@127\.0\.0\.1\)`, `cluster leave`},
 		},
