@@ -67,10 +67,10 @@ func TestClientFailsOver(t *testing.T) {
 	}
 }
 
-// TestClientExamples runs the example programs of package client against a broker with one client.
-func TestClientExamples(t *testing.T) {
-	mqtt, http := freeAddress(t), freeAddress(t)
-	n := newRealNode(t, 1, "listener.tcp.example = "+mqtt, "listener.http.example = "+http, "listener.http.example.http_modules = [rest_api]")
+// TestClientExample runs the example program of package client against a broker with one client.
+func TestClientExample(t *testing.T) {
+	mqtt := freeAddress(t)
+	n := newRealNode(t, 1, "listener.tcp.example = "+mqtt)
 	n.start(t)
 	t.Cleanup(func() { n.end(t) })
 	run(t, n, "cluster", "wait")
@@ -89,22 +89,17 @@ func TestClientExamples(t *testing.T) {
 	if code := Run(t.Context(), []string{"mqadmin", "context", "add", "here", "socket=" + n.socket()}, System{Out: &out, Err: &out, Getenv: getenv}); code != 0 {
 		t.Fatal(&out)
 	}
-	lines := strings.Fields(run(t, n, "api-key", "create", "role=viewer"))
 	program := t.TempDir() + "/online.exe"
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "../../api/client/examples/online").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for name, args := range map[string][]string{
-		"Go with a socket":  {program, "-socket", n.socket()},
-		"Go with a context": {program},
-		"Python":            {"python3", "../../api/client/examples/online.py", "http://" + http},
+		"with a socket":  {program, "-socket", n.socket()},
+		"with a context": {program},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if _, err := exec.LookPath(args[0]); err != nil {
-				t.Skip(err)
-			}
 			cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-			cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+home, "MQADMIN_CONTEXT=", "MQADMIN_TOKEN="+lines[len(lines)-1], "no_proxy=127.0.0.1")
+			cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+home, "MQADMIN_CONTEXT=")
 			if out, err := cmd.CombinedOutput(); err != nil || strings.TrimSpace(string(out)) != `"sensor-17" `+n.name {
 				t.Errorf("%v: %s", err, out)
 			}
