@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
@@ -68,7 +69,7 @@ type links struct {
 }
 
 func (l links) Forward(to message.NodeID, f peer.Publish, reply peer.Reply) {
-	l.of.all[to].Receive(context.Background(), peer.Identity{Node: l.of.id}, &f, func(c peer.Code) { reply.Answer(c, nil, nil) })
+	l.of.all[to].Receive(context.Background(), peer.Identity{Node: l.of.id}, &f, func(c peer.Code) { reply.Answer(c, nil, wake.Waker{}) })
 }
 
 func (l links) Send(to message.NodeID, f peer.Frame, done func(peer.Code, error)) {
