@@ -290,6 +290,9 @@ func findDropped(former, now *state.View) (out []string) {
 			out = append(out, "ban of "+n.Target.String())
 		}
 	}
+	if users, rules := former.Accounts().CountMissingIn(now.Accounts()); users+rules > 0 {
+		out = append(out, fmt.Sprintf("MQTT users (%d) and ACL rules (%d)", users, rules))
+	}
 	slices.Sort(out)
 	return out
 }

@@ -169,6 +169,7 @@ type Command struct {
 	//	*Command_PutBan
 	//	*Command_DropBan
 	//	*Command_DropWill
+	//	*Command_Provision
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -523,6 +524,15 @@ func (x *Command) GetDropWill() *DropWill {
 	return nil
 }
 
+func (x *Command) GetProvision() *Provision {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Provision); ok {
+			return x.Provision
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -651,6 +661,11 @@ type Command_DropWill struct {
 	DropWill *DropWill `protobuf:"bytes,45,opt,name=drop_will,json=dropWill,proto3,oneof"`
 }
 
+type Command_Provision struct {
+	// Since level 12.
+	Provision *Provision `protobuf:"bytes,50,opt,name=provision,proto3,oneof"`
+}
+
 func (*Command_Bootstrap) isCommand_Op() {}
 
 func (*Command_PutMember) isCommand_Op() {}
@@ -710,6 +725,8 @@ func (*Command_PutBan) isCommand_Op() {}
 func (*Command_DropBan) isCommand_Op() {}
 
 func (*Command_DropWill) isCommand_Op() {}
+
+func (*Command_Provision) isCommand_Op() {}
 
 // User is the name that a client gave, or that it gave none.
 type User struct {
@@ -3063,6 +3080,237 @@ func (x *DropBan) GetExpiredAt() int64 {
 	return 0
 }
 
+// Provision changes any number of users, ACL rules, bans, API keys and settings in
+// one step. Deletions are applied first.
+type Provision struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If present, the command has no effect unless this user has this hash. An empty
+	// hash means that the user must not exist.
+	IfAccount   *Account   `protobuf:"bytes,1,opt,name=if_account,json=ifAccount,proto3" json:"if_account,omitempty"`
+	PutAccounts []*Account `protobuf:"bytes,2,rep,name=put_accounts,json=putAccounts,proto3" json:"put_accounts,omitempty"`
+	// User names.
+	DropAccounts []string `protobuf:"bytes,3,rep,name=drop_accounts,json=dropAccounts,proto3" json:"drop_accounts,omitempty"`
+	// A rule with access 0 is deleted.
+	Rules    []*Rule      `protobuf:"bytes,4,rep,name=rules,proto3" json:"rules,omitempty"`
+	PutBans  []*Ban       `protobuf:"bytes,5,rep,name=put_bans,json=putBans,proto3" json:"put_bans,omitempty"`
+	DropBans []*BanTarget `protobuf:"bytes,6,rep,name=drop_bans,json=dropBans,proto3" json:"drop_bans,omitempty"`
+	// Unlike PutKey, these replace existing keys.
+	PutKeys       []*Key          `protobuf:"bytes,7,rep,name=put_keys,json=putKeys,proto3" json:"put_keys,omitempty"`
+	DropKeys      []*DropKey      `protobuf:"bytes,8,rep,name=drop_keys,json=dropKeys,proto3" json:"drop_keys,omitempty"`
+	Settings      *ChangeSettings `protobuf:"bytes,9,opt,name=settings,proto3" json:"settings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Provision) Reset() {
+	*x = Provision{}
+	mi := &file_command_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Provision) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Provision) ProtoMessage() {}
+
+func (x *Provision) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Provision.ProtoReflect.Descriptor instead.
+func (*Provision) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *Provision) GetIfAccount() *Account {
+	if x != nil {
+		return x.IfAccount
+	}
+	return nil
+}
+
+func (x *Provision) GetPutAccounts() []*Account {
+	if x != nil {
+		return x.PutAccounts
+	}
+	return nil
+}
+
+func (x *Provision) GetDropAccounts() []string {
+	if x != nil {
+		return x.DropAccounts
+	}
+	return nil
+}
+
+func (x *Provision) GetRules() []*Rule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *Provision) GetPutBans() []*Ban {
+	if x != nil {
+		return x.PutBans
+	}
+	return nil
+}
+
+func (x *Provision) GetDropBans() []*BanTarget {
+	if x != nil {
+		return x.DropBans
+	}
+	return nil
+}
+
+func (x *Provision) GetPutKeys() []*Key {
+	if x != nil {
+		return x.PutKeys
+	}
+	return nil
+}
+
+func (x *Provision) GetDropKeys() []*DropKey {
+	if x != nil {
+		return x.DropKeys
+	}
+	return nil
+}
+
+func (x *Provision) GetSettings() *ChangeSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+// Account is an MQTT user with the hash of the password.
+type Account struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Hash          string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Account) Reset() {
+	*x = Account{}
+	mi := &file_command_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Account) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Account) ProtoMessage() {}
+
+func (x *Account) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Account.ProtoReflect.Descriptor instead.
+func (*Account) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Account) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Account) GetHash() string {
+	if x != nil {
+		return x.Hash
+	}
+	return ""
+}
+
+// Rule is an ACL rule.
+type Rule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty for a rule that applies to all clients.
+	User  string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// 1: read, 2: write, 3: both.
+	Access        uint32 `protobuf:"varint,3,opt,name=access,proto3" json:"access,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rule) Reset() {
+	*x = Rule{}
+	mi := &file_command_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rule) ProtoMessage() {}
+
+func (x *Rule) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rule.ProtoReflect.Descriptor instead.
+func (*Rule) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *Rule) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Rule) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *Rule) GetAccess() uint32 {
+	if x != nil {
+		return x.Access
+	}
+	return 0
+}
+
 // BanTarget names clients.
 type BanTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3076,7 +3324,7 @@ type BanTarget struct {
 
 func (x *BanTarget) Reset() {
 	*x = BanTarget{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3088,7 +3336,7 @@ func (x *BanTarget) String() string {
 func (*BanTarget) ProtoMessage() {}
 
 func (x *BanTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3101,7 +3349,7 @@ func (x *BanTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BanTarget.ProtoReflect.Descriptor instead.
 func (*BanTarget) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *BanTarget) GetKind() uint32 {
@@ -3139,7 +3387,7 @@ type Ban struct {
 
 func (x *Ban) Reset() {
 	*x = Ban{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3151,7 +3399,7 @@ func (x *Ban) String() string {
 func (*Ban) ProtoMessage() {}
 
 func (x *Ban) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3164,7 +3412,7 @@ func (x *Ban) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ban.ProtoReflect.Descriptor instead.
 func (*Ban) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Ban) GetTarget() *BanTarget {
@@ -3212,7 +3460,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3224,7 +3472,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3237,7 +3485,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Setting) GetKey() string {
@@ -3271,7 +3519,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3283,7 +3531,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3296,7 +3544,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Key) GetHash() []byte {
@@ -3382,7 +3630,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3394,7 +3642,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3407,7 +3655,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Session) GetMountpoint() string {
@@ -3577,7 +3825,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fmqadmin.meta\"#\n" +
 	"\x05Batch\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xbb\x0f\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xf4\x0f\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
@@ -3619,7 +3867,8 @@ const file_command_proto_rawDesc = "" +
 	"\x10begin_generation\x18* \x01(\v2\x1d.mqadmin.meta.BeginGenerationH\x00R\x0fbeginGeneration\x12/\n" +
 	"\aput_ban\x18+ \x01(\v2\x14.mqadmin.meta.PutBanH\x00R\x06putBan\x122\n" +
 	"\bdrop_ban\x18, \x01(\v2\x15.mqadmin.meta.DropBanH\x00R\adropBan\x125\n" +
-	"\tdrop_will\x18- \x01(\v2\x16.mqadmin.meta.DropWillH\x00R\bdropWillB\x04\n" +
+	"\tdrop_will\x18- \x01(\v2\x16.mqadmin.meta.DropWillH\x00R\bdropWill\x127\n" +
+	"\tprovision\x182 \x01(\v2\x17.mqadmin.meta.ProvisionH\x00R\tprovisionB\x04\n" +
 	"\x02op\"0\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -3822,7 +4071,25 @@ const file_command_proto_rawDesc = "" +
 	"\aDropBan\x12/\n" +
 	"\x06target\x18\x01 \x01(\v2\x17.mqadmin.meta.BanTargetR\x06target\x12\x1d\n" +
 	"\n" +
-	"expired_at\x18\x02 \x01(\x03R\texpiredAt\"S\n" +
+	"expired_at\x18\x02 \x01(\x03R\texpiredAt\"\xca\x03\n" +
+	"\tProvision\x124\n" +
+	"\n" +
+	"if_account\x18\x01 \x01(\v2\x15.mqadmin.meta.AccountR\tifAccount\x128\n" +
+	"\fput_accounts\x18\x02 \x03(\v2\x15.mqadmin.meta.AccountR\vputAccounts\x12#\n" +
+	"\rdrop_accounts\x18\x03 \x03(\tR\fdropAccounts\x12(\n" +
+	"\x05rules\x18\x04 \x03(\v2\x12.mqadmin.meta.RuleR\x05rules\x12,\n" +
+	"\bput_bans\x18\x05 \x03(\v2\x11.mqadmin.meta.BanR\aputBans\x124\n" +
+	"\tdrop_bans\x18\x06 \x03(\v2\x17.mqadmin.meta.BanTargetR\bdropBans\x12,\n" +
+	"\bput_keys\x18\a \x03(\v2\x11.mqadmin.meta.KeyR\aputKeys\x122\n" +
+	"\tdrop_keys\x18\b \x03(\v2\x15.mqadmin.meta.DropKeyR\bdropKeys\x128\n" +
+	"\bsettings\x18\t \x01(\v2\x1c.mqadmin.meta.ChangeSettingsR\bsettings\"1\n" +
+	"\aAccount\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04hash\x18\x02 \x01(\tR\x04hash\"H\n" +
+	"\x04Rule\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x16\n" +
+	"\x06access\x18\x03 \x01(\rR\x06access\"S\n" +
 	"\tBanTarget\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x1e\n" +
 	"\n" +
@@ -3894,7 +4161,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_command_proto_goTypes = []any{
 	(Absence)(0),            // 0: mqadmin.meta.Absence
 	(*Batch)(nil),           // 1: mqadmin.meta.Batch
@@ -3936,11 +4203,14 @@ var file_command_proto_goTypes = []any{
 	(*Parting)(nil),         // 37: mqadmin.meta.Parting
 	(*PutBan)(nil),          // 38: mqadmin.meta.PutBan
 	(*DropBan)(nil),         // 39: mqadmin.meta.DropBan
-	(*BanTarget)(nil),       // 40: mqadmin.meta.BanTarget
-	(*Ban)(nil),             // 41: mqadmin.meta.Ban
-	(*Setting)(nil),         // 42: mqadmin.meta.Setting
-	(*Key)(nil),             // 43: mqadmin.meta.Key
-	(*Session)(nil),         // 44: mqadmin.meta.Session
+	(*Provision)(nil),       // 40: mqadmin.meta.Provision
+	(*Account)(nil),         // 41: mqadmin.meta.Account
+	(*Rule)(nil),            // 42: mqadmin.meta.Rule
+	(*BanTarget)(nil),       // 43: mqadmin.meta.BanTarget
+	(*Ban)(nil),             // 44: mqadmin.meta.Ban
+	(*Setting)(nil),         // 45: mqadmin.meta.Setting
+	(*Key)(nil),             // 46: mqadmin.meta.Key
+	(*Session)(nil),         // 47: mqadmin.meta.Session
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
@@ -3973,41 +4243,50 @@ var file_command_proto_depIdxs = []int32{
 	38, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
 	39, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
 	29, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
-	4,  // 30: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
-	7,  // 31: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
-	7,  // 32: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
-	3,  // 33: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	28, // 34: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
-	4,  // 35: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 36: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 37: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 38: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 39: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
-	4,  // 40: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 41: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 42: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	5,  // 43: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 44: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 45: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 46: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	44, // 47: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 48: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	28, // 49: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	43, // 50: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	42, // 51: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 52: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	41, // 53: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	40, // 54: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	40, // 55: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 56: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 57: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 58: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 59: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	60, // [60:60] is the sub-list for method output_type
-	60, // [60:60] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	40, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
+	4,  // 31: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
+	7,  // 32: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
+	7,  // 33: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
+	3,  // 34: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
+	28, // 35: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
+	4,  // 36: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 37: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 38: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 39: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 40: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
+	4,  // 41: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 42: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 43: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
+	5,  // 44: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 45: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 46: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 47: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	47, // 48: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 49: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	28, // 50: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	46, // 51: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	45, // 52: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 53: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	44, // 54: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	43, // 55: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	41, // 56: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	41, // 57: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	42, // 58: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	44, // 59: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	43, // 60: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	46, // 61: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	33, // 62: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
+	35, // 63: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
+	43, // 64: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 65: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 66: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 67: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 68: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -4046,6 +4325,7 @@ func file_command_proto_init() {
 		(*Command_PutBan)(nil),
 		(*Command_DropBan)(nil),
 		(*Command_DropWill)(nil),
+		(*Command_Provision)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4053,7 +4333,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   44,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

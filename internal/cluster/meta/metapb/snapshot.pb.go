@@ -238,6 +238,8 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_PackedSubscriptions
 	//	*SnapshotRecord_Ban
 	//	*SnapshotRecord_Will
+	//	*SnapshotRecord_Account
+	//	*SnapshotRecord_Rule
 	Value         isSnapshotRecord_Value `protobuf_oneof:"value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -406,6 +408,24 @@ func (x *SnapshotRecord) GetWill() *Will {
 	return nil
 }
 
+func (x *SnapshotRecord) GetAccount() *Account {
+	if x != nil {
+		if x, ok := x.Value.(*SnapshotRecord_Account); ok {
+			return x.Account
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotRecord) GetRule() *Rule {
+	if x != nil {
+		if x, ok := x.Value.(*SnapshotRecord_Rule); ok {
+			return x.Rule
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Value interface {
 	isSnapshotRecord_Value()
 }
@@ -466,6 +486,15 @@ type SnapshotRecord_Will struct {
 	Will *Will `protobuf:"bytes,14,opt,name=will,proto3,oneof"`
 }
 
+type SnapshotRecord_Account struct {
+	// Since level 12.
+	Account *Account `protobuf:"bytes,20,opt,name=account,proto3,oneof"`
+}
+
+type SnapshotRecord_Rule struct {
+	Rule *Rule `protobuf:"bytes,21,opt,name=rule,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Member) isSnapshotRecord_Value() {}
 
 func (*SnapshotRecord_Session) isSnapshotRecord_Value() {}
@@ -493,6 +522,10 @@ func (*SnapshotRecord_PackedSubscriptions) isSnapshotRecord_Value() {}
 func (*SnapshotRecord_Ban) isSnapshotRecord_Value() {}
 
 func (*SnapshotRecord_Will) isSnapshotRecord_Value() {}
+
+func (*SnapshotRecord_Account) isSnapshotRecord_Value() {}
+
+func (*SnapshotRecord_Rule) isSnapshotRecord_Value() {}
 
 // PackedRoutes are routes in the order of their keys, so many that a message for
 // each would be most of the work. They are numbered from 0 through all records.
@@ -1076,7 +1109,7 @@ const file_snapshot_proto_rawDesc = "" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x14\n" +
 	"\x05ended\x18\x11 \x01(\bR\x05ended\x121\n" +
 	"\bpartings\x18\x12 \x03(\v2\x15.mqadmin.meta.PartingR\bpartings\x12\x12\n" +
-	"\x04bans\x18\x13 \x01(\x04R\x04bans\"\x98\x06\n" +
+	"\x04bans\x18\x13 \x01(\x04R\x04bans\"\xf5\x06\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x06member\x18\x01 \x01(\v2\x14.mqadmin.meta.MemberH\x00R\x06member\x121\n" +
 	"\asession\x18\x02 \x01(\v2\x15.mqadmin.meta.SessionH\x00R\asession\x12F\n" +
@@ -1092,7 +1125,9 @@ const file_snapshot_proto_rawDesc = "" +
 	"\rpacked_routes\x18\v \x01(\v2\x1a.mqadmin.meta.PackedRoutesH\x00R\fpackedRoutes\x12V\n" +
 	"\x14packed_subscriptions\x18\f \x01(\v2!.mqadmin.meta.PackedSubscriptionsH\x00R\x13packedSubscriptions\x12%\n" +
 	"\x03ban\x18\r \x01(\v2\x11.mqadmin.meta.BanH\x00R\x03ban\x12(\n" +
-	"\x04will\x18\x0e \x01(\v2\x12.mqadmin.meta.WillH\x00R\x04willB\a\n" +
+	"\x04will\x18\x0e \x01(\v2\x12.mqadmin.meta.WillH\x00R\x04will\x121\n" +
+	"\aaccount\x18\x14 \x01(\v2\x15.mqadmin.meta.AccountH\x00R\aaccount\x12(\n" +
+	"\x04rule\x18\x15 \x01(\v2\x12.mqadmin.meta.RuleH\x00R\x04ruleB\a\n" +
 	"\x05value\"Y\n" +
 	"\fPackedRoutes\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x12\x14\n" +
@@ -1177,7 +1212,9 @@ var file_snapshot_proto_goTypes = []any{
 	(*Setting)(nil),             // 14: mqadmin.meta.Setting
 	(*Ban)(nil),                 // 15: mqadmin.meta.Ban
 	(*Will)(nil),                // 16: mqadmin.meta.Will
-	(*Subscription)(nil),        // 17: mqadmin.meta.Subscription
+	(*Account)(nil),             // 17: mqadmin.meta.Account
+	(*Rule)(nil),                // 18: mqadmin.meta.Rule
+	(*Subscription)(nil),        // 19: mqadmin.meta.Subscription
 }
 var file_snapshot_proto_depIdxs = []int32{
 	10, // 0: mqadmin.meta.SnapshotHeader.partings:type_name -> mqadmin.meta.Parting
@@ -1195,13 +1232,15 @@ var file_snapshot_proto_depIdxs = []int32{
 	3,  // 12: mqadmin.meta.SnapshotRecord.packed_subscriptions:type_name -> mqadmin.meta.PackedSubscriptions
 	15, // 13: mqadmin.meta.SnapshotRecord.ban:type_name -> mqadmin.meta.Ban
 	16, // 14: mqadmin.meta.SnapshotRecord.will:type_name -> mqadmin.meta.Will
-	17, // 15: mqadmin.meta.SubscriptionRecord.subscription:type_name -> mqadmin.meta.Subscription
-	17, // 16: mqadmin.meta.SharedRecord.subscription:type_name -> mqadmin.meta.Subscription
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	17, // 15: mqadmin.meta.SnapshotRecord.account:type_name -> mqadmin.meta.Account
+	18, // 16: mqadmin.meta.SnapshotRecord.rule:type_name -> mqadmin.meta.Rule
+	19, // 17: mqadmin.meta.SubscriptionRecord.subscription:type_name -> mqadmin.meta.Subscription
+	19, // 18: mqadmin.meta.SharedRecord.subscription:type_name -> mqadmin.meta.Subscription
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_snapshot_proto_init() }
@@ -1225,6 +1264,8 @@ func file_snapshot_proto_init() {
 		(*SnapshotRecord_PackedSubscriptions)(nil),
 		(*SnapshotRecord_Ban)(nil),
 		(*SnapshotRecord_Will)(nil),
+		(*SnapshotRecord_Account)(nil),
+		(*SnapshotRecord_Rule)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

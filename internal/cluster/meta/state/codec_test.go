@@ -58,6 +58,13 @@ func samples() map[string]*metapb.Command {
 		"put-ban": {Op: &metapb.Command_PutBan{PutBan: &metapb.PutBan{Ban: &metapb.Ban{
 			Target: &metapb.BanTarget{Kind: 1, Mountpoint: "m", Name: "c"}, Reason: "r", Expires: 1, Created: 2, CreatedBy: "b",
 		}}}},
+		"provision": {Op: &metapb.Command_Provision{Provision: &metapb.Provision{
+			IfAccount: &metapb.Account{Name: "u"}, PutAccounts: []*metapb.Account{{Name: "u", Hash: "h"}}, DropAccounts: []string{"v"},
+			Rules:   []*metapb.Rule{{User: "u", Topic: "t/#", Access: 3}},
+			PutBans: []*metapb.Ban{{Target: &metapb.BanTarget{Kind: 1, Name: "c"}}}, DropBans: []*metapb.BanTarget{{Kind: 2, Name: "u"}},
+			PutKeys: []*metapb.Key{{Hash: make([]byte, 32), Scope: "s"}}, DropKeys: []*metapb.DropKey{{Hash: make([]byte, 32), Scope: "t"}},
+			Settings: &metapb.ChangeSettings{Drop: []string{"l"}},
+		}}},
 		"drop-will":        {Op: &metapb.Command_DropWill{DropWill: &metapb.DropWill{Mountpoint: "m", Client: "c", Token: 7}}},
 		"drop-ban":         {Op: &metapb.Command_DropBan{DropBan: &metapb.DropBan{Target: &metapb.BanTarget{Kind: 3, Name: "192.0.2.0/24"}, ExpiredAt: 1}}},
 		"begin-generation": {Op: &metapb.Command_BeginGeneration{BeginGeneration: &metapb.BeginGeneration{Number: 1, Random: 2, Gone: []uint64{3}}}},

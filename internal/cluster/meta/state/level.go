@@ -23,8 +23,10 @@ const (
 	// LevelWills: a registration has the will of its connection, and frames between nodes name the durable
 	// sessions that they are for.
 	LevelWills
+	// LevelAccounts: the metadata has MQTT users and ACL rules.
+	LevelAccounts
 	// Level is the highest level that this version knows.
-	Level = LevelWills
+	Level = LevelAccounts
 )
 
 // LevelOf returns the level that a command belongs to.
@@ -36,6 +38,8 @@ func LevelOf(c *metapb.Command) uint32 {
 		return levelBans
 	case *metapb.Command_DropWill:
 		return LevelWills
+	case *metapb.Command_Provision:
+		return LevelAccounts
 	case *metapb.Command_NoteUser:
 		return levelUser
 	}

@@ -74,6 +74,10 @@ func (l *loader) loadRecord(rec *metapb.SnapshotRecord) error {
 	case *metapb.SnapshotRecord_Ban:
 		b := banFromPB(v.Ban)
 		l.bans.Set(b.Key(), b)
+	case *metapb.SnapshotRecord_Account:
+		l.accounts.SetUser(accountFromPB(v.Account))
+	case *metapb.SnapshotRecord_Rule:
+		l.accounts.SetRule(ruleFromPB(v.Rule))
 	default:
 		return fmt.Errorf("record: %w", ErrUnknownCommand)
 	}

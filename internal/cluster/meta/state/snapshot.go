@@ -136,6 +136,7 @@ func (v *View) writeRecords(w *recordWriter) {
 	v.bans.Scan(func(_ string, b *ban.Ban) bool {
 		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Ban{Ban: BanToPB(b)}})
 	})
+	v.writeAccounts(w)
 }
 
 func subRecord(e subEntry) *metapb.SnapshotRecord {

@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -53,7 +54,7 @@ type Result struct {
 }
 
 // New returns the state before the first command.
-func New() *State { return &State{View: View{subs: newSubTable()}} }
+func New() *State { return &State{View: View{subs: newSubTable(), accounts: &account.Table{}}} }
 
 // Copy returns a second state. Both share all data until one of them changes.
 func (s *State) Copy() *State {
@@ -200,6 +201,8 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return s.putBan(op.PutBan.GetBan()), nil
 	case *metapb.Command_DropBan:
 		return s.dropBan(op.DropBan), nil
+	case *metapb.Command_Provision:
+		return s.provision(op.Provision), nil
 	}
 	return Result{}, fmt.Errorf("applying index %d: %T: %w", s.index, c.GetOp(), ErrUnknownCommand)
 }

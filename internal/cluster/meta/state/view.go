@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -37,6 +38,8 @@ type View struct {
 	// wills are those that their nodes publish, orphanedWills those that the leader does, by SessionID.Key.
 	wills, orphanedWills btree.Map[string, *Will]
 	bans                 btree.Map[string, *ban.Ban] // Target.Key
+	// accounts is replaced as a whole, so copies of the state share it.
+	accounts *account.Table
 }
 
 // Index returns the last index that the view contains.

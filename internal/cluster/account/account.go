@@ -1,0 +1,191 @@
+// Package account has the table of the MQTT users and ACL rules that a cluster stores in its metadata.
+package account
+
+import (
+	"iter"
+	"strings"
+
+	"github.com/tidwall/btree"
+)
+
+// User is an MQTT user.
+type User struct {
+	Name string
+	// Hash is the hash of the password, in one of the forms of the password file.
+	Hash string
+}
+
+// Access is a set of permissions. The numbers are stored in the metadata.
+type Access uint8
+
+// The permissions of a rule.
+const (
+	Read      Access = 1
+	Write     Access = 2
+	ReadWrite        = Read | Write
+)
+
+// NewAccess returns the set of the given permissions.
+func NewAccess(read, write bool) (a Access) {
+	if read {
+		a |= Read
+	}
+	if write {
+		a |= Write
+	}
+	return a
+}
+
+// String returns the word that the ACL file uses.
+func (a Access) String() string {
+	switch a {
+	case Read:
+		return "read"
+	case Write:
+		return "write"
+	case ReadWrite:
+		return "readwrite"
+	}
+	return "none"
+}
+
+// ParseAccess parses read, write or readwrite, in any letter case.
+func ParseAccess(word string) (Access, bool) {
+	for _, a := range []Access{Read, Write, ReadWrite} {
+		if strings.EqualFold(word, a.String()) {
+			return a, true
+		}
+	}
+	return 0, false
+}
+
+// Rule gives access to the topics that a filter matches. There is at most one rule for each user and filter.
+type Rule struct {
+	// User is empty if the rule applies to all clients. The user need not be in the table, because other plugins
+	// authenticate clients too.
+	User string
+	// Topic is a topic filter, in which the levels %u, %c and %m are substituted.
+	Topic  string
+	Access Access
+}
+
+// Key identifies a rule, and orders rules by user and topic. User names contain no NUL.
+func (r Rule) Key() string { return r.User + "\x00" + r.Topic }
+
+// Table has all users and rules. Only the creator of a Table changes it. Once it is shared it is immutable, and
+// any goroutine may read it. The zero value is empty.
+type Table struct {
+	users btree.Map[string, string] // the hash by the name
+	rules btree.Map[string, Access] // by Rule.Key
+}
+
+// Clone returns a copy that may be changed. It takes the same short time for any size.
+func (t *Table) Clone() *Table {
+	c := *t // btree's Copy writes to its receiver, which must not be the shared table
+	return &Table{users: *c.users.Copy(), rules: *c.rules.Copy()}
+}
+
+// SetUser adds or replaces a user.
+func (t *Table) SetUser(u User) { t.users.Set(u.Name, u.Hash) }
+
+// DeleteUser deletes a user, but not the user's rules. It reports whether the user existed.
+func (t *Table) DeleteUser(name string) bool {
+	_, existed := t.users.Delete(name)
+	return existed
+}
+
+// SetRule adds or replaces a rule, or deletes it if it has no access. It returns the former access.
+func (t *Table) SetRule(r Rule) (former Access) {
+	if r.Access == 0 {
+		former, _ = t.rules.Delete(r.Key())
+	} else {
+		former, _ = t.rules.Set(r.Key(), r.Access)
+	}
+	return former
+}
+
+// Hash returns the password hash of a user, or "" if there is no such user.
+func (t *Table) Hash(name string) string {
+	hash, _ := t.users.Get(name)
+	return hash
+}
+
+// Access returns the access of the rule for a user and a filter, or 0 if there is no such rule.
+func (t *Table) Access(user, topic string) Access {
+	a, _ := t.rules.Get(Rule{User: user, Topic: topic}.Key())
+	return a
+}
+
+// UserCount returns the number of users.
+func (t *Table) UserCount() int { return t.users.Len() }
+
+// RuleCount returns the number of rules.
+func (t *Table) RuleCount() int { return t.rules.Len() }
+
+// Users returns the users in the order of their names, beginning at the name from.
+func (t *Table) Users(from string) iter.Seq[User] {
+	return func(yield func(User) bool) {
+		t.users.Ascend(from, func(name, hash string) bool { return yield(User{Name: name, Hash: hash}) })
+	}
+}
+
+// Rules returns the rules in the order of their keys, beginning at the key from.
+func (t *Table) Rules(from string) iter.Seq[Rule] {
+	return func(yield func(Rule) bool) {
+		t.rules.Ascend(from, func(key string, a Access) bool {
+			user, topic, _ := strings.Cut(key, "\x00")
+			return yield(Rule{User: user, Topic: topic, Access: a})
+		})
+	}
+}
+
+// RulesOf returns the rules of one user or, for "", those for all clients.
+func (t *Table) RulesOf(user string) []Rule {
+	var out []Rule
+	for r := range t.Rules(Rule{User: user}.Key()) {
+		if r.User != user {
+			break
+		}
+		out = append(out, r)
+	}
+	return out
+}
+
+// Revoked describes the part of a change that affects connected clients.
+type Revoked struct {
+	// Users are the names of the deleted users.
+	Users []string
+	// Reads reports whether a rule has lost its read access.
+	Reads bool
+}
+
+// RevokedSince compares the table with a former one.
+func (t *Table) RevokedSince(former *Table) (r Revoked) {
+	for u := range former.Users("") {
+		if t.Hash(u.Name) == "" {
+			r.Users = append(r.Users, u.Name)
+		}
+	}
+	for old := range former.Rules("") {
+		if old.Access&^t.Access(old.User, old.Topic)&Read != 0 {
+			r.Reads = true
+			break
+		}
+	}
+	return r
+}
+
+// CountMissingIn returns how many users and rules of the table another one lacks, or has with other values.
+func (t *Table) CountMissingIn(other *Table) (users, rules int) {
+	for u := range t.Users("") {
+		if other.Hash(u.Name) != u.Hash {
+			users++
+		}
+	}
+	for r := range t.Rules("") {
+		if other.Access(r.User, r.Topic) != r.Access {
+			rules++
+		}
+	}
+	return users, rules
+}

@@ -1,0 +1,38 @@
+package meta
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+)
+
+// Provision changes users, ACL rules, bans, API keys and settings in one step, and returns the index of the change.
+// It needs a quorum, and returns state.ErrOldMember while a member does not know the command. It returns
+// state.ErrUserChanged if the condition of the command does not hold, and also if its outcome is unknown. The caller
+// then has to read the user again.
+func (s *Store) Provision(ctx context.Context, p *metapb.Provision) (index uint64, err error) {
+	res, err := s.propose(ctx, p, Options{})
+	if err == nil && p.GetIfAccount() != nil && len(res.Existed) == 0 { // the command arrived within a snapshot
+		err = state.ErrUserChanged
+	}
+	return res.Index, err
+}
+
+// Accounts returns the users and ACL rules. isCurrent reports whether they include every change that is visible
+// in the cluster. It is false after a start until this node has caught up, and without contact with a leader.
+func (s *Store) Accounts() (t *account.Table, isCurrent bool) {
+	hasLease := s.HasLease()
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Accounts(), hasLease && s.mode == following && s.localState == nil
+}
+
+// IsIsolated reports whether this node has found no leader within Config.NetsplitGrace.
+func (s *Store) IsIsolated() bool { return s.isNetsplit() }
+
+// CheckSize returns ErrTooLarge if Provision would refuse a command because of its size.
+func CheckSize(p *metapb.Provision) error { return checkSize(proto.Size(state.NewCommand(p))) }

@@ -1,0 +1,97 @@
+package state
+
+import (
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+)
+
+// ErrUserChanged is the result of a Provision command whose condition does not hold.
+var ErrUserChanged = errors.New("another call has changed the user")
+
+// AccountsChanged reports that users or ACL rules changed. Table has all of them.
+type AccountsChanged struct {
+	Table   *account.Table
+	Revoked account.Revoked
+}
+
+// Accounts returns the users and ACL rules.
+func (v *View) Accounts() *account.Table { return v.accounts }
+
+// provision applies all changes of the command, or none if its condition does not hold. The result has one
+// element in Existed, which distinguishes it from the result of a command that arrived within a snapshot.
+func (s *State) provision(p *metapb.Provision) Result {
+	if u := p.GetIfAccount(); u != nil && s.accounts.Hash(u.GetName()) != u.GetHash() {
+		return Result{Err: ErrUserChanged}
+	}
+	s.changeAccounts(p)
+	for _, b := range p.GetDropBans() {
+		s.dropBan(&metapb.DropBan{Target: b})
+	}
+	for _, b := range p.GetPutBans() {
+		s.putBan(b)
+	}
+	for _, k := range p.GetDropKeys() {
+		s.dropKey(k)
+	}
+	for _, k := range p.GetPutKeys() {
+		s.keys.Set(keyOf(k.GetHash(), k.GetScope()), k)
+	}
+	s.changeSettings(p.GetSettings())
+	return Result{Existed: []bool{true}}
+}
+
+// changeAccounts replaces the table of users and rules, which observers and other states may share.
+func (s *State) changeAccounts(p *metapb.Provision) {
+	if len(p.GetPutAccounts())+len(p.GetDropAccounts())+len(p.GetRules()) == 0 {
+		return
+	}
+	e := AccountsChanged{Table: s.accounts.Clone()}
+	for _, name := range p.GetDropAccounts() {
+		if e.Table.DeleteUser(name) {
+			e.Revoked.Users = append(e.Revoked.Users, name)
+		}
+	}
+	for _, u := range p.GetPutAccounts() {
+		e.Table.SetUser(accountFromPB(u))
+	}
+	for _, encoded := range p.GetRules() {
+		r := ruleFromPB(encoded)
+		if former := e.Table.SetRule(r); former&^r.Access&account.Read != 0 {
+			e.Revoked.Reads = true
+		}
+	}
+	s.accounts = e.Table
+	s.emit(e)
+}
+
+// writeAccounts writes the users and rules to a snapshot.
+func (v *View) writeAccounts(w *recordWriter) {
+	for u := range v.accounts.Users("") {
+		if !w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Account{Account: AccountToPB(u)}}) {
+			return
+		}
+	}
+	for r := range v.accounts.Rules("") {
+		if !w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Rule{Rule: RuleToPB(r)}}) {
+			return
+		}
+	}
+}
+
+// AccountToPB returns the encoding of a user.
+func AccountToPB(u account.User) *metapb.Account { return &metapb.Account{Name: u.Name, Hash: u.Hash} }
+
+func accountFromPB(p *metapb.Account) account.User {
+	return account.User{Name: p.GetName(), Hash: p.GetHash()}
+}
+
+// RuleToPB returns the encoding of an ACL rule.
+func RuleToPB(r account.Rule) *metapb.Rule {
+	return &metapb.Rule{User: r.User, Topic: r.Topic, Access: uint32(r.Access)}
+}
+
+func ruleFromPB(p *metapb.Rule) account.Rule {
+	return account.Rule{User: p.GetUser(), Topic: p.GetTopic(), Access: account.Access(p.GetAccess())}
+}
