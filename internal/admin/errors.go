@@ -96,6 +96,9 @@ var reasonCodes = map[pb.ErrorReason]codes.Code{
 	pb.ErrorReason_ERROR_REASON_SCRIPT_FAILED:         codes.FailedPrecondition,
 
 	pb.ErrorReason_ERROR_REASON_SUBSCRIPTION_UNKNOWN: codes.NotFound,
+	pb.ErrorReason_ERROR_REASON_USER_EXISTS:          codes.AlreadyExists,
+	pb.ErrorReason_ERROR_REASON_USER_UNKNOWN:         codes.NotFound,
+	pb.ErrorReason_ERROR_REASON_INVALID_FILE:         codes.InvalidArgument,
 }
 
 // toStatus turns an error of a service into the one that goes on the wire.

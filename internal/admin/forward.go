@@ -65,7 +65,7 @@ func (s *Server) forwardUnary(ctx context.Context, name, method string, req any)
 }
 
 // forwardStream lets another member answer a call with one request and a stream
-// of answers, which all streaming calls of this API are.
+// of answers, or an upload.
 func (s *Server) forwardStream(ctx context.Context, name, method string, ss grpc.ServerStream) error {
 	md, err := methodDescriptor(method)
 	if err != nil {
@@ -74,6 +74,9 @@ func (s *Server) forwardStream(ctx context.Context, name, method string, ss grpc
 	input, err := protoregistry.GlobalTypes.FindMessageByName(md.Input().FullName())
 	if err != nil {
 		return fmt.Errorf("passing on %s: %w", method, err)
+	}
+	if md.IsStreamingClient() {
+		return s.forwardUpload(ctx, name, method, input, ss)
 	}
 	req := input.New().Interface()
 	if err := ss.RecvMsg(req); err != nil {

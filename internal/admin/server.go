@@ -60,6 +60,11 @@ type Config struct {
 	Losses       Losses
 	Events       Events
 	Bans         Bans
+	// Users and Access are both set or both nil.
+	Users  Users
+	Access AccessChecker
+	// MaxUploadBytes limits the files of one call; 0 is no limit.
+	MaxUploadBytes int
 	// Identify recognises callers on servers that were not started with Serve,
 	// see ServerOptions; optional.
 	Identify func(context.Context) (Identity, bool)
@@ -253,6 +258,9 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	}
 	if s.cfg.Bans != nil {
 		pb.RegisterBanServiceServer(r, banService{s: s})
+	}
+	if s.cfg.Users != nil {
+		pb.RegisterUserServiceServer(r, userService{s: s})
 	}
 	if s.cfg.Losses != nil {
 		pb.RegisterLossServiceServer(r, lossService{s: s})

@@ -29,6 +29,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Activity: adapter.Activity{Name: b.name, Metrics: b.metrics, Sessions: b.sessions, Queues: b.queues, CPUTime: cpuTime},
 		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer,
 		Settings: settings,
+		Users:    b.users.newService(), Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Listeners: adapter.Listeners{Manager: b.listeners, Configure: b.configureListener, OnChange: b.refreshWatch, ClusterPorts: b.clusterListeners(),
 			Log: b.log.Logger},
 		Plugins:      adapter.Plugins{All: b.pluginStates, Turn: b.switchPlugin},

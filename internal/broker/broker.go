@@ -69,6 +69,7 @@ type Broker struct {
 	history *metrics.History
 	events  *event.Log
 	banned  *banned
+	users   *clusterUsers
 	bans    *cluster.Bans
 	id      *identity
 	name    string
@@ -322,7 +323,8 @@ func (b *Broker) openEngine() (err error) {
 	b.followSettings()
 	b.settingsSync = settingsSync{b, make(chan struct{}, 1)}
 	b.gate.router.Store(b.router)
-	b.gate.attach(b.banned, b.cluster, b.router, b.settingsSync) // the router sends a session's messages here once the cluster expects them
+	b.users = newClusterUsers(b)
+	b.gate.attach(b.banned, b.users, b.cluster, b.router, b.settingsSync) // the router sends a session's messages here once the cluster expects them
 	return nil
 }
 

@@ -20,14 +20,17 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/diversity"
 	"github.com/mqadmin/mqadmin/internal/plugin/httppub"
 	"github.com/mqadmin/mqadmin/internal/plugin/jwt"
+	"github.com/mqadmin/mqadmin/internal/plugin/users"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )
 
 // pluginKinds returns the built-in plugins in their default order. That is VerneMQ's order, except that vmq_jwt comes
-// first: it only handles clients that present a token. b and losses may be nil if no plugin is opened.
+// first, because it only handles clients that present a token, and that the users of the cluster take precedence over
+// the password file. b and losses may be nil if no plugin is opened.
 func pluginKinds(b *Broker, losses *bridge.Losses) []plugin.Kind {
 	return []plugin.Kind{
 		jwt.Kind(),
+		users.Kind(func() *users.Plugin { return b.users.plugin }),
 		authfile.PasswdKind(),
 		authfile.ACLKind(),
 		diversity.Kind(scriptSessions{b}),
@@ -61,7 +64,12 @@ func (b *Broker) watchedFiles() []watch.Source {
 // one in VerneMQ's order.
 func (b *Broker) openPlugins() error {
 	if b.cfg.LocalOnly() {
-		return b.hooks.Attach("local_only", localOnly{})
+		if k, _ := findKind(b.kinds, users.Name); b.cfg.Flag("plugins." + k.Name) { // it needs no file
+			if err := b.enablePlugin(k); err != nil {
+				return err
+			}
+		}
+		return b.hooks.Attach(localOnlyName, localOnly{})
 	}
 	all := slices.Clone(b.kinds)
 	slices.SortStableFunc(all, func(x, y plugin.Kind) int {
@@ -206,6 +214,8 @@ func (b *Broker) reconfigurePlugins(before, after *config.Config) {
 // localOnly allows publish and subscribe on a broker without a configuration file whose listeners
 // are all on loopback, so that a first trial needs no ACL.
 type localOnly struct{}
+
+const localOnlyName = "local_only"
 
 // Prompt implements hook.Prompt: these hooks never block.
 func (localOnly) Prompt() {}

@@ -14,6 +14,7 @@ import (
 
 	jwtlib "github.com/golang-jwt/jwt/v5"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/plugin/diversity"
 	"github.com/mqadmin/mqadmin/internal/plugin/httppub"
@@ -29,6 +30,8 @@ type brokenGuard struct {
 	onlyGrants bool
 	// hooks is attached as a further plugin; it may be nil.
 	hooks any
+	// metadata is committed before the client connects; it may be nil.
+	metadata *metapb.Provision
 }
 
 // panicking is a plugin with a bug.
@@ -40,7 +43,10 @@ func (panicking) AuthOnRegister(context.Context, *hook.Register) (*hook.Register
 
 // Every plugin refuses when it fails, hangs or is misconfigured, although the next plugin allows everything.
 func TestEveryPluginFailsClosed(t *testing.T) {
-	guards := []brokenGuard{{name: "panic", hooks: panicking{}}}
+	guards := []brokenGuard{{name: "panic", hooks: panicking{}}, {
+		name: "user of the cluster with an unknown kind of hash", lines: []string{"plugins.vmq_users = on"},
+		metadata: &metapb.Provision{PutAccounts: []*metapb.Account{{Name: "ann", Hash: "$99$abc"}}},
+	}}
 	for _, list := range []func(*testing.T) []brokenGuard{brokenFiles, brokenTokens, brokenDatabases, brokenWebhooks, brokenScripts} {
 		guards = append(guards, list(t)...)
 	}
@@ -59,6 +65,11 @@ func TestEveryPluginFailsClosed(t *testing.T) {
 		t.Run(g.name, func(t *testing.T) {
 			t.Parallel()
 			b := serveBroker(t, append([]string{"allow_anonymous = " + map[bool]string{true: "on", false: "off"}[g.atTopics]}, g.lines...)...)
+			if g.metadata != nil {
+				if _, err := b.meta.Provision(t.Context(), g.metadata); err != nil {
+					t.Fatal(err)
+				}
+			}
 			later := []any{g.hooks, hook.Permit{}}
 			if g.onlyGrants {
 				later = nil

@@ -23,6 +23,10 @@ const (
 // These commands run inside the broker, with its files and its place in the network. So a command or flag
 // belongs here only if it does nothing but call the admin API, which checks the role and writes the audit log.
 var httpCommands = map[string]string{
+	"acl add":             "access all-clients dry-run topic user",
+	"acl check":           "access client-id mountpoint topic user",
+	"acl delete":          "all-clients dry-run topic user",
+	"acl show":            "user",
 	"api-key add":         "expires key role scope",
 	"api-key create":      "expires role scope",
 	"api-key delete":      "key scope",
@@ -105,6 +109,8 @@ var httpCommands = map[string]string{
 	"topics show":                pagingFlags + " topic",
 	"trace client":               "client-id for mountpoint rate-interval rate-max trunc-payload",
 	"trace stop_all":             "",
+	"user delete":                "dry-run name",
+	"user show":                  "name",
 	"webhooks cache clear":       "client-id user",
 	"webhooks cache show":        "reset",
 	"webhooks deregister":        "endpoint hook",

@@ -107,14 +107,14 @@ func TestWhatEndsOrDeletesIsMarked(t *testing.T) {
 // destructive lists the commands that end or delete something.
 func destructive() []string {
 	return []string{
-		"mqadmin api-key delete", "mqadmin ban add", "mqadmin clients kick",
+		"mqadmin acl delete", "mqadmin api-key delete", "mqadmin ban add", "mqadmin clients kick",
 		"mqadmin cluster force-leave", "mqadmin cluster leave", "mqadmin config reset", "mqadmin context remove",
 		"mqadmin listener delete", "mqadmin listener stop", "mqadmin node stop", "mqadmin plugin disable", "mqadmin queue purge",
 		"mqadmin retain delete", "mqadmin retain delete-expired", "mqadmin script unload",
 		"mqadmin session disconnect", "mqadmin session disconnect batch", "mqadmin session disconnect clients",
 		"mqadmin session reauthorize", "mqadmin session unsubscribe",
 		"mqadmin set",
-		"mqadmin subscriptions del", "mqadmin webhooks deregister",
+		"mqadmin subscriptions del", "mqadmin user delete", "mqadmin webhooks deregister",
 	}
 }
 
@@ -223,6 +223,7 @@ func everything(called map[string]bool) *clitest.API {
 		ResetMetricsFunc: func() error { called["ResetMetrics"] = true; return nil },
 		BrokerAPI:        everythingOfBroker(called),
 		WatchingAPI:      everythingWatched(called),
+		OnUserCall:       func(method string) { called[method] = true },
 		CreateAPIKeyFunc: func(*pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error) {
 			called["CreateApiKey"] = true
 			return &pb.CreateApiKeyResponse{}, nil
@@ -256,8 +257,10 @@ func TestExamplesWork(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	if err := os.WriteFile("old.conf", []byte("username = admin\n"), 0o600); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"old.conf", "vmq.passwd", "vmq.acl"} {
+		if err := os.WriteFile(name, []byte("username = admin\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
 	var lines []string
 	walk(newRoot(f), func(c *cobra.Command) {
@@ -274,7 +277,7 @@ func TestExamplesWork(t *testing.T) {
 		for i, w := range words {
 			words[i] = strings.Trim(w, "'")
 		}
-		f.Globals = command.Globals{}
+		f.Globals, f.IO.In = command.Globals{}, strings.NewReader("password\n")
 		if err := f.SaveProfiles(&command.Profiles{Current: "prod", Contexts: map[string]command.Profile{"prod": {Socket: "/s"}}}); err != nil {
 			t.Fatal(err)
 		}

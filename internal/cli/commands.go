@@ -29,12 +29,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/tlscmd"
 	"github.com/mqadmin/mqadmin/internal/cli/topcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/tracecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/usercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/webhookscmd"
 )
 
 // newCommands returns the commands at the top of the tree.
 func newCommands(f *command.Factory) []*cobra.Command {
-	return slices.Concat(settingcmd.New(f), legacycmd.New(f), []*cobra.Command{
+	return slices.Concat(settingcmd.New(f), legacycmd.New(f), usercmd.New(f), []*cobra.Command{
 		apikeycmd.New(f),
 		auditcmd.New(f),
 		bancmd.New(f),

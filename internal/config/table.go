@@ -17,6 +17,7 @@ func areas() []area {
 		{"Storage", storeSettings()},
 		{"Listeners", listenerSettings()},
 		{"Authentication and authorization", authSettings()},
+		{"Users of the cluster", userSettings()},
 		{"Administration and HTTP", adminSettings()},
 		{"Metrics", metricSettings()},
 		{"Logging", logSettings()},

@@ -106,12 +106,16 @@ func (d *doc) service(sd protoreflect.ServiceDescriptor) {
 		if m.IsStreamingServer() {
 			stream = "stream of "
 		}
+		upload := ""
+		if m.IsStreamingClient() {
+			upload = "stream of "
+		}
 		path := ""
 		if r, ok := rest.RouteOf(m); ok {
 			path = fmt.Sprintf(", `%s %s%s`", r.Method, rest.Prefix, r.Path)
 		}
-		fmt.Fprintf(d.w, "\n### %s.%s\n\n[%s](#%s) → %s[%s](#%s), role %s%s\n\n%s\n", sd.Name(), m.Name(),
-			m.Input().Name(), anchor(m.Input()), stream, m.Output().Name(), anchor(m.Output()),
+		fmt.Fprintf(d.w, "\n### %s.%s\n\n%s[%s](#%s) → %s[%s](#%s), role %s%s\n\n%s\n", sd.Name(), m.Name(),
+			upload, m.Input().Name(), anchor(m.Input()), stream, m.Output().Name(), anchor(m.Output()),
 			strings.ToLower(strings.TrimPrefix(role.String(), "ROLE_")), path, comment(m))
 	}
 }

@@ -24,6 +24,9 @@ func (e *badRequest) Error() string { return e.text }
 // read makes the message of a request: from the body, the query, and the path, of which
 // each goes before the former.
 func (e *endpoint) read(w http.ResponseWriter, r *http.Request, req proto.Message) error {
+	if e.hasFiles(r) { // upload reads the body
+		return e.readQuery(r.URL.RawQuery, req)
+	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxBody))
 	if err != nil {
 		return err

@@ -125,7 +125,12 @@ func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	body := NewBody(w)
 	out := newEncoder(body)
-	err := e.call(ctx, e.connect(r), req, out)
+	var err error
+	if e.Call.IsStreamingClient() {
+		err = e.upload(ctx, w, r, req, out)
+	} else {
+		err = e.call(ctx, e.connect(r), req, out)
+	}
 	if err == nil {
 		out.writeText("\n")
 		err = out.flush()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -105,6 +106,9 @@ func (h *handler) withGuards(next http.Handler) http.Handler {
 func (h *handler) longestBody(r *http.Request) int64 {
 	for prefix, longest := range h.bodies {
 		if strings.HasPrefix(r.URL.Path, prefix) {
+			if prefix == restPath && rest.IsForm(r) { // package rest applies the limit of the call
+				return math.MaxInt64
+			}
 			return longest
 		}
 	}

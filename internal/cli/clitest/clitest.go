@@ -53,6 +53,8 @@ type API struct {
 	ResetMetricsFunc   func() error
 	BrokerAPI
 	WatchingAPI
+	// OnUserCall gets the method of each call about users and rules. These calls succeed and change nothing.
+	OnUserCall       func(method string)
 	CreateAPIKeyFunc func(*pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error)
 	DeleteAPIKeyFunc func(*pb.DeleteApiKeyRequest) error
 	ShowAPIKeysFunc  func(*pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error)
@@ -270,6 +272,7 @@ func Factory(t testing.TB, api *API) (f *command.Factory, stdout, stderr *bytes.
 	pb.RegisterMetricsServiceServer(g, metricsServer{api: api})
 	api.BrokerAPI.register(g)
 	api.WatchingAPI.register(g)
+	api.registerUsers(g)
 	pb.RegisterApiKeyServiceServer(g, keyServer{api: api})
 	pb.RegisterAuditServiceServer(g, auditServer{api: api})
 	done := make(chan error, 1)

@@ -50,6 +50,9 @@ var hints = map[string]string{
 	"SCRIPT_UNKNOWN":        `to list the scripts, run: {mqadmin} script show`,
 	"WEBHOOK_UNKNOWN":       `to list the endpoints, run: {mqadmin} webhooks show`,
 	"BAN_UNKNOWN":           `to list the bans, run: {mqadmin} ban show`,
+	"USER_EXISTS":           `to change the password, run: {mqadmin} user passwd name={name}`,
+	"USER_UNKNOWN":          `to add the user, run: {mqadmin} user add name={name}`,
+	"INVALID_FILE":          `nothing was changed; correct the file and run the command again`,
 	"TRACE_RUNNING":         `stop the running trace first: {mqadmin} trace stop_all`,
 
 	"SESSION_UNKNOWN":      `to list the sessions, run: {mqadmin} session show`,

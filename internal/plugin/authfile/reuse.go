@@ -44,9 +44,6 @@ func ParsePassword(text string) (*Password, error) {
 // Matches computes the hash at once. Logins use Checks.VerifyPassword, which limits the load.
 func (p *Password) Matches(password []byte) bool { return p.hash.verify(password) }
 
-// IsSCRAM reports whether the hash is a SCRAM verifier.
-func (p *Password) IsSCRAM() bool { return p.hash.scram != nil }
-
 // Decoy returns a Password that takes as long to verify, and that no password matches.
 func (p *Password) Decoy() *Password { return &Password{hash: p.hash.decoy()} }
 
@@ -100,4 +97,10 @@ func (a *ACL) FindLine(c *hook.Client, write bool, topic string) (ACLLine, bool)
 		return ACLLine{}, false
 	}
 	return Matcher{r}.FindLine(c, write, topic)
+}
+
+// HasUser reports whether the loaded file has a user.
+func (p *Passwd) HasUser(name string) bool {
+	all := p.file.good.Load()
+	return all != nil && all.byName[name] != nil
 }

@@ -1,0 +1,119 @@
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+)
+
+// The names of the files in errors.
+const (
+	passwordFile = "password file"
+	aclFile      = "ACL file"
+)
+
+// ImportUsers adds the entries of a password file and an ACL file.
+func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*pb.ChangeReport, error) {
+	users, err := readPasswordFile(r.GetPasswordFile())
+	if err != nil {
+		return nil, err
+	}
+	rules, err := readACLFile(r.GetAclFile())
+	if err != nil {
+		return nil, err
+	}
+	if len(users)+len(rules) == 0 {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_MISSING_ARGUMENT, "there is nothing to import: the files contain no users and no rules")
+	}
+	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
+		p.report.Users, p.report.Rules = &pb.ChangeCount{}, &pb.ChangeCount{}
+		for _, u := range users {
+			p.putUser(u)
+		}
+		for _, rule := range rules {
+			p.putRule(rule)
+		}
+		p.report.Warnings = s.findWarnings(len(users) > 0, len(rules) > 0)
+		if slices.ContainsFunc(users, isSCRAM) {
+			p.report.Warnings = append(p.report.Warnings,
+				"users with SCRAM entries can log in with their password, but the authentication method SCRAM-SHA-256 still needs the password file")
+		}
+		return nil
+	})
+}
+
+// findWarnings returns the warnings about a change of many users or rules.
+func (s *Service) findWarnings(hasUsers, hasRules bool) (warnings []string) {
+	if hasUsers {
+		warnings = s.Node.UserWarnings("")
+	}
+	if hasRules {
+		warnings = append(warnings, s.Node.RuleWarnings()...)
+	}
+	return slices.Compact(warnings) // both return the same single warning if the plugin is off
+}
+
+func isSCRAM(u account.User) bool { return strings.HasPrefix(u.Hash, authfile.SCRAMMethod+"$") }
+
+// readPasswordFile returns the users by name. Of two entries for one user the last applies, as in the file.
+func readPasswordFile(data []byte) ([]account.User, error) {
+	lines, err := authfile.ParsePasswords(passwordFile, data)
+	if err != nil {
+		return nil, convertParseError(err)
+	}
+	byName := make(map[string]account.User, len(lines))
+	for _, l := range lines {
+		if err := checkName(l.Name); err != nil {
+			return nil, invalidFile(passwordFile, l.Number, err.Error())
+		}
+		byName[l.Name] = account.User{Name: l.Name, Hash: l.Hash}
+	}
+	return sortedValues(byName), nil
+}
+
+// readACLFile returns the rules by key. The lines for one user and filter become one rule.
+func readACLFile(data []byte) ([]account.Rule, error) {
+	lines, err := authfile.ParseACL(aclFile, data)
+	if err != nil {
+		return nil, convertParseError(err)
+	}
+	byKey := make(map[string]account.Rule, len(lines))
+	for _, l := range lines {
+		if err := checkRuleKey(l.User, l.User == "", l.Filter); err != nil {
+			return nil, invalidFile(aclFile, l.Number, err.Error())
+		}
+		for level := range strings.SplitSeq(l.Filter, "/") {
+			if !l.IsPattern && (level == "%u" || level == "%c" || level == "%m") { // the rule would allow more than the line
+				return nil, invalidFile(aclFile, l.Number, fmt.Sprintf(
+					"%s is literal text in a topic line, but the rules of the cluster substitute it; change the line to a pattern line, or remove it", level))
+			}
+		}
+		r := account.Rule{User: l.User, Topic: l.Filter}
+		r.Access = byKey[r.Key()].Access | account.NewAccess(l.Read, l.Write)
+		byKey[r.Key()] = r
+	}
+	return sortedValues(byKey), nil
+}
+
+func sortedValues[V any](m map[string]V) []V {
+	out := make([]V, 0, len(m))
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		out = append(out, m[key])
+	}
+	return out
+}
+
+func convertParseError(err error) error {
+	if e, ok := errors.AsType[*authfile.ParseError](err); ok {
+		return invalidFile(e.File, e.Line, e.Msg)
+	}
+	return err
+}

@@ -1,0 +1,194 @@
+// Package provision changes the users and ACL rules of a cluster, and applies manifests. Every change takes the
+// same steps: read the current metadata, plan the difference to the requested entries, and commit that difference
+// as one command. So each change is atomic, is safe to repeat, and has a dry run.
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/config"
+)
+
+// Metadata is the replicated metadata. *meta.Store implements it.
+type Metadata interface {
+	Sync(ctx context.Context) error
+	View() *state.View
+	Provision(ctx context.Context, p *metapb.Provision) (index uint64, err error)
+	WaitVisible(ctx context.Context, index uint64) error
+}
+
+// Node describes the other plugins of this node, which affect what users and rules do.
+type Node interface {
+	// UserWarnings and RuleWarnings return the reasons why a change may not have the intended effect. name is the
+	// deleted user, or empty.
+	UserWarnings(name string) []string
+	RuleWarnings() []string
+}
+
+// Service makes the changes. All fields are required.
+type Service struct {
+	Meta     Metadata
+	Settings *config.Live
+	Node     Node
+	Log      *slog.Logger
+}
+
+// plan is the difference between the metadata and the requested entries.
+type plan struct {
+	view    *state.View
+	command *metapb.Provision
+	report  *pb.ChangeReport
+}
+
+// change plans and commits a change, and returns when it is in effect on every reachable node. It calls fill again
+// if another call has changed the user that the plan depends on.
+func (s *Service) change(ctx context.Context, dryRun bool, fill func(*plan) error) (*pb.ChangeReport, error) {
+	for {
+		if err := s.Meta.Sync(ctx); err != nil { // otherwise "nothing changed" could be wrong
+			return nil, err
+		}
+		p := &plan{view: s.Meta.View(), command: &metapb.Provision{}, report: &pb.ChangeReport{DryRun: dryRun}}
+		if err := fill(p); err != nil {
+			return nil, err
+		}
+		if err := s.checkPlan(p); err != nil || dryRun {
+			return p.report, err
+		}
+		if err := s.commit(ctx, p); !errors.Is(err, state.ErrUserChanged) {
+			return p.report, err
+		}
+	}
+}
+
+// checkPlan finds the reasons why the cluster would refuse a change, so that a dry run reports them too.
+func (s *Service) checkPlan(p *plan) error {
+	if !p.report.GetChanged() {
+		return nil
+	}
+	if p.view.Level() < state.LevelAccounts {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
+			"a node of the cluster runs an older version that does not support this command; upgrade all nodes first")
+	}
+	if err := meta.CheckSize(p.command); err != nil {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED,
+			fmt.Sprintf("the change is too large for one step (%v); split the file, and apply each part without --prune", err))
+	}
+	t := p.view.Accounts()
+	if err := s.checkLimit("vmq_users.max_users", "users", t.UserCount(), p.report.GetUsers()); err != nil {
+		return err
+	}
+	return s.checkLimit("vmq_users.max_rules", "rules", t.RuleCount(), p.report.GetRules())
+}
+
+// checkLimit refuses a change that raises the number of entries above a setting. Concurrent calls may exceed it.
+func (s *Service) checkLimit(key, noun string, current int, c *pb.ChangeCount) error {
+	limit, after := s.Settings.Config().Int(key), current+int(c.GetAdded())-int(c.GetDeleted())
+	if after <= limit || after <= current {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED,
+		fmt.Sprintf("the cluster would have %d %s, which exceeds the limit of %d; raise %s", after, noun, limit, key), "limit", key)
+}
+
+// commit also waits if there is nothing to change, because the call may repeat one that has timed out.
+func (s *Service) commit(ctx context.Context, p *plan) (err error) {
+	index := p.view.Index()
+	if p.report.GetChanged() {
+		if index, err = s.Meta.Provision(ctx, p.command); err != nil {
+			return err
+		}
+		s.logChange(ctx, p.report)
+	}
+	return s.Meta.WaitVisible(ctx, index)
+}
+
+// logChange logs the numbers, which the audit entry of a call with a file does not show.
+func (s *Service) logChange(ctx context.Context, r *pb.ChangeReport) {
+	var attrs []slog.Attr
+	add := func(kind string, c *pb.ChangeCount) {
+		if c.GetAdded()+c.GetUpdated()+c.GetDeleted() > 0 {
+			attrs = append(attrs, slog.Group(kind, "added", c.GetAdded(), "updated", c.GetUpdated(), "deleted", c.GetDeleted()))
+		}
+	}
+	add("users", r.GetUsers())
+	add("rules", r.GetRules())
+	add("bans", r.GetBans())
+	add("api_keys", r.GetApiKeys())
+	add("settings", r.GetSettings())
+	s.Log.LogAttrs(ctx, slog.LevelInfo, "an operator changed entries of the cluster", attrs...)
+}
+
+// action is what a plan does with one entry.
+type action string
+
+const (
+	actionNone   action = ""
+	actionAdd    action = "add"
+	actionUpdate action = "update"
+	actionDelete action = "delete"
+)
+
+// chooseAction returns the action for a requested entry.
+func chooseAction(exists, isEqual bool) action {
+	switch {
+	case !exists:
+		return actionAdd
+	case !isEqual:
+		return actionUpdate
+	}
+	return actionNone
+}
+
+// count adds an action to a counter of the report, and reports whether the action changes something.
+func (p *plan) count(c *pb.ChangeCount, a action) bool {
+	switch a {
+	case actionAdd:
+		c.Added++
+	case actionUpdate:
+		c.Updated++
+	case actionDelete:
+		c.Deleted++
+	case actionNone:
+		c.Unchanged++
+		return false
+	}
+	p.report.Changed = true
+	return true
+}
+
+func (p *plan) putUser(u account.User) action {
+	former := p.view.Accounts().Hash(u.Name)
+	a := chooseAction(former != "", former == u.Hash)
+	if p.count(p.report.GetUsers(), a) {
+		p.command.PutAccounts = append(p.command.PutAccounts, state.AccountToPB(u))
+	}
+	return a
+}
+
+func (p *plan) deleteUser(name string) {
+	p.count(p.report.GetUsers(), actionDelete)
+	p.command.DropAccounts = append(p.command.DropAccounts, name)
+}
+
+func (p *plan) putRule(r account.Rule) action {
+	former := p.view.Accounts().Access(r.User, r.Topic)
+	a := chooseAction(former != 0, former == r.Access)
+	if p.count(p.report.GetRules(), a) {
+		p.command.Rules = append(p.command.Rules, state.RuleToPB(r))
+	}
+	return a
+}
+
+func (p *plan) deleteRule(r account.Rule) {
+	p.count(p.report.GetRules(), actionDelete)
+	p.command.Rules = append(p.command.Rules, state.RuleToPB(account.Rule{User: r.User, Topic: r.Topic}))
+}

@@ -1,0 +1,103 @@
+package provision
+
+import (
+	"context"
+	"fmt"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+)
+
+// Accounts returns this node's copy of the users and rules.
+func (s *Service) Accounts() *account.Table { return s.Meta.View().Accounts() }
+
+// AddUser adds a user, unless the user exists with this password.
+func (s *Service) AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.ChangeReport, error) {
+	return s.putPassword(ctx, r.GetName(), r.GetPassword(), r.GetDryRun(), true)
+}
+
+// SetPassword changes the password of an existing user.
+func (s *Service) SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.ChangeReport, error) {
+	return s.putPassword(ctx, r.GetName(), r.GetPassword(), r.GetDryRun(), false)
+}
+
+func (s *Service) putPassword(ctx context.Context, name, password string, dryRun, isNew bool) (*pb.ChangeReport, error) {
+	if err := checkName(name); err != nil {
+		return nil, invalidArgument(err)
+	}
+	if password == "" || len(password) > maxString {
+		return nil, invalidArgument(fmt.Errorf("the password must have 1 to %d bytes", maxString))
+	}
+	return s.change(ctx, dryRun, func(p *plan) error {
+		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, s.Node.UserWarnings("")
+		former := account.User{Name: name, Hash: p.view.Accounts().Hash(name)}
+		if stored, err := authfile.ParsePassword(former.Hash); err == nil && stored.Matches([]byte(password)) {
+			p.putUser(former)
+			return nil
+		}
+		switch {
+		case isNew && former.Hash != "":
+			return apierror.New(pb.ErrorReason_ERROR_REASON_USER_EXISTS, fmt.Sprintf("user %q already exists with another password", name), "name", name)
+		case !isNew && former.Hash == "":
+			return apierror.New(pb.ErrorReason_ERROR_REASON_USER_UNKNOWN, fmt.Sprintf("the cluster has no user %q", name), "name", name)
+		}
+		hash, err := authfile.HashPassword([]byte(password))
+		if err != nil {
+			return err
+		}
+		p.command.IfAccount = state.AccountToPB(former) // a concurrent call may add or delete the user
+		p.putUser(account.User{Name: name, Hash: hash})
+		return nil
+	})
+}
+
+// DeleteUser deletes a user with the user's rules. It keeps the rules of a name that is not a user of the cluster,
+// because another plugin may authenticate that name.
+func (s *Service) DeleteUser(ctx context.Context, r *pb.DeleteUserRequest) (*pb.ChangeReport, error) {
+	if err := checkName(r.GetName()); err != nil {
+		return nil, invalidArgument(err)
+	}
+	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
+		p.report.Users, p.report.Rules, p.report.Warnings = &pb.ChangeCount{}, &pb.ChangeCount{}, s.Node.UserWarnings(r.GetName())
+		if t := p.view.Accounts(); t.Hash(r.GetName()) != "" {
+			p.deleteUser(r.GetName())
+			for _, rule := range t.RulesOf(r.GetName()) {
+				p.deleteRule(rule)
+			}
+		}
+		return nil
+	})
+}
+
+// AddRule adds a rule, or replaces its access.
+func (s *Service) AddRule(ctx context.Context, r *pb.AddRuleRequest) (*pb.ChangeReport, error) {
+	rule, err := parseRule(r.GetUser(), r.GetAllClients(), r.GetTopic(), r.GetAccess())
+	if err != nil {
+		return nil, invalidArgument(err)
+	}
+	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
+		p.report.Rules, p.report.Warnings = &pb.ChangeCount{}, s.Node.RuleWarnings()
+		if p.putRule(rule) == actionAdd && rule.User != "" && p.view.Accounts().Hash(rule.User) == "" {
+			p.report.Warnings = append(p.report.Warnings,
+				fmt.Sprintf("the cluster has no user %q; the rule applies once that user is added, or if another plugin authenticates the name", rule.User))
+		}
+		return nil
+	})
+}
+
+// DeleteRule deletes a rule if it exists.
+func (s *Service) DeleteRule(ctx context.Context, r *pb.DeleteRuleRequest) (*pb.ChangeReport, error) {
+	if err := checkRuleKey(r.GetUser(), r.GetAllClients(), r.GetTopic()); err != nil {
+		return nil, invalidArgument(err)
+	}
+	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
+		p.report.Rules, p.report.Warnings = &pb.ChangeCount{}, s.Node.RuleWarnings()
+		if p.view.Accounts().Access(r.GetUser(), r.GetTopic()) != 0 {
+			p.deleteRule(account.Rule{User: r.GetUser(), Topic: r.GetTopic()})
+		}
+		return nil
+	})
+}

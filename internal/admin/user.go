@@ -1,0 +1,161 @@
+package admin
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// Users changes the users and ACL rules of the cluster. *provision.Service implements it.
+type Users interface {
+	// Accounts returns this node's copy of the users and rules.
+	Accounts() *account.Table
+	AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.ChangeReport, error)
+	SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.ChangeReport, error)
+	DeleteUser(ctx context.Context, r *pb.DeleteUserRequest) (*pb.ChangeReport, error)
+	ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*pb.ChangeReport, error)
+	AddRule(ctx context.Context, r *pb.AddRuleRequest) (*pb.ChangeReport, error)
+	DeleteRule(ctx context.Context, r *pb.DeleteRuleRequest) (*pb.ChangeReport, error)
+}
+
+// AccessChecker finds the rule that lets a client publish to a topic or, without write, subscribe to it.
+type AccessChecker interface {
+	CheckAccess(c *hook.Client, write bool, topic string) *pb.CheckAccessResponse
+}
+
+// The default and the largest number of users or rules in one response.
+const (
+	defaultAccountPage = 1000
+	maxAccountPage     = 10_000
+)
+
+type userService struct {
+	pb.UnsafeUserServiceServer // a new method must not compile until written
+	s                          *Server
+}
+
+func (v userService) AddUser(ctx context.Context, req *pb.AddUserRequest) (*pb.AddUserResponse, error) {
+	report, err := v.s.cfg.Users.AddUser(ctx, req)
+	return &pb.AddUserResponse{Report: report}, err
+}
+
+func (v userService) SetPassword(ctx context.Context, req *pb.SetPasswordRequest) (*pb.SetPasswordResponse, error) {
+	report, err := v.s.cfg.Users.SetPassword(ctx, req)
+	return &pb.SetPasswordResponse{Report: report}, err
+}
+
+func (v userService) DeleteUser(ctx context.Context, req *pb.DeleteUserRequest) (*pb.DeleteUserResponse, error) {
+	report, err := v.s.cfg.Users.DeleteUser(ctx, req)
+	return &pb.DeleteUserResponse{Report: report}, err
+}
+
+func (v userService) AddRule(ctx context.Context, req *pb.AddRuleRequest) (*pb.AddRuleResponse, error) {
+	report, err := v.s.cfg.Users.AddRule(ctx, req)
+	return &pb.AddRuleResponse{Report: report}, err
+}
+
+func (v userService) DeleteRule(ctx context.Context, req *pb.DeleteRuleRequest) (*pb.DeleteRuleResponse, error) {
+	report, err := v.s.cfg.Users.DeleteRule(ctx, req)
+	return &pb.DeleteRuleResponse{Report: report}, err
+}
+
+func (v userService) ImportUsers(stream grpc.ClientStreamingServer[pb.ImportUsersRequest, pb.ImportUsersResponse]) error {
+	req := &pb.ImportUsersRequest{}
+	if err := v.s.receiveUpload(stream, req); err != nil {
+		return err
+	}
+	report, err := v.s.cfg.Users.ImportUsers(stream.Context(), req)
+	if err != nil {
+		return err
+	}
+	return stream.SendAndClose(&pb.ImportUsersResponse{Report: report})
+}
+
+func (v userService) ShowUsers(_ context.Context, req *pb.ShowUsersRequest) (*pb.ShowUsersResponse, error) {
+	from, limit, err := parseAccountPage(req.GetPageToken(), req.GetLimit())
+	if err != nil {
+		return nil, err
+	}
+	t, resp := v.s.cfg.Users.Accounts(), &pb.ShowUsersResponse{}
+	for u := range t.Users(max(from, req.GetName())) {
+		if req.GetName() != "" && u.Name != req.GetName() {
+			break
+		}
+		if len(resp.Users) == limit {
+			resp.NextPageToken = base64.RawURLEncoding.EncodeToString([]byte(u.Name))
+			break
+		}
+		resp.Users = append(resp.Users, &pb.MqttUser{Name: u.Name, Rules: uint32(len(t.RulesOf(u.Name)))})
+	}
+	return resp, nil
+}
+
+func (v userService) ShowRules(_ context.Context, req *pb.ShowRulesRequest) (*pb.ShowRulesResponse, error) {
+	from, limit, err := parseAccountPage(req.GetPageToken(), req.GetLimit())
+	if err != nil {
+		return nil, err
+	}
+	resp := &pb.ShowRulesResponse{}
+	for r := range v.s.cfg.Users.Accounts().Rules(max(from, account.Rule{User: req.GetUser()}.Key())) {
+		if req.GetUser() != "" && r.User != req.GetUser() {
+			break
+		}
+		if len(resp.Rules) == limit {
+			resp.NextPageToken = base64.RawURLEncoding.EncodeToString([]byte(r.Key()))
+			break
+		}
+		resp.Rules = append(resp.Rules, RuleToProto(r))
+	}
+	return resp, nil
+}
+
+// RuleToProto converts an ACL rule for the API.
+func RuleToProto(r account.Rule) *pb.AclRule {
+	return &pb.AclRule{User: r.User, AllClients: r.User == "", Topic: r.Topic, Access: r.Access.String()}
+}
+
+// parseAccountPage returns the key of the first entry of a page, and the size of the page.
+func parseAccountPage(token string, limit uint32) (from string, size int, err error) {
+	key, err := base64.RawURLEncoding.DecodeString(token)
+	switch {
+	case err != nil:
+		return "", 0, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "invalid page token", "argument", "page_token")
+	case limit > maxAccountPage:
+		return "", 0, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+			fmt.Sprintf("the limit must be at most %d; get the rest with page_token", maxAccountPage), "argument", "limit")
+	case limit == 0:
+		limit = defaultAccountPage
+	}
+	return string(key), int(limit), nil
+}
+
+func (v userService) CheckAccess(_ context.Context, req *pb.CheckAccessRequest) (*pb.CheckAccessResponse, error) {
+	access, _ := account.ParseAccess(req.GetAccess())
+	if access != account.Read && access != account.Write {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "access must be read (subscribe) or write (publish)", "argument", "access")
+	}
+	validate, noun := topic.ValidateFilter, "topic filter"
+	if access == account.Write {
+		validate, noun = topic.ValidateName, "topic to publish to"
+	}
+	if err := validate(req.GetTopic(), v.s.cfg.MaxTopicDepth()); err != nil {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("invalid %s: %v", noun, err), "argument", "topic")
+	}
+	client := &hook.Client{
+		ID:       message.SessionID{Mountpoint: req.GetMountpoint(), ClientID: req.GetClientId()},
+		Username: req.GetUser(), HasUsername: req.GetUser() != "",
+	}
+	if client.ID.ClientID == "" {
+		client.ID.ClientID = "\x00" // no topic has this level, whereas %c would match an empty level
+	}
+	return v.s.cfg.Access.CheckAccess(client, access == account.Write, req.GetTopic()), nil
+}

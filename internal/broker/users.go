@@ -1,0 +1,125 @@
+package broker
+
+import (
+	"fmt"
+	"slices"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/provision"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/plugin/users"
+)
+
+// clusterUsers connects the plugin vmq_users to the metadata, as a meta.Observer, and to the admin API. It exists
+// while the plugin is off too, so that the plugin has the current users when it is turned on.
+type clusterUsers struct {
+	b      *Broker
+	plugin *users.Plugin
+}
+
+func newClusterUsers(b *Broker) *clusterUsers {
+	return &clusterUsers{b: b, plugin: users.New(users.Config{
+		Metadata: b.meta, Sessions: b.sessions, Metrics: b.metrics,
+		AllowStale:     func() bool { return b.live.Config().Flag("vmq_users.allow_stale") },
+		OnHooksChanged: func() { b.hooks.Refresh(users.Name) },
+	})}
+}
+
+// Apply implements meta.Observer.
+func (u *clusterUsers) Apply(_ uint64, events []state.Event) {
+	for _, e := range events {
+		if e, ok := e.(state.AccountsChanged); ok {
+			u.plugin.Update(e.Table, e.Revoked)
+		}
+	}
+}
+
+// Reset implements meta.Observer.
+func (u *clusterUsers) Reset(_ uint64, v *state.View) { u.plugin.Replace(v.Accounts()) }
+
+// Quorum implements meta.Observer.
+func (u *clusterUsers) Quorum(bool) {}
+
+// newService returns the service with which the admin API changes users and rules.
+func (u *clusterUsers) newService() *provision.Service {
+	return &provision.Service{Meta: u.b.meta, Settings: u.b.live, Node: u, Log: u.b.log.With("part", "users")}
+}
+
+const usersOffWarning = "the plugin " + users.Name + " is off on this node, so the users and rules of the cluster have no effect here"
+
+// UserWarnings implements provision.Node.
+func (u *clusterUsers) UserWarnings(deleted string) []string {
+	switch passwd := findRunning[*authfile.Passwd](u.b); {
+	case !u.b.plugins.has(users.Name):
+		return []string{usersOffWarning}
+	case u.b.live.Config().Flag("allow_anonymous"):
+		return []string{"allow_anonymous is on, so this node does not check passwords"}
+	case passwd != nil && passwd.HasUser(deleted):
+		return []string{fmt.Sprintf("user %q can still log in, because the password file %s has an entry for that name", deleted, passwd.File())}
+	}
+	return nil
+}
+
+// RuleWarnings implements provision.Node.
+func (u *clusterUsers) RuleWarnings() []string {
+	if !u.b.plugins.has(users.Name) {
+		return []string{usersOffWarning}
+	}
+	if u.b.cfg.LocalOnly() {
+		return []string{"this node runs without a configuration file, so it allows all topics regardless of the rules"}
+	}
+	if acl := findRunning[*authfile.ACL](u.b); acl != nil {
+		if line, isOpen := acl.FindLine(&hook.Client{}, false, "#"); isOpen {
+			return []string{fmt.Sprintf("line %d of the ACL file %s gives all clients access to all topics; remove it to restrict them", line.Number, acl.File())}
+		}
+	}
+	return nil
+}
+
+// CheckAccess implements admin.AccessChecker. It does not call plugins other than those with rules, because they
+// may depend on a connection or have side effects.
+func (u *clusterUsers) CheckAccess(c *hook.Client, write bool, topic string) *pb.CheckAccessResponse {
+	point := hook.PointAuthOnSubscribe
+	if write {
+		point = hook.PointAuthOnPublish
+	}
+	resp := &pb.CheckAccessResponse{}
+	for _, p := range u.b.hooks.Plugins() {
+		if !slices.Contains(p.Points, point) {
+			continue
+		}
+		switch p.Name {
+		case users.Name:
+			if rule, ok := u.plugin.FindRule(c, write, topic); ok {
+				resp.Allowed, resp.Rule = true, admin.RuleToProto(rule)
+			}
+		case authfile.ACLName:
+			u.checkACLFile(resp, c, write, topic)
+		case localOnlyName:
+			resp.Allowed = true
+		default:
+			resp.UncheckedPlugins = append(resp.UncheckedPlugins, p.Name)
+		}
+		if resp.GetAllowed() {
+			resp.Plugin = p.Name
+			break
+		}
+	}
+	return resp
+}
+
+// checkACLFile completes resp if a line of the ACL file allows the operation.
+func (u *clusterUsers) checkACLFile(resp *pb.CheckAccessResponse, c *hook.Client, write bool, topic string) {
+	acl := findRunning[*authfile.ACL](u.b)
+	if acl == nil {
+		return
+	}
+	if line, ok := acl.FindLine(c, write, topic); ok {
+		resp.Allowed, resp.File, resp.Line = true, acl.File(), uint32(line.Number)
+		resp.Rule = admin.RuleToProto(account.Rule{User: line.User, Topic: line.Filter, Access: account.NewAccess(line.Read, line.Write)})
+	}
+}

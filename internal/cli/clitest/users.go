@@ -1,0 +1,47 @@
+package clitest
+
+import (
+	"errors"
+	"io"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+// registerUsers serves the calls about users and rules with responses that report success. The tests of their
+// effects use real brokers.
+func (a *API) registerUsers(g *grpc.Server) {
+	if a.OnUserCall == nil {
+		return
+	}
+	for _, service := range []grpc.ServiceDesc{pb.UserService_ServiceDesc} {
+		fake := grpc.ServiceDesc{ServiceName: service.ServiceName}
+		for _, m := range service.Methods {
+			fake.Streams = append(fake.Streams, a.fakeUserCall(m.MethodName))
+		}
+		for _, s := range service.Streams {
+			fake.Streams = append(fake.Streams, a.fakeUserCall(s.StreamName))
+		}
+		g.RegisterService(&fake, nil)
+	}
+}
+
+// fakeUserCall reads all requests and sends one response. On the wire, that also fits a unary call.
+func (a *API) fakeUserCall(method string) grpc.StreamDesc {
+	return grpc.StreamDesc{StreamName: method, ClientStreams: true, Handler: func(_ any, stream grpc.ServerStream) error {
+		a.OnUserCall(method)
+		for {
+			if err := stream.RecvMsg(&emptypb.Empty{}); errors.Is(err, io.EOF) {
+				break
+			} else if err != nil {
+				return err
+			}
+		}
+		if method == "CheckAccess" {
+			return stream.SendMsg(&pb.CheckAccessResponse{Allowed: true})
+		}
+		return stream.SendMsg(&emptypb.Empty{})
+	}}
+}

@@ -1,0 +1,195 @@
+package usercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+func newACL(f *command.Factory) *cobra.Command {
+	return command.NewGroup("acl", "Manage the topic permissions of the cluster",
+		"Manages the rules that let MQTT clients publish and subscribe. The cluster stores them, so they apply\n"+
+			"on all nodes. Rules only allow: a client is refused if no rule and no other plugin allows it.",
+		"  mqadmin acl add user=ann topic=plant/# access=readwrite\n  mqadmin acl show",
+		newAddRule(f), newDeleteRule(f), newShowRules(f), newCheck(f))
+}
+
+func userArg(f *command.Factory, user *string) kv.Arg {
+	return kv.Arg{Key: "user", Usage: "user name", Value: user, Complete: completeUsers(f)}
+}
+
+func addAllClientsFlag(cmd *cobra.Command, all *bool) {
+	cmd.Flags().BoolVar(all, "all-clients", false, "the rule applies to all clients instead of one user")
+}
+
+func checkSubject(user string, allClients bool) error {
+	if (user != "") == allClients {
+		return command.Usage("give exactly one of user= and --all-clients")
+	}
+	return nil
+}
+
+func newAddRule(f *command.Factory) *cobra.Command {
+	req := &pb.AddRuleRequest{}
+	cmd := &cobra.Command{
+		Use:   "add",
+		Short: "Allow access to topics",
+		Long: "Lets a user, or all clients, subscribe (read) or publish (write) to the topics that a filter matches.\n" +
+			"In the filter, the levels %u, %c and %m stand for the user name, the client id and the mountpoint.\n" +
+			"If a rule with the same user and filter exists, its access is replaced.",
+		Example: "  mqadmin acl add user=ann topic=plant/# access=readwrite\n" +
+			"  mqadmin acl add --all-clients topic=devices/%u/# access=write",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkSubject(req.GetUser(), req.GetAllClients()); err != nil {
+				return err
+			}
+			return change(cmd.Context(), f, pb.UserServiceClient.AddRule, req)
+		},
+	}
+	kv.Bind(cmd, userArg(f, &req.User),
+		kv.Arg{Key: "topic", Usage: "topic filter", Value: &req.Topic, Required: true},
+		kv.Arg{Key: "access", Usage: "what the rule allows", Value: &req.Access, Required: true, Enum: []string{"read", "write", "readwrite"}})
+	addAllClientsFlag(cmd, &req.AllClients)
+	addDryRunFlag(cmd, &req.DryRun)
+	return cmd
+}
+
+func newDeleteRule(f *command.Factory) *cobra.Command {
+	req := &pb.DeleteRuleRequest{}
+	cmd := &cobra.Command{
+		Use:   "delete",
+		Short: "Delete a rule",
+		Long: "Deletes the rule with exactly this user and topic filter. Connected clients lose the subscriptions\n" +
+			"that nothing else allows. If there is no such rule, nothing changes.",
+		Example: "  mqadmin acl delete user=ann topic=plant/#\n  mqadmin acl delete --all-clients topic=devices/%u/#",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkSubject(req.GetUser(), req.GetAllClients()); err != nil {
+				return err
+			}
+			question := fmt.Sprintf("Delete the rule for %s on %s? Subscriptions that need it will be removed.", describeSubject(req.GetUser()), req.GetTopic())
+			if err := confirm(f, req.GetDryRun(), question); err != nil {
+				return err
+			}
+			return change(cmd.Context(), f, pb.UserServiceClient.DeleteRule, req)
+		},
+	}
+	kv.Bind(cmd, userArg(f, &req.User), kv.Arg{Key: "topic", Usage: "topic filter of the rule", Value: &req.Topic, Required: true})
+	addAllClientsFlag(cmd, &req.AllClients)
+	addDryRunFlag(cmd, &req.DryRun)
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func describeSubject(user string) string {
+	if user == "" {
+		return "all clients"
+	}
+	return "user " + user
+}
+
+func newShowRules(f *command.Factory) *cobra.Command {
+	var user string
+	cmd := &cobra.Command{
+		Use:     "show",
+		Short:   "List rules",
+		Long:    "Lists the rules that the cluster stores, ordered by user and topic. It does not list the lines of ACL files.",
+		Example: "  mqadmin acl show\n  mqadmin acl show user=ann",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return showRules(cmd.Context(), f, user) },
+	}
+	kv.Bind(cmd, userArg(f, &user))
+	command.MarkReading(cmd)
+	return cmd
+}
+
+func showRules(ctx context.Context, f *command.Factory, user string) error {
+	req := &pb.ShowRulesRequest{User: user, Limit: pageSize}
+	t := f.Table("user", "all_clients", "topic", "access")
+	for {
+		resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ShowRules, req)
+		if err != nil {
+			return err
+		}
+		for _, r := range resp.GetRules() {
+			if err := t.Row(output.OrNone(r.GetUser()), r.GetAllClients(), r.GetTopic(), r.GetAccess()); err != nil {
+				return err
+			}
+		}
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() != "" {
+			continue
+		}
+		if user != "" {
+			return f.CloseTable(t, "the cluster has no rules for this user")
+		}
+		return f.CloseTable(t, "the cluster has no rules")
+	}
+}
+
+func newCheck(f *command.Factory) *cobra.Command {
+	req := &pb.CheckAccessRequest{}
+	cmd := &cobra.Command{
+		Use:   "check",
+		Short: "Test whether a user may publish or subscribe",
+		Long: "Reports whether a client may publish to a topic (write) or subscribe to a filter (read), and which\n" +
+			"rule allows it. The exit code is 8 if no rule does. Without user=, the client has no user name.\n\n" +
+			"The command checks the rules of the cluster and the ACL file of the node. It does not ask other\n" +
+			"plugins, such as webhooks, and ignores the authz_plugins of listeners.",
+		Example: "  mqadmin acl check user=ann topic=plant/7/temperature access=write",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return check(cmd.Context(), f, req) },
+	}
+	kv.Bind(cmd, userArg(f, &req.User),
+		kv.Arg{Key: "topic", Usage: "topic to publish to, or filter to subscribe to", Value: &req.Topic, Required: true},
+		kv.Arg{Key: "access", Usage: "operation to test", Value: &req.Access, Required: true, Enum: []string{"read", "write"}},
+		kv.Arg{Key: "client-id", Usage: "client id, for rules with %c", Value: &req.ClientId},
+		kv.Arg{Key: "mountpoint", Usage: "mountpoint, for rules with %m", Value: &req.Mountpoint})
+	return cmd
+}
+
+func check(ctx context.Context, f *command.Factory, req *pb.CheckAccessRequest) error {
+	resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.CheckAccess, req)
+	if err != nil {
+		return err
+	}
+	if others := resp.GetUncheckedPlugins(); len(others) > 0 {
+		f.Note("note: these plugins were not asked, and may decide otherwise: %s", strings.Join(others, ", "))
+	}
+	if err := printDecision(f, resp); err != nil || resp.GetAllowed() {
+		return err
+	}
+	verb := "subscribe"
+	if req.GetAccess() == "write" {
+		verb = "publish"
+	}
+	client := cmp.Or(req.GetUser(), "a client without a user name")
+	return &command.Failure{Code: command.ExitCheck, Reason: "CHECK_FAILED", Message: fmt.Sprintf("no rule allows %s to %s to %s", client, verb, req.GetTopic())}
+}
+
+func printDecision(f *command.Factory, resp *pb.CheckAccessResponse) error {
+	rule, source := resp.GetRule(), ""
+	if resp.GetFile() != "" {
+		source = fmt.Sprintf("%s:%d", resp.GetFile(), resp.GetLine())
+	}
+	if f.OutputFormat() != output.Human {
+		t := f.Table("allowed", "plugin", "user", "topic", "access", "source")
+		if err := t.Row(resp.GetAllowed(), output.OrNone(resp.GetPlugin()), output.OrNone(rule.GetUser()), output.OrNone(rule.GetTopic()),
+			output.OrNone(rule.GetAccess()), output.OrNone(source)); err != nil {
+			return err
+		}
+		return t.Close()
+	}
+	switch {
+	case !resp.GetAllowed():
+		return f.Done("Denied")
+	case rule == nil:
+		return f.Done("Allowed, because the node runs without a configuration file and allows all topics")
+	}
+	return f.Done(fmt.Sprintf("Allowed by %s: %s may %s %s", cmp.Or(source, "a rule of the cluster"), describeSubject(rule.GetUser()),
+		strings.Replace(rule.GetAccess(), "readwrite", "read and write", 1), rule.GetTopic()))
+}

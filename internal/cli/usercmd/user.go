@@ -1,0 +1,196 @@
+// Package usercmd implements the commands that manage the users and ACL rules of the cluster.
+package usercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+)
+
+// pageSize is the number of users or rules that one call returns.
+const pageSize = 10_000
+
+// New returns the commands at the top of the tree.
+func New(f *command.Factory) []*cobra.Command { return []*cobra.Command{newUser(f), newACL(f)} }
+
+func newUser(f *command.Factory) *cobra.Command {
+	return command.NewGroup("user", "Manage the MQTT users of the cluster",
+		"Manages the user names and passwords that MQTT clients log in with. The cluster stores them, so they\n"+
+			"apply on all nodes. A user also needs ACL rules to publish or subscribe; see \"acl\".",
+		"  mqadmin user add name=ann --password-stdin\n  mqadmin user show",
+		newAdd(f), newPasswd(f), newDelete(f), newShow(f), newImport(f))
+}
+
+// nameArg returns the key name= for an existing user.
+func nameArg(f *command.Factory, name *string, required bool) kv.Arg {
+	return kv.Arg{Key: "name", Usage: "user name", Value: name, Required: required, Bare: true, Complete: completeUsers(f)}
+}
+
+func completeUsers(f *command.Factory) func(context.Context) []string {
+	return func(ctx context.Context) (names []string) {
+		for _, u := range command.Peek(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ShowUsers, &pb.ShowUsersRequest{}).GetUsers() {
+			names = append(names, u.GetName())
+		}
+		return names
+	}
+}
+
+func newAdd(f *command.Factory) *cobra.Command {
+	req, fromStdin := &pb.AddUserRequest{}, false
+	cmd := &cobra.Command{
+		Use:   "add",
+		Short: "Add a user",
+		Long: "Adds a user on all nodes. The command asks for the password, or reads it with --password-stdin.\n" +
+			"If the user exists with the same password, nothing changes. If the user exists with another\n" +
+			"password, the command fails; use \"user passwd\" to change it.",
+		Example: "  mqadmin user add name=ann --password-stdin",
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if req.Password, err = readPassword(f, fromStdin); err != nil {
+				return err
+			}
+			return change(cmd.Context(), f, pb.UserServiceClient.AddUser, req)
+		},
+	}
+	kv.Bind(cmd, kv.Arg{Key: "name", Usage: "user name", Value: &req.Name, Required: true, Bare: true})
+	addPasswordFlag(cmd, &fromStdin)
+	addDryRunFlag(cmd, &req.DryRun)
+	return cmd
+}
+
+func newPasswd(f *command.Factory) *cobra.Command {
+	req, fromStdin := &pb.SetPasswordRequest{}, false
+	cmd := &cobra.Command{
+		Use:   "passwd",
+		Short: "Change the password of a user",
+		Long: "Changes a password on all nodes. The command asks for the password, or reads it with\n" +
+			"--password-stdin. Clients that are already connected stay connected.",
+		Example: "  mqadmin user passwd name=ann --password-stdin",
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if req.Password, err = readPassword(f, fromStdin); err != nil {
+				return err
+			}
+			return change(cmd.Context(), f, pb.UserServiceClient.SetPassword, req)
+		},
+	}
+	kv.Bind(cmd, nameArg(f, &req.Name, true))
+	addPasswordFlag(cmd, &fromStdin)
+	addDryRunFlag(cmd, &req.DryRun)
+	return cmd
+}
+
+func newDelete(f *command.Factory) *cobra.Command {
+	req := &pb.DeleteUserRequest{}
+	cmd := &cobra.Command{
+		Use:   "delete",
+		Short: "Delete a user and disconnect the user's clients",
+		Long: "Deletes a user and the user's ACL rules, and disconnects the user's clients on all nodes. Their\n" +
+			"sessions and queued messages are kept. If there is no such user, nothing changes.",
+		Example: "  mqadmin user delete name=ann --dry-run\n  mqadmin user delete name=ann",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := confirm(f, req.GetDryRun(), fmt.Sprintf("Delete user %s and the user's rules? The user's clients will be disconnected.", req.GetName())); err != nil {
+				return err
+			}
+			return change(cmd.Context(), f, pb.UserServiceClient.DeleteUser, req)
+		},
+	}
+	kv.Bind(cmd, nameArg(f, &req.Name, true))
+	addDryRunFlag(cmd, &req.DryRun)
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func newShow(f *command.Factory) *cobra.Command {
+	var name string
+	cmd := &cobra.Command{
+		Use:   "show",
+		Short: "List users",
+		Long: "Lists the users that the cluster stores, with the number of their ACL rules. It does not list the\n" +
+			"users in password files or databases.",
+		Example: "  mqadmin user show\n  mqadmin user show name=ann",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return showUsers(cmd.Context(), f, name) },
+	}
+	kv.Bind(cmd, nameArg(f, &name, false))
+	command.MarkReading(cmd)
+	return cmd
+}
+
+func showUsers(ctx context.Context, f *command.Factory, name string) error {
+	req := &pb.ShowUsersRequest{Name: name, Limit: pageSize}
+	t := f.Table("name", "rules")
+	for {
+		resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ShowUsers, req)
+		if err != nil {
+			return err
+		}
+		for _, u := range resp.GetUsers() {
+			if err := t.Row(u.GetName(), u.GetRules()); err != nil {
+				return err
+			}
+		}
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() != "" {
+			continue
+		}
+		if name != "" {
+			return f.CloseTable(t, "the cluster has no user with this name")
+		}
+		return f.CloseTable(t, "the cluster has no users")
+	}
+}
+
+func newImport(f *command.Factory) *cobra.Command {
+	var passwordFile, aclFile string
+	first := &pb.ImportUsersRequest{}
+	cmd := &cobra.Command{
+		Use:   "import",
+		Short: "Copy a password file and an ACL file into the cluster",
+		Long: "Adds the users of a password file and the rules of an ACL file, in the formats of VerneMQ and\n" +
+			"mosquitto. Passwords stay the same. Entries replace users and rules with the same names, and\n" +
+			"nothing is deleted. If a line is invalid, the command reports it and imports nothing.\n\n" +
+			"The files are read on this host, and - stands for standard input. Files that the nodes are\n" +
+			"configured with still apply after the import, until you empty them or disable their plugins.",
+		Example: "  mqadmin user import password-file=vmq.passwd acl-file=vmq.acl",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			switch {
+			case cmp.Or(passwordFile, aclFile) == "":
+				return command.Usage("give password-file=, acl-file= or both")
+			case passwordFile == stdinName && aclFile == stdinName:
+				return command.Usage("only one of the files can be standard input")
+			}
+			return importFiles(cmd.Context(), f, first, passwordFile, aclFile)
+		},
+	}
+	kv.Bind(cmd,
+		kv.Arg{Key: "password-file", Usage: "path of a password file", Value: &passwordFile},
+		kv.Arg{Key: "acl-file", Usage: "path of an ACL file", Value: &aclFile})
+	addDryRunFlag(cmd, &first.DryRun)
+	return cmd
+}
+
+func importFiles(ctx context.Context, f *command.Factory, first *pb.ImportUsersRequest, passwordFile, aclFile string) error {
+	passwords, err := readParts(f, passwordFile)
+	if err != nil {
+		return err
+	}
+	rules, err := readParts(f, aclFile)
+	if err != nil {
+		return err
+	}
+	requests := []*pb.ImportUsersRequest{first}
+	for _, part := range passwords {
+		requests = append(requests, &pb.ImportUsersRequest{PasswordFile: part})
+	}
+	for _, part := range rules {
+		requests = append(requests, &pb.ImportUsersRequest{AclFile: part})
+	}
+	resp, err := upload(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ImportUsers, requests)
+	if err != nil {
+		return err
+	}
+	return printReport(f, resp.GetReport())
+}

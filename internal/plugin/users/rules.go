@@ -1,0 +1,112 @@
+package users
+
+import (
+	"context"
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+)
+
+// ruleSet matches topics against the rules of one table. It prepares the rules of a user at their first use, so a
+// change costs the same for any number of rules.
+type ruleSet struct {
+	table  *account.Table
+	forAll func() authfile.Matcher
+	// byUser has an authfile.Matcher for each user with rules. Other names are not stored, as clients choose them.
+	byUser sync.Map
+}
+
+func newRuleSet(t *account.Table) *ruleSet {
+	return &ruleSet{table: t, forAll: sync.OnceValue(func() authfile.Matcher { return newMatcher(t.RulesOf("")) })}
+}
+
+// newMatcher prepares rules for matching. The number of each line is its position in the list.
+func newMatcher(rules []account.Rule) authfile.Matcher {
+	lines := make([]authfile.ACLLine, len(rules))
+	for i, r := range rules {
+		lines[i] = authfile.ACLLine{Number: i, Filter: r.Topic, Read: r.Access&account.Read != 0, Write: r.Access&account.Write != 0, IsPattern: true}
+	}
+	return authfile.NewMatcher(lines)
+}
+
+// allows reports whether a rule lets the client publish to the topic or, without write, subscribe to it.
+func (s *ruleSet) allows(c *hook.Client, write bool, topic string) bool {
+	if s.forAll().Allows(c, write, topic) {
+		return true
+	}
+	if c.Username == "" {
+		return false
+	}
+	v, _ := s.byUser.Load(c.Username)
+	m, ok := v.(authfile.Matcher)
+	if !ok {
+		rules := s.table.RulesOf(c.Username)
+		if len(rules) == 0 {
+			return false
+		}
+		m = newMatcher(rules)
+		s.byUser.Store(c.Username, m)
+	}
+	return m.Allows(c, write, topic)
+}
+
+// FindRule returns a rule that lets the client publish to the topic or, without write, subscribe to it. It prefers
+// the rules of the user to those for all clients.
+func (p *Plugin) FindRule(c *hook.Client, write bool, topic string) (account.Rule, bool) {
+	if s := p.currentRules(); s != nil {
+		for _, user := range []string{c.Username, ""} {
+			rules := s.table.RulesOf(user)
+			if line, ok := newMatcher(rules).FindLine(c, write, topic); ok {
+				return rules[line.Number], true
+			}
+		}
+	}
+	return account.Rule{}, false
+}
+
+// currentRules returns nil until the node has caught up after its start. Later the last known rules apply, also
+// during a netsplit, where the allow_*_during_netsplit settings decide.
+func (p *Plugin) currentRules() *ruleSet {
+	if p.hasCaughtUp.Load() {
+		return p.rules.Load()
+	}
+	t, isCurrent := p.cfg.Metadata.Accounts()
+	s := p.rules.Load()
+	switch {
+	case !isCurrent && p.cfg.AllowStale():
+		return s
+	case !isCurrent:
+		return nil
+	case s.table != t: // Update is about to be called
+		return newRuleSet(t)
+	}
+	p.hasCaughtUp.Store(true)
+	return s
+}
+
+// AuthOnPublish allows a topic that a rule with write access matches.
+func (p *Plugin) AuthOnPublish(_ context.Context, m *hook.Publish) (*hook.PublishModifiers, hook.Result) {
+	switch s := p.currentRules(); {
+	case s == nil:
+		return nil, hook.Pass().Because(staleCause)
+	case s.allows(&m.Client, true, m.Topic):
+		return nil, hook.Allow()
+	}
+	return nil, hook.Pass().Because("no ACL rule allows publishing to the topic")
+}
+
+// AuthOnSubscribe allows a SUBSCRIBE if rules with read access cover all its filters.
+func (p *Plugin) AuthOnSubscribe(_ context.Context, r *hook.Subscribe) (*hook.SubscribeModifiers, hook.Result) {
+	s := p.currentRules()
+	if s == nil {
+		return nil, hook.Pass().Because(staleCause).AsUndecided()
+	}
+	for _, sub := range r.Subscriptions {
+		if !s.allows(&r.Client, false, sub.Filter) {
+			return nil, hook.Pass().Because("no ACL rule allows subscribing to the filter")
+		}
+	}
+	return nil, hook.Allow()
+}

@@ -1,0 +1,143 @@
+// Package users is the plugin vmq_users. It authenticates and authorizes clients with the users and ACL rules in the
+// metadata of the cluster. Hashes and rules work as in the password file and the ACL file (package authfile).
+//
+// The plugin uses no hook while the cluster has neither users nor rules. It leaves unknown users, and operations
+// that no rule allows, to the next plugin. A node that may have missed a change refuses the logins of the cluster's
+// users, so that a deleted user or a former password does not work there.
+package users
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+)
+
+// Name is the name of the plugin in plugins.<name>, auth_plugins and authz_plugins.
+const Name = "vmq_users"
+
+// catchUpInterval is how often the plugin checks whether the node has caught up.
+const catchUpInterval = 20 * time.Millisecond
+
+// Metadata is this node's copy of the cluster's metadata. *meta.Store implements it.
+type Metadata interface {
+	// Accounts returns the users and rules, and whether they include all changes that the cluster has made.
+	Accounts() (t *account.Table, isCurrent bool)
+	// IsIsolated reports whether the node has stopped waiting for a majority.
+	IsIsolated() bool
+}
+
+// Sessions are the clients of this node. *session.Manager implements it.
+type Sessions interface {
+	CloseUsers(names map[string]bool, cause string)
+	ReauthorizeConnected(ctx context.Context, isRevoked func(c *hook.Client, filter string) bool)
+}
+
+// Config has the settings and dependencies of the plugin. Only Metrics may be nil.
+type Config struct {
+	Metadata Metadata
+	Sessions Sessions
+	// AllowStale reports whether users and rules apply although they may be out of date.
+	AllowStale func() bool
+	// OnHooksChanged is called when Uses has new answers.
+	OnHooksChanged func()
+	Metrics        *metrics.Registry
+}
+
+// Plugin implements the hooks.
+type Plugin struct {
+	cfg            Config
+	checks         *authfile.Checks
+	refused, stale *metrics.Counter
+
+	rules atomic.Pointer[ruleSet]
+	// hasCaughtUp is set once the node has had the current rules. Before that they are those on its disk.
+	hasCaughtUp atomic.Bool
+	// hadUsers stays set, because a login may still be in progress when the last user is deleted.
+	hadUsers atomic.Bool
+	// passwords has a *password for each user who has tried to log in, by name.
+	passwords sync.Map
+	// logins has a *login for each *hook.Register that was allowed and has not been answered yet.
+	logins      sync.Map
+	revocations revocations
+}
+
+// New returns a plugin without users and rules. They arrive through Update and Replace.
+func New(cfg Config) *Plugin {
+	p := &Plugin{
+		cfg: cfg, checks: authfile.NewChecks(0, cfg.Metrics),
+		refused: cfg.Metrics.Counter("auth_users_refused", "CONNECTs that vmq_users refused because of a wrong password or an unknown user."),
+		stale:   cfg.Metrics.Counter("auth_users_stale", "CONNECTs that vmq_users refused because this node's copy of the users may be out of date."),
+	}
+	p.revocations.usersAdded, p.revocations.rulesAdded = make(chan struct{}, 1), make(chan struct{}, 1)
+	p.rules.Store(newRuleSet(&account.Table{}))
+	return p
+}
+
+// Update puts a changed table into effect. Calls of Update and Replace must not overlap.
+func (p *Plugin) Update(t *account.Table, revoked account.Revoked) {
+	former := p.rules.Swap(newRuleSet(t))
+	if t.UserCount() > 0 {
+		p.hadUsers.Store(true)
+	}
+	for _, name := range revoked.Users {
+		p.passwords.Delete(name)
+	}
+	p.revocations.addUsers(revoked.Users...)
+	if revoked.Reads {
+		p.revocations.addRules(former)
+	}
+	if (t.UserCount() > 0) != (former.table.UserCount() > 0) || (t.RuleCount() > 0) != (former.table.RuleCount() > 0) {
+		p.cfg.OnHooksChanged()
+	}
+}
+
+// Replace is Update for a table whose changes are not known, such as that of a snapshot.
+func (p *Plugin) Replace(t *account.Table) { p.Update(t, t.RevokedSince(p.rules.Load().table)) }
+
+// Uses implements hook.Selective.
+func (p *Plugin) Uses(at hook.Point) bool {
+	t := p.rules.Load().table
+	switch at {
+	case hook.PointAuthOnRegister:
+		return t.UserCount() > 0
+	case hook.PointOnRegister:
+		return p.hadUsers.Load()
+	case hook.PointOnSubscribe:
+		return t.RuleCount() > 0 || p.revocations.lastRules.Load() != nil
+	default:
+		return t.RuleCount() > 0
+	}
+}
+
+// Waits implements hook.Waits.
+func (p *Plugin) Waits(at hook.Point) bool { return at == hook.PointAuthOnRegister }
+
+// Run applies deletions to the connected clients until ctx ends.
+func (p *Plugin) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() {
+		cadence.Await(ctx, 5*catchUpInterval, func() bool { p.currentRules(); return p.hasCaughtUp.Load() })
+	})
+	wg.Go(func() { runOnSignal(ctx, p.revocations.usersAdded, p.disconnectDeleted) })
+	runOnSignal(ctx, p.revocations.rulesAdded, func() { p.removeRevokedSubscriptions(ctx) })
+}
+
+// runOnSignal calls fn after each signal, until ctx ends.
+func runOnSignal(ctx context.Context, signal <-chan struct{}, fn func()) {
+	for {
+		select {
+		case <-signal:
+			fn()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
