@@ -60,9 +60,10 @@ type Config struct {
 	Losses       Losses
 	Events       Events
 	Bans         Bans
-	// Users and Access are both set or both nil.
-	Users  Users
-	Access AccessChecker
+	// Users, Access and Manifests are all set or all nil.
+	Users     Users
+	Access    AccessChecker
+	Manifests Manifests
 	// MaxUploadBytes limits the files of one call; 0 is no limit.
 	MaxUploadBytes int
 	// Identify recognises callers on servers that were not started with Serve,
@@ -261,6 +262,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	}
 	if s.cfg.Users != nil {
 		pb.RegisterUserServiceServer(r, userService{s: s})
+		pb.RegisterManifestServiceServer(r, manifestService{s: s})
 	}
 	if s.cfg.Losses != nil {
 		pb.RegisterLossServiceServer(r, lossService{s: s})

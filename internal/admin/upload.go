@@ -25,7 +25,7 @@ func (s *Server) receiveUpload(stream grpc.ServerStream, whole proto.Message) er
 		part := out.New()
 		switch err := stream.RecvMsg(part.Interface()); {
 		case errors.Is(err, io.EOF):
-			return nil
+			return stream.Context().Err() // a canceled upload may be incomplete
 		case err != nil:
 			return err
 		}

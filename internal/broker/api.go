@@ -22,6 +22,7 @@ const adminRole = pb.Role_ROLE_ADMIN
 func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, bool)) admin.Config {
 	finder := b.finder()
 	settings := adapter.Settings{Live: b.live, Meta: b.meta, Log: b.log.Logger}
+	provisioner := b.users.newService()
 	return admin.Config{
 		Name: b.name, Cluster: b.cluster, Node: b.node(), Peers: b.peers(),
 		Sessions: finder, LocalSessions: b.sessions, Queues: b.queues, Routes: finder,
@@ -29,7 +30,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Activity: adapter.Activity{Name: b.name, Metrics: b.metrics, Sessions: b.sessions, Queues: b.queues, CPUTime: cpuTime},
 		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer,
 		Settings: settings,
-		Users:    b.users.newService(), Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
+		Users:    provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Listeners: adapter.Listeners{Manager: b.listeners, Configure: b.configureListener, OnChange: b.refreshWatch, ClusterPorts: b.clusterListeners(),
 			Log: b.log.Logger},
 		Plugins:      adapter.Plugins{All: b.pluginStates, Turn: b.switchPlugin},

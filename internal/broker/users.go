@@ -49,6 +49,9 @@ func (u *clusterUsers) newService() *provision.Service {
 	return &provision.Service{Meta: u.b.meta, Settings: u.b.live, Node: u, Log: u.b.log.With("part", "users")}
 }
 
+// ApplySettings implements provision.Node.
+func (u *clusterUsers) ApplySettings() { u.b.settingsSync.applySettings() }
+
 const usersOffWarning = "the plugin " + users.Name + " is off on this node, so the users and rules of the cluster have no effect here"
 
 // UserWarnings implements provision.Node.

@@ -76,7 +76,7 @@ func TestAnswer(t *testing.T) {
 // Every command and flag is available over HTTP unless it is named here, and the list has no others.
 func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
 	local := []string{"completion", "context", "help", "migrate", "node profile", "node report", "node upgrade", "version"}
-	local = append(local, "user add", "user passwd", "user import") // they read standard input or files
+	local = append(local, "user add", "user passwd", "user import", "export", "diff", "apply") // they use files or standard streams
 	found := 0
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {

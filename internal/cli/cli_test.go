@@ -107,7 +107,7 @@ func TestWhatEndsOrDeletesIsMarked(t *testing.T) {
 // destructive lists the commands that end or delete something.
 func destructive() []string {
 	return []string{
-		"mqadmin acl delete", "mqadmin api-key delete", "mqadmin ban add", "mqadmin clients kick",
+		"mqadmin acl delete", "mqadmin api-key delete", "mqadmin apply", "mqadmin ban add", "mqadmin clients kick",
 		"mqadmin cluster force-leave", "mqadmin cluster leave", "mqadmin config reset", "mqadmin context remove",
 		"mqadmin listener delete", "mqadmin listener stop", "mqadmin node stop", "mqadmin plugin disable", "mqadmin queue purge",
 		"mqadmin retain delete", "mqadmin retain delete-expired", "mqadmin script unload",
@@ -257,7 +257,7 @@ func TestExamplesWork(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	for _, name := range []string{"old.conf", "vmq.passwd", "vmq.acl"} {
+	for _, name := range []string{"old.conf", "vmq.passwd", "vmq.acl", "cluster.yaml"} {
 		if err := os.WriteFile(name, []byte("username = admin\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -26,12 +26,14 @@ type Metadata interface {
 	WaitVisible(ctx context.Context, index uint64) error
 }
 
-// Node describes the other plugins of this node, which affect what users and rules do.
+// Node is the broker that runs the Service.
 type Node interface {
 	// UserWarnings and RuleWarnings return the reasons why a change may not have the intended effect. name is the
 	// deleted user, or empty.
 	UserWarnings(name string) []string
 	RuleWarnings() []string
+	// ApplySettings makes the cluster-wide settings take effect on this node, which otherwise happens a moment later.
+	ApplySettings()
 }
 
 // Service makes the changes. All fields are required.

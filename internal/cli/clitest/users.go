@@ -16,7 +16,7 @@ func (a *API) registerUsers(g *grpc.Server) {
 	if a.OnUserCall == nil {
 		return
 	}
-	for _, service := range []grpc.ServiceDesc{pb.UserService_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{pb.UserService_ServiceDesc, pb.ManifestService_ServiceDesc} {
 		fake := grpc.ServiceDesc{ServiceName: service.ServiceName}
 		for _, m := range service.Methods {
 			fake.Streams = append(fake.Streams, a.fakeUserCall(m.MethodName))

@@ -63,11 +63,15 @@ func listCounts(r *pb.ChangeReport) (out []kindCount) {
 	return out
 }
 
-// printReport prints a sentence for people, and a row for each kind of entries in the other formats.
-func printReport(f *command.Factory, r *pb.ChangeReport) error {
+func printWarnings(f *command.Factory, r *pb.ChangeReport) {
 	for _, w := range r.GetWarnings() {
 		f.Note("warning: %s", w)
 	}
+}
+
+// printReport prints a sentence for people, and a row for each kind of entries in the other formats.
+func printReport(f *command.Factory, r *pb.ChangeReport) error {
+	printWarnings(f, r)
 	if f.OutputFormat() == output.Human {
 		return f.Done(summarize(r))
 	}

@@ -1,4 +1,5 @@
-// Package usercmd implements the commands that manage the users and ACL rules of the cluster.
+// Package usercmd implements the commands that manage the users and ACL rules of the cluster, and those that
+// export and apply them as a YAML file.
 package usercmd
 
 import (
@@ -17,7 +18,9 @@ import (
 const pageSize = 10_000
 
 // New returns the commands at the top of the tree.
-func New(f *command.Factory) []*cobra.Command { return []*cobra.Command{newUser(f), newACL(f)} }
+func New(f *command.Factory) []*cobra.Command {
+	return []*cobra.Command{newUser(f), newACL(f), newExport(f), newDiff(f), newApply(f)}
+}
 
 func newUser(f *command.Factory) *cobra.Command {
 	return command.NewGroup("user", "Manage the MQTT users of the cluster",

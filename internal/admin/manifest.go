@@ -1,0 +1,37 @@
+package admin
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+// Manifests exports and applies the entries of the cluster as a YAML file. *provision.Service implements it.
+type Manifests interface {
+	ExportManifest(ctx context.Context) (string, error)
+	ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest, caller string) (*pb.ApplyManifestResponse, error)
+}
+
+type manifestService struct {
+	pb.UnsafeManifestServiceServer // a new method must not compile until written
+	s                              *Server
+}
+
+func (v manifestService) ExportManifest(ctx context.Context, _ *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
+	text, err := v.s.cfg.Manifests.ExportManifest(ctx)
+	return &pb.ExportManifestResponse{Manifest: text}, err
+}
+
+func (v manifestService) ApplyManifest(stream grpc.ClientStreamingServer[pb.ApplyManifestRequest, pb.ApplyManifestResponse]) error {
+	req := &pb.ApplyManifestRequest{}
+	if err := v.s.receiveUpload(stream, req); err != nil {
+		return err
+	}
+	resp, err := v.s.cfg.Manifests.ApplyManifest(stream.Context(), req, actor(stream.Context()))
+	if err != nil {
+		return err
+	}
+	return stream.SendAndClose(resp)
+}

@@ -1,0 +1,193 @@
+// Package manifest reads and writes the YAML file of "mqadmin export" and "mqadmin apply". It checks the structure of
+// the file, and records the line of each entry. Package provision checks the values.
+package manifest
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Manifest is the content of a file. A section that the file does not have is nil, and an empty one is not.
+type Manifest struct {
+	Users    []User
+	Rules    []Rule
+	Bans     []Ban
+	APIKeys  []APIKey
+	Settings []Setting
+}
+
+// User is an entry of the section users.
+type User struct {
+	Line               int
+	Name, PasswordHash string
+}
+
+// Rule is an entry of the section rules.
+type Rule struct {
+	Line          int
+	User          string
+	AllClients    bool
+	Topic, Access string
+}
+
+// Ban is an entry of the section bans.
+type Ban struct {
+	Line                    int
+	ClientID, User, Address string
+	Mountpoint, Reason      string
+	ExpiresAt               time.Time
+}
+
+// APIKey is an entry of the section api_keys.
+type APIKey struct {
+	Line int
+	// SHA256 is the hash of the secret, in hexadecimal.
+	SHA256      string
+	Scope, Role string
+	ExpiresAt   time.Time
+}
+
+// Setting is an entry of the section settings.
+type Setting struct {
+	Line       int
+	Key, Value string
+}
+
+// field connects a key of an entry to its value. Exactly one of the pointers is set.
+type field struct {
+	key  string
+	text *string
+	flag *bool
+	time *time.Time
+}
+
+// entry is a pointer to an element of a list section. fields returns its line and its fields, in the order of the file.
+type entry[T any] interface {
+	*T
+	fields() (line *int, _ []field)
+}
+
+func (u *User) fields() (*int, []field) {
+	return &u.Line, []field{{key: "name", text: &u.Name}, {key: "password_hash", text: &u.PasswordHash}}
+}
+
+func (r *Rule) fields() (*int, []field) {
+	return &r.Line, []field{
+		{key: "user", text: &r.User}, {key: "all_clients", flag: &r.AllClients}, {key: "topic", text: &r.Topic}, {key: "access", text: &r.Access},
+	}
+}
+
+func (b *Ban) fields() (*int, []field) {
+	return &b.Line, []field{
+		{key: "client_id", text: &b.ClientID},
+		{key: "user", text: &b.User},
+		{key: "address", text: &b.Address},
+		{key: "mountpoint", text: &b.Mountpoint},
+		{key: "reason", text: &b.Reason},
+		{key: "expires_at", time: &b.ExpiresAt},
+	}
+}
+
+func (k *APIKey) fields() (*int, []field) {
+	return &k.Line, []field{
+		{key: "sha256", text: &k.SHA256}, {key: "scope", text: &k.Scope}, {key: "role", text: &k.Role}, {key: "expires_at", time: &k.ExpiresAt},
+	}
+}
+
+// entriesPerEncoder limits the memory of the YAML encoder, which keeps about 2 KB for each entry that it has written.
+const entriesPerEncoder = 1000
+
+// Marshal returns the file with all sections, in the order of the entries.
+func (m *Manifest) Marshal() (string, error) {
+	w := &writer{}
+	writeList(w, "users", m.Users)
+	writeList(w, "rules", m.Rules)
+	writeList(w, "bans", m.Bans)
+	writeList(w, "api_keys", m.APIKeys)
+	settings := &yaml.Node{Kind: yaml.MappingNode}
+	for _, s := range m.Settings {
+		settings.Content = append(settings.Content, newString(s.Key), newString(s.Value))
+	}
+	w.encode(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{newString("settings"), settings}})
+	return w.out.String(), w.err
+}
+
+// writer appends pieces of YAML to a file, and keeps the first error.
+type writer struct {
+	out bytes.Buffer
+	err error
+}
+
+func (w *writer) encode(n *yaml.Node) {
+	e := yaml.NewEncoder(&w.out)
+	e.SetIndent(2)
+	if w.err == nil {
+		w.err = e.Encode(n)
+	}
+	if w.err == nil {
+		w.err = e.Close()
+	}
+}
+
+func writeList[T any, P entry[T]](w *writer, section string, entries []T) {
+	if len(entries) == 0 {
+		fmt.Fprintf(&w.out, "%s: []\n", section)
+		return
+	}
+	fmt.Fprintf(&w.out, "%s:\n", section)
+	for part := range slices.Chunk(entries, entriesPerEncoder) {
+		list := &yaml.Node{Kind: yaml.SequenceNode}
+		for i := range part {
+			_, fields := P(&part[i]).fields()
+			list.Content = append(list.Content, newMapping(fields))
+		}
+		w.encode(list)
+	}
+}
+
+// newMapping returns an entry without its empty fields.
+func newMapping(fields []field) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.MappingNode}
+	for _, f := range fields {
+		var value *yaml.Node
+		switch {
+		case f.text != nil && *f.text != "":
+			value = newString(*f.text)
+		case f.flag != nil && *f.flag:
+			value = &yaml.Node{Kind: yaml.ScalarNode, Value: "true"}
+		case f.time != nil && !f.time.IsZero():
+			value = &yaml.Node{Kind: yaml.ScalarNode, Value: f.time.UTC().Format(time.RFC3339Nano)}
+		default:
+			continue
+		}
+		n.Content = append(n.Content, newString(f.key), value)
+	}
+	return n
+}
+
+// newString returns a text that every YAML parser reads as this string.
+func newString(s string) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}
+	_, isBoolInYAML11 := parseBool(s)
+	if isBoolInYAML11 || s == "<<" || strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		n.Style = yaml.DoubleQuotedStyle
+	}
+	return n
+}
+
+// parseBool accepts the words of YAML 1.1, which many tools still write.
+func parseBool(s string) (value, ok bool) {
+	switch strings.ToLower(s) {
+	case "true", "yes", "y", "on":
+		return true, true
+	case "false", "no", "n", "off":
+		return false, true
+	}
+	return false, false
+}

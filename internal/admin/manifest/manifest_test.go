@@ -1,0 +1,83 @@
+package manifest
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+)
+
+func TestRoundTrip(t *testing.T) {
+	m := &Manifest{APIKeys: []APIKey{{SHA256: "1e5", Scope: "mgmt", Role: "admin", ExpiresAt: time.UnixMilli(1900000000123)}}}
+	for _, s := range []string{
+		"007", "null", "~", "yes", "#", "a #b", "%u/x", "a: b", "- a", "<<", "*a", "!a", " a ", "\na\n", "a\r\nb", "\x1b[1m", "größe", "\u2028", "\u0085",
+		`'"\`, "2030-01-01", "---", strings.Repeat("long text ", 30),
+	} {
+		m.Rules = append(m.Rules, Rule{AllClients: true, Topic: s, Access: "read"})
+		m.Bans = append(m.Bans, Ban{ClientID: s, Reason: s})
+		m.Settings = append(m.Settings, Setting{Key: fmt.Sprint("k", len(m.Settings)), Value: s})
+	}
+	m.Settings = append(m.Settings, Setting{Key: "empty"})
+	for i := range entriesPerEncoder + 1 {
+		m.Users = append(m.Users, User{Name: fmt.Sprint(i), PasswordHash: "$7$1$a+/=$b"})
+	}
+	text, err := m.Marshal()
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := Parse([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ignoreLines := cmp.FilterPath(func(p cmp.Path) bool { return p.Last().String() == ".Line" }, cmp.Ignore())
+	if diff := cmp.Diff(m, got, ignoreLines, cmpopts.EquateApproxTime(0)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// With --prune, an empty section deletes its entries and a missing one does not.
+func TestEmptyAndMissingSections(t *testing.T) {
+	text, _ := new(Manifest).Marshal()
+	for text, want := range map[string]*Manifest{
+		text:                           {Users: []User{}, Rules: []Rule{}, Bans: []Ban{}, APIKeys: []APIKey{}, Settings: []Setting{}},
+		"\ufeff---\r\nbans: []\r\n---": {Bans: []Ban{}},
+		`{"users": [{"name": 007}]}`:   {Users: []User{{Line: 1, Name: "007"}}},
+	} {
+		if got, err := Parse([]byte(text)); err != nil || !cmp.Equal(want, got) {
+			t.Errorf("%q: %v, %s", text, err, cmp.Diff(want, got))
+		}
+	}
+}
+
+func TestMistakesHaveTheirLine(t *testing.T) {
+	const ann = "# users\nusers:\n  - name: ann\n    password_hash: h\n"
+	for text, want := range map[string]string{
+		"":                                       "line 1: the file is empty",
+		"ann:$7$secret\n":                        "line 1: the file must have at least one of the sections",
+		ann + "Rules: []\n":                      `line 5: unknown section "Rules"`,
+		ann + "users: []\n":                      `line 5: the key "users" is already in line 2`,
+		ann + "rules:\n":                         "line 5: rules must be a list",
+		ann + "    password: secret\n":           `line 5: unknown key "password" in users`,
+		ann + "  - bob\n":                        "line 5: an entry of users must consist of",
+		ann + "  - name: b\n   x: y\nbans: []":   "line 6: invalid YAML: did not find expected '-' indicator; check the indentation",
+		ann + "\t- name: b\n":                    "line 5: invalid YAML: found a tab character that violates indentation; indent with spaces",
+		ann + "  - name: *b\nbans: []\n":         "line 5: invalid YAML: unknown anchor",
+		ann + "  - name: \"b\n\n\n":              "line 5: invalid YAML",
+		ann + "  - name: j\xfcrgen\n":            "line 5: the text is not valid UTF-8",
+		ann + "---\nbans: []\n":                  "line 6: a second YAML document",
+		"rules:\n- user: a\n  topic: #\n":        "line 3: topic has no value",
+		"rules:\n- user: a\n  topic: %u/#\n":     "line 3: invalid YAML: found character that cannot start any token; put a value",
+		"rules:\n- all_clients: maybe\n":         "line 2: all_clients must be true or false",
+		"bans:\n- expires_at: 2030-01-02\n":      "line 2: expires_at must be a time",
+		"settings:\n  a: 1\n  methods: [x, y]\n": "line 3: methods must be a single value",
+	} {
+		_, err := Parse([]byte(text))
+		if _, ok := errors.AsType[*Error](err); !ok || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%q: %v, want %s", text, err, want)
+		}
+	}
+}

@@ -1,0 +1,163 @@
+package manifest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
+)
+
+// Error is a mistake in a file. Its message quotes no value, because a value may be a secret.
+type Error struct {
+	// Line counts from 1.
+	Line    int
+	Message string
+}
+
+// Error returns the line and the message.
+func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Message) }
+
+func errorAt(n *yaml.Node, format string, args ...any) *Error {
+	return &Error{Line: n.Line, Message: fmt.Sprintf(format, args...)}
+}
+
+const sectionNames = "users, rules, bans, api_keys and settings"
+
+// Parse reads a file in UTF-8, or in UTF-16 with a byte-order mark. Every error is an *Error.
+func Parse(data []byte) (*Manifest, error) {
+	root, err := parseDocument(textfile.Decode(data))
+	if err != nil {
+		return nil, err
+	}
+	if root.Kind != yaml.MappingNode || len(root.Content) == 0 {
+		return nil, errorAt(root, "the file must have at least one of the sections %s", sectionNames)
+	}
+	m := &Manifest{}
+	return m, eachPair(root, func(key, value *yaml.Node) (err error) {
+		switch key.Value {
+		case "users":
+			m.Users, err = parseList[User](key, value)
+		case "rules":
+			m.Rules, err = parseList[Rule](key, value)
+		case "bans":
+			m.Bans, err = parseList[Ban](key, value)
+		case "api_keys":
+			m.APIKeys, err = parseList[APIKey](key, value)
+		case "settings":
+			m.Settings, err = parseSettings(key, value)
+		default:
+			err = errorAt(key, "unknown section %.40q; the sections are %s", key.Value, sectionNames)
+		}
+		return err
+	})
+}
+
+// eachPair calls fn for each key and value of a mapping, and refuses a repeated key.
+func eachPair(mapping *yaml.Node, fn func(key, value *yaml.Node) error) error {
+	seen := make(map[string]int, 8)
+	for pair := range slices.Chunk(mapping.Content, 2) {
+		key := resolveAlias(pair[0])
+		if first, ok := seen[key.Value]; ok {
+			return errorAt(key, "the key %.40q is already in line %d", key.Value, first)
+		}
+		seen[key.Value] = key.Line
+		if err := fn(key, resolveAlias(pair[1])); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func resolveAlias(n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias
+	}
+	return n
+}
+
+// parseList refuses a section without a value. It may be the end of a truncated file, and with --prune an empty
+// section deletes everything.
+func parseList[T any, P entry[T]](section, list *yaml.Node) ([]T, error) {
+	if list.Kind != yaml.SequenceNode {
+		return nil, errorAt(section, "%s must be a list whose entries begin with \"- \"; for an empty list, write \"%[1]s: []\"", section.Value)
+	}
+	out := make([]T, len(list.Content))
+	for i, n := range list.Content {
+		line, fields := P(&out[i]).fields()
+		*line = n.Line
+		if n = resolveAlias(n); n.Kind != yaml.MappingNode {
+			return nil, errorAt(n, "an entry of %s must consist of \"key: value\" lines; the keys are %s", section.Value, listKeys(fields))
+		}
+		err := eachPair(n, func(key, value *yaml.Node) error {
+			j := slices.IndexFunc(fields, func(f field) bool { return f.key == key.Value })
+			if j < 0 {
+				return errorAt(key, "unknown key %.40q in %s; the keys are %s", key.Value, section.Value, listKeys(fields))
+			}
+			return fields[j].set(key, value)
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+func listKeys(fields []field) string {
+	keys := make([]string, len(fields))
+	for i, f := range fields {
+		keys[i] = f.key
+	}
+	return strings.Join(keys, ", ")
+}
+
+// set takes a scalar as it is written, so that the user 007 does not become the number 7.
+func (f field) set(key, value *yaml.Node) (err error) {
+	switch {
+	case value.Kind != yaml.ScalarNode:
+		return errorAt(key, "%s must be a single value; if it begins with [ or {, put it in quotes", key.Value)
+	case !strings.HasPrefix(value.ShortTag(), "!!"):
+		return errorAt(key, "the value of %s begins with !; put it in quotes", key.Value)
+	case value.ShortTag() == "!!null":
+		return errorAt(key, "%s has no value; if the value begins with # or is the word null, put it in quotes", key.Value)
+	case f.text != nil:
+		*f.text = value.Value
+	case f.flag != nil:
+		var ok bool
+		if *f.flag, ok = parseBool(value.Value); !ok {
+			return errorAt(key, "%s must be true or false", key.Value)
+		}
+	default:
+		if *f.time, err = parseTime(value.Value); err != nil {
+			return errorAt(key, "%s must be a time after 1970 with a time zone, such as 2030-01-31T12:00:00Z", key.Value)
+		}
+	}
+	return nil
+}
+
+// parseTime accepts RFC 3339, also with a space before the time, as PyYAML writes it.
+func parseTime(s string) (time.Time, error) {
+	t, err := time.Parse(time.RFC3339, strings.Replace(s, " ", "T", 1))
+	if err == nil && t.UnixMilli() <= 0 { // the metadata stores 0 for "never"
+		err = errors.New("too early")
+	}
+	return t, err
+}
+
+func parseSettings(section, mapping *yaml.Node) ([]Setting, error) {
+	if mapping.Kind != yaml.MappingNode {
+		return nil, errorAt(section, "settings must consist of indented \"key: value\" lines; for no settings, write \"settings: {}\"")
+	}
+	out := []Setting{}
+	err := eachPair(mapping, func(key, value *yaml.Node) error {
+		s := Setting{Line: key.Line, Key: key.Value}
+		err := field{text: &s.Value}.set(key, value)
+		out = append(out, s)
+		return err
+	})
+	return out, err
+}

@@ -1,0 +1,91 @@
+package manifest
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"regexp"
+	"sort"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// parseDocument returns the root of the only YAML document of a text.
+func parseDocument(text []byte) (*yaml.Node, error) {
+	if err := checkCharacters(text); err != nil {
+		return nil, err
+	}
+	documents, err := decodeAll(text)
+	switch {
+	case err != nil:
+		return nil, explainSyntax(text, err)
+	case len(documents) == 0:
+		return nil, &Error{Line: 1, Message: "the file is empty"}
+	case len(documents) > 1:
+		return nil, errorAt(documents[1], "a second YAML document begins here; the file must contain only one")
+	}
+	return documents[0], nil
+}
+
+// decodeAll returns the roots of the documents that are not empty.
+func decodeAll(text []byte) (roots []*yaml.Node, _ error) {
+	d := yaml.NewDecoder(bytes.NewReader(text))
+	for {
+		var document yaml.Node
+		if err := d.Decode(&document); errors.Is(err, io.EOF) {
+			return roots, nil
+		} else if err != nil {
+			return nil, err
+		}
+		if root := document.Content[0]; root.ShortTag() != "!!null" {
+			roots = append(roots, root)
+		}
+	}
+}
+
+// checkCharacters finds the characters that the YAML parser refuses without naming a line.
+func checkCharacters(text []byte) error {
+	n := 0
+	for line := range bytes.Lines(text) {
+		n++
+		switch {
+		case !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0:
+			return &Error{Line: n, Message: "the text is not valid UTF-8; save the file as UTF-8"}
+		case bytes.ContainsFunc(line, func(r rune) bool { return unicode.IsControl(r) && r != '\t' && r != '\n' }):
+			return &Error{Line: n, Message: "the line contains a control character"}
+		}
+	}
+	return nil
+}
+
+var syntaxError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)`)
+
+// explainSyntax converts an error of the YAML parser.
+func explainSyntax(text []byte, err error) *Error {
+	match := syntaxError.FindStringSubmatch(err.Error())
+	line, _ := strconv.Atoi(match[1])
+	problem, lines := match[2], bytes.SplitAfter(text, []byte("\n"))
+	isIndentation := strings.Contains(problem, "expected key") || strings.Contains(problem, "expected '-'")
+	if line == 0 || isIndentation || strings.Contains(problem, "tab character") {
+		// The parser names no line, or the first line of the enclosing list or value. The mistake is in the last line
+		// of the shortest beginning of the file that has the same error.
+		line = 1 + sort.Search(len(lines)-1, func(i int) bool {
+			_, err := decodeAll(bytes.Join(lines[:i+1], nil))
+			return err != nil && strings.HasSuffix(err.Error(), problem)
+		})
+	}
+	e := &Error{Line: line, Message: "invalid YAML: " + problem}
+	switch {
+	case line <= len(lines) && bytes.HasPrefix(bytes.TrimLeft(lines[line-1], " "), []byte("\t")):
+		e.Message += "; indent with spaces, not with tabs"
+	case isIndentation:
+		e.Message += "; check the indentation"
+	case strings.Contains(problem, "cannot start any token"):
+		e.Message += "; put a value that begins with % or @ in quotes"
+	}
+	return e
+}

@@ -1,0 +1,183 @@
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/manifest"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+)
+
+const manifestFile = "file"
+
+// ApplyManifest makes the cluster match a manifest. caller is recorded as the creator of new bans and API keys.
+func (s *Service) ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest, caller string) (*pb.ApplyManifestResponse, error) {
+	m, err := manifest.Parse(r.GetManifest())
+	if e, ok := errors.AsType[*manifest.Error](err); ok {
+		return nil, invalidFile(manifestFile, e.Line, e.Message)
+	} else if err != nil {
+		return nil, err
+	}
+	var resp *pb.ApplyManifestResponse
+	report, err := s.change(ctx, r.GetDryRun(), func(p *plan) error {
+		resp = &pb.ApplyManifestResponse{}
+		a := &applier{plan: p, service: s, manifest: m, prune: r.GetPrune(), caller: caller, now: time.Now(), response: resp}
+		for _, planSection := range []func() error{a.planUsers, a.planRules, a.planBans, a.planAPIKeys, a.planSettings} {
+			if err := planSection(); err != nil {
+				return err
+			}
+		}
+		p.report.Warnings = append(p.report.Warnings, s.findWarnings(len(m.Users) > 0, len(m.Rules) > 0)...)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if !r.GetDryRun() && m.Settings != nil {
+		s.Node.ApplySettings()
+	}
+	resp.Report = report
+	return resp, nil
+}
+
+// applier plans the changes for one manifest. Each of its plan methods checks one section and compares it with the
+// metadata.
+type applier struct {
+	*plan
+	service  *Service
+	manifest *manifest.Manifest
+	prune    bool
+	caller   string
+	now      time.Time
+	response *pb.ApplyManifestResponse
+}
+
+// list adds a difference to the response of a dry run.
+func (a *applier) list(act action, kind, name, detail string) {
+	if act != actionNone && a.report.GetDryRun() {
+		a.response.Differences = append(a.response.Differences, &pb.Difference{Action: string(act), Kind: kind, Name: name, Detail: detail})
+	}
+}
+
+// pruneEntry is called for an entry that the manifest does not list, and reports whether to delete it.
+func (a *applier) pruneEntry(kind, name, detail string) bool {
+	if a.prune {
+		a.list(actionDelete, kind, name, detail)
+	} else {
+		a.response.Unlisted++
+	}
+	return a.prune
+}
+
+// describeUpdate returns the detail of a difference.
+func describeUpdate(act action, former, requested string) string {
+	if act == actionUpdate {
+		return former + " -> " + requested
+	}
+	return requested
+}
+
+// listed has the line of each entry of a section, by its key.
+type listed map[string]int
+
+// add returns an error if the section already has an entry with this key.
+func (l listed) add(key string, line int) error {
+	if first, ok := l[key]; ok {
+		return invalidFile(manifestFile, line, "this entry repeats the one in line "+strconv.Itoa(first))
+	}
+	l[key] = line
+	return nil
+}
+
+func (l listed) has(key string) bool { return l[key] > 0 }
+
+func (a *applier) planUsers() error {
+	if a.manifest.Users == nil {
+		return nil
+	}
+	a.report.Users = &pb.ChangeCount{}
+	names := make(listed, len(a.manifest.Users))
+	for _, u := range a.manifest.Users {
+		if err := checkUser(u); err != nil {
+			return invalidFile(manifestFile, u.Line, err.Error())
+		}
+		if err := names.add(u.Name, u.Line); err != nil {
+			return err
+		}
+		if act := a.putUser(account.User{Name: u.Name, Hash: u.PasswordHash}); act == actionUpdate {
+			a.list(act, "user", u.Name, "password hash")
+		} else {
+			a.list(act, "user", u.Name, "")
+		}
+	}
+	for u := range a.view.Accounts().Users("") {
+		if !names.has(u.Name) && a.pruneEntry("user", u.Name, "") {
+			a.deleteUser(u.Name)
+		}
+	}
+	return nil
+}
+
+func checkUser(u manifest.User) error {
+	if err := checkName(u.Name); err != nil {
+		return err
+	}
+	if u.PasswordHash == "" {
+		return fmt.Errorf("user %q has no password_hash", u.Name)
+	}
+	if _, err := authfile.ParsePassword(u.PasswordHash); err != nil {
+		return fmt.Errorf("invalid password_hash of user %q: %w", u.Name, err)
+	}
+	return nil
+}
+
+func (a *applier) planRules() error {
+	if a.manifest.Rules == nil {
+		a.deleteRulesOfDeletedUsers()
+		return nil
+	}
+	a.report.Rules = &pb.ChangeCount{}
+	t, keys := a.view.Accounts(), make(listed, len(a.manifest.Rules))
+	for _, e := range a.manifest.Rules {
+		r, err := parseRule(e.User, e.AllClients, e.Topic, e.Access)
+		if err != nil {
+			return invalidFile(manifestFile, e.Line, err.Error())
+		}
+		if err := keys.add(r.Key(), e.Line); err != nil {
+			return err
+		}
+		act := a.putRule(r)
+		a.list(act, "rule", nameRule(r), describeUpdate(act, t.Access(r.User, r.Topic).String(), r.Access.String()))
+	}
+	for r := range t.Rules("") {
+		if !keys.has(r.Key()) && a.pruneEntry("rule", nameRule(r), r.Access.String()) {
+			a.deleteRule(r)
+		}
+	}
+	return nil
+}
+
+// deleteRulesOfDeletedUsers does what DeleteUser does, so that a later user of the same name inherits no rules.
+func (a *applier) deleteRulesOfDeletedUsers() {
+	for _, name := range a.command.GetDropAccounts() {
+		for _, r := range a.view.Accounts().RulesOf(name) {
+			if a.report.GetRules() == nil {
+				a.report.Rules = &pb.ChangeCount{}
+			}
+			a.list(actionDelete, "rule", nameRule(r), r.Access.String())
+			a.deleteRule(r)
+		}
+	}
+}
+
+func nameRule(r account.Rule) string {
+	if r.User == "" {
+		return r.Topic + " for all clients"
+	}
+	return r.Topic + " for user " + r.User
+}

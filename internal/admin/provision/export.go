@@ -1,0 +1,80 @@
+package provision
+
+import (
+	"context"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/admin/manifest"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/cluster/ban"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+)
+
+// ExportManifest returns the manifest of the cluster. It omits when and by whom entries were created, so clusters
+// with the same entries have the same manifest.
+func (s *Service) ExportManifest(ctx context.Context) (string, error) {
+	if err := s.Meta.Sync(ctx); err != nil { // an outdated file would undo changes when it is applied
+		return "", err
+	}
+	v, m := s.Meta.View(), &manifest.Manifest{}
+	for u := range v.Accounts().Users("") {
+		m.Users = append(m.Users, manifest.User{Name: u.Name, PasswordHash: u.Hash})
+	}
+	for r := range v.Accounts().Rules("") {
+		m.Rules = append(m.Rules, manifest.Rule{User: r.User, AllClients: r.User == "", Topic: r.Topic, Access: r.Access.String()})
+	}
+	for _, b := range activeBans(v, time.Now()) {
+		m.Bans = append(m.Bans, exportBan(b))
+	}
+	for _, k := range apiKeys(v) {
+		m.APIKeys = append(m.APIKeys, manifest.APIKey{
+			SHA256: hex.EncodeToString(k.GetHash()), Scope: k.GetScope(), Role: k.GetRole(), ExpiresAt: fromMillis(k.GetExpires()),
+		})
+	}
+	settings := v.Settings()
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		m.Settings = append(m.Settings, manifest.Setting{Key: key, Value: settings[key]})
+	}
+	return m.Marshal()
+}
+
+func exportBan(b *ban.Ban) manifest.Ban {
+	out := manifest.Ban{Mountpoint: b.Mountpoint, Reason: b.Reason, ExpiresAt: fromMillis(b.Expires)}
+	switch b.Kind {
+	case ban.ByClient:
+		out.ClientID = b.Name
+	case ban.ByUser:
+		out.User = b.Name
+	case ban.ByAddress:
+		out.Address = b.Name
+	}
+	return out
+}
+
+// activeBans returns the bans that have not expired. The leader is about to delete the others.
+func activeBans(v *state.View, now time.Time) []*ban.Ban {
+	return slices.DeleteFunc(v.Bans(), func(b *ban.Ban) bool { return b.Expired(now.UnixMilli()) })
+}
+
+// apiKeys returns the API keys without the records of console logouts, which are stored like keys.
+func apiKeys(v *state.View) []*state.Key {
+	return slices.DeleteFunc(v.Keys(), func(k *state.Key) bool { return !slices.Contains(apikey.Scopes(), k.GetScope()) })
+}
+
+// fromMillis and toMillis convert expiry times, which the metadata stores as 0 for "never".
+func fromMillis(ms int64) time.Time {
+	if ms == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms)
+}
+
+func toMillis(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return t.UnixMilli()
+}

@@ -1,0 +1,152 @@
+package usercmd
+
+import (
+	"context"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+func newExport(f *command.Factory) *cobra.Command {
+	return &cobra.Command{
+		Use:   "export",
+		Short: "Print the users, rules, bans, API keys and settings as YAML",
+		Long: "Prints the users, ACL rules, bans, API keys and cluster-wide settings as a YAML file for \"diff\" and\n" +
+			"\"apply\". The file contains the hashes of passwords and API keys, so keep it private. The command\n" +
+			"needs the admin role.",
+		Example: "  mqadmin export",
+		Args:    kv.NoWords,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return export(cmd.Context(), f) },
+	}
+}
+
+func export(ctx context.Context, f *command.Factory) error {
+	ctx, cancel := fileContext(ctx, f)
+	defer cancel()
+	conn, err := f.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	resp, err := pb.NewManifestServiceClient(conn).ExportManifest(ctx, &pb.ExportManifestRequest{})
+	if err != nil {
+		return err
+	}
+	if format := f.OutputFormat(); format != output.Human && format != output.YAML {
+		return f.Done(resp.GetManifest())
+	}
+	_, err = io.WriteString(f.IO.Out, resp.GetManifest()) // the broker has escaped all control characters
+	return err
+}
+
+// applyOptions are the options of diff and apply.
+type applyOptions struct {
+	file          string
+	prune, dryRun bool
+}
+
+func (o *applyOptions) addFlags(cmd *cobra.Command, pruneUsage string) {
+	cmd.Flags().StringVarP(&o.file, "file", "f", "", "the YAML file, or - for standard input")
+	cmd.Flags().BoolVar(&o.prune, "prune", false, pruneUsage)
+	cmd.Args = func(cmd *cobra.Command, words []string) error {
+		if o.file == "" {
+			return command.Usage("give the file with -f FILE")
+		}
+		return kv.NoWords(cmd, words)
+	}
+}
+
+func newDiff(f *command.Factory) *cobra.Command {
+	o := applyOptions{dryRun: true}
+	cmd := &cobra.Command{
+		Use:   "diff -f FILE",
+		Short: "Compare the cluster with a YAML file",
+		Long: "Lists the entries that \"apply\" would add, update or delete, without showing hashes or secrets. The\n" +
+			"exit code is 0 if there are none, and 8 otherwise.",
+		Example: "  mqadmin diff -f cluster.yaml\n  mqadmin diff -f cluster.yaml --prune",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return diff(cmd.Context(), f, o) },
+	}
+	o.addFlags(cmd, "also list the entries that \"apply --prune\" would delete")
+	return cmd
+}
+
+func diff(ctx context.Context, f *command.Factory, o applyOptions) error {
+	parts, err := readParts(f, o.file)
+	if err != nil {
+		return err
+	}
+	resp, err := sendManifest(ctx, f, o, parts)
+	if err != nil {
+		return err
+	}
+	printWarnings(f, resp.GetReport())
+	t := f.Table("action", "kind", "name", "detail")
+	for _, d := range resp.GetDifferences() {
+		if err := t.Row(d.GetAction(), d.GetKind(), d.GetName(), d.GetDetail()); err != nil {
+			return err
+		}
+	}
+	noteUnlisted(f, resp)
+	if err := f.CloseTable(t, "applying the file would change nothing"); err != nil || !resp.GetReport().GetChanged() {
+		return err
+	}
+	return &command.Failure{
+		Code: command.ExitCheck, Reason: "CHECK_FAILED",
+		Message: "the cluster differs from the file in " + command.Count(len(resp.GetDifferences()), "entry", "entries"),
+	}
+}
+
+func newApply(f *command.Factory) *cobra.Command {
+	var o applyOptions
+	cmd := &cobra.Command{
+		Use:   "apply -f FILE",
+		Short: "Make the cluster match a YAML file",
+		Long: "Adds and updates the users, ACL rules, bans, API keys and cluster-wide settings that a file lists. The\n" +
+			"file has the format of \"export\". Either all changes are made or none; a mistake is reported with\n" +
+			"its line.\n\n" +
+			"With --prune, the command also deletes the entries that the file does not list, but only in the\n" +
+			"sections that the file has. That may include the API key that you are using.",
+		Example: "  mqadmin apply -f cluster.yaml\n  mqadmin apply -f cluster.yaml --prune --dry-run",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return apply(cmd.Context(), f, o) },
+	}
+	o.addFlags(cmd, "delete the entries that the file does not list")
+	addDryRunFlag(cmd, &o.dryRun)
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func apply(ctx context.Context, f *command.Factory, o applyOptions) error {
+	parts, err := readParts(f, o.file)
+	if err != nil {
+		return err
+	}
+	if o.prune {
+		if err := confirm(f, o.dryRun, "Apply the file, and delete the entries that it does not list?"); err != nil {
+			return err
+		}
+	}
+	resp, err := sendManifest(ctx, f, o, parts)
+	if err != nil {
+		return err
+	}
+	noteUnlisted(f, resp)
+	return printReport(f, resp.GetReport())
+}
+
+func sendManifest(ctx context.Context, f *command.Factory, o applyOptions, parts [][]byte) (*pb.ApplyManifestResponse, error) {
+	requests := []*pb.ApplyManifestRequest{{Prune: o.prune, DryRun: o.dryRun}}
+	for _, part := range parts {
+		requests = append(requests, &pb.ApplyManifestRequest{Manifest: part})
+	}
+	return upload(ctx, f, pb.NewManifestServiceClient, pb.ManifestServiceClient.ApplyManifest, requests)
+}
+
+func noteUnlisted(f *command.Factory, resp *pb.ApplyManifestResponse) {
+	if n := resp.GetUnlisted(); n > 0 {
+		f.Note("note: the cluster has %s that the file does not list; only --prune deletes such entries", command.Count(n, "entry", "entries"))
+	}
+}
