@@ -17,9 +17,9 @@ import (
 // httpStreamLimit ends commands that would otherwise run until they are interrupted.
 const httpStreamLimit = "10s"
 
-// Answer runs a line of vmq-admin for a caller of the broker's HTTP API: on conn, without the
-// environment and the files of this process. out gets the result in VerneMQ's JSON. Only the commands
-// and flags in httpCommands are available. The error is an *AnswerError.
+// Answer runs a vmq-admin command line for the broker's HTTP API. It calls the admin API through conn, and writes the
+// result to out in VerneMQ's JSON. The command cannot use the environment or files of this process, and only the
+// commands and flags in httpCommands are available. The error is an *AnswerError.
 func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, out io.Writer) error {
 	f := &command.Factory{
 		Name: "vmq-admin", HTTP: true, Getenv: func(string) string { return "" }, Close: func() {},
@@ -50,7 +50,7 @@ func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, 
 	return nil
 }
 
-// AnswerError is the failure of a line that came over HTTP.
+// AnswerError is the failure of a command that was run over HTTP.
 type AnswerError struct{ failure command.Failure }
 
 // Error returns the message.

@@ -22,7 +22,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
-// System is everything of the process that a command may touch.
+// System is the part of the process that a command may use.
 type System struct {
 	In                    io.Reader
 	Out, Err              io.Writer
@@ -46,8 +46,8 @@ func Process() System {
 	}
 }
 
-// Run runs the command line args, whose first word is the name of the program, and returns its exit
-// code. Under the name vmq-admin its texts have that name.
+// Run runs a command line and returns its exit code. args[0] is the program's name. If it is vmq-admin, help and hints
+// use that name.
 func Run(ctx context.Context, args []string, sys System) int {
 	f := &command.Factory{
 		Name:   programName(args),
@@ -100,7 +100,7 @@ func pathOf(cmd *cobra.Command) string {
 	return strings.TrimSpace(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()))
 }
 
-// formatOf finds a valid --format in a line that may have mistakes elsewhere.
+// formatOf finds a valid --format in a command line that may not parse.
 func formatOf(words []string) string {
 	found := ""
 	for i, w := range words {
@@ -125,7 +125,7 @@ func Tree() *cobra.Command {
 	return newRoot(f)
 }
 
-// newRoot returns the tree of the program mqadmin, which shells may ask for candidates.
+// newRoot returns the command tree of the mqadmin program, with shell completion.
 func newRoot(f *command.Factory) *cobra.Command {
 	root := newTree(f)
 	addCompletion(root)

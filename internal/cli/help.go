@@ -21,8 +21,7 @@ func flagNames(cmd *cobra.Command) []string {
 	return names
 }
 
-// help prints a command's page. It is our own because cobra's template shows
-// keys as flags and the sentinel of optional values.
+// help prints a command's help text. cobra's template would show keys as flags, and the placeholder of optional values.
 func help(cmd *cobra.Command, out io.Writer) {
 	w := bufio.NewWriter(out)
 	page(cmd, w)
@@ -56,8 +55,7 @@ func page(cmd *cobra.Command, w io.Writer) {
 	section(w, "Global flags", cmd.PersistentFlags(), func(f *pflag.Flag) bool { return f.Name != "help" })
 }
 
-// nouns returns the commands of the first page by their objects. All others are in the group
-// without names.
+// nouns returns the groups of commands in the top-level help. The group without names gets all remaining commands.
 func nouns() []nounGroup {
 	return []nounGroup{
 		{"Commands for the cluster", []string{"cluster", "node", "metrics", "top", "events"}},
@@ -74,7 +72,7 @@ type nounGroup struct {
 	names []string
 }
 
-// groups prints the commands of the first page.
+// groups prints the commands of the top-level help.
 func groups(w io.Writer, commands [][2]string) {
 	rest := slices.Clone(commands)
 	for _, g := range nouns() {

@@ -65,7 +65,7 @@ func newLeave(f *command.Factory, runF func(context.Context, leaveOptions) error
 	return cmd
 }
 
-// newForceLeave is emqttd_ctl's word.
+// newForceLeave returns emqttd_ctl's command for removing a node.
 func newForceLeave(f *command.Factory) *cobra.Command {
 	o := leaveOptions{killSessions: true}
 	cmd := &cobra.Command{
@@ -179,7 +179,7 @@ func leave(ctx context.Context, f *command.Factory, o leaveOptions) error {
 	}
 }
 
-// leaveText is VerneMQ's, because scripts look for it.
+// leaveText returns the result message. It matches VerneMQ's, because scripts look for it.
 func leaveText(o pb.LeaveOutcome) string {
 	if o == pb.LeaveOutcome_LEAVE_OUTCOME_RETURNED {
 		return "Done! It takes connections again"

@@ -88,7 +88,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	return nil
 }
 
-// partedLine says why a node is not part of the cluster, and how that ends.
+// partedLine explains why a node is no longer in the cluster, and how to rejoin it.
 func partedLine(p *pb.PartedNode) string {
 	join := "mqadmin cluster join discovery-node=" + p.GetDiscoveryNode()
 	if p.GetDiscoveryNode() == "" {
@@ -113,7 +113,7 @@ func fetchMembers(ctx context.Context, f *command.Factory, o showOptions) (*pb.S
 // maxVoters is the number of members that vote in a large cluster. Further members are non-voters by design.
 const maxVoters = 5
 
-// findProblems returns the problem for the exit code, "" without one.
+// findProblems returns why the cluster is not healthy, or "".
 func findProblems(resp *pb.ShowClusterResponse) string {
 	if slices.ContainsFunc(resp.GetParted(), func(p *pb.PartedNode) bool { return p.GetNode() == resp.GetNode() }) {
 		return "a forced recovery removed " + resp.GetNode()

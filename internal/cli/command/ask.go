@@ -7,8 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Ask makes one call of the admin API, within --timeout, and returns its answer. Streams are no
-// proto.Message: they outlive the call.
+// Ask makes one unary call of the admin API, limited by --timeout, and returns its response.
 func Ask[C, Req any, Resp proto.Message](ctx context.Context, f *Factory, newClient func(grpc.ClientConnInterface) C,
 	call func(C, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
 ) (resp Resp, err error) {
@@ -21,7 +20,7 @@ func Ask[C, Req any, Resp proto.Message](ctx context.Context, f *Factory, newCli
 	return call(newClient(conn), ctx, req)
 }
 
-// Do makes one call with an empty answer, and prints done.
+// Do makes one call, ignores its response, and prints the message done.
 func Do[C, Req any, Resp proto.Message](ctx context.Context, f *Factory, done string, newClient func(grpc.ClientConnInterface) C,
 	call func(C, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
 ) error {
@@ -31,8 +30,7 @@ func Do[C, Req any, Resp proto.Message](ctx context.Context, f *Factory, done st
 	return f.Done(done)
 }
 
-// Peek makes one call for the completion of a shell, which waits for CompletionTimeout at most.
-// Without a broker the answer is empty.
+// Peek makes one call for shell completion, limited by CompletionTimeout. It returns a nil response on any error.
 func Peek[C, Req any, Resp proto.Message](ctx context.Context, f *Factory, newClient func(grpc.ClientConnInterface) C,
 	call func(C, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
 ) Resp {

@@ -11,8 +11,8 @@ const (
 // Colours are the values of --color.
 func Colours() []string { return []string{"auto", "always", "never"} }
 
-// colour decides for one stream: --color, then the environment's customs, then
-// whether it is a terminal that can.
+// colour reports whether to use color on a stream. --color has priority, then the environment, then whether the stream
+// is a terminal.
 func (f *Factory) colour(tty bool) bool {
 	switch f.Color {
 	case "always":

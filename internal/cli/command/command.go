@@ -47,13 +47,12 @@ type Globals struct {
 	Timeout           time.Duration
 	Yes               bool
 	TimeoutSet        bool
-	// Node is the member that a command acts on, through the one we talk to;
-	// All: one after the other, all members.
+	// Node is the node to which the connected broker forwards the calls. All runs the command on each node in turn.
 	Node string
 	All  bool
 	// Watch repeats a command at that interval; 0 runs it once.
 	Watch time.Duration
-	// Wide shows people the columns that the command hides from them.
+	// Wide shows the columns that the human format hides by default.
 	Wide bool
 	// NoHeaders prints tables as bare rows.
 	NoHeaders bool
@@ -63,26 +62,26 @@ type Globals struct {
 
 // Factory provides the resources of commands on demand.
 type Factory struct {
-	// Name is how the program was called: mqadmin or vmq-admin.
+	// Name is the name under which the program was started: mqadmin or vmq-admin.
 	Name string
 	IO   IO
-	// HTTP: the line came over the broker's HTTP API, whose JSON has exactly VerneMQ's format.
+	// HTTP is set if the command came through the broker's HTTP API, whose JSON must match VerneMQ's.
 	HTTP bool
 	Globals
 	Getenv func(string) string
 	// Dial connects to the broker once; commands call Conn.
 	Dial func(ctx context.Context) (grpc.ClientConnInterface, error)
-	// Reach connects to hosts that are no brokers of this cluster; nil does it as usual.
+	// Reach connects to servers outside the cluster. If it is nil, a net.Dialer is used.
 	Reach func(ctx context.Context, network, address string) (net.Conn, error)
 	// Close ends the connection, if one was made.
 	Close func()
-	// merged collects the results of several members while All is worked on.
+	// merged collects the results of the nodes during --all.
 	merged *merged
 	// isNodeImplied is set if the command acts on the connected node. Failing over would make it act on another one.
 	isNodeImplied bool
 	// hidden are the columns that the running command shows with Wide only.
 	hidden []string
-	// widths keep the columns of all results of --watch in place; nil without it.
+	// widths keeps the columns in place during --watch; otherwise it is nil.
 	widths output.Widths
 	// result collects the output of --format api while a command runs; nil in other formats.
 	result *apiResult
@@ -124,7 +123,7 @@ func (f *Factory) LongContext(ctx context.Context) (context.Context, context.Can
 	return context.WithCancel(ctx)
 }
 
-// Done prints a sentence as the result. Those of several members become rows.
+// Done prints a message as the result. With --all, the message of each node becomes a row.
 func (f *Factory) Done(s string) error {
 	if f.merged == nil {
 		return output.Text(f.IO.Out, f.OutputFormat(), s)
@@ -186,7 +185,7 @@ func (f *Factory) Lines(write func(io.Writer)) error {
 	return w.Flush()
 }
 
-// Note writes a remark for a person to stderr.
+// Note writes a human-readable remark to stderr.
 func (f *Factory) Note(format string, args ...any) {
 	text := output.Escape(fmt.Sprintf(format, args...))
 	if f.colour(f.IO.ErrTTY) {

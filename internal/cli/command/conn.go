@@ -103,8 +103,7 @@ func (f *Factory) buildConfig() (c client.Config, err error) {
 	return c, nil
 }
 
-// socket finds the socket: flag, environment, then that of the broker which is
-// meant without either.
+// socket returns the path from the flag, from the environment, or of the default broker, in that order.
 func (f *Factory) socket() (string, error) {
 	if f.Socket != "" {
 		return f.Socket, nil
@@ -132,8 +131,7 @@ func socketError(path string, err error) error {
 	return f
 }
 
-// address finds host:port of a broker: flag, then environment unless a socket is
-// named.
+// address returns the address from the flag, or else from the environment unless --socket is set.
 func (f *Factory) address() string {
 	if f.Address != "" || f.Socket != "" {
 		return f.Address

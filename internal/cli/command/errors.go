@@ -14,7 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
-// Exit codes. ExitCodes has the same list for people.
+// Exit codes. ExitCodes describes them for the help.
 const (
 	ExitOK          = 0
 	ExitFailed      = 1
@@ -69,7 +69,7 @@ func Usage(format string, args ...any) error {
 	return &Failure{Code: ExitUsage, Reason: "USAGE", Message: fmt.Sprintf(format, args...)}
 }
 
-// Partial says that a part was not done, after the result was printed.
+// Partial returns the error of a command that has printed its result, but failed for some nodes or items.
 func Partial(format string, args ...any) error {
 	return &Failure{Code: ExitPartial, Reason: "PARTIAL", Message: fmt.Sprintf(format, args...)}
 }
@@ -79,8 +79,8 @@ func CheckFailed(reason string) error {
 	return &Failure{Code: ExitCheck, Reason: "CHECK_FAILED", Message: reason}
 }
 
-// Explain describes an error for the user of the command. path has the command's words without the
-// program's name, program. An interrupt, as the cause of ctx, precedes the errors that it causes.
+// Explain converts an error into the message, hint and exit code for the user. path is the command without the
+// program's name. If a signal has canceled ctx, Explain reports the signal instead of the error that it caused.
 func Explain(ctx context.Context, err error, program, path string) *Failure {
 	if cause := context.Cause(ctx); cause != nil {
 		return interrupted(cause)
@@ -170,8 +170,7 @@ func reasonOfCode(c codes.Code) string {
 	return strings.ToUpper(b.String())
 }
 
-// Report writes a failure to stderr: for people "error: …" and "hint: …", for
-// machines one object.
+// Report writes a failure to stderr: as "error:" and "hint:" lines, or as one object in machine-readable formats.
 func (f *Factory) Report(e *Failure) {
 	w := f.IO.Err
 	if format := f.OutputFormat(); format.Structured() {

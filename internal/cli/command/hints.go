@@ -13,7 +13,7 @@ var hints = map[string]string{
 	"NO_LEADER":         `the cluster may be electing a leader; try again, or check its state with: {mqadmin} cluster show`,
 	"NOT_READY":         `the node is still catching up; try again, or check its state with: {mqadmin} cluster show`,
 	"NODE_UNKNOWN":      `to list the nodes, run: {mqadmin} cluster show`,
-	"NODE_UNREACHABLE":  `give the name@host or name@host:port (default port 44053) of a running node that this host can reach`,
+	"NODE_UNREACHABLE":  `give a reachable node as name@host or name@host:port (default 44053): {mqadmin} cluster join discovery-node=VerneMQ@192.168.100.124`,
 	"NODE_DOWN":         `connect to that node directly, or check which nodes are down with: {mqadmin} cluster show`,
 	"NOTHING_TO_FORCE":  `run the command without --accept-risk`,
 	"SELF_JOIN":         `run the command on the node that joins, and give the name of a node that is already in the cluster`,

@@ -8,19 +8,19 @@ import (
 
 // Annotations of commands, which the root turns into flags and checks.
 const (
-	// Destructive: it ends or deletes something.
+	// Destructive marks a command that disconnects or deletes something.
 	Destructive = "mqadmin_destructive"
-	// perNode: its answer is one member's, so that --all makes sense.
+	// perNode marks a command that applies to one node and gets --all.
 	perNode = "mqadmin_per_node"
-	// oneNode: it acts on the connected node, and has no --all that runs it on each node.
+	// oneNode marks a command that acts on the connected node and is not marked perNode.
 	oneNode = "mqadmin_one_node"
-	// offline: it asks no broker.
+	// offline marks a command that needs no broker.
 	offline = "mqadmin_offline"
-	// reading: it changes nothing, so that --watch makes sense.
+	// reading marks a read-only command, which gets --watch.
 	reading = "mqadmin_reading"
-	// group: it only has subcommands.
+	// group marks a command that only has subcommands.
 	group = "mqadmin_group"
-	// wide lists the columns that people see with --wide only.
+	// wide lists the columns that the human format shows only with --wide.
 	wide = "mqadmin_wide"
 	// moreFormats lists formats that only this command has.
 	moreFormats = "mqadmin_formats"
@@ -29,22 +29,20 @@ const (
 // MarkDestructive marks commands that end or delete something.
 func MarkDestructive(cmds ...*cobra.Command) { mark(Destructive, "true", cmds) }
 
-// MarkPerNode marks commands whose answer is that of one member. They get --all, which merges the
-// answers of all members.
+// MarkPerNode marks commands that apply to one node. They get --all, which merges the results of all nodes.
 func MarkPerNode(cmds ...*cobra.Command) { mark(perNode, "true", cmds) }
 
 // MarkOneNode marks commands that act on the connected node. With several addresses they require --node, so that
 // they never fail over to a different node. Commands marked by MarkPerNode and not by MarkReading do the same.
 func MarkOneNode(cmds ...*cobra.Command) { mark(oneNode, "true", cmds) }
 
-// MarkOffline marks commands that ask no broker. They get no --node.
+// MarkOffline marks commands that need no broker. They do not get --node.
 func MarkOffline(cmds ...*cobra.Command) { mark(offline, "true", cmds) }
 
-// MarkReading marks commands that change nothing and end. They get --watch.
+// MarkReading marks read-only commands that terminate. They get --watch.
 func MarkReading(cmds ...*cobra.Command) { mark(reading, "true", cmds) }
 
-// MarkWide names columns of a table that is too wide for most terminals: people
-// see them with --wide, which the command gets. Programs always have all.
+// MarkWide adds --wide to a command. Without that flag, the human format hides the given columns.
 func MarkWide(cmd *cobra.Command, columns ...string) {
 	mark(wide, strings.Join(columns, ","), []*cobra.Command{cmd})
 }

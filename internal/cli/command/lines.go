@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
-// Count says how many of something there are, in the words for one or for many.
+// Count returns n followed by the singular or plural noun.
 func Count[N ~int | ~uint32 | ~uint64](n N, one, many string) string {
 	if n == 1 {
 		return "1 " + one

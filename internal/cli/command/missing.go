@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Missing lists the members whose part of an answer is missing.
+// Missing collects the nodes that are missing from a result.
 type Missing struct{ silent, outdated []string }
 
-// Add adds a member. isOutdated: it has answered that its version does not have the call.
+// Add records a missing node. isOutdated means that its version does not support the call.
 func (m *Missing) Add(node string, isOutdated bool) {
 	if isOutdated {
 		m.outdated = append(m.outdated, node)

@@ -4,5 +4,5 @@ package command
 
 import "io/fs"
 
-// isOwn: files have no owner that could be asked for here.
+// isOwn returns true, because files have no Unix owner on this platform.
 func isOwn(fs.FileInfo) bool { return true }

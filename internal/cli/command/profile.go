@@ -37,7 +37,7 @@ func (f *Factory) LoadProfiles() (*Profiles, error) {
 	return all, err
 }
 
-// SaveProfiles writes the configuration file, as a whole or not at all.
+// SaveProfiles replaces the file of contexts atomically.
 func (f *Factory) SaveProfiles(p *Profiles) error {
 	path, err := client.ContextsPath(f.Getenv)
 	if err != nil {
@@ -74,8 +74,8 @@ func (f *Factory) ContextNames(context.Context) []string {
 	return slices.Sorted(maps.Keys(all.Contexts))
 }
 
-// resolve completes flags and environment from a context: the named one, or else the current one,
-// unless a broker is named.
+// resolve fills in the connection flags from the named context. Without a name it uses the current context, unless a
+// flag or the environment selects a broker.
 func (f *Factory) resolve() error {
 	name := f.ContextName
 	elsewhere := f.Address != "" || f.Socket != ""

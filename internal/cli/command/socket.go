@@ -6,19 +6,18 @@ import (
 	"os"
 )
 
-// places are where a broker of this machine may be.
+// places are the paths at which a broker on this host can be found.
 type places struct {
 	config    string // exists where a broker is installed
 	installed string // the socket of that broker
 	local     string // the socket of a broker that was started in this directory
 }
 
-// defaultPlaces are those that the program broker has without flags.
+// defaultPlaces are the paths that the broker program uses without flags.
 var defaultPlaces = places{config: "/etc/mqadmin/broker.conf", installed: "/run/mqadmin/admin.sock", local: "./data/run/admin.sock"}
 
-// socket returns the socket of the broker for a command that names none: that of the installed
-// broker, or without one that of this directory, or else that of a running broker. The owner of the
-// socket gets the input, so a socket below this directory must belong to the caller or to root.
+// socket returns the default socket. If a broker is installed, that is its socket. Otherwise it prefers a broker that
+// was started in this directory. That socket must belong to the caller or to root, because its owner sees the commands.
 func (p places) socket() (string, error) {
 	if exists(p.config) {
 		if exists(p.installed) {

@@ -9,8 +9,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
-// Subcommand is the Args of a command that only has subcommands: any word is one
-// that is not known.
+// Subcommand is the Args function of a command that only has subcommands. It reports any argument as an unknown
+// command.
 func Subcommand(cmd *cobra.Command, words []string) error {
 	if len(words) == 0 {
 		return nil
@@ -45,8 +45,7 @@ func harmOf(cmd *cobra.Command) harm {
 	}
 }
 
-// verbs are words of other programs and other nouns for the same thing. The first
-// words of both lists only read.
+// verbs returns groups of synonyms. The verbs of the first group are read-only.
 func verbs() [][]string {
 	return [][]string{
 		{"show", "list", "status", "get", "ls", "info", "describe", "view", "print"},
@@ -55,8 +54,8 @@ func verbs() [][]string {
 	}
 }
 
-// suggest returns the subcommand that word probably means, or "". Users run suggestions, so a
-// command is left out if another one that does less harm, of any noun, is as similar.
+// suggest returns the subcommand that word probably means, or "". Users tend to run what is suggested, so it skips a
+// command if a less harmful one is equally similar.
 func suggest(parent *cobra.Command, word string) string {
 	best, least := "", 0
 	for _, c := range parent.Commands() {
@@ -76,8 +75,7 @@ func suggest(parent *cobra.Command, word string) string {
 	return best
 }
 
-// isMilder reports whether word has at most that many mistakes as another verb than
-// meant that does less harm.
+// isMilder reports whether word is at least as close to a less harmful verb as it is to meant.
 func isMilder(cmd *cobra.Command, word, meant string, mistakes int, h harm) bool {
 	if h == reads {
 		return false

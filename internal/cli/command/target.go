@@ -18,8 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
-// Conn returns the connection to the broker. Calls on it are answered by the
-// member of --node, if one is named.
+// Conn returns the connection to the broker. With --node, the broker forwards each call to that node.
 func (f *Factory) Conn(ctx context.Context) (grpc.ClientConnInterface, error) {
 	conn, err := f.Dial(ctx)
 	if err != nil {
@@ -34,8 +33,7 @@ func (f *Factory) Conn(ctx context.Context) (grpc.ClientConnInterface, error) {
 	return conn, nil
 }
 
-// target is a connection on which every call names the member that shall
-// answer.
+// target is a connection that addresses every call to one node.
 type target struct {
 	grpc.ClientConnInterface
 	node string
@@ -49,7 +47,7 @@ func (t target) NewStream(ctx context.Context, desc *grpc.StreamDesc, method str
 	return t.ClientConnInterface.NewStream(client.OnNode(ctx, t.node), desc, method, opts...)
 }
 
-// Members returns the names of all members, as the one we talk to knows them.
+// Members returns the names of all nodes, according to the connected broker.
 func (f *Factory) Members(ctx context.Context) ([]string, error) {
 	ctx, cancel := f.Context(ctx)
 	defer cancel()

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Times is a flag that vmq-admin has as a plain number of some unit. A time such
-// as 30s is understood, too, as for the flags that are our own.
+// Times is a flag that vmq-admin defines as a number of seconds or milliseconds. It also accepts a duration such as
+// 30s.
 type Times struct {
 	n    *int
 	unit time.Duration

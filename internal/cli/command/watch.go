@@ -48,7 +48,7 @@ func (f *Factory) watch(ctx context.Context, once func() error) error {
 	}
 }
 
-// watchEnd: an interrupt is the ordinary end, a signal to terminate is not.
+// watchEnd returns nil after an interrupt, which is the normal way to end --watch, and an error after SIGTERM.
 func watchEnd(ctx context.Context) error {
 	if cause := context.Cause(ctx); interrupted(cause).Code != ExitInterrupted {
 		return cause

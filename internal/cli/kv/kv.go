@@ -19,10 +19,10 @@ type Arg struct {
 	Usage    string
 	Value    *string
 	Required bool
-	// Bare: a word without "=" is this key's value (cluster join NODE). Of
-	// several such keys the words are the values, in order.
+	// Bare makes the key optional: an argument without "=" is its value (cluster join NODE). Several bare keys take such
+	// arguments in order.
 	Bare bool
-	// Enum are the values that it may have; nil allows any. They are completed.
+	// Enum lists the valid values, which are also completed. If it is nil, any value is valid.
 	Enum []string
 	// Complete returns candidates for the value; Search those that begin with the typed text, if
 	// there are too many. Both are optional.
@@ -41,7 +41,7 @@ const (
 // Column is the value of an optional-value flag that was given without one.
 const Column = "\x00column"
 
-// Error is a line that the grammar does not accept. Hint may be empty.
+// Error is an invalid command line. Hint may be empty.
 type Error struct{ Message, Hint string }
 
 // Error returns the message.
@@ -76,8 +76,7 @@ func (o *once) Set(s string) error {
 	return nil
 }
 
-// Bind gives cmd its keys: a flag for each, the check of its words, the usage
-// line and completion.
+// Bind adds keys to cmd: a flag for each, the parsing of key=value arguments, the usage line and completion.
 func Bind(cmd *cobra.Command, args ...Arg) {
 	for i := range args {
 		a := &args[i]
@@ -187,7 +186,7 @@ func unknownKey(cmd *cobra.Command, args []Arg, key string) error {
 	return e
 }
 
-// NoWords is the Args of a command without keys.
+// NoWords is the Args function of a command without arguments.
 func NoWords(_ *cobra.Command, words []string) error {
 	if len(words) == 0 {
 		return nil
@@ -256,8 +255,8 @@ func bareAt(args []Arg, words []string) string {
 	return ""
 }
 
-// Optional makes the value of a flag optional. It may also be the following word; without a value
-// it is none.
+// Optional makes the value of a flag optional. The value may also be the next argument. Without one, the flag is set to
+// none.
 func Optional(f *pflag.Flag, none string) {
 	f.NoOptDefVal = none
 	if f.Annotations == nil {

@@ -50,7 +50,7 @@ func Columns[R proto.Message]() []Column {
 	return out
 }
 
-// Options are what the flags of a list were given.
+// Options holds the flags of a list command.
 type Options struct {
 	// Fields are the columns to print, in their order.
 	Fields  []string
@@ -72,8 +72,7 @@ type Options struct {
 
 const defaultLimit = 100
 
-// Bind gives cmd the flags of a list with these columns, of which defaults are
-// printed when none is asked for.
+// Bind adds the column, filter and paging flags to cmd. defaults are the columns to print if none is selected.
 func (o *Options) Bind(cmd *cobra.Command, columns []Column, defaults []string) {
 	o.columns, o.defaults = columns, defaults
 	fs := cmd.Flags()
@@ -188,8 +187,7 @@ func (c *columnFlag) Set(s string) error {
 	return nil
 }
 
-// Check checks the flags and brings the columns into their order, the same whenever
-// the command is repeated.
+// Check validates the flags and sets Fields and OrderBy. It can be called again for each round of --watch.
 func (o *Options) Check() error {
 	switch {
 	case o.limit == 0:
@@ -241,10 +239,10 @@ type Summary interface {
 	GetNextPageToken() string
 }
 
-// Stream returns the next rows, or with the summary the last.
+// Stream returns the next rows of a page. The last rows come with the summary.
 type Stream[R proto.Message] func() ([]R, Summary, error)
 
-// Receive returns the rows of a call of the API, which has begun or failed.
+// Receive adapts the return values of a streaming API call to a Stream.
 func Receive[R proto.Message, S interface {
 	comparable
 	Summary
@@ -299,8 +297,7 @@ func (t *listSummary) add(s Summary) {
 	}
 }
 
-// Show prints the rows as they come. A broker may give fewer at once than were
-// asked for; then it is asked again for the rest.
+// Show prints rows as they arrive. If the broker returns fewer rows than requested, Show fetches further pages.
 func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, fetch Fetch[R]) error {
 	left := uint64(o.limit)
 	timeout := f.Context

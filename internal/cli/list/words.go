@@ -88,8 +88,8 @@ func (o *Options) completeWord(cmd *cobra.Command, words []string, typed string)
 	return kv.Candidates(values), directive
 }
 
-// timeFilters are the filters for a field with a time, which people write as they
-// see it: in whole seconds.
+// timeFilters converts a filter on an RFC 3339 time to Unix milliseconds. Users write whole seconds, so equality
+// matches the entire second.
 func timeFilters(f *pb.Filter) []*pb.Filter {
 	at, err := time.Parse(time.RFC3339, f.GetValue())
 	if err != nil {

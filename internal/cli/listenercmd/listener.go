@@ -25,10 +25,10 @@ func New(f *command.Factory) *cobra.Command {
 		newShow(f, nil), newStart(f, nil), newStop(f, nil), newRestart(f, nil), newDelete(f, nil))
 }
 
-// place names a listener by where it listens.
+// place identifies a listener by its address and port.
 type place struct{ address, port string }
 
-// args are the keys of a command about a listener that there is.
+// args returns the keys that select an existing listener.
 func (p *place) args(f *command.Factory) []kv.Arg {
 	all := func(pick func(*pb.Listener) string) func(context.Context) []string {
 		return func(ctx context.Context) []string {
@@ -55,7 +55,7 @@ func list(ctx context.Context, f *command.Factory) []*pb.Listener {
 	return resp.GetListeners()
 }
 
-// parse checks the two.
+// parse validates the address and port.
 func (p *place) parse() (*pb.ListenerAddress, error) {
 	unix := strings.HasPrefix(p.address, "local:/")
 	if _, err := netip.ParseAddr(p.address); err != nil && !unix {
@@ -76,7 +76,7 @@ func (p *place) parse() (*pb.ListenerAddress, error) {
 	return &pb.ListenerAddress{Address: p.address, Port: uint32(n)}, nil
 }
 
-// on is one command about a listener that there is.
+// on describes a command that acts on an existing listener.
 type on struct {
 	use, short, long, example, question string
 	kill                                bool // has -k

@@ -69,7 +69,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	return t.Close()
 }
 
-// limit is VerneMQ's word for none.
+// limit returns the cell for a connection limit. VerneMQ prints infinity for no limit.
 func limit(n int64) any {
 	if n == 0 {
 		return "infinity"

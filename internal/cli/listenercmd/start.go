@@ -12,8 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
-// startFlags are the options of a new listener, by the names of the file. The
-// broker knows their values.
+// startFlags are the options of a new listener, named as in the configuration file. The broker validates their values.
 var startFlags = []struct {
 	name, usage string
 	flag        bool // on or off
@@ -107,7 +106,7 @@ func newStart(f *command.Factory, runF func(context.Context, startOptions) error
 	return cmd
 }
 
-// given are the options of the line.
+// given returns the options that were set on the command line.
 func given(fs *pflag.FlagSet) []*pb.ListenerOption {
 	var out []*pb.ListenerOption
 	for _, s := range startFlags {

@@ -13,8 +13,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
-// choose returns the metrics that names stand for, all without names. A name that
-// stands for none is a mistake, unless a filter on labels may have left them out.
+// choose returns the metrics that match names, or all if there are no names. A name without a match is an error, unless
+// a label filter may have excluded its metric.
 func choose(metrics []*pb.Metric, names []string, filtered bool) ([]*pb.Metric, error) {
 	if len(names) == 0 {
 		return metrics, nil

@@ -16,8 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// everything is the --limit of VerneMQ's lists, which hold back all but a hundred rows
-// otherwise.
+// everything is the --limit for VerneMQ's lists, which otherwise stop at 100 rows.
 const everything = 1 << 30
 
 // session is a durable session of VerneMQ.

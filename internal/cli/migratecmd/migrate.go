@@ -172,7 +172,7 @@ func run(ctx context.Context, f *command.Factory, o *options) error {
 	return in.summarize(o, sessions)
 }
 
-// unreachable says that VerneMQ, not the broker, did not answer.
+// unreachable returns the error for a VerneMQ that did not answer.
 func unreachable(what string, err error, hint string) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err
@@ -194,7 +194,7 @@ type causedFailure struct {
 // Unwrap returns the failure and its cause.
 func (f *causedFailure) Unwrap() []error { return []error{f.error, f.cause} }
 
-// refused says that VerneMQ does not accept the credentials.
+// refused returns the error for credentials that VerneMQ rejected.
 func refused(what, hint string) error {
 	return &command.Failure{Code: command.ExitNotAllowed, Reason: "NOT_ALLOWED", Message: what, Hint: hint}
 }

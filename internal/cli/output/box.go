@@ -74,8 +74,7 @@ func (t *Table) visible() []column {
 	return out
 }
 
-// narrowest is the width below which a column is not broken: names and times stay
-// whole.
+// narrowest is the minimum width of a wrapped column, so that names and times stay on one line.
 const narrowest = 24
 
 // fit makes the widest columns narrower until the box has room, as far as that goes.

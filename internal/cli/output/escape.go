@@ -81,9 +81,8 @@ func looksEscaped(s string) bool {
 	return strings.Trim(s[1:digits+1], "0123456789abcdef") == ""
 }
 
-// escapeCSV writes a value as a cell that no spreadsheet takes for a formula: an
-// apostrophe stands before those that begin like one. Numbers, and filters that
-// begin with the level "+", are none.
+// escapeCSV escapes a cell and puts an apostrophe before text that a spreadsheet would run as a formula. Numbers, and
+// topic filters that start with "+/", are not changed.
 func escapeCSV(s string) string {
 	s = escapeCell(s)
 	begin := strings.TrimLeft(s, "'")
@@ -117,9 +116,8 @@ func escapeJSON(b []byte) []byte {
 	return out
 }
 
-// unsafeRune: C0, C1 and DEL; format characters, which turn the direction or
-// are invisible; line and paragraph separators; code points that are no
-// characters, at which readers of YAML stop.
+// unsafeRune reports whether r is a control or format character, a line or paragraph separator, or a noncharacter,
+// which YAML parsers reject.
 func unsafeRune(r rune) bool {
 	return r&0xfffe == 0xfffe || r >= 0xfdd0 && r < 0xfdf0 || r < 0x20 || r >= 0x7f && r < 0xa0 || r > 0x7f && unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp)
 }

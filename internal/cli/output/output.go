@@ -117,7 +117,7 @@ func (t *Table) KeepWidths(w Widths) { t.widths = w }
 // a terminal. With 0 it may have any width.
 func (t *Table) Fit(columns int) { t.room = columns }
 
-// Hide leaves columns out of the box. The formats for programs have all of them.
+// Hide omits columns from the human format. The other formats always have all columns.
 func (t *Table) Hide(columns ...string) { t.hidden = columns }
 
 // Row writes one row; cells are nil (no value), string, []byte, bool, time.Time,
@@ -170,8 +170,7 @@ func (t *Table) Columns() []string { return t.columns }
 // Rows returns the number of rows so far.
 func (t *Table) Rows() int { return t.rows }
 
-// Flush brings the rows so far to the writer, for lists that go on for long. In
-// the human format they wait for Close.
+// Flush writes the rows so far, for streams. The human format writes nothing before Close.
 func (t *Table) Flush() error {
 	if t.csv != nil {
 		t.csv.Flush()
@@ -278,8 +277,7 @@ func text(v any, escape func(string) string) string {
 	}
 }
 
-// Text writes a sentence as the result of a command. CSV has no form for that,
-// as in vmq-admin.
+// Text writes a message as the result of a command. As in vmq-admin, it prints nothing in CSV.
 func Text(w io.Writer, format Format, s string) error {
 	var err error
 	switch format {

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// Section is one of several tables that people see below each other.
+// Section is one of several titled tables in the human format.
 type Section struct {
 	Title   string
 	Columns []string
