@@ -1,5 +1,5 @@
-// Package netio batches the reads and writes of all connections, those of clients and those between
-// nodes. DESIGN.md says what that saves, and has the rules for callers.
+// Package netio batches the reads and writes of client connections and of the links between nodes. DESIGN.md
+// explains what that saves and lists the rules for callers.
 package netio
 
 import (

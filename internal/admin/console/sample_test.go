@@ -106,7 +106,7 @@ func (s *sample) ShowSessions(r *pb.ShowSessionsRequest, stream grpc.ServerStrea
 	millis := func(minutes float64) *int64 { return new(minutesAgo(minutes).AsTime().UnixMilli()) }
 	rows := []*pb.SessionRow{{
 		ClientId: new("oven"), Node: new(host124), IsOnline: new(false), OfflineMessages: new(int64(1)), QueueSize: new(int64(1)), OfflineSince: millis(21),
-		OfflineReason: new("keep-alive timeout: nothing came for 1.5 times 1m0s"), QueueStartedAt: millis(9 * 24 * 60), Topic: new("plant/7/#"), Qos: new(uint32(1)),
+		OfflineReason: new("keep-alive timeout: no packet received for 1.5 times 1m0s"), QueueStartedAt: millis(9 * 24 * 60), Topic: new("plant/7/#"), Qos: new(uint32(1)),
 	}}
 	if r.GetFilters() == nil {
 		for i, id := range []string{"gateway-1", "press-4", "press-5", "robot-7", "scanner-11", "thermo-16"} {
@@ -152,7 +152,7 @@ func (s *sample) WatchEvents(r *pb.WatchEventsRequest, stream grpc.ServerStreami
 	events := []*pb.Event{
 		{Time: minutesAgo(187), Type: pb.EventType_EVENT_TYPE_CLIENT_CONNECTED, Address: "192.168.100.31:49870"},
 		{Time: minutesAgo(55), Type: pb.EventType_EVENT_TYPE_CLIENT_CONNECTED, Address: "192.168.100.31:50122"},
-		{Time: minutesAgo(21), Type: pb.EventType_EVENT_TYPE_CLIENT_DISCONNECTED, Reason: "keep-alive timeout: nothing came for 1.5 times 1m0s", Address: "192.168.100.31:50122"},
+		{Time: minutesAgo(21), Type: pb.EventType_EVENT_TYPE_CLIENT_DISCONNECTED, Reason: "keep-alive timeout: no packet received for 1.5 times 1m0s", Address: "192.168.100.31:50122"},
 	}
 	for _, e := range events {
 		e.ClientId, e.User, e.Node = "oven", "plant", host124

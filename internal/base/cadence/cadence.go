@@ -1,5 +1,5 @@
-// Package cadence lets the periodic tasks of all packages run at the same moments. Between them an
-// idle broker sleeps: waking up costs more CPU than most of these tasks.
+// Package cadence aligns the periodic tasks of all packages so that they run at the same moments. An idle broker
+// then wakes up less often, and waking up costs more CPU time than most of these tasks.
 package cadence
 
 import (

@@ -123,7 +123,7 @@ func (o Options) keyPair() (tls.Certificate, error) {
 	}
 	pair, ok := textfile.KeyPair(chain, key)
 	if !ok {
-		return tls.Certificate{}, fmt.Errorf("no certificate in %s belongs to the private key in %s", o.CertFile, o.KeyFile)
+		return tls.Certificate{}, fmt.Errorf("no certificate in %s matches the private key in %s", o.CertFile, o.KeyFile)
 	}
 	return pair, nil
 }

@@ -1,4 +1,4 @@
-// Package fifo has a queue in memory that gives its memory back after a peak.
+// Package fifo provides an in-memory queue that releases its memory after a peak.
 package fifo
 
 // Queue is a queue that can be taken from at both ends. It costs a pointer until the first Push, as most

@@ -1,5 +1,5 @@
-// Package latch has a channel that is made when a goroutine waits for it. An idle connection has
-// several of them that are rarely needed, and a channel takes 96 bytes.
+// Package latch provides a one-time signal whose channel is created only when a goroutine waits for it. An idle
+// connection has several such signals that are rarely used, and each channel would take 96 bytes.
 package latch
 
 import "sync/atomic"

@@ -1,5 +1,5 @@
-// Package serial runs functions one after the other, outside of the goroutine that adds them. So
-// operations that have to wait keep their order without blocking their caller.
+// Package serial runs functions one at a time on a background goroutine. Operations that have to wait then keep
+// their order without blocking their caller.
 package serial
 
 import "sync"

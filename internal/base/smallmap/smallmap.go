@@ -1,5 +1,6 @@
-// Package smallmap has a map for sets that are small as a rule and read more often than changed: a slice,
-// which takes a tenth of the memory of a map. Only a large one has an index beside it.
+// Package smallmap provides a map for collections that are usually small and are read more often than changed. It
+// stores the entries in a slice, which takes a tenth of the memory of a Go map, and adds an index only when the
+// collection grows large.
 package smallmap
 
 import "iter"

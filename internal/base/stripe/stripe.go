@@ -1,6 +1,5 @@
-// Package stripe spreads counters that all goroutines change over several cache lines. A processor
-// that has to fetch the line of a counter from another one for each message spends more time on
-// that than on counting.
+// Package stripe spreads a counter that many goroutines update over several cache lines. With a single line,
+// processors would spend more time passing it to each other than counting.
 package stripe
 
 import (

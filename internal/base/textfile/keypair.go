@@ -37,7 +37,7 @@ func PrivateKey(data []byte, password string) (crypto.Signer, error) {
 	}
 	i := slices.IndexFunc(blocks, func(b Block) bool { return strings.HasSuffix(b.Type, "PRIVATE KEY") })
 	if i < 0 {
-		return nil, errors.New("no PEM private key (-----BEGIN PRIVATE KEY-----) in it")
+		return nil, errors.New("the file contains no PEM private key (-----BEGIN PRIVATE KEY-----)")
 	}
 	key, err := decodeKey(blocks[i].Block, password)
 	if err != nil {
@@ -45,7 +45,7 @@ func PrivateKey(data []byte, password string) (crypto.Signer, error) {
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, fmt.Errorf("a key of type %T cannot sign: want RSA, ECDSA or Ed25519", key)
+		return nil, fmt.Errorf("a key of type %T cannot sign; use an RSA, ECDSA or Ed25519 key", key)
 	}
 	return signer, nil
 }

@@ -49,7 +49,7 @@ func Blocks(data []byte) ([]Block, error) {
 			case strings.HasPrefix(text, pemEnd) && first == 0:
 				return nil, fmt.Errorf("line %d ends a PEM block that has no %s…-----", n, pemBegin)
 			case damagedMarker().MatchString(text) && !strings.HasPrefix(text, pemEnd):
-				return nil, fmt.Errorf("line %d is damaged: want five hyphens on both sides, as in %sCERTIFICATE-----", n, pemBegin)
+				return nil, fmt.Errorf("line %d is damaged: expected five hyphens on both sides, as in %sCERTIFICATE-----", n, pemBegin)
 			}
 			if first == 0 {
 				continue
@@ -68,7 +68,7 @@ func Blocks(data []byte) ([]Block, error) {
 		}
 	}
 	if first > 0 {
-		return nil, fmt.Errorf("the PEM block that begins at line %d has no end: the file is cut off", first)
+		return nil, fmt.Errorf("the PEM block that begins at line %d has no END line: the file is truncated", first)
 	}
 	return out, nil
 }
@@ -95,7 +95,7 @@ func Pool(data []byte) (*x509.CertPool, error) {
 }
 
 // ErrNoCertificate says that a file has no certificate at all.
-var ErrNoCertificate = errors.New("no PEM certificate in it (" + pemBegin + "CERTIFICATE-----)")
+var ErrNoCertificate = errors.New("the file contains no PEM certificate (" + pemBegin + "CERTIFICATE-----)")
 
 // Certificates returns the certificates of a PEM file, at least one.
 func Certificates(data []byte) ([]*x509.Certificate, error) {

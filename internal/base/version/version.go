@@ -1,4 +1,4 @@
-// Package version holds the version that the build stamps into both programs.
+// Package version holds the version that is set in both programs at build time.
 package version
 
 import "runtime/debug"

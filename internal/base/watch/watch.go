@@ -1,4 +1,4 @@
-// Package watch reads files again when they change.
+// Package watch reloads files when they change.
 package watch
 
 import (
@@ -70,7 +70,7 @@ func New(sources func() []Source, log *slog.Logger) *Watcher {
 	w := &Watcher{sources: sources, log: log, dirs: map[string]bool{}, seen: map[string]fileMark{}, settle: settleTime, others: make(chan struct{}, 1)}
 	var err error
 	if w.fs, err = fsnotify.NewWatcher(); err != nil {
-		w.log.Warn("files cannot be watched; they are read again at their intervals and on SIGHUP", "error", err)
+		w.log.Warn("cannot watch files for changes; they are reloaded only periodically and on SIGHUP", "error", err)
 		return w
 	}
 	w.look(nil)
@@ -105,7 +105,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			if !ok {
 				return
 			}
-			w.log.Warn("watching files: changes may have been missed; they are read again", "error", err)
+			w.log.Warn("the file watcher may have missed changes; reloading the files", "error", err)
 			settled = time.After(w.settle)
 		case <-settled:
 			settled = nil
@@ -158,7 +158,7 @@ func (w *Watcher) watch(sources []Source) bool {
 	for _, dir := range slices.Sorted(maps.Keys(wanted)) {
 		// Again even if it is watched: the directory may be another one by now.
 		if err := w.fs.Add(dir); err != nil && !w.dirs[dir] && !errors.Is(err, fs.ErrNotExist) {
-			w.log.Warn("a directory cannot be watched; its files are read again at their intervals and on SIGHUP", "directory", dir, "error", err)
+			w.log.Warn("cannot watch a directory for changes; its files are reloaded only periodically and on SIGHUP", "directory", dir, "error", err)
 		}
 	}
 	for dir := range w.dirs {

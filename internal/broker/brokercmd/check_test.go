@@ -25,7 +25,7 @@ func TestChkconfigRefusesWhatTheStartRefuses(t *testing.T) {
 	const bridge = "plugins.vmq_bridge = on\nvmq_bridge.tcp.far = 127.0.0.1:1\n"
 	const postgres = "plugins.vmq_diversity = on\nvmq_diversity.auth_postgres.enabled = on\nvmq_diversity.postgres.ssl = on\n"
 	for text, want := range map[string]string{
-		ssl + foreign: "belongs to the private key",
+		ssl + foreign: "matches the private key",
 		ssl + key + "\nlistener.ssl.a.ciphers = NOPE":                "listener.ssl.a.ciphers",
 		ssl + key + "\nlistener.ssl.a.use_identity_as_username = on": "needs require_certificate",
 		ssl + key + "\nlistener.ssl.a.cafile = " + key:               "listener.ssl.a.cafile",

@@ -93,7 +93,7 @@ func (c *Chain) MayWait(p Point) bool {
 	return t != nil && p < numPoints && t.waits[p]
 }
 
-const unknownMethod = "no plugin knows the authentication method"
+const unknownMethod = "no plugin supports the authentication method"
 
 // exhausted refuses a request that no plugin has decided. cause is the first one that a plugin
 // gave; it may be empty.
@@ -104,9 +104,9 @@ func exhausted(cause string) Result {
 // invalid reports a modifier that is not valid, and refuses the operation.
 func (c *Chain) invalid(p *plugin, at Point, err error) Result {
 	p.errors.Inc()
-	c.registry.log.Error("plugin answered with an invalid modifier; the operation is refused",
+	c.registry.log.Error("plugin returned an invalid modifier, so the operation is refused",
 		"plugin", p.name, "hook", at.String(), "error", err)
-	return Deny(packet.NotAuthorized, "").Because("plugin " + p.name + " answered with an invalid modifier")
+	return Deny(packet.NotAuthorized, "").Because("plugin " + p.name + " returned an invalid modifier")
 }
 
 // guard calls one plugin. A panic is reported and refuses the operation.

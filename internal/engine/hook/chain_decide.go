@@ -49,7 +49,7 @@ func (c *Chain) AuthOnRegister(ctx context.Context, r *Register, anonymous bool)
 // refuseStranger refuses a client that no plugin knows.
 func (c *Chain) refuseStranger(ctx context.Context, t *table, r *Register, cause string) Result {
 	if !r.Client.HasUsername {
-		return exhausted(cmp.Or(cause, "no user name, and allow_anonymous is off"))
+		return exhausted(cmp.Or(cause, "the client sent no user name, and allow_anonymous is off"))
 	}
 	for _, s := range t.authOnRegister {
 		if h, ok := s.call.(AuthOnStranger); ok {

@@ -18,10 +18,10 @@ func (m *SubscribeModifiers) check() error {
 	for i, t := range slices.Concat(m.Topics, m.Additional) {
 		filters = append(filters, t.Subscription.Filter)
 		if t.Refuse != 0 && t.Refuse < 0x80 {
-			return fmt.Errorf("topics[%d]: reason 0x%02x is no refusal", i, byte(t.Refuse))
+			return fmt.Errorf("topics[%d]: reason 0x%02x is not an error code", i, byte(t.Refuse))
 		}
 		if s := t.Subscription; s.QoS > 2 || s.RetainHandling > 2 {
-			return fmt.Errorf("topics[%d]: qos %d, retain_handling %d: want 0, 1 or 2", i, s.QoS, s.RetainHandling)
+			return fmt.Errorf("topics[%d]: qos is %d and retain_handling is %d; each must be 0, 1 or 2", i, s.QoS, s.RetainHandling)
 		}
 	}
 	return checkFilters(filters)

@@ -1,14 +1,12 @@
-// Package hook calls plugins at the events of clients. Authentication, ACLs,
-// webhooks, scripts and bridges attach here, under VerneMQ's names of the hooks;
-// package session knows none of them.
+// Package hook calls plugins when clients connect, publish, subscribe and disconnect. Authentication, ACLs,
+// webhooks, scripts and bridges attach here under VerneMQ's hook names, so package session does not depend on any
+// of them.
 //
-// A plugin is a value that implements one or more of the interfaces named after
-// the hooks (AuthOnRegister, OnPublish, …). A Registry has the plugins in their
-// order, and a Chain calls them for the sessions of one listener. At the hooks
-// that decide or change something the plugins are called until one answers OK or
-// Refuse; at all others every plugin is called. A plugin that panics, or answers
-// with an invalid modifier, refuses that operation. The error is logged, and
-// counted under the plugin's name.
+// A plugin is a value that implements one or more of the interfaces that are named after the hooks, such as
+// AuthOnRegister and OnPublish. A Registry holds the plugins in order, and a Chain calls them for the sessions of
+// one listener. For hooks that decide or change something, the plugins are called until one returns OK or Refuse.
+// For all other hooks, every plugin is called. If a plugin panics or returns an invalid modifier, the operation is
+// refused, and the error is logged and counted under the plugin's name.
 package hook
 
 import (

@@ -435,7 +435,7 @@ func TestInvalidModifiersRefuse(t *testing.T) {
 		}}, "topics[0]"},
 		{"subscribe reason", fake{subs: func(*Subscribe) (*SubscribeModifiers, Result) {
 			return &SubscribeModifiers{Topics: []TopicModifier{{Subscription: message.Subscription{Filter: "a"}, Refuse: 1}}}, Allow()
-		}}, "no refusal"},
+		}}, "is not an error code"},
 	} {
 		l.Reset()
 		reg := metrics.New()

@@ -30,13 +30,13 @@ func (m *RegisterModifiers) check() error {
 		}
 	}
 	if m.QueueType != nil && *m.QueueType != "fifo" && *m.QueueType != "lifo" {
-		return fmt.Errorf("queue_type %q: want fifo or lifo", *m.QueueType)
+		return fmt.Errorf("queue_type %q: must be fifo or lifo", *m.QueueType)
 	}
 	for name, v := range map[string]*int{
 		"max_online_messages": m.MaxOnlineMessages, "max_offline_messages": m.MaxOfflineMessages,
 	} {
 		if v != nil && *v < -1 {
-			return fmt.Errorf("%s %d: want -1 or more", name, *v)
+			return fmt.Errorf("%s %d: must be -1 or greater", name, *v)
 		}
 	}
 	for name, v := range map[string]*int{
@@ -44,7 +44,7 @@ func (m *RegisterModifiers) check() error {
 		"max_inflight_messages": m.MaxInflightMessages, "max_msgs_per_drain_step": m.MaxMsgsPerDrainStep,
 	} {
 		if v != nil && *v < 0 {
-			return fmt.Errorf("%s %d: want 0 or more", name, *v)
+			return fmt.Errorf("%s %d: must not be negative", name, *v)
 		}
 	}
 	return checkUser(m.User)
@@ -79,7 +79,7 @@ func (m *PublishModifiers) check() error {
 		}
 	}
 	if m.QoS != nil && *m.QoS > 2 {
-		return fmt.Errorf("qos %d: want 0, 1 or 2", *m.QoS)
+		return fmt.Errorf("qos %d: must be 0, 1 or 2", *m.QoS)
 	}
 	if m.Mountpoint != nil {
 		if err := checkStrings("mountpoint", *m.Mountpoint); err != nil {
@@ -87,7 +87,7 @@ func (m *PublishModifiers) check() error {
 		}
 	}
 	if m.Throttle != nil && *m.Throttle < 0 {
-		return fmt.Errorf("throttle %s: want 0 or more", *m.Throttle)
+		return fmt.Errorf("throttle %s: must not be negative", *m.Throttle)
 	}
 	return m.PropertyModifiers.check()
 }
@@ -126,7 +126,7 @@ func (m *DeliverModifiers) apply(d *Deliver) {
 
 func (m *PropertyModifiers) check() error {
 	if m.PayloadFormat != nil && *m.PayloadFormat > 1 {
-		return fmt.Errorf("payload_format_indicator %d: want 0 or 1", *m.PayloadFormat)
+		return fmt.Errorf("payload_format_indicator %d: must be 0 or 1", *m.PayloadFormat)
 	}
 	if m.ContentType != nil {
 		if err := checkStrings("content_type", *m.ContentType); err != nil {
@@ -142,7 +142,7 @@ func (m *PropertyModifiers) check() error {
 		}
 	}
 	if m.CorrelationData != nil && len(*m.CorrelationData) > maxString {
-		return fmt.Errorf("correlation_data: %d bytes, want %d at most", len(*m.CorrelationData), maxString)
+		return fmt.Errorf("correlation_data: size %d exceeds the limit of %d bytes", len(*m.CorrelationData), maxString)
 	}
 	if m.User != nil {
 		return checkUser(*m.User)
@@ -181,7 +181,7 @@ func (m *PropertyModifiers) Apply(p *message.Properties) *message.Properties {
 // check returns an error for values that AUTH and CONNACK cannot have.
 func (a *AuthAnswer) check() error {
 	if len(a.Data) > maxString {
-		return fmt.Errorf("authentication_data: %d bytes, want %d at most", len(a.Data), maxString)
+		return fmt.Errorf("authentication_data: size %d exceeds the limit of %d bytes", len(a.Data), maxString)
 	}
 	if err := checkStrings("username", a.Username); err != nil {
 		return err
@@ -204,7 +204,7 @@ func checkUser(user []message.UserProperty) error {
 func checkStrings(field string, values ...string) error {
 	for _, s := range values {
 		if len(s) > maxString || !utf8.ValidString(s) || strings.ContainsRune(s, 0) {
-			return fmt.Errorf("%s: not a UTF-8 string without NUL of %d bytes at most", field, maxString)
+			return fmt.Errorf("%s: must be valid UTF-8 without NUL characters, and at most %d bytes long", field, maxString)
 		}
 	}
 	return nil

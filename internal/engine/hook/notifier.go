@@ -22,7 +22,7 @@ type Notifier struct {
 func NewNotifier(c *Chain, size int, m *metrics.Registry) *Notifier {
 	return &Notifier{
 		chain: c, queue: make(chan func(), size),
-		dropped: m.Counter("plugin_events_dropped", "Events about queues and sessions that plugins were not told of, because max_plugin_events waited already."),
+		dropped: m.Counter("plugin_events_dropped", "Queue and session events that were not passed to plugins because max_plugin_events events were already waiting."),
 	}
 }
 

@@ -103,7 +103,7 @@ type TryAuthOnPublish interface {
 }
 
 // ErrUndecided is the error if the plugins cannot decide about an existing subscription.
-var ErrUndecided = errors.New("the rights of the client cannot be determined now")
+var ErrUndecided = errors.New("the client's permissions cannot be determined at the moment")
 
 // Renewer is implemented by plugins that keep the rights of clients in memory. It is called
 // when an operator has a client authorized again.

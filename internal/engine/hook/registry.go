@@ -15,11 +15,11 @@ var (
 	// ErrNoHooks: the value implements none of the hook interfaces.
 	ErrNoHooks = errors.New("plugin implements no hook")
 	// ErrAttached: a plugin of that name is attached already.
-	ErrAttached = errors.New("plugin is attached already")
+	ErrAttached = errors.New("plugin is already attached")
 	// ErrUnknownPlugin: a listener's chain names a plugin that is not attached.
 	ErrUnknownPlugin = errors.New("plugin is not enabled")
 	// ErrDuplicate: a listener's chain names a plugin twice.
-	ErrDuplicate = errors.New("plugin is named twice")
+	ErrDuplicate = errors.New("plugin is listed twice")
 )
 
 // Options are the settings of a Registry. All may be zero.
@@ -76,7 +76,7 @@ func (r *Registry) Attach(name string, value any) error {
 	}
 	r.plugins = append(r.plugins, &plugin{
 		name: name, value: value, points: usedPoints(value),
-		errors: r.metrics.Counter("plugin_hook_errors", "Hook calls that a plugin failed to answer.",
+		errors: r.metrics.Counter("plugin_hook_errors", "Hook calls in which a plugin panicked or returned an invalid modifier.",
 			metrics.Label{Name: "plugin", Value: name}),
 	})
 	r.rebuild()

@@ -38,13 +38,13 @@ func (e *BindError) remedy() string {
 	case errors.Is(e.Err, syscall.EADDRINUSE):
 		return fmt.Sprintf("stop the program that uses the port or set %s to another address", e.Key)
 	case errors.Is(e.Err, syscall.EADDRNOTAVAIL):
-		return fmt.Sprintf("this host has no such address; set %s to one that it has", e.Key)
+		return fmt.Sprintf("this host does not have that address; set %s to one of its addresses", e.Key)
 	case errors.Is(e.Err, syscall.EACCES) && e.Network == "unix":
 		return fmt.Sprintf("make the directory writable for the broker or change %s", e.Key)
 	case errors.Is(e.Err, syscall.EACCES):
 		return fmt.Sprintf("ports below 1024 need privileges (CAP_NET_BIND_SERVICE); set %s to a higher port", e.Key)
 	case errors.Is(e.Err, syscall.ENOENT):
-		return fmt.Sprintf("make the directory of the socket or change %s", e.Key)
+		return fmt.Sprintf("create the directory for the socket or change %s", e.Key)
 	}
 	return fmt.Sprintf("check %s", e.Key)
 }

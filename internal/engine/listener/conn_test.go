@@ -247,7 +247,7 @@ func TestTLSConfigErrors(t *testing.T) {
 		"cipher":         {func(o *TLS) { o.Ciphers = []string{"RC4-SHA"} }, "listener.ssl.s.ciphers"},
 		"no CA":          {func(o *TLS) { o.RequireCertificate = true }, "listener.ssl.s.cafile"},
 		"CA missing":     {func(o *TLS) { o.CAFile = "none" }, "listener.ssl.s.cafile"},
-		"CA junk":        {func(o *TLS) { o.CAFile = "junk" }, "listener.ssl.s.cafile: junk: no PEM"},
+		"CA junk":        {func(o *TLS) { o.CAFile = "junk" }, "listener.ssl.s.cafile: junk: the file contains no PEM"},
 		"CRL missing":    {func(o *TLS) { o.CAFile, o.CRLFile = "ca", "none" }, "listener.ssl.s.crlfile"},
 		"CRL junk":       {func(o *TLS) { o.CAFile, o.CRLFile = "ca", "junk" }, "listener.ssl.s.crlfile"},
 		"CRL of another": {func(o *TLS) { o.CAFile, o.CRLFile = "ca", "othercrl" }, "not signed"},

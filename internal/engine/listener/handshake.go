@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	errHandshakeLate = errors.New("too many TLS handshakes: this one waited for longer than listener.max_tls_handshake_wait")
-	errHandshakeGone = errors.New("the client closed the connection while its TLS handshake waited for others")
+	errHandshakeLate = errors.New("too many concurrent TLS handshakes: this one waited longer than listener.max_tls_handshake_wait")
+	errHandshakeGone = errors.New("the client closed the connection while its TLS handshake was queued")
 )
 
 // handshakes limits the number of TLS handshakes that are computed at the same time, so that
@@ -41,7 +41,7 @@ func newHandshakes(most int, patience time.Duration, r *metrics.Registry) *hands
 	return &handshakes{
 		places: make(chan struct{}, most), patience: cmp.Or(patience, DefaultHandshakePatience),
 		waited:  r.Counter("listener_tls_handshakes_waited", "TLS handshakes that waited because of listener.max_tls_handshakes."),
-		dropped: r.Counter("listener_tls_handshakes_dropped", "Of those that waited, handshakes given up: after listener.max_tls_handshake_wait, or because the client had gone."),
+		dropped: r.Counter("listener_tls_handshakes_dropped", "Queued TLS handshakes that were abandoned because they exceeded listener.max_tls_handshake_wait or the client disconnected."),
 	}
 }
 

@@ -27,7 +27,7 @@ func (s *secrets) certificate(c *tls.Config) error {
 	}
 	pair, ok := textfile.KeyPair(chain, key)
 	if !ok {
-		return s.fail("certfile", fmt.Errorf("no certificate in %s belongs to the private key in %s", s.cfg.CertFile, s.cfg.KeyFile))
+		return s.fail("certfile", fmt.Errorf("no certificate in %s matches the private key in %s", s.cfg.CertFile, s.cfg.KeyFile))
 	}
 	c.Certificates = []tls.Certificate{pair}
 	return nil

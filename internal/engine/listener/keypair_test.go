@@ -65,7 +65,7 @@ func TestKeyPairFiles(t *testing.T) {
 		"no password":           {cert: cert, key: encrypted, err: "set keypasswd"},
 		"byte-order mark":       {cert: append([]byte("\ufeff"), cert...), key: append([]byte("\ufeff"), key...)},
 		"wrong order":           {cert: bytes.Join([][]byte{chain, cert}, nil), key: key},
-		"of another key":        {cert: cert, key: strange, err: "no certificate in cert belongs to the private key in key"},
+		"of another key":        {cert: cert, key: strange, err: "no certificate in cert matches the private key in key"},
 		"certificate as key":    {cert: cert, key: cert, err: "no PEM private key"},
 		"damaged certificate":   {cert: append(bytes.Clone(cert), chain[:40]...), key: key, err: "l.certfile: cert: the PEM block that begins at line"},
 		"key in the other file": {cert: append(bytes.Clone(key), cert...), key: key},
@@ -99,7 +99,7 @@ func TestRevocationFiles(t *testing.T) {
 		"CR":               {crl: bytes.ReplaceAll(list, []byte("\n"), []byte("\r"))},
 		"joined":           {crl: append(bytes.TrimSuffix(bytes.Clone(empty), []byte("\n")), list...)},
 		"damaged in front": {crl: append(bytes.Clone(list[1:]), empty...), err: "line 1 is damaged"},
-		"cut off":          {crl: append(bytes.Clone(empty), list[:len(list)/2]...), err: "has no end"},
+		"cut off":          {crl: append(bytes.Clone(empty), list[:len(list)/2]...), err: "has no END line"},
 		"not a list":       {crl: cert, err: "l.crlfile"},
 	} {
 		files := map[string][]byte{"cert": cert, "key": key, "ca": pemOf("CERTIFICATE", authority.cert.Raw), "crl": c.crl}
@@ -144,8 +144,8 @@ func TestCipherLists(t *testing.T) {
 	}{
 		{"ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-CHACHA20-POLY1305:DHE-RSA-AES128-GCM-SHA256", 2, ""},
 		{"TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384:TLS_RSA_WITH_RC4_128_SHA", 1, ""},
-		{"DHE-RSA-AES128-GCM-SHA256", 0, "none of them is offered"},
-		{"ECDHE-RSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GMC-SHA256", 0, `"ECDHE-RSA-AES128-GMC-SHA256" is no cipher suite`},
+		{"DHE-RSA-AES128-GCM-SHA256", 0, "none of the listed cipher suites"},
+		{"ECDHE-RSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GMC-SHA256", 0, `unknown cipher suite "ECDHE-RSA-AES128-GMC-SHA256"`},
 	} {
 		got, err := load(TLS{CertFile: "cert", KeyFile: "key", Ciphers: strings.Split(c.list, ":")}, files)
 		if c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err)) || c.err == "" && (err != nil || len(got.CipherSuites) != c.want) {

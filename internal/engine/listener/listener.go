@@ -1,8 +1,7 @@
-// Package listener opens, suspends and stops the listeners of the broker: tcp, ssl, ws, wss and
-// unix sockets for MQTT clients, http and https for machines, with PROXY protocol, client
-// certificates and a limit on connections. It passes MQTT connections to a function as a net.Conn,
-// and requests to an http.Handler. The package does not know MQTT. WebSockets use net/http and
-// coder/websocket.
+// Package listener opens, suspends and stops the listeners of the broker: tcp, ssl, ws, wss and unix sockets for
+// MQTT clients, and http and https for the HTTP APIs. It handles the PROXY protocol, client certificates and
+// connection limits. It passes each MQTT connection to a function as a net.Conn, and each HTTP request to an
+// http.Handler; it does not parse MQTT itself. WebSockets use net/http and coder/websocket.
 package listener
 
 import (
@@ -164,7 +163,7 @@ var (
 	// ErrUnknown: there is no listener of that name.
 	ErrUnknown = errors.New("no such listener")
 	// ErrExists: there is a listener of that name.
-	ErrExists = errors.New("listener exists already")
+	ErrExists = errors.New("listener already exists")
 	// ErrConfig: options contradict each other.
 	ErrConfig = errors.New("invalid listener configuration")
 	// ErrClosed: the manager is closed.

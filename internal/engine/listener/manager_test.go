@@ -204,7 +204,7 @@ func TestBindErrors(t *testing.T) {
 		t.Error("a listener that could not be opened is listed")
 	}
 	for errno, word := range map[syscall.Errno]string{
-		syscall.EADDRNOTAVAIL: "no such address", syscall.EACCES: "privileges", syscall.EBADF: "check listener.tcp.x",
+		syscall.EADDRNOTAVAIL: "does not have that address", syscall.EACCES: "privileges", syscall.EBADF: "check listener.tcp.x",
 	} {
 		be := &BindError{Key: Key{TCP, "x"}, Network: "tcp", Address: "1.2.3.4:5", Err: errno}
 		if !strings.Contains(be.Error(), word) || !strings.Contains(be.Error(), "1.2.3.4:5") {

@@ -26,7 +26,7 @@ const firstBytes = 4 << 10
 
 // errNoRoom is the reason that the log names with the address of a client that is
 // refused before its CONNECT has come.
-var errNoRoom = errors.New("the listener has as many connections as max_connections allows")
+var errNoRoom = errors.New("the listener has reached max_connections")
 
 // busy answers an HTTP request beyond max_connections.
 const busy = "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nRetry-After: 10\r\nContent-Length: 0\r\n\r\n"

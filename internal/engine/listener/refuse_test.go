@@ -123,14 +123,14 @@ func TestReasonOfRefusalIsLogged(t *testing.T) {
 		cfg              Config
 	}{
 		{"no PROXY header", "\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00", "no valid PROXY header", Config{Key: Key{TCP, "x"}, ProxyProtocol: true}},
-		{"no name in it", "PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n", "names no verified client certificate", Config{Key: Key{TCP, "x"}, ProxyProtocol: true, ProxyCN: true, RequireProxyCN: true}},
-		{"no name in it, ws", "PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n" + upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "names no verified client certificate", Config{Key: Key{WS, "x"}, ProxyProtocol: true, ProxyCN: true, RequireProxyCN: true}},
+		{"no name in it", "PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n", "contains no verified client certificate", Config{Key: Key{TCP, "x"}, ProxyProtocol: true, ProxyCN: true, RequireProxyCN: true}},
+		{"no name in it, ws", "PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n" + upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "contains no verified client certificate", Config{Key: Key{WS, "x"}, ProxyProtocol: true, ProxyCN: true, RequireProxyCN: true}},
 		{"no PROXY header, ws", upgrade + "\r\n", "no valid PROXY header", Config{Key: Key{WS, "x"}, ProxyProtocol: true}},
 		{"subprotocol", upgrade + "\r\n", "the WebSocket subprotocol must be mqtt", Config{Key: Key{WS, "x"}}},
-		{"path", "GET /ws HTTP/1.1\r\nHost: x\r\n\r\n", "served on /mqtt and / only", Config{Key: Key{WS, "x"}}},
+		{"path", "GET /ws HTTP/1.1\r\nHost: x\r\n\r\n", "path must be /mqtt or /", Config{Key: Key{WS, "x"}}},
 		{"no upgrade", upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "does not contain Upgrade", Config{Key: Key{WS, "x"}}},
 		{"untrusted", upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "not from a trusted proxy", Config{Key: Key{WS, "x"}, Forwarded: &Forwarded{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}}},
-		{"no HTTP", "\x10\x0c\x00\x04MQTT\r\n\r\n", "no WebSocket handshake", Config{Key: Key{WS, "x"}}},
+		{"no HTTP", "\x10\x0c\x00\x04MQTT\r\n\r\n", "did not send a WebSocket handshake", Config{Key: Key{WS, "x"}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			log := &lines{}

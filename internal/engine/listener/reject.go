@@ -16,7 +16,7 @@ import (
 
 // errHungUp is how connections end that say nothing, such as those of load
 // balancers that look whether the port is open.
-var errHungUp = errors.New("closed by the client before it had sent anything")
+var errHungUp = errors.New("the client closed the connection without sending anything")
 
 // reject counts a connection that never came to speak MQTT, and logs why.
 func (e *entry) reject(peer net.Addr, err error) {

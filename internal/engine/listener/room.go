@@ -53,9 +53,9 @@ type refusals struct{ refused, byProcess, unanswered, failed *metrics.Counter }
 
 func newRefusals(r *metrics.Registry, of metrics.Label) refusals {
 	return refusals{
-		refused:    r.Counter("listener_connections_refused", "Connections refused because of max_connections, or because the process cannot have more files open.", of),
-		byProcess:  r.Counter("listener_connections_refused_by_file_limit", "Of the refused connections, those for which the process could not have had a file open (ulimit -n).", of),
-		unanswered: r.Counter("listener_refusals_unanswered", "Refused connections closed without an answer because of max_connection_refusals.", of),
-		failed:     r.Counter("listener_connections_failed", "Connections closed before MQTT began: PROXY header, TLS, WebSocket.", of),
+		refused:    r.Counter("listener_connections_refused", "Connections refused because of max_connections or the limit on open files.", of),
+		byProcess:  r.Counter("listener_connections_refused_by_file_limit", "Connections refused because the process had reached its limit on open files (ulimit -n).", of),
+		unanswered: r.Counter("listener_refusals_unanswered", "Refused connections that were closed without a response because of max_connection_refusals.", of),
+		failed:     r.Counter("listener_connections_failed", "Connections that failed before the MQTT handshake, in the PROXY header, the TLS handshake or the WebSocket upgrade.", of),
 	}
 }

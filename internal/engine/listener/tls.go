@@ -80,9 +80,9 @@ func (s *secrets) reload(log *slog.Logger) error {
 	switch {
 	case text == s.lastErr:
 	case err != nil:
-		log.Error("certificates cannot be reloaded; the former ones stay in force", "error", err)
+		log.Error("cannot reload the certificates; the previous ones stay in use", "error", err)
 	default:
-		log.Info("certificates are good again")
+		log.Info("certificates were reloaded successfully after an earlier failure")
 	}
 	s.lastErr = text
 	return err
@@ -121,7 +121,7 @@ func (s *secrets) versions(c *tls.Config) error {
 	for _, v := range s.cfg.Versions {
 		n, ok := known[v]
 		if !ok {
-			return s.fail("tls_version", fmt.Errorf("%q: want tlsv1.2 or tlsv1.3: %w", v, ErrConfig))
+			return s.fail("tls_version", fmt.Errorf("%q is not supported; use tlsv1.2 or tlsv1.3: %w", v, ErrConfig))
 		}
 		c.MinVersion, c.MaxVersion = min(c.MinVersion, n), max(c.MaxVersion, n)
 	}
@@ -138,11 +138,11 @@ func (s *secrets) ciphers(c *tls.Config) error {
 		}
 		_, insecure := suiteOf(tls.InsecureCipherSuites(), name)
 		if upper := strings.ToUpper(name); !insecure && !strings.HasPrefix(upper, "DHE-") && !strings.HasPrefix(upper, "TLS_DHE_") {
-			return s.fail("ciphers", fmt.Errorf("%q is no cipher suite: want names as ECDHE-RSA-AES128-GCM-SHA256: %w", name, ErrConfig))
+			return s.fail("ciphers", fmt.Errorf("unknown cipher suite %q; use names such as ECDHE-RSA-AES128-GCM-SHA256: %w", name, ErrConfig))
 		}
 	}
 	if len(s.cfg.Ciphers) > 0 && len(c.CipherSuites) == 0 {
-		return s.fail("ciphers", fmt.Errorf("none of them is offered: want one with ECDHE and GCM or CHACHA20: %w", ErrConfig))
+		return s.fail("ciphers", fmt.Errorf("none of the listed cipher suites is supported; include one with ECDHE and either GCM or CHACHA20: %w", ErrConfig))
 	}
 	return nil
 }
@@ -170,7 +170,7 @@ func opensslName(iana string) string {
 func (s *secrets) clients(c *tls.Config) error {
 	if s.cfg.CAFile == "" {
 		if s.cfg.RequireCertificate {
-			return s.fail("cafile", fmt.Errorf("require_certificate needs it: %w", ErrConfig))
+			return s.fail("cafile", fmt.Errorf("must be set when require_certificate is on: %w", ErrConfig))
 		}
 		return nil
 	}
@@ -237,7 +237,7 @@ func parseCRL(data []byte, cas []*x509.Certificate) (revocations, error) {
 			return nil, err
 		}
 		if !slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return list.CheckSignatureFrom(ca) == nil }) {
-			return nil, errors.New("revocation list is not signed by a CA of cafile")
+			return nil, errors.New("revocation list is not signed by a CA in cafile")
 		}
 		for _, e := range list.RevokedCertificateEntries {
 			out[[2]string{string(list.RawIssuer), e.SerialNumber.String()}] = struct{}{}

@@ -28,13 +28,13 @@ const closeGrace = time.Second
 type connKey struct{}
 
 var (
-	errNotHTTP     = errors.New("what the client sent is no WebSocket handshake")
-	errPath        = errors.New("WebSockets are served on /mqtt and / only")
-	errMethod      = errors.New("a WebSocket begins with GET")
+	errNotHTTP     = errors.New("the client did not send a WebSocket handshake")
+	errPath        = errors.New("the WebSocket path must be /mqtt or /")
+	errMethod      = errors.New("a WebSocket handshake must use the GET method")
 	errSubprotocol = errors.New("the WebSocket subprotocol must be mqtt")
-	errUnknownConn = errors.New("connection unknown")
-	errUntrusted   = errors.New("not from a trusted proxy (proxy_xff_trusted_intermediate)")
-	errNoHeaderCN  = errors.New("the proxy's request lacks the user name that it should send (proxy_xff_cn_header)")
+	errUnknownConn = errors.New("the request does not belong to a known connection")
+	errUntrusted   = errors.New("the request is not from a trusted proxy (proxy_xff_trusted_intermediate)")
+	errNoHeaderCN  = errors.New("the proxy did not send the header with the user name (proxy_xff_cn_header)")
 )
 
 // connState counts connections that end without having been upgraded.

@@ -22,7 +22,7 @@ type History struct {
 }
 
 // brokerEnded is the offline reason of sessions whose connection ended with the process.
-const brokerEnded = "the broker ended without closing the connection"
+const brokerEnded = "the broker stopped unexpectedly while the client was connected"
 
 // dropCounter counts the messages that limits have dropped.
 type dropCounter struct {

@@ -74,7 +74,7 @@ func (m *Manager) reportByteLimit(id message.SessionID, setting string) {
 	m.droppedBytes.Inc()
 	now := time.Now().Unix()
 	if last := m.lastByteWarning.Load(); now-last >= 60 && m.lastByteWarning.CompareAndSwap(last, now) {
-		m.log.Warn("messages are dropped because too many bytes wait for a client", slog.Any("client", id), slog.String("setting", setting))
+		m.log.Warn("dropping messages because a client's queue has reached its size limit in bytes", slog.Any("client", id), slog.String("setting", setting))
 	}
 }
 

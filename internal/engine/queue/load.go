@@ -19,7 +19,7 @@ func (q *Queue) loadExtent() error {
 	}
 	first, next, n, err := q.m.cfg.Store.Bounds(q.id)
 	if err != nil {
-		return fmt.Errorf("reading the extent of a queue: %w", err)
+		return fmt.Errorf("reading the bounds of a queue: %w", err)
 	}
 	var lastImported uint64
 	if n > 0 && first < transfer.OwnBase { // an import was interrupted by a restart

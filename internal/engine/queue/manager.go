@@ -169,7 +169,7 @@ func (m *Manager) restore() error {
 		return true
 	})
 	if err != nil {
-		return fmt.Errorf("reading how long the queues of this node are: %w", err)
+		return fmt.Errorf("reading the queue lengths of this node: %w", err)
 	}
 	if err := m.mergeConnQueues(branches); err != nil {
 		return err
@@ -177,7 +177,7 @@ func (m *Manager) restore() error {
 	err = m.cfg.Store.Wills(func(id message.SessionID, b []byte) bool {
 		w, err := DecodeWill(b)
 		if err != nil {
-			m.log.Error("will is not readable and is lost", "client", id, "error", err)
+			m.log.Error("a stored will cannot be decoded and is discarded", "client", id, "error", err)
 			return true
 		}
 		m.wills[id] = &w
@@ -187,7 +187,7 @@ func (m *Manager) restore() error {
 		return fmt.Errorf("reading the wills of this node: %w", err)
 	}
 	if err = m.restoreDestinations(); err != nil {
-		return fmt.Errorf("reading which messages were being published: %w", err)
+		return fmt.Errorf("reading the QoS 2 messages that were being published: %w", err)
 	}
 	return nil
 }

@@ -1,11 +1,10 @@
-// Package queue stores and sends the messages of a session. Each session has one Queue: the
-// backlog, the in-flight window with its packet identifiers, and the identifiers of QoS 2
-// messages that the client is publishing. The queue of a durable session lives in the
-// message store and keeps only its head in memory; that of a clean session never touches the
-// disk.
+// Package queue stores and sends the messages of a session. Each session has one Queue, which holds the waiting
+// messages, the in-flight messages with their packet identifiers, and the identifiers of the QoS 2 messages that
+// the client is publishing. The queue of a durable session is kept in the message store, and only its first
+// messages are in memory. The queue of a clean session is never written to disk.
 //
-// The package knows neither connections nor Raft. A connection attaches as a Consumer and
-// pulls packets; expired sessions and due wills are reported to the functions in Config.
+// The package does not depend on connections or on Raft. A connection attaches as a Consumer and pulls packets.
+// Expired sessions and wills that are due are reported to the functions in Config.
 package queue
 
 import (
@@ -35,14 +34,14 @@ var (
 	// ErrClosed: the queue has been deleted or its manager closed.
 	ErrClosed = errors.New("queue is closed")
 	// ErrDetached: the queue belongs to another connection, or to none.
-	ErrDetached = errors.New("connection is not attached to the queue any more")
+	ErrDetached = errors.New("connection is no longer attached to the queue")
 	// ErrNotOwner: the session does not belong to the node that asks for its queue.
-	ErrNotOwner = errors.New("queue is not for this node any more")
+	ErrNotOwner = errors.New("the requesting node no longer owns the session")
 	// ErrUnknownPacketID: the client acknowledged a packet identifier that is not in flight.
 	ErrUnknownPacketID = errors.New("packet identifier is not in use")
 	// ErrWrongAck: the client acknowledged a message with a packet that belongs to
 	// another QoS, or to another step of the flow.
-	ErrWrongAck = errors.New("acknowledgement does not belong to the message")
+	ErrWrongAck = errors.New("acknowledgement does not match the QoS or the state of the message")
 )
 
 // Queue has the messages of one session. It has three parts: the backlog waits to be sent,

@@ -141,7 +141,7 @@ func (m *Manager) queueRedispatch(rq redispatchQueue) {
 		}
 		if !errors.Is(err, ErrFull) {
 			id, _ := splitQueueID(rq.id)
-			m.log.Warn("what a session has left for others of its group is not all with them yet", "client", id.String(), "error", err)
+			m.log.Warn("cannot redispatch all shared subscription messages of a session to other members; retrying", "client", id.String(), "error", err)
 		}
 		time.AfterFunc(redispatchRetryPause, func() { m.queueRedispatch(rq) })
 	})

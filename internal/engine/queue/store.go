@@ -148,6 +148,6 @@ func (q *Queue) saveChanges() {
 func (m *Manager) logCommit(err error) {
 	if err != nil {
 		m.storeErrors.Inc()
-		m.log.Warn("message store did not take a change of a queue", "error", err)
+		m.log.Warn("cannot read or update a queue in the message store", "error", err)
 	}
 }

@@ -180,7 +180,7 @@ func (s *ackSlot) onFormerRouted(err error) {
 // a reason code, and during shutdown all connections end anyway.
 func (c *conn) closeIfUnanswered(silent bool) {
 	if silent && c.version != packet.V5 && !c.m.shuttingDown.Load() {
-		c.fail(packet.ServerBusy, "the broker cannot take a packet over for now")
+		c.fail(packet.ServerBusy, "the broker is temporarily unable to process the packet")
 	}
 }
 
@@ -235,7 +235,7 @@ func (c *conn) onAck(p *packet.Ack) bool {
 	case err == nil:
 	case errors.Is(err, queue.ErrWrongAck): // [MQTT-4.8.0-1] of 3.1.1, [MQTT-4.13.1-1] of 5.0
 		c.m.count.invalidAcks[p.Kind][c.versionIndex()].Inc()
-		return c.fail(packet.ProtocolError, p.Kind.String()+" for a PUBLISH that another packet acknowledges")
+		return c.fail(packet.ProtocolError, p.Kind.String()+" does not match the QoS or the state of the message")
 	case errors.Is(err, queue.ErrUnknownPacketID):
 		c.m.count.invalidAcks[p.Kind][c.versionIndex()].Inc()
 		if p.Kind == packet.TypePubrec {
@@ -273,7 +273,7 @@ func (s *ackSlot) onReleased(_ bool, err error) {
 	if err != nil {
 		c := s.c // the writer may reuse the slot as soon as it is complete
 		s.skip()
-		c.fail(packet.ImplementationSpecificError, "the release of a message could not be stored")
+		c.fail(packet.ImplementationSpecificError, "the broker could not store the PUBREL")
 		return
 	}
 	s.complete(packet.Success, "")

@@ -133,7 +133,7 @@ func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, usernam
 	ctx, cancel := context.WithCancel(ctx) // releases the data that plugins have loaded for this call
 	defer cancel()
 	if err = chain.Renew(ctx, &client); err != nil {
-		err = fmt.Errorf("reading what %s may do: %w", id, err)
+		err = fmt.Errorf("reloading the permissions of %s: %w", id, err)
 	} else {
 		removed, replaced, err = m.reauthorizeSubscriptions(ctx, s, chain, client, true)
 	}
@@ -141,7 +141,7 @@ func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, usernam
 		if failed := m.postponeAuthorization(ctx, s); failed != nil {
 			return nil, nil, fmt.Errorf("postponing the authorization of %s: %w", id, failed)
 		}
-		err = fmt.Errorf("%w; the subscriptions stay, and are authorized when the client connects", err)
+		err = fmt.Errorf("%w; the subscriptions are kept and will be authorized when the client connects", err)
 	}
 	if err != nil {
 		return removed, replaced, err

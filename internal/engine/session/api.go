@@ -1,18 +1,18 @@
-// Package session implements one client connection from CONNECT to its end, for MQTT 3.1, 3.1.1 and
-// 5.0. It answers packets, and keeps the order and the delivery guarantees of the protocol.
+// Package session implements one client connection from CONNECT until it closes, for MQTT 3.1, 3.1.1 and
+// 5.0. It responds to packets and enforces the ordering and delivery guarantees of the protocol.
 // Registrar and Router are its interfaces to the cluster; package queue stores the messages for a
 // client.
 //
-// Manager (manager.go) has the connections of a node, and Serve runs one. conn (conn.go) handles each
-// packet in the file of its kind:
+// Manager (manager.go) holds the connections of a node, and Serve runs one of them. conn (conn.go) passes each
+// packet to the file for its type:
 //
-//	CONNECT                  connect.go, auth.go, register.go    until CONNACK, with the session and its queue
-//	PUBLISH                  publish.go, ack.go                  to Router; acknowledged in order
+//	CONNECT                  connect.go, auth.go, register.go    authenticates, and opens the session
+//	PUBLISH                  publish.go, ack.go                  routes, and acknowledges in order
 //	SUBSCRIBE, UNSUBSCRIBE   deferred.go, subscribe.go, retained.go
-//	to the client            output.go                           answers, and messages from the queue
-//	the end                  end.go
+//	to the client            output.go                           writes responses and queued messages
+//	closing                  end.go
 //
-// A packet that has to wait for the cluster is deferred, and the reader continues.
+// A packet that has to wait for the cluster is deferred, so the reader can continue.
 package session
 
 import (
@@ -37,11 +37,11 @@ var (
 	// max_retained_message_size.
 	ErrRetainTooLarge = errors.New("the message is too large to be retained")
 	// ErrRetainFull: another retained message would exceed max_retained_bytes.
-	ErrRetainFull = errors.New("the retained messages have max_retained_bytes")
+	ErrRetainFull = errors.New("the total size of retained messages has reached max_retained_bytes")
 	// ErrTakenOver: a registration with a later epoch owns the session.
-	ErrTakenOver = errors.New("session is taken over")
+	ErrTakenOver = errors.New("the session was taken over by another connection")
 	// ErrOldMember: a member runs an older version, which cannot store the note.
-	ErrOldMember = errors.New("not every member knows this yet")
+	ErrOldMember = errors.New("a cluster member runs an older version that does not support this operation")
 )
 
 // Router routes messages and stores subscriptions. router.Router implements it.

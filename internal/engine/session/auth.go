@@ -40,11 +40,11 @@ func (c *conn) onAuth(p *packet.Auth) bool {
 	x := c.auth
 	switch {
 	case x == nil: // [MQTT-4.12.0-7]
-		return c.fail(packet.ProtocolError, "no authentication method was agreed on")
+		return c.fail(packet.ProtocolError, "AUTH is not allowed because CONNECT named no authentication method")
 	case p.Method != x.method: // [MQTT-4.12.0-5] [MQTT-4.12.1-1]
-		return c.fail(packet.BadAuthenticationMethod, "not the method of the CONNECT")
+		return c.fail(packet.BadAuthenticationMethod, "the authentication method differs from the one in CONNECT")
 	case (p.Reason == packet.ReAuthenticate) == (x.step != nil): // [MQTT-4.12.0-3]
-		return c.fail(packet.ProtocolError, "AUTH does not fit the exchange")
+		return c.fail(packet.ProtocolError, "the reason code of AUTH is not valid at this step of the authentication")
 	case x.step == nil:
 		// The client may send other packets meanwhile, so the limit is a timer.
 		c.setTimer(reauthTimer, c.settings.ConnectTimeout, func() { c.fail(packet.NotAuthorized, "re-authentication took too long") })
@@ -58,7 +58,7 @@ func (c *conn) runAuthStep(data []byte, user []message.UserProperty) bool {
 	x := c.auth
 	if x.rounds++; x.rounds > c.settings.AuthMaxRounds {
 		c.m.count.authRounds.Inc()
-		return c.fail(packet.NotAuthorized, "authentication takes too many steps")
+		return c.fail(packet.NotAuthorized, "authentication needs more steps than authentication_max_rounds allows")
 	}
 	x.step.Data, x.step.User = data, user
 	res := c.listener.Chain.OnAuth(c.ctx, x.step)
@@ -78,7 +78,7 @@ func (c *conn) finishAuth() bool {
 	name := x.step.Answer.Username
 	if p := x.connect; p != nil {
 		if c.listener.Identity != "" && name != "" && name != c.listener.Identity {
-			return c.fail(packet.NotAuthorized, "the certificate names another user")
+			return c.fail(packet.NotAuthorized, "the user name differs from the one in the client certificate")
 		}
 		x.connect, x.provedUser = nil, name
 		ok := c.acceptClient(p, x.assignedID)
@@ -86,7 +86,7 @@ func (c *conn) finishAuth() bool {
 		return ok
 	}
 	if name != x.provedUser {
-		return c.fail(packet.NotAuthorized, "the connection belongs to another user")
+		return c.fail(packet.NotAuthorized, "re-authentication cannot change the user of a connection")
 	}
 	if x.step.Answer.CheckSubscriptions {
 		if res := c.authorizeAfterAuth(); !res.Allowed() {

@@ -231,7 +231,7 @@ func (c *conn) handlePacket(p packet.Packet) bool {
 		switch p.(type) {
 		case *packet.Connect, *packet.Auth, *packet.Disconnect:
 		default:
-			return c.fail(packet.ProtocolError, "only AUTH may precede CONNACK") // [MQTT-3.1.2-30]
+			return c.fail(packet.ProtocolError, "the client sent a packet other than AUTH before CONNACK") // [MQTT-3.1.2-30]
 		}
 	}
 	switch p := p.(type) {

@@ -116,7 +116,7 @@ func (c *conn) identifyClient(p *packet.Connect) (assigned string, r hook.Result
 	name := p.ClientID
 	if name == "" {
 		if p.Version == packet.V31 || p.Version == packet.V311 && !p.CleanStart { // [MQTT-3.1.3-8]
-			return "", deny(packet.ClientIdentifierNotValid, "no client id, which MQTT 3 wants without a clean session")
+			return "", deny(packet.ClientIdentifierNotValid, "the client id is empty; MQTT 3.1.1 allows that only for a clean session, and MQTT 3.1 never does")
 		}
 		name = "anon-" + rand.Text()
 		if p.Version == packet.V5 { // [MQTT-3.1.3-7]
@@ -203,7 +203,7 @@ func (c *conn) applyModifiers(m *hook.RegisterModifiers) {
 func (c *conn) limitLifetime(k timerKind, d time.Duration, cause string) {
 	c.setTimer(k, d, func() {
 		c.m.count.lifetimeExpired[c.versionIndex()].Inc()
-		c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: cmp.Or(cause, "max_connection_lifetime has passed")})
+		c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: cmp.Or(cause, "the connection has reached max_connection_lifetime")})
 	})
 }
 

@@ -123,42 +123,42 @@ func byReason(r *metrics.Registry, name, help string, reasons []packet.Reason, o
 
 func (c *counters) register(r *metrics.Registry) {
 	c.socketOpen = r.Counter("socket_open", "Connections accepted by the MQTT listeners.")
-	c.socketClose = r.Counter("socket_close", "Connections of the MQTT listeners that have ended.")
-	c.socketCloseTimeout = r.Counter("socket_close_timeout", "Connections closed because no CONNECT came in time.")
-	c.socketError = r.Counter("socket_error", "Connections that ended with an error of the network.")
+	c.socketClose = r.Counter("socket_close", "Connections to the MQTT listeners that have been closed.")
+	c.socketCloseTimeout = r.Counter("socket_close_timeout", "Connections closed because the client did not send CONNECT in time.")
+	c.socketError = r.Counter("socket_error", "Connections that ended with a network error.")
 	c.bytesReceived = r.Counter("bytes_received", "Bytes read from clients.")
 	c.bytesSent = r.Counter("bytes_sent", "Bytes written to clients.")
 	c.tooLargeForClient = r.Counter("mqtt_publish_too_large_drop", "Messages not sent because they exceed the maximum packet size of the client.")
-	c.withheld = r.Counter("mqtt_publish_withheld", "Messages not sent because they waited for subscriptions that were taken from the session: it is another user's now, or was authorized again.")
-	c.inboundInterrupted = r.Counter("mqtt_publish_resumed", "QoS 2 messages of clients whose routing was taken up again after an interruption.")
-	c.inboundUnasked = r.Counter("mqtt_publish_unasked", "QoS 2 messages that clients sent again after their sessions had moved from a node that could not be asked whether it had routed them: they may arrive twice.")
+	c.withheld = r.Counter("mqtt_publish_withheld", "Queued messages not sent because their subscription was revoked when the session changed its user or was reauthorized.")
+	c.inboundInterrupted = r.Counter("mqtt_publish_resumed", "QoS 2 messages from clients whose routing was resumed after an interruption.")
+	c.inboundUnasked = r.Counter("mqtt_publish_unasked", "QoS 2 messages that a client resent after its session moved away from an unreachable node. That node may already have routed them, so they may be delivered twice.")
 
 	c.authRounds = r.Counter("mqtt_auth_rounds_exceeded", "Enhanced authentications ended because they took more steps than authentication_max_rounds.")
 
-	c.connectReceived = byVersion(r, "mqtt_connect_received", "CONNECT packets from clients.")
-	c.publishReceived = byVersion(r, "mqtt_publish_received", "PUBLISH packets from clients.")
-	c.subscribeReceived = byVersion(r, "mqtt_subscribe_received", "SUBSCRIBE packets from clients.")
-	c.unsubscribeReceived = byVersion(r, "mqtt_unsubscribe_received", "UNSUBSCRIBE packets from clients.")
-	c.pingreqReceived = byVersion(r, "mqtt_pingreq_received", "PINGREQ packets from clients.")
-	c.publishSent = byVersion(r, "mqtt_publish_sent", "PUBLISH packets to clients, repetitions included.")
-	c.subackSent = byVersion(r, "mqtt_suback_sent", "SUBACK packets to clients.")
-	c.unsubackSent = byVersion(r, "mqtt_unsuback_sent", "UNSUBACK packets to clients.")
-	c.pingrespSent = byVersion(r, "mqtt_pingresp_sent", "PINGRESP packets to clients.")
-	c.publishAuthError = byVersion(r, "mqtt_publish_auth_error", "PUBLISH packets and wills that no plugin allowed.")
-	c.subscribeAuthError = byVersion(r, "mqtt_subscribe_auth_error", "SUBSCRIBE packets that no plugin allowed.")
+	c.connectReceived = byVersion(r, "mqtt_connect_received", "CONNECT packets received from clients.")
+	c.publishReceived = byVersion(r, "mqtt_publish_received", "PUBLISH packets received from clients.")
+	c.subscribeReceived = byVersion(r, "mqtt_subscribe_received", "SUBSCRIBE packets received from clients.")
+	c.unsubscribeReceived = byVersion(r, "mqtt_unsubscribe_received", "UNSUBSCRIBE packets received from clients.")
+	c.pingreqReceived = byVersion(r, "mqtt_pingreq_received", "PINGREQ packets received from clients.")
+	c.publishSent = byVersion(r, "mqtt_publish_sent", "PUBLISH packets sent to clients, including retransmissions.")
+	c.subackSent = byVersion(r, "mqtt_suback_sent", "SUBACK packets sent to clients.")
+	c.unsubackSent = byVersion(r, "mqtt_unsuback_sent", "UNSUBACK packets sent to clients.")
+	c.pingrespSent = byVersion(r, "mqtt_pingresp_sent", "PINGRESP packets sent to clients.")
+	c.publishAuthError = byVersion(r, "mqtt_publish_auth_error", "PUBLISH packets and wills that were not authorized.")
+	c.subscribeAuthError = byVersion(r, "mqtt_subscribe_auth_error", "SUBSCRIBE packets that were not authorized.")
 	c.invalidSize = byVersion(r, "mqtt_invalid_msg_size_error", "Packets refused because they exceed max_message_size.")
 	c.invalidAcks[packet.TypePuback] = byVersion(r, "mqtt_puback_invalid_error", "PUBACK packets for an identifier that is not in flight.")
 	c.invalidAcks[packet.TypePubrec][v4] = r.Counter("mqtt_pubrec_invalid_error", "PUBREC packets for an identifier that is not in flight.", versionLabel(v4))
 	c.invalidAcks[packet.TypePubrec][v5] = &metrics.Counter{} // not a metric, since MQTT 5 answers such a PUBREC with a reason code
 	c.invalidAcks[packet.TypePubcomp] = byVersion(r, "mqtt_pubcomp_invalid_error", "PUBCOMP packets for an identifier that is not in flight.")
 	c.publishError = byVersion(r, "mqtt_publish_error", "PUBLISH packets refused because the cluster was not ready.")
-	c.subscribeError = byVersion(r, "mqtt_subscribe_error", "SUBSCRIBE packets of which a filter could not be entered.")
-	c.unsubscribeError = byVersion(r, "mqtt_unsubscribe_error", "UNSUBSCRIBE packets that could not be carried out.")
+	c.subscribeError = byVersion(r, "mqtt_subscribe_error", "SUBSCRIBE packets for which at least one subscription could not be added.")
+	c.unsubscribeError = byVersion(r, "mqtt_unsubscribe_error", "UNSUBSCRIBE packets that failed.")
 	c.keepaliveExpired = byVersion(r, "client_keepalive_expired", "Connections closed because the client was silent for 1.5 times its keep-alive.")
 	c.invalidTopic = byVersion(r, "mqtt_invalid_topic_error", "Packets refused because a topic or filter is not valid or is deeper than topic_max_depth.")
-	c.userThrottled = r.Counter("mqtt_publish_throttled_user", "Times that a client was not read for a while because of max_message_rate_per_user.")
-	c.slowed = r.Counter("mqtt_connect_slowed", "Times that a client waited before it was let in because of max_connect_rate.")
-	c.throttled = byVersion(r, "mqtt_publish_throttled", "Times that a client was not read for a while because of max_message_rate.")
+	c.userThrottled = r.Counter("mqtt_publish_throttled_user", "Times the broker paused reading from a client because of max_message_rate_per_user.")
+	c.slowed = r.Counter("mqtt_connect_slowed", "Times the broker delayed a CONNECT because of max_connect_rate.")
+	c.throttled = byVersion(r, "mqtt_publish_throttled", "Times the broker paused reading from a client because of max_message_rate.")
 	c.subscriptionsRefused = byVersion(r, "mqtt_subscribe_quota_exceeded", "Filters refused because of max_subscriptions_per_client.")
 	c.lifetimeExpired = byVersion(r, "client_lifetime_expired", "Connections closed because of max_connection_lifetime.")
 	c.registerReasons(r)
@@ -177,17 +177,17 @@ func (c *counters) registerReasons(r *metrics.Registry) {
 		default:
 		}
 		name, text := "mqtt_"+strings.ToLower(kind.String()), kind.String()+" packets "
-		c.received[kind] = byReason(r, name+"_received", text+"from clients.", in, kind == packet.TypeAuth)
-		c.sent[kind] = byReason(r, name+"_sent", text+"to clients.", out, kind == packet.TypeAuth || kind == packet.TypeDisconnect)
+		c.received[kind] = byReason(r, name+"_received", text+"received from clients.", in, kind == packet.TypeAuth)
+		c.sent[kind] = byReason(r, name+"_sent", text+"sent to clients.", out, kind == packet.TypeAuth || kind == packet.TypeDisconnect)
 	}
-	connack := byReason(r, "mqtt_connack_sent", "CONNACK packets to clients.", packet.Reasons(packet.TypeConnack, true), true)
+	connack := byReason(r, "mqtt_connack_sent", "CONNACK packets sent to clients.", packet.Reasons(packet.TypeConnack, true), true)
 	for reason := range connack[v4] {
-		connack[v4][reason] = r.Counter("mqtt_connack_sent", "CONNACK packets to clients.", versionLabel(v4),
+		connack[v4][reason] = r.Counter("mqtt_connack_sent", "CONNACK packets sent to clients.", versionLabel(v4),
 			metrics.Label{Name: "return_code", Value: connackV3[packet.ConnackV3(packet.Reason(reason))]})
 	}
 	c.sent[packet.TypeConnack] = connack
 	for _, text := range legacyConnack {
-		r.Counter("mqtt_connack_"+text+"_sent", "Always 0; mqtt_connack_sent counts CONNACK packets.", versionLabel(v4))
+		r.Counter("mqtt_connack_"+text+"_sent", "Always 0. Use mqtt_connack_sent to count CONNACK packets.", versionLabel(v4))
 	}
-	r.Counter("client_expired", "Always 0; kept for dashboards that name it.")
+	r.Counter("client_expired", "Always 0. Kept for compatibility with existing dashboards.")
 }

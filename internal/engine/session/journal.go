@@ -96,7 +96,7 @@ type journal struct {
 func newJournal(log *slog.Logger, events *event.Log, settings func() *Settings, r *metrics.Registry) *journal {
 	return &journal{
 		log: log, events: events, settings: settings, seed: maphash.MakeSeed(), lines: map[uint64]*loggedLines{},
-		omitted: r.Counter("client_log_omitted", "Log lines about clients that were left out: repetitions within a minute, and those beyond log.clients.limit."),
+		omitted: r.Counter("client_log_omitted", "Log lines about clients that were suppressed because they repeated within a minute or exceeded log.clients.limit."),
 	}
 }
 
@@ -206,7 +206,7 @@ func (j *journal) flush() {
 		}
 	}
 	if n := excess[0] + excess[1]; n > 0 {
-		j.log.Warn("lines about clients were left out, as there are more than log.clients.limit in a minute", "left_out", n)
+		j.log.Warn("log lines about clients were suppressed because there were more than log.clients.limit in one minute", "left_out", n)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // checkClientIDSize denies a client id that exceeds max_client_id_size.
 func (s *Settings) checkClientIDSize(id string) hook.Result {
 	if s.MaxClientIDSize > 0 && len(id) > s.MaxClientIDSize {
-		return deny(packet.ClientIdentifierNotValid, "client id has %d bytes, more than max_client_id_size, %d", len(id), s.MaxClientIDSize)
+		return deny(packet.ClientIdentifierNotValid, "the client id is %d bytes long, which exceeds max_client_id_size (%d)", len(id), s.MaxClientIDSize)
 	}
 	return hook.Allow()
 }
@@ -100,7 +100,7 @@ func (c *conn) pauseFrequentClient() bool {
 		return true
 	}
 	c.m.count.slowed.Inc()
-	c.m.journal.write(c.newIncident(clientSlowed, "it connects again and again, more than max_connect_rate times in a minute"))
+	c.m.journal.write(c.newIncident(clientSlowed, "the client connected more than max_connect_rate times in one minute"))
 	return cadence.Pause(c.ctx, c.settings.ConnectPause)
 }
 

@@ -89,7 +89,7 @@ func (c *conn) send(by wake.Waker, packets ...packet.Packet) bool {
 	}
 	o.mu.Unlock()
 	if !ok {
-		return c.fail(packet.PacketTooLarge, "the answer exceeds the maximum packet size")
+		return c.fail(packet.PacketTooLarge, "the response exceeds the client's maximum packet size")
 	}
 	c.Flush()
 	return true

@@ -18,7 +18,7 @@ import (
 const bridgeStatePrefix = "$SYS/broker/connection/"
 
 // reservedTopic is the cause of refusing a topic for which isReserved is true.
-const reservedTopic = "topics that begin with $ are the broker's own"
+const reservedTopic = "topics that begin with $ are reserved for the broker"
 
 // isReserved reports whether clients cannot publish to a topic, because it belongs to the broker.
 func isReserved(topic string) bool {
@@ -86,7 +86,7 @@ func (c *conn) resolveAlias(p *packet.Publish) bool {
 		return true
 	}
 	if p.Topic = c.inboundAliases[p.TopicAlias]; p.Topic == "" {
-		return c.fail(packet.ProtocolError, "topic alias stands for no topic")
+		return c.fail(packet.ProtocolError, "topic alias has not been assigned to a topic")
 	}
 	return true
 }

@@ -33,9 +33,9 @@ func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present boo
 	other, ok := c.joinSession()
 	switch {
 	case !ok:
-		return false, deny(packet.ServerUnavailable, "the client has gone")
+		return false, deny(packet.ServerUnavailable, "the client closed the connection")
 	case other != nil && !c.canShareWith(other, check):
-		return false, deny(packet.NotAuthorized, "other connections share the session, and this one may not have their subscriptions")
+		return false, deny(packet.NotAuthorized, "the session is shared with other connections, and this client is not authorized for their subscriptions")
 	}
 	var dropped []string // filters deleted by a clean start
 	if r.CleanStart && c.listener.Chain.Has(hook.PointOnTopicUnsubscribed) {

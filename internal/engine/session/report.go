@@ -17,7 +17,7 @@ import (
 // Reasons that several functions use.
 const (
 	connectionLost = "connection closed without DISCONNECT"
-	noRoom         = "the listener has as many connections as max_connections allows"
+	noRoom         = "the listener has reached max_connections"
 )
 
 // newIncident returns an incident of this connection.
@@ -38,12 +38,12 @@ func (c *conn) reportClose(e *closeReason) {
 		}
 		i.event = clientRefused
 		if e.code == packet.NotAuthorized {
-			i.reason = "no CONNECT came within mqtt_connect_timeout"
+			i.reason = "the client did not send CONNECT within mqtt_connect_timeout"
 		}
 	case connackDue && e.notify:
 		i.event = clientRefused
 	case connackDue:
-		i.reason = "the client left before it had an answer to its CONNECT"
+		i.reason = "the client disconnected before it received CONNACK"
 	case e.notify:
 		i.event = clientClosed
 		i.routine = e.code == packet.ServerShuttingDown || e.code == packet.UseAnotherServer // the operator ended all connections, not this one
@@ -64,7 +64,7 @@ func (e *closeReason) describe(keepAlive time.Duration) string {
 	case e.isTakeover():
 		return "session taken over: a client with the same id has connected"
 	case e.notify && e.code == packet.KeepAliveTimeout:
-		return fmt.Sprintf("keep-alive timeout: nothing came for 1.5 times %v", keepAlive)
+		return fmt.Sprintf("keep-alive timeout: no packet received for 1.5 times %v", keepAlive)
 	case e.notify && e.text != "":
 		return e.code.String() + ": " + e.text
 	case e.notify:

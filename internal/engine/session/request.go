@@ -26,10 +26,10 @@ type Request struct {
 
 // Errors of PublishRequest, beside those of routing and topic.ErrLevels.
 var (
-	ErrLoginRefused    = errors.New("the client is refused")
+	ErrLoginRefused    = errors.New("the client's login was refused")
 	ErrPublishRefused  = errors.New("the client may not publish to this topic")
 	ErrMessageTooLarge = errors.New("topic, properties and payload exceed max_message_size")
-	ErrRateExceeded    = errors.New("the rate limit is reached")
+	ErrRateExceeded    = errors.New("rate limit exceeded")
 )
 
 // PublishRequest applies the rules of a CONNECT and a PUBLISH, and returns when every destination has the

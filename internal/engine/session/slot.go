@@ -39,7 +39,7 @@ type slotLock struct {
 }
 
 // errSuperseded: the same client has sent a newer CONNECT.
-var errSuperseded = errors.New("a newer connection of the client has come")
+var errSuperseded = errors.New("the client has opened a newer connection")
 
 // lockSession locks the slot of a client id and returns the function that unlocks it. c is the
 // connection to register, nil for plugins and administrators. It fails when ctx ends, and with

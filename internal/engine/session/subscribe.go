@@ -106,7 +106,7 @@ func (c *conn) limitSubscriptions(filters []requestedFilter) {
 			added[f.Filter] = true
 			continue
 		}
-		f.reason, f.cause = packet.QuotaExceeded, fmt.Sprintf("more than max_subscriptions_per_client, %d", limit)
+		f.reason, f.cause = packet.QuotaExceeded, fmt.Sprintf("the client has reached max_subscriptions_per_client (%d)", limit)
 		c.m.count.subscriptionsRefused[c.versionIndex()].Inc()
 	}
 }

@@ -36,8 +36,8 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 	}
 	if isNew = hasRemoved || registration.OtherUser && registration.SubscriptionsRemoved; isNew {
 		if err := registration.Queue.ResetInFlight(); err != nil {
-			c.m.log.Error("messages in flight could not be prepared for a client with other rights", "client", c.client.ID.String(), "error", err)
-			return false, deny(packet.ServerUnavailable, "the client has other rights than before, and its messages in flight could not be prepared")
+			c.m.log.Error("cannot reset the in-flight messages of a client whose permissions have changed", "client", c.client.ID.String(), "error", err)
+			return false, deny(packet.ServerUnavailable, "the client's permissions have changed, and its in-flight messages could not be reset")
 		}
 	}
 	if !registration.OtherUser {
@@ -46,7 +46,7 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 	s, user := c.subject(true), c.user()
 	c.spawn(func() { // until this is stored, each CONNECT authorizes the subscriptions again
 		if err := c.m.cfg.Registrar.NoteUser(c.ctx, s, &user, false); err != nil && c.ctx.Err() == nil {
-			c.m.log.Debug("the user of a session could not be noted", "client", c.client.ID.String(), "error", err)
+			c.m.log.Debug("cannot record the user of a session", "client", c.client.ID.String(), "error", err)
 		}
 	})
 	return isNew, hook.Allow()
@@ -67,7 +67,7 @@ func (c *conn) authorizeAfterAuth() hook.Result {
 func (c *conn) removeRefusedSubscriptions(replace bool) (hasRemoved bool, _ hook.Result) {
 	removed, _, err := c.m.reauthorizeSubscriptions(c.ctx, c.subject(c.settings.AllowUnsubscribe), c.listener.Chain, c.client, replace)
 	if err != nil {
-		return false, deny(packet.ServerUnavailable, "the subscriptions of the session could not be authorized again: %v", err)
+		return false, deny(packet.ServerUnavailable, "the subscriptions of the session could not be reauthorized: %v", err)
 	}
 	if len(removed) == 0 {
 		return false, hook.Allow()
@@ -133,7 +133,7 @@ func (m *Manager) reauthorizeSubscriptions(
 	}
 	if s.Durable && len(removed) > 0 { // before the removal, so that queued messages are not sent after a crash in between
 		if err := m.cfg.Registrar.NoteUser(ctx, s, nil, true); err != nil && !errors.Is(err, ErrOldMember) {
-			return nil, replaced, fmt.Errorf("noting that subscriptions of %s are removed: %w", s.ID, err)
+			return nil, replaced, fmt.Errorf("recording the removal of subscriptions of %s: %w", s.ID, err)
 		}
 	}
 	if _, err := m.unsubscribe(ctx, s, obsolete...); err != nil {

@@ -1,7 +1,7 @@
-// Package message has the types that all packages share: the message with its publisher, and the
-// names of nodes, sessions, subscriptions and epochs. Their binary formats are on disk, in the Raft
-// log, and between nodes of different versions. So each format begins with a format byte, and
-// golden files keep every format that was ever written.
+// Package message defines the types that all packages share: messages, subscriptions, epochs, and the ids of nodes
+// and sessions. Their binary encodings are stored on disk and in the Raft log, and are exchanged between nodes of
+// different versions. Each encoding therefore begins with a format byte, and golden files cover every format that
+// was ever written.
 package message
 
 import (
@@ -26,7 +26,7 @@ func (n NodeID) String() string { return fmt.Sprintf("%016x", uint64(n)) }
 func ParseNodeID(s string) (NodeID, error) {
 	v, err := strconv.ParseUint(s, 16, 64)
 	if err != nil || len(s) != 16 {
-		return 0, fmt.Errorf("node id %q: want 16 hexadecimal digits", s)
+		return 0, fmt.Errorf("node id %q: must be 16 hexadecimal digits", s)
 	}
 	return NodeID(v), nil
 }

@@ -155,7 +155,7 @@ func (d *Decoder) connack(r *reader) *Connack {
 		r.malformed("return code is unknown")
 	}
 	if c.Reason.Failed() && c.SessionPresent { // [MQTT-3.2.2-6]
-		r.fail(ProtocolError, "session present with a refusal")
+		r.fail(ProtocolError, "session present flag is set although the connection is refused")
 	}
 	return c
 }

@@ -19,9 +19,9 @@ func (d *Decoder) disconnect(r *reader) *Disconnect {
 	m.ReasonString, m.ServerReference, m.User = p.reasonString, p.serverReference, p.user
 	switch {
 	case m.HasSessionExpiry && d.Client: // [MQTT-3.14.2-2]
-		r.fail(ProtocolError, "session expiry from a server")
+		r.fail(ProtocolError, "a server must not send a session expiry interval in DISCONNECT")
 	case p.has(packets.PropServerReference) && !d.Client: // §3.14.2.2.5
-		r.fail(ProtocolError, "server reference from a client")
+		r.fail(ProtocolError, "a client must not send a server reference")
 	}
 	return m
 }
@@ -139,7 +139,7 @@ func (r *reader) reason5(t Type, server bool) Reason {
 
 func (r *reader) check5(t Type, code Reason, server bool) Reason {
 	if !reasonsFrom(t, server).has(code) {
-		r.fail(ProtocolError, "reason code is not one of this packet")
+		r.fail(ProtocolError, "reason code is not valid for this packet type")
 	}
 	return code
 }

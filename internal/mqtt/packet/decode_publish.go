@@ -34,7 +34,7 @@ func (d *Decoder) publish(r *reader, flags byte) *Publish {
 			d.publishProperties(r, p)
 		}
 		if p.Topic == "" && p.TopicAlias == 0 {
-			r.fail(ProtocolError, "neither topic name nor alias")
+			r.fail(ProtocolError, "packet has neither a topic name nor a topic alias")
 		}
 	}
 	if len(r.b) > 0 {
@@ -81,7 +81,7 @@ func (d *Decoder) publishProperties(r *reader, p *Publish) {
 		}
 	}
 	if len(q.subscriptionIDs) > 0 && !d.Client { // [MQTT-3.3.4-6]
-		r.fail(ProtocolError, "subscription identifier from a client")
+		r.fail(ProtocolError, "a client must not send a subscription identifier in PUBLISH")
 	}
 	p.SubscriptionIDs = q.subscriptionIDs
 	p.HasExpiry, p.Expiry = q.has(packets.PropMessageExpiryInterval), q.num[packets.PropMessageExpiryInterval]

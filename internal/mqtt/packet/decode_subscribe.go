@@ -87,7 +87,7 @@ func (d *Decoder) options(r *reader, s *message.Subscription) {
 	case s.RetainHandling == 3: // §3.8.3.1
 		r.fail(ProtocolError, "retain handling is 3")
 	case s.NoLocal && shared: // [MQTT-3.8.3-4]
-		r.fail(ProtocolError, "no local on a shared subscription")
+		r.fail(ProtocolError, "the No Local option is not allowed on a shared subscription")
 	}
 }
 

@@ -148,7 +148,7 @@ func (d *Decoder) header(b []byte) (header, error) {
 		return header{}, d.refuse(h.kind, PacketTooLarge, "packet is larger than allowed")
 	}
 	if lo, hi := d.bodyBounds(h.kind); h.body < lo || h.body > hi {
-		return header{}, d.refuse(h.kind, MalformedPacket, "remaining length is not one of this packet")
+		return header{}, d.refuse(h.kind, MalformedPacket, "remaining length is not valid for this packet type")
 	}
 	return h, nil
 }

@@ -1,9 +1,7 @@
-// Package packet is the wire format of MQTT 3.1, 3.1.1 and 5.0. Its decoder
-// meets bytes of strangers before anything has been authenticated, so it is
-// strict, works within bounds that are known before memory is taken, and
-// answers every defect with the reason code that the connection is closed
-// with. Encoders of rare packets are mochi-mqtt's; PUBLISH, the four
-// acknowledgements and CONNECT are encoded here (docs/internals/adr/0001-mqtt-engine.md).
+// Package packet encodes and decodes MQTT 3.1, 3.1.1 and 5.0. The decoder reads untrusted input before the client
+// is authenticated. It is therefore strict, checks each length before it allocates memory, and reports each error
+// with the reason code that closes the connection. PUBLISH, the four acknowledgements and CONNECT are encoded here;
+// less frequent packets use the encoders of mochi-mqtt (docs/internals/adr/0001-mqtt-engine.md).
 package packet
 
 import "github.com/mqadmin/mqadmin/internal/mqtt/message"

@@ -151,7 +151,7 @@ func (r *reader) property(t Type, p *properties) {
 		return
 	}
 	if propAllowed[t]>>id&1 == 0 {
-		r.malformed("property is not one of this packet")
+		r.malformed("property is not allowed in this packet type")
 		return
 	}
 	// Only user properties repeat, and the subscription identifiers that a
@@ -200,9 +200,9 @@ func (r *reader) number(kind propKind) (v uint32) {
 	}
 	switch {
 	case kind == kindFlag && v > 1:
-		r.fail(ProtocolError, "property is neither 0 nor 1")
+		r.fail(ProtocolError, "property value must be 0 or 1")
 	case v == 0 && (kind == kindPositive16 || kind == kindPositive32 || kind == kindVarint):
-		r.fail(ProtocolError, "property is 0")
+		r.fail(ProtocolError, "property value must not be 0")
 	}
 	return v
 }

@@ -27,7 +27,7 @@ func (r *reader) malformed(msg string) { r.fail(MalformedPacket, msg) }
 
 func (r *reader) byte() byte {
 	if len(r.b) < 1 {
-		r.malformed("packet ends early")
+		r.malformed("packet is truncated")
 		return 0
 	}
 	v := r.b[0]
@@ -37,7 +37,7 @@ func (r *reader) byte() byte {
 
 func (r *reader) uint16() uint16 {
 	if len(r.b) < 2 {
-		r.malformed("packet ends early")
+		r.malformed("packet is truncated")
 		return 0
 	}
 	v := binary.BigEndian.Uint16(r.b)
@@ -47,7 +47,7 @@ func (r *reader) uint16() uint16 {
 
 func (r *reader) uint32() uint32 {
 	if len(r.b) < 4 {
-		r.malformed("packet ends early")
+		r.malformed("packet is truncated")
 		return 0
 	}
 	v := binary.BigEndian.Uint32(r.b)
@@ -61,7 +61,7 @@ func (r *reader) varint() uint32 {
 	v, n, shortest := decodeVarint(r.b)
 	switch {
 	case n == 0:
-		r.malformed("packet ends early")
+		r.malformed("packet is truncated")
 		return 0
 	case n < 0:
 		r.malformed("variable byte integer is longer than four bytes")
@@ -146,6 +146,6 @@ func (r *reader) packetID() uint16 {
 // end fails when bytes are left.
 func (r *reader) end() {
 	if len(r.b) != 0 {
-		r.malformed("bytes after the end of the packet's content")
+		r.malformed("unexpected bytes at the end of the packet")
 	}
 }

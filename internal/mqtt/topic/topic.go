@@ -1,7 +1,6 @@
-// Package topic knows topic names and filters: which are valid, which match,
-// and how to find all filters that match a name, or all names that match a
-// filter, among millions. Every function's cost is linear in the length of
-// the name or filter, because both come from strangers.
+// Package topic validates and matches topic names and filters. Its indexes find, among millions of entries, all
+// filters that match a name or all names that match a filter. Names and filters are untrusted input, so the cost of
+// every function is linear in their length.
 package topic
 
 import (
@@ -31,7 +30,7 @@ var (
 	ErrPlus = errors.New("+ must be alone in its level")
 	// ErrShare: $share/ must be followed by a group without + # and by a
 	// filter [MQTT-4.8.2-1], [MQTT-4.8.2-2].
-	ErrShare = errors.New("shared subscription needs $share/group/filter")
+	ErrShare = errors.New("a shared subscription must have the form $share/group/filter")
 )
 
 // ValidateName checks a topic name, of at most maxLevels levels when that is

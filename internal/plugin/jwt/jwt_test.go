@@ -360,7 +360,7 @@ func TestBadFiles(t *testing.T) {
 	for name, c := range map[string]struct{ key, secret, want string }{
 		"private key":            {private, "", "extract the public key"},
 		"no key":                 {"sesame", "", "no key found"},
-		"damaged PEM":            {public[:100], "", "has no end"},
+		"damaged PEM":            {public[:100], "", "has no END line"},
 		"damaged JSON":           {`{"keys": [`, "", "not a JSON Web Key"},
 		"private JWK":            {`{"kty":"EC","crv":"P-256","x":"AA","y":"AA","d":"AA"}`, "", "extract the public key"},
 		"point off the curve":    {`{"kty":"EC","crv":"P-256","x":"AA","y":"AA"}`, "", "key 1 of the file"},

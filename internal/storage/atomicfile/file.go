@@ -1,5 +1,5 @@
-// Package atomicfile writes small files that survive a crash: a file has its old or its new content, and
-// a new directory its files. It works on the given file system, so that tests can simulate a power
+// Package atomicfile writes small files safely. After a crash, a file contains either its old or its new content,
+// and a new directory contains its files. The caller supplies the file system, so tests can simulate a power
 // failure.
 package atomicfile
 
@@ -75,11 +75,11 @@ func MkdirAll(fsys vfs.FS, dir string, mode os.FileMode) error {
 		made, at = append(made, parent), parent
 	}
 	if err := fsys.MkdirAll(dir, mode); err != nil {
-		return fmt.Errorf("making the directory %s: %w", dir, err)
+		return fmt.Errorf("creating directory %s: %w", dir, err)
 	}
 	for _, parent := range made {
 		if err := SyncDir(fsys, parent); err != nil {
-			return fmt.Errorf("making the directory %s: %w", dir, err)
+			return fmt.Errorf("creating directory %s: %w", dir, err)
 		}
 	}
 	return nil

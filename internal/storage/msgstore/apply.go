@@ -124,7 +124,7 @@ func (in *instance) operation(pb *pebble.Batch, o *op) error {
 		in.key = appendDestinationKey(in.key[:0], o.id, o.name)
 		return pb.Delete(in.key, nil)
 	}
-	return fmt.Errorf("operation %d is unknown", o.kind)
+	return fmt.Errorf("unknown operation %d", o.kind)
 }
 
 func (in *instance) enqueue(pb *pebble.Batch, o *op) error {
@@ -341,7 +341,7 @@ func (in *instance) rename(pb *pebble.Batch, o *op) error {
 	}
 	id := message.SessionID{Mountpoint: o.sid.Mountpoint, ClientID: o.name}
 	if there, err := in.header(id, false); err != nil || there != nil {
-		return firstError(err, fmt.Errorf("%w: a queue of %s is there already", ErrCorrupt, id))
+		return firstError(err, fmt.Errorf("%w: a queue for %s already exists", ErrCorrupt, id))
 	}
 	to := in.headers[id]
 	to.header, to.exists, to.stray, to.probe = h.header, true, h.stray, h.probe

@@ -1,7 +1,7 @@
-// Package msgstore stores messages that the broker has acknowledged and not delivered: the queues
-// of durable sessions with their messages, received QoS 2 packet ids, session records, wills and
-// the spool for unreachable nodes. An acknowledged message is safe because of one rule: a batch of
-// changes is on disk, whole, before its callback runs. Many batches share one fsync.
+// Package msgstore stores the data that the broker has acknowledged but not yet delivered: the queues of durable
+// sessions, the packet identifiers of received QoS 2 messages, session records, wills, and the spool for
+// unreachable nodes. A batch of changes is written atomically and is on disk before its callback runs, so a message
+// that is acknowledged in the callback survives a crash. Many batches share one fsync.
 package msgstore
 
 import (
@@ -49,7 +49,7 @@ func ParseSyncMode(s string) (SyncMode, error) {
 			return m, nil
 		}
 	}
-	return 0, errors.New("want always, interval or never")
+	return 0, errors.New("must be always, interval or never")
 }
 
 // Defaults of Config.

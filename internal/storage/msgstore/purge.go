@@ -20,7 +20,7 @@ func (in *instance) purge() {
 	}
 	if err != nil {
 		in.reset()
-		in.s.log.Error("message store cannot drop the queue of a deleted session", "queue", queue, "error", err)
+		in.s.log.Error("message store cannot remove the queue of a deleted session", "queue", queue, "error", err)
 	}
 	in.s.n.purged.Add(n)
 	if err != nil || n < purgeChunk {
@@ -47,7 +47,7 @@ func (in *instance) purgeQueue(queue uint64) (int, error) {
 		n++
 		r, derr := decodeRecord(it.Value())
 		if derr != nil {
-			in.s.log.Error("message store record dropped", "queue", queue, "sequence", keySeq(it.Key()), "error", derr)
+			in.s.log.Error("skipping an unreadable record in the queue of a deleted session", "queue", queue, "sequence", keySeq(it.Key()), "error", derr)
 			continue
 		}
 		if err = in.letGo(pb, &r, queue, keySeq(it.Key())); err != nil {

@@ -28,7 +28,7 @@ func (in *instance) reclaim(ctx context.Context) {
 			return
 		}
 		if err := in.reclaimOnce(ctx); err != nil && ctx.Err() == nil {
-			in.s.log.Warn("message store cannot give space back", "error", err)
+			in.s.log.Warn("message store cannot reclaim disk space", "error", err)
 		}
 	}
 }

@@ -102,17 +102,17 @@ func (c Config) withDefaults() Config {
 
 func (s *Store) register(m *metrics.Registry) {
 	s.n = counters{
-		batches:    m.Counter("message_store_batches", "Batches made durable."),
-		operations: m.Counter("message_store_operations", "Operations made durable."),
-		groups:     m.Counter("message_store_groups", "Group commits, each with one wait for the disk."),
+		batches:    m.Counter("message_store_batches", "Batches written to the message store."),
+		operations: m.Counter("message_store_operations", "Operations written to the message store."),
+		groups:     m.Counter("message_store_groups", "Group commits. Each one writes several batches and waits for the disk once."),
 		failed:     m.Counter("message_store_failed", "Batches that failed."),
 		blocked:    m.Counter("message_store_blocked", "Commits that waited because message_store.max_pending_bytes was reached."),
 		refused:    m.Counter("message_store_refused", "Batches refused because the disk has too little free space."),
-		reclaims:   m.Counter("message_store_reclaims", "Compactions that gave the space of consumed messages back."),
-		purged:     m.Counter("message_store_purged", "Queued messages dropped with their session."),
-		commit:     m.Histogram("message_store_commit_microseconds", "Batches, from being handed in until they were durable.", metrics.Latencies()),
-		sync:       m.Histogram("message_store_sync_microseconds", "Group commits, from the first write until all was durable.", metrics.Latencies()),
-		together:   m.Histogram("message_store_group_batches", "Batches in one group commit.", metrics.Sizes()),
+		reclaims:   m.Counter("message_store_reclaims", "Compactions that reclaimed the disk space of deleted messages."),
+		purged:     m.Counter("message_store_purged", "Queued messages deleted together with their session."),
+		commit:     m.Histogram("message_store_commit_microseconds", "Time from submitting a batch until it is on disk.", metrics.Latencies()),
+		sync:       m.Histogram("message_store_sync_microseconds", "Duration of a group commit, from its first write until all of it is on disk.", metrics.Latencies()),
+		together:   m.Histogram("message_store_group_batches", "Number of batches in each group commit.", metrics.Sizes()),
 	}
 	m.Gauge("message_store_unavailable", "1 while the message store cannot write.", func() int64 {
 		if s.Err() != nil {
@@ -120,8 +120,8 @@ func (s *Store) register(m *metrics.Registry) {
 		}
 		return 0
 	})
-	m.Gauge("message_store_pending_bytes", "Bytes that wait for the disk.", s.pending.size)
-	m.Gauge("message_store_disk_bytes", "Disk space that the message store takes.", s.diskBytes)
+	m.Gauge("message_store_pending_bytes", "Bytes waiting to be written to disk.", s.pending.size)
+	m.Gauge("message_store_disk_bytes", "Disk space used by the message store.", s.diskBytes)
 }
 
 // Err returns ErrUnavailable while the store cannot take messages because of

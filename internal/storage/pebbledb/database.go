@@ -1,6 +1,6 @@
-// Package pebbledb opens Pebble so that neither process nor service ends when the disk fails or is
-// full for a moment. Each opening of a directory is one DB. Its first failed write disconnects it
-// from the disk. Then the caller opens the directory again, and reads the real state.
+// Package pebbledb opens Pebble so that a failing or full disk does not crash the process. After the first failed
+// write, a DB makes no further writes to the disk. The caller then opens the directory again as a new DB, and reads
+// what was actually stored.
 package pebbledb
 
 import (
@@ -195,7 +195,7 @@ func (db *DB) Abandon() {
 // failed write has tripped the fence by then.
 func (db *DB) onBackgroundError(err error) {
 	if db.Err() == nil {
-		db.log.Warn("database error in the background", "error", err)
+		db.log.Warn("background operation of the database failed", "error", err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // errFenced is the error of an instance that is disconnected from the disk.
-var errFenced = errors.New("cut off after an I/O error")
+var errFenced = errors.New("writes are disabled after an earlier I/O error")
 
 // fence is between one Pebble instance and the file system. The first failed write trips it: from
 // then on the instance changes nothing on the disk, and can be abandoned while the directory is

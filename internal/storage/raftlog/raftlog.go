@@ -1,7 +1,6 @@
-// Package raftlog stores the log of a Raft instance in Pebble: entries by their index, and Raft's
-// stable store. It survives errors of the disk. A write that fails is refused, and the log opens
-// itself again until that succeeds. Then it has exactly the entries that were confirmed to Raft, so
-// Raft continues without a restart.
+// Package raftlog stores the log entries and the stable store of a Raft instance in Pebble. It survives disk
+// errors: a failed write returns an error, and the log then reopens its database until that succeeds. Afterwards it
+// contains exactly the entries that it had confirmed to Raft, so Raft continues without a restart.
 package raftlog
 
 import (
@@ -32,7 +31,7 @@ var (
 	// ErrClosed: the log was closed, or is about to be.
 	ErrClosed = errors.New("raft log is closed")
 	// ErrGap: entries do not follow each other.
-	ErrGap = errors.New("entries of the raft log do not follow each other")
+	ErrGap = errors.New("raft log entries are not consecutive")
 	// ErrCorrupt: an entry cannot be decoded, or entries are missing.
 	ErrCorrupt = errors.New("raft log is damaged")
 )
@@ -297,7 +296,7 @@ func (l *Log) append(entries []*raft.Log) (replaces bool, err error) {
 		}
 		for i, e := range entries {
 			if e.Index != next+uint64(i) {
-				return fmt.Errorf("storing entry %d as %d: %w", e.Index, next+uint64(i), ErrGap)
+				return fmt.Errorf("storing entry %d where entry %d is expected: %w", e.Index, next+uint64(i), ErrGap)
 			}
 			if err := putEntry(b, e); err != nil {
 				return err
@@ -336,7 +335,7 @@ func (l *Log) cutOff(from, to uint64) (all bool, err error) {
 	case last == 0 || from > to:
 		return false, nil
 	case from > first && to < last:
-		return false, fmt.Errorf("deleting entries %d to %d of %d to %d: %w", from, to, first, last, ErrGap)
+		return false, fmt.Errorf("deleting entries %d to %d from a log with entries %d to %d: %w", from, to, first, last, ErrGap)
 	case from > first:
 		// No write is needed: a crash before the next write restores the entries, which is
 		// harmless.

@@ -1,4 +1,4 @@
-// Package faultfs lets tests decide what each operation on a file system does.
+// Package faultfs lets tests intercept each file system operation, for example to make it fail.
 package faultfs
 
 import (

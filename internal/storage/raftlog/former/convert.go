@@ -55,7 +55,7 @@ func copyLog(fs vfs.FS, old, whole string, log *slog.Logger) (err error) {
 	to.Stop() // with a full disk the start fails instead of waiting for space
 	err = copyEntries(from, to)
 	if last, _ := to.LastIndex(); err == nil {
-		log.Info("the metadata log of a former release was converted", "last", last)
+		log.Info("converted the metadata log from the format of an earlier release", "last", last)
 	}
 	if err = errors.Join(err, to.Close()); err != nil {
 		return err

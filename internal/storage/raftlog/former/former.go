@@ -1,6 +1,6 @@
-// Package former reads Raft logs that releases before internal/storage/raftlog have written: with
-// raft-wal, and with bbolt. Convert makes a new log of them. Until that is complete nothing in them changes,
-// so that a log can be read again after a crash, from a full disk, and behind a write that was torn.
+// Package former reads the Raft logs that earlier releases wrote with raft-wal or bbolt. Convert creates a log in
+// the current format from them. It does not change the old log until the conversion is complete, so the conversion
+// can be repeated after a crash or a full disk. It also accepts an old log whose last write was torn.
 package former
 
 import (
