@@ -76,7 +76,11 @@ func register(mountpoint, id, user, password string) *hook.Register {
 // may reports whether a client that has logged in may publish to a topic.
 func may(t testing.TB, l *logins.Logins, r *hook.Register, topic string) bool {
 	t.Helper()
-	_, res := l.AuthOnPublish(t.Context(), &hook.Publish{Client: r.Client, Topic: topic})
+	p := &hook.Publish{Client: r.Client, Topic: topic}
+	_, res, answered := l.TryAuthOnPublish(p) // in the order of hook.Chain
+	if !answered {
+		_, res = l.AuthOnPublish(t.Context(), p)
+	}
 	return res.Allowed()
 }
 
