@@ -30,7 +30,7 @@ const undoTimeout = time.Minute
 // node is kept and, once the node is a member, merged into the cluster's. If an error or the end
 // of ctx comes before that, both sides are restored.
 //
-// The API keys, settings and bans of the cluster replace those of this node. dropped names, for operators,
+// The users, ACL rules, API keys, settings and bans of the cluster replace those of this node. dropped names, for operators,
 // those that the cluster does not have.
 func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step pb.JoinPhase, text string)) (dropped []string, err error) {
 	if !c.membershipMu.TryLock() {
@@ -270,7 +270,7 @@ func peerMembers(list []*clusterpb.Member) []peer.Member {
 	return out
 }
 
-// findDropped names the API keys, settings and bans of the former metadata that the present one
+// findDropped names the users, ACL rules, API keys, settings and bans of the former metadata that the present one
 // does not have.
 func findDropped(former, now *state.View) (out []string) {
 	for _, k := range former.Keys() {

@@ -111,7 +111,7 @@ func newShowRules(f *command.Factory) *cobra.Command {
 
 func showRules(ctx context.Context, f *command.Factory, user string) error {
 	req := &pb.ShowRulesRequest{User: user, Limit: pageSize}
-	t := f.Table("user", "all_clients", "topic", "access")
+	t, all := f.Table("user", "all_clients", "topic", "access"), []command.Message{}
 	for {
 		resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ShowRules, req)
 		if err != nil {
@@ -121,10 +121,12 @@ func showRules(ctx context.Context, f *command.Factory, user string) error {
 			if err := t.Row(output.OrNone(r.GetUser()), r.GetAllClients(), r.GetTopic(), r.GetAccess()); err != nil {
 				return err
 			}
+			all = append(all, command.Message{Message: r})
 		}
 		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() != "" {
 			continue
 		}
+		f.SetField("rules", all) // the response has only the last page
 		if user != "" {
 			return f.CloseTable(t, "the cluster has no rules for this user")
 		}

@@ -37,25 +37,27 @@ func addPasswordFlag(cmd *cobra.Command, fromStdin *bool) {
 // readPassword reads a password from standard input, or asks for it. A password is never an argument, because other
 // users of the host can see arguments.
 func readPassword(f *command.Factory, fromStdin bool) (password string, err error) {
-	var data []byte
+	var data, rest []byte
 	switch terminal, isFile := f.IO.In.(*os.File); {
 	case isFile && f.IO.InTTY:
 		data, err = askPassword(f, terminal)
 	case fromStdin:
 		data, err = io.ReadAll(io.LimitReader(f.IO.In, maxPasswordInput))
-		data = bytes.TrimSuffix(textfile.Decode(data), []byte("\n"))
+		data, rest, _ = bytes.Cut(textfile.Decode(data), []byte("\n"))
 	default:
 		return "", command.Usage("there is no terminal to ask for the password; pipe it in and add --password-stdin")
 	}
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("reading the password: %w", err)
+	case len(bytes.TrimSpace(rest)) > 0:
+		return "", command.Usage("standard input has more than one line; it must contain only the password")
 	case len(data) == 0:
 		return "", command.Usage("the password is empty")
-	case bytes.Contains(data, []byte("\n")):
-		return "", command.Usage("standard input has more than one line; it must contain only the password")
 	case !utf8.Valid(data):
 		return "", command.Usage("the password is not valid UTF-8")
+	case len(bytes.TrimSpace(data)) < len(data):
+		f.Note("warning: the password begins or ends with a space, which clients must send too")
 	}
 	return string(data), nil
 }

@@ -96,7 +96,8 @@ func newDelete(f *command.Factory) *cobra.Command {
 			"sessions and queued messages are kept. If there is no such user, nothing changes.",
 		Example: "  mqadmin user delete name=ann --dry-run\n  mqadmin user delete name=ann",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := confirm(f, req.GetDryRun(), fmt.Sprintf("Delete user %s and the user's rules? The user's clients will be disconnected.", req.GetName())); err != nil {
+			question := fmt.Sprintf("Delete user %s and the user's rules? The user's clients will be disconnected.", req.GetName())
+			if err := confirm(f, req.GetDryRun(), question); err != nil {
 				return err
 			}
 			return change(cmd.Context(), f, pb.UserServiceClient.DeleteUser, req)
@@ -125,7 +126,7 @@ func newShow(f *command.Factory) *cobra.Command {
 
 func showUsers(ctx context.Context, f *command.Factory, name string) error {
 	req := &pb.ShowUsersRequest{Name: name, Limit: pageSize}
-	t := f.Table("name", "rules")
+	t, all := f.Table("name", "rules"), []command.Message{}
 	for {
 		resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ShowUsers, req)
 		if err != nil {
@@ -135,10 +136,12 @@ func showUsers(ctx context.Context, f *command.Factory, name string) error {
 			if err := t.Row(u.GetName(), u.GetRules()); err != nil {
 				return err
 			}
+			all = append(all, command.Message{Message: u})
 		}
 		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() != "" {
 			continue
 		}
+		f.SetField("users", all) // the response has only the last page
 		if name != "" {
 			return f.CloseTable(t, "the cluster has no user with this name")
 		}

@@ -1,5 +1,5 @@
 // Package state is the state machine of the replicated metadata: members, registrations of sessions,
-// subscriptions, routes, shared groups, retained messages, bans, API keys and settings. State is a
+// subscriptions, routes, shared groups, retained messages, users, ACL rules, bans, API keys and settings. State is a
 // pure function of the commands applied to it, so every member that applies the same log has the same
 // state. View is the part that is read.
 //
