@@ -284,6 +284,7 @@ func TestExamplesWork(t *testing.T) {
 		if code := execute(t.Context(), f, words[1:]); code != 0 {
 			t.Errorf("%s: exit %d: %s", line, code, stderr)
 		}
+		f.IO.In = strings.NewReader("password\n")
 		checkAPIFormat(t, f, words[1:])
 	}
 	protoregistry.GlobalFiles.RangeFilesByPackage("mqadmin.v1", func(fd protoreflect.FileDescriptor) bool {

@@ -62,6 +62,7 @@ func TestMistakesHaveTheirLine(t *testing.T) {
 		ann + "users: []\n":                      `line 5: the key "users" is already in line 2`,
 		ann + "rules:\n":                         "line 5: rules must be a list",
 		ann + "    password: secret\n":           `line 5: unknown key "password" in users`,
+		"users:\n- name:\u00a0a\n  x: y\n":       "line 2: the colon is followed by a no-break space",
 		ann + "  - bob\n":                        "line 5: an entry of users must consist of",
 		ann + "  - name: b\n   x: y\nbans: []":   "line 6: invalid YAML: did not find expected '-' indicator; check the indentation",
 		ann + "\t- name: b\n":                    "line 5: invalid YAML: found a tab character that violates indentation; indent with spaces",

@@ -79,9 +79,14 @@ func explainSyntax(text []byte, err error) *Error {
 		})
 	}
 	e := &Error{Line: line, Message: "invalid YAML: " + problem}
-	switch {
-	case line <= len(lines) && bytes.HasPrefix(bytes.TrimLeft(lines[line-1], " "), []byte("\t")):
+	content := bytes.TrimLeft(lines[min(line, len(lines))-1], " ")
+	switch noBreak := bytes.Index(text, []byte(":\u00a0")); {
+	case noBreak >= 0: // the parser notices it only in a later line
+		return &Error{Line: 1 + bytes.Count(text[:noBreak], []byte("\n")), Message: "the colon is followed by a no-break space; use an ordinary space"}
+	case bytes.HasPrefix(content, []byte("\t")):
 		e.Message += "; indent with spaces, not with tabs"
+	case bytes.HasPrefix(content, []byte("```")):
+		e.Message += "; remove the Markdown code fence"
 	case isIndentation:
 		e.Message += "; check the indentation"
 	case strings.Contains(problem, "cannot start any token"):
