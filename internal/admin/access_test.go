@@ -372,7 +372,7 @@ func TestConnectionsWaitForAPlace(t *testing.T) {
 	}
 	reg := metrics.New()
 	waited := reg.Counter("w", "")
-	ll := limit(l, 1, waited)
+	ll := limitConnections(l, 1, waited)
 	accepted := make(chan net.Conn)
 	done := make(chan struct{})
 	go func() {

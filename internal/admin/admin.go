@@ -1,6 +1,6 @@
-// Package admin implements the admin API: the gRPC services of api/mqadmin/v1 behind one chain of
-// interceptors for identity, role, audit log and duration. It has no rules about clusters or
-// sessions. These are behind the small interfaces below, most of which the packages of the heart
+// Package admin implements the admin API: the gRPC services of api/mqadmin/v1. One chain of interceptors
+// authenticates the caller, checks its role, writes the audit log and measures the call. The package contains
+// no cluster or session logic; it reaches that through the small interfaces below, which the lower layers
 // implement.
 package admin
 
@@ -16,8 +16,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// Cluster is the set of members; *cluster.Cluster is one. Errors of the packages below get
-// their reason in errors.go.
+// Cluster manages the membership of the cluster. It is implemented by cluster.Cluster. errors.go maps its
+// errors to reasons.
 type Cluster interface {
 	// Show returns the cluster as this node sees it, members ordered by
 	// name, without the figures that only the members have. It also answers
@@ -44,7 +44,7 @@ type Cluster interface {
 
 // Node describes this node.
 type Node interface {
-	// Status returns the main figures.
+	// Status returns the main statistics.
 	Status() *pb.GetNodeStatusResponse
 	// Ping must not wait for anything: it answers while the node is not ready.
 	Ping() *pb.PingNodeResponse
@@ -68,7 +68,7 @@ type LocalSessions interface {
 	Purge(ctx context.Context, id message.SessionID) (int, error)
 }
 
-// Metrics are the counters of this node; *metrics.Registry is one.
+// Metrics gives access to the metrics of this node. It is implemented by metrics.Registry.
 type Metrics interface {
 	// Samples returns all values ordered by name, then by labels.
 	Samples() []metrics.Sample
@@ -76,7 +76,7 @@ type Metrics interface {
 	Reset()
 }
 
-// History is how the main figures of this node were; *metrics.History is one.
+// History has recent values of the main metrics of this node. It is implemented by metrics.History.
 type History interface {
 	// Read returns the times of samples in Unix milliseconds, oldest first, and the
 	// figures at these times.
@@ -86,12 +86,12 @@ type History interface {
 // Peers connects to the other nodes of the cluster.
 type Peers = query.Peers
 
-// APIKeys are the keys of the cluster; *apikey.Keyring is one. Its errors are
-// those of package apikey.
+// APIKeys manages the API keys of the cluster. It is implemented by apikey.Keyring, and returns that
+// package's errors.
 type APIKeys interface {
-	// Create makes a key and returns its secret.
+	// Create creates a key and returns its secret.
 	Create(ctx context.Context, r apikey.Request) (string, apikey.Key, error)
-	// Delete strikes the key with that secret or ID.
+	// Delete revokes the key with that secret or ID.
 	Delete(ctx context.Context, secretOrID, scope string) error
 	List(scope string) ([]apikey.Key, error)
 	// Check finds the key that a caller at the address remote has sent.

@@ -17,7 +17,7 @@ type keyService struct {
 }
 
 // errNoKeys: this server was made without them.
-var errNoKeys = status.Error(codes.Unimplemented, "this node has no API keys")
+var errNoKeys = status.Error(codes.Unimplemented, "this node does not support API keys")
 
 func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error) { //nolint:revive,staticcheck // the name is that of the generated code
 	if k.s.cfg.Keys == nil {
@@ -28,7 +28,7 @@ func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyReques
 		expires = req.GetExpiresAt().AsTime()
 	}
 	secret, key, err := k.s.cfg.Keys.Create(ctx, apikey.Request{
-		Secret: req.GetSecret(), Scope: req.GetScope(), Role: req.GetKeyRole(), Expires: expires, CreatedBy: actor(ctx),
+		Secret: req.GetSecret(), Scope: req.GetScope(), Role: req.GetKeyRole(), Expires: expires, CreatedBy: callerName(ctx),
 	})
 	if err != nil {
 		return nil, err
@@ -71,5 +71,5 @@ func (k keyService) toProto(key apikey.Key) *pb.ApiKey {
 	}
 }
 
-// actor returns the original caller of a call that another member may have passed on.
-func actor(ctx context.Context) string { return origin(ctx, actorKey) }
+// callerName returns the original caller of a call that another member may have passed on.
+func callerName(ctx context.Context) string { return origin(ctx, actorKey) }

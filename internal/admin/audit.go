@@ -38,14 +38,14 @@ const (
 
 func (a auditService) ShowAudit(req *pb.ShowAuditRequest, stream grpc.ServerStreamingServer[pb.ShowAuditResponse]) error {
 	if a.s.cfg.Audit == nil {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_AUDIT_OFF, "this node writes no audit log", "setting", "log.audit")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_AUDIT_OFF, "the audit log is disabled on this node", "setting", "log.audit")
 	}
 	q := audit.Query{Limit: int(req.GetLimit()), Caller: req.GetCaller(), Method: req.GetMethod(), Failed: req.GetFailed()}
 	if q.Limit == 0 {
 		q.Limit = defaultAuditLimit
 	}
 	if q.Limit > maxAuditLimit {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the limit is above 100000", "argument", "limit")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the limit must be at most 100000", "argument", "limit")
 	}
 	if req.GetSince() != nil {
 		q.Since = req.GetSince().AsTime()
@@ -147,7 +147,7 @@ func (s *Server) keepEntry(e audit.Entry) {
 	e.Node = s.cfg.Name
 	if err := s.cfg.Audit.Add(e); err != nil {
 		s.unkept.Inc()
-		s.cfg.Logger.Error("an admin call is missing in the audit log", "method", e.Method, "caller", e.Caller, "error", err)
+		s.cfg.Logger.Error("cannot write an admin call to the audit log", "method", e.Method, "caller", e.Caller, "error", err)
 	}
 }
 

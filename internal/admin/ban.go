@@ -37,13 +37,13 @@ func (v banService) AddBan(ctx context.Context, req *pb.AddBanRequest) (*pb.AddB
 		return nil, err
 	}
 	now := time.Now()
-	b := ban.Ban{Target: t, Reason: req.GetReason(), Created: now.UnixMilli(), CreatedBy: actor(ctx)}
+	b := ban.Ban{Target: t, Reason: req.GetReason(), Created: now.UnixMilli(), CreatedBy: callerName(ctx)}
 	if len(b.Reason) > maxBanReason {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the reason is longer than 1024 bytes", "argument", "reason")
 	}
 	if end := req.GetExpiresAt(); end != nil {
 		if !end.AsTime().After(now) {
-			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the end of the ban has passed", "argument", "expires_at")
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the expiry time of the ban is in the past", "argument", "expires_at")
 		}
 		b.Expires = end.AsTime().UnixMilli()
 	}
@@ -61,7 +61,7 @@ func (v banService) DeleteBan(ctx context.Context, req *pb.DeleteBanRequest) (*p
 	}
 	existed, err := v.s.cfg.Bans.Delete(ctx, t)
 	if err == nil && !existed {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_BAN_UNKNOWN, "there is no ban of "+t.String())
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_BAN_UNKNOWN, "there is no ban for "+t.String())
 	}
 	return &pb.DeleteBanResponse{}, err
 }
@@ -91,15 +91,15 @@ func banTarget(req interface {
 	}
 	switch {
 	case given == 0:
-		return t, missing("client-id", "no client id, user or address was named")
+		return t, missing("client-id", "specify a client id, a user or an address")
 	case given > 1:
-		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a ban has a client id, a user or an address, and not two of them", "argument", "client-id")
+		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "specify only one of client id, user and address", "argument", "client-id")
 	case len(t.Name)+len(t.Mountpoint) > maxBanName:
 		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the name is longer than 65536 bytes", "argument", "client-id")
 	case t.Kind != ban.ByAddress:
 		return t, nil
 	case t.Mountpoint != "":
-		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "an address has no mountpoint", "argument", "mountpoint")
+		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a mountpoint cannot be combined with an address", "argument", "mountpoint")
 	}
 	if t.Name, err = ban.Range(t.Name); err != nil {
 		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, err.Error(), "argument", "address")

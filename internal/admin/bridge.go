@@ -29,7 +29,7 @@ func (v bridgeService) StartBridge(_ context.Context, req *pb.StartBridgeRequest
 
 func (v bridgeService) StopBridge(_ context.Context, req *pb.StopBridgeRequest) (*pb.StopBridgeResponse, error) {
 	if req.GetName() == "" {
-		return nil, missing("name", "no bridge was named")
+		return nil, missing("name", "the bridge name is missing")
 	}
 	return &pb.StopBridgeResponse{}, v.s.cfg.Bridges.Stop(req.GetName())
 }

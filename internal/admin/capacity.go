@@ -104,7 +104,7 @@ func (s *Server) admitRequest(c *call, req proto.Message) error {
 	default: // waiting is of no use, as the other streams may never end
 		s.overLimit.Inc()
 		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED,
-			fmt.Sprintf("callers with your role already have %d streams of events or traces open; end one, or raise admin.max_streams", cap(streams)),
+			fmt.Sprintf("callers with your role already have %d event or trace streams open; close one, or raise admin.max_streams", cap(streams)),
 			"setting", "admin.max_streams")
 	}
 }

@@ -59,7 +59,7 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 			continue
 		}
 		wg.Go(func() {
-			a := ask.one(ctx, m.GetNode(), self)
+			a := ask.askOne(ctx, m.GetNode(), self)
 			if a.err != nil {
 				if m.Running = self; !self {
 					m.Since = nil // the link is up since then; the time at which the member stopped to answer is unknown
@@ -102,7 +102,7 @@ func missing(argument, message string) *apierror.Error {
 
 func (c clusterService) JoinCluster(req *pb.JoinClusterRequest, stream grpc.ServerStreamingServer[pb.JoinClusterResponse]) error {
 	if req.GetDiscoveryNode() == "" {
-		return missing("discovery-node", "no discovery node was named")
+		return missing("discovery-node", "the discovery node is missing")
 	}
 	send := newProgress(stream)
 	dropped, err := c.s.cfg.Cluster.Join(stream.Context(), req.GetDiscoveryNode(), func(step pb.JoinPhase, text string) {
@@ -143,7 +143,7 @@ func (c clusterService) LeaveCluster(req *pb.LeaveClusterRequest, stream grpc.Se
 
 func (c clusterService) PlanRecovery(ctx context.Context, req *pb.PlanRecoveryRequest) (*pb.PlanRecoveryResponse, error) {
 	if req.GetNode() == "" {
-		return nil, missing("node", "no node was named")
+		return nil, missing("node", "the node name is missing")
 	}
 	return c.s.cfg.Cluster.PlanRecovery(ctx, req.GetNode())
 }
@@ -159,7 +159,7 @@ func checkLeave(req *pb.LeaveClusterRequest) (*pb.LeaveClusterRequest, error) {
 	}
 	switch {
 	case req.GetNode() == "":
-		return nil, missing("node", "no node was named")
+		return nil, missing("node", "the node name is missing")
 	case req.GetSummaryInterval().AsDuration() <= 0:
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the summary interval must be positive", "argument", "summary-interval")
 	case req.GetTimeout().AsDuration() <= 0:

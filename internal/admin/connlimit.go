@@ -7,8 +7,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// limited is a listener with at most so many connections; further ones wait in
-// the system's queue.
+// limited is a listener with a maximum number of connections. Further connections wait in the
+// kernel's accept queue.
 type limited struct {
 	net.Listener
 	slots  chan struct{}
@@ -17,7 +17,7 @@ type limited struct {
 	once   sync.Once
 }
 
-func limit(l net.Listener, n int, waited *metrics.Counter) net.Listener {
+func limitConnections(l net.Listener, n int, waited *metrics.Counter) net.Listener {
 	return &limited{Listener: l, slots: make(chan struct{}, n), waited: waited, done: make(chan struct{})}
 }
 
@@ -45,7 +45,7 @@ func (l *limited) Close() error {
 	return l.Listener.Close()
 }
 
-// limitedConn gives its place back when it is closed.
+// limitedConn frees its slot when it is closed.
 type limitedConn struct {
 	net.Conn
 	once    sync.Once
@@ -58,8 +58,8 @@ func (c *limitedConn) Close() error {
 	return err
 }
 
-// inside returns the connection that a listener of ours has wrapped.
-func inside(c net.Conn) net.Conn {
+// unwrapConn returns the connection that a listener of ours has wrapped.
+func unwrapConn(c net.Conn) net.Conn {
 	if l, ok := c.(*limitedConn); ok {
 		return l.Conn
 	}

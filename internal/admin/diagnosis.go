@@ -46,16 +46,16 @@ func (v diagnosisService) ProfileNode(req *pb.ProfileNodeRequest, stream grpc.Se
 	switch req.GetKind() {
 	case pb.ProfileKind_PROFILE_KIND_CPU, pb.ProfileKind_PROFILE_KIND_HEAP, pb.ProfileKind_PROFILE_KIND_GOROUTINES:
 	case pb.ProfileKind_PROFILE_KIND_UNSPECIFIED:
-		return missing("kind", "no kind of profile was named")
+		return missing("kind", "the profile kind is missing")
 	default:
-		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "this kind of profile is not known here", "argument", "kind")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "this node does not support this profile kind", "argument", "kind")
 	}
 	d, err := profileDuration(req.GetDuration(), defaultProfile)
 	if err != nil {
 		return err
 	}
 	if d == 0 {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a profile takes longer than no time", "argument", "duration")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the duration of a profile must be greater than 0", "argument", "duration")
 	}
 	w := inParts(func(b []byte) error { return stream.Send(&pb.ProfileNodeResponse{Data: b}) })
 	if err := v.s.cfg.Diagnosis.Profile(stream.Context(), req.GetKind(), d, w); err != nil {
@@ -83,7 +83,7 @@ func profileDuration(d *durationpb.Duration, absent time.Duration) (time.Duratio
 	if got := d.AsDuration(); got >= 0 && got <= maxProfile {
 		return got, nil
 	}
-	return 0, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a CPU profile takes one hour at most", "argument", "duration")
+	return 0, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the duration of a CPU profile must be at most one hour", "argument", "duration")
 }
 
 // inParts writes into answers of one size.

@@ -31,9 +31,9 @@ const (
 func (ss sessionService) DisconnectSessions(req *pb.DisconnectSessionsRequest, stream grpc.ServerStreamingServer[pb.DisconnectSessionsResponse]) error {
 	switch {
 	case len(req.GetClientIds()) > 0 && req.GetCount() > 0:
-		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "client ids and a count exclude each other", "argument", "count")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "specify either client ids or a count, not both", "argument", "count")
 	case len(req.GetClientIds()) == 0 && req.GetCount() == 0:
-		return missing("count", "neither client ids nor a count were given")
+		return missing("count", "specify client ids or a count")
 	case slices.Contains(req.GetClientIds(), ""):
 		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a client id is empty", "argument", "client-ids")
 	}
@@ -51,10 +51,10 @@ type batch struct {
 	req  *pb.DisconnectSessionsRequest
 	send *progress[pb.DisconnectSessionsResponse]
 
-	mu     sync.Mutex // guards the fields below
-	result *pb.DisconnectResult
-	done   uint64
-	told   time.Time
+	mu         sync.Mutex // guards the fields below
+	result     *pb.DisconnectResult
+	done       uint64
+	reportedAt time.Time
 }
 
 func (b *batch) run(ctx context.Context) error {
@@ -67,19 +67,19 @@ func (b *batch) run(ctx context.Context) error {
 		}
 		return b.disconnect(ctx, all)
 	}
-	nodes, err := b.nodes()
+	nodes, err := b.targetNodes()
 	if err != nil {
 		return err
 	}
 	for _, node := range nodes {
-		left := uint64(b.req.GetCount()) - min(b.chosen(), uint64(b.req.GetCount()))
+		left := uint64(b.req.GetCount()) - min(b.countChosen(), uint64(b.req.GetCount()))
 		if left == 0 {
 			break
 		}
 		if node == "" {
-			err = b.some(ctx, left)
+			err = b.disconnectAny(ctx, left)
 		} else {
-			err = b.ask(ctx, node, left)
+			err = b.disconnectOnNode(ctx, node, left)
 		}
 		if err != nil {
 			return err
@@ -88,12 +88,12 @@ func (b *batch) run(ctx context.Context) error {
 	return nil
 }
 
-// chosen counts the sessions that were chosen so far.
-func (b *batch) chosen() uint64 { return b.result.GetDisconnected() + b.result.GetFailed() }
+// countChosen counts the sessions that were chosen so far.
+func (b *batch) countChosen() uint64 { return b.result.GetDisconnected() + b.result.GetFailed() }
 
-// nodes returns the names of the members to act on, "" for this one, which is
+// targetNodes returns the names of the members to act on, "" for this one, which is
 // the first.
-func (b *batch) nodes() ([]string, error) {
+func (b *batch) targetNodes() ([]string, error) {
 	var others []string
 	if b.s.cfg.Peers != nil && !b.req.GetLocalOnly() {
 		others = b.s.cfg.Peers.Names()
@@ -110,14 +110,14 @@ func (b *batch) nodes() ([]string, error) {
 		case slices.Contains(others, n):
 			out = append(out, n)
 		default:
-			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "no member is called "+n, "node", n)
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "the cluster has no node named "+n, "node", n)
 		}
 	}
 	return out, nil
 }
 
-// some ends up to count connected sessions of this node.
-func (b *batch) some(ctx context.Context, count uint64) error {
+// disconnectAny ends up to count connected sessions of this node.
+func (b *batch) disconnectAny(ctx context.Context, count uint64) error {
 	excluded := map[string]bool{}
 	for _, id := range b.req.GetExcludeClientIds() {
 		excluded[id] = true
@@ -146,8 +146,8 @@ func (b *batch) disconnect(ctx context.Context, ids []message.SessionID) error {
 	for range min(disconnectWorkers, len(ids)) {
 		wg.Go(func() {
 			for id := range next {
-				b.one(ctx, id)
-				b.report(1, total)
+				b.disconnectOne(ctx, id)
+				b.reportProgress(1, total)
 			}
 		})
 	}
@@ -163,7 +163,7 @@ func (b *batch) disconnect(ctx context.Context, ids []message.SessionID) error {
 	return nil
 }
 
-func (b *batch) one(ctx context.Context, id message.SessionID) {
+func (b *batch) disconnectOne(ctx context.Context, id message.SessionID) {
 	owner := b.s.cfg.Cluster.Owner(id)
 	found := owner != ""
 	var res *pb.DisconnectSessionResponse
@@ -193,14 +193,14 @@ func (b *batch) one(ctx context.Context, id message.SessionID) {
 	}
 }
 
-// report sends the progress of n more sessions of total, at intervals.
-func (b *batch) report(n, total uint64) {
+// reportProgress sends the progress of n more sessions of total, at intervals.
+func (b *batch) reportProgress(n, total uint64) {
 	b.mu.Lock()
 	b.done += n
 	done, now := b.done, time.Now()
-	due := now.Sub(b.told) >= progressInterval || done == total
+	due := now.Sub(b.reportedAt) >= progressInterval || done == total
 	if due {
-		b.told = now
+		b.reportedAt = now
 	}
 	b.mu.Unlock()
 	if due {
@@ -210,9 +210,9 @@ func (b *batch) report(n, total uint64) {
 	}
 }
 
-// ask lets another member end up to count of its sessions.
-func (b *batch) ask(ctx context.Context, node string, count uint64) error {
-	res, err := b.remote(ctx, node, count)
+// disconnectOnNode lets another member end up to count of its sessions.
+func (b *batch) disconnectOnNode(ctx context.Context, node string, count uint64) error {
+	res, err := b.callNode(ctx, node, count)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -233,7 +233,7 @@ func (b *batch) ask(ctx context.Context, node string, count uint64) error {
 	return nil
 }
 
-func (b *batch) remote(ctx context.Context, node string, count uint64) (*pb.DisconnectResult, error) {
+func (b *batch) callNode(ctx context.Context, node string, count uint64) (*pb.DisconnectResult, error) {
 	conn, err := b.s.cfg.Peers.Conn(ctx, node)
 	if err != nil {
 		return nil, err
@@ -249,13 +249,13 @@ func (b *batch) remote(ctx context.Context, node string, count uint64) (*pb.Disc
 	for {
 		resp, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
-			return nil, errors.New("the answer ended without a result")
+			return nil, errors.New("the response ended without a result")
 		}
 		if err != nil {
 			return nil, err
 		}
 		if p := resp.GetProgress(); p != nil {
-			b.report(before+p.GetDone()-b.done, before+p.GetTotal())
+			b.reportProgress(before+p.GetDone()-b.done, before+p.GetTotal())
 		}
 		if r := resp.GetResult(); r != nil {
 			return r, nil

@@ -18,7 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 )
 
-// reasons gives errors of packages that know no reasons theirs. The first that matches holds.
+// reasons maps the errors of lower layers to API reasons. The first match applies.
 var reasons = []struct {
 	err    error
 	reason pb.ErrorReason
@@ -108,11 +108,11 @@ func toStatus(err error) error {
 	}
 	e, ok := errors.AsType[*apierror.Error](err)
 	if !ok {
-		e = classify(err)
+		e = findReason(err)
 	}
 	if e == nil { // a status from elsewhere, of a peer for instance
 		if isOutdated(err) && strings.HasPrefix(status.Convert(err).Message(), "unknown ") { // gRPC's text names only a service
-			return status.Error(codes.Unimplemented, "the member that has to answer runs a version that is too old for this command; upgrade it first")
+			return status.Error(codes.Unimplemented, "the node that must handle this command runs a version that is too old; upgrade it first")
 		}
 		return err
 	}
@@ -123,9 +123,9 @@ func toStatus(err error) error {
 	return e.ToStatus(code, err.Error())
 }
 
-// classify finds the reason of an error that is no *apierror.Error; nil when err is a
-// status already.
-func classify(err error) *apierror.Error {
+// findReason finds the reason of an error that is not an *apierror.Error. It returns nil if
+// err is already a status.
+func findReason(err error) *apierror.Error {
 	for _, r := range reasons {
 		if errors.Is(err, r.err) {
 			return &apierror.Error{Reason: r.reason, Err: err}

@@ -35,7 +35,7 @@ type eventService struct {
 func (v eventService) WatchEvents(req *pb.WatchEventsRequest, stream grpc.ServerStreamingServer[pb.WatchEventsResponse]) error {
 	for _, t := range req.GetTypes() {
 		if t == pb.EventType_EVENT_TYPE_UNSPECIFIED || pb.EventType_name[int32(t)] == "" {
-			return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "there is no such type of events", "argument", "type")
+			return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "unknown event type", "argument", "type")
 		}
 	}
 	if req.GetLocalOnly() || v.s.cfg.Peers == nil {
@@ -90,7 +90,7 @@ func (s *Server) watchEvents(ctx context.Context, req *pb.WatchEventsRequest, se
 	return ctx.Err()
 }
 
-// eventTypes has the API's word for each type of event.
+// eventTypes maps event types to those of the API.
 var eventTypes = map[event.Type]pb.EventType{
 	event.ClientConnected:    pb.EventType_EVENT_TYPE_CLIENT_CONNECTED,
 	event.ClientDisconnected: pb.EventType_EVENT_TYPE_CLIENT_DISCONNECTED,

@@ -192,11 +192,11 @@ func (w *eventWatch) openStream(ctx context.Context, name string, history chan<-
 	}
 	w.wg.Go(func() {
 		send := func(r *pb.WatchEventsResponse) error { return deliver(memberReport{node: name, resp: r}) }
-		err := w.s.guard(ctx, "WatchEvents", func(ctx context.Context) error {
+		err := w.s.recoverPanic(ctx, "WatchEvents", func(ctx context.Context) error {
 			if name == w.s.cfg.Name {
 				return w.s.watchEvents(ctx, req, send)
 			}
-			return follow(ctx, w.s, name, func(ctx context.Context, conn grpc.ClientConnInterface) (grpc.ServerStreamingClient[pb.WatchEventsResponse], error) {
+			return followStream(ctx, w.s, name, func(ctx context.Context, conn grpc.ClientConnInterface) (grpc.ServerStreamingClient[pb.WatchEventsResponse], error) {
 				return pb.NewEventServiceClient(conn).WatchEvents(ctx, req)
 			}, send)
 		})

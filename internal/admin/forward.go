@@ -33,7 +33,7 @@ func (s *Server) targetNode(ctx context.Context, id Identity) (string, error) {
 		return "", nil
 	}
 	if s.cfg.Peers == nil || !slices.Contains(s.cfg.Peers.Names(), name) {
-		return "", apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "no member is called "+name, "node", name)
+		return "", apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "the cluster has no node named "+name, "node", name)
 	}
 	return name, nil
 }
@@ -73,7 +73,7 @@ func (s *Server) forwardStream(ctx context.Context, name, method string, ss grpc
 	}
 	input, err := protoregistry.GlobalTypes.FindMessageByName(md.Input().FullName())
 	if err != nil {
-		return fmt.Errorf("passing on %s: %w", method, err)
+		return fmt.Errorf("forwarding %s: %w", method, err)
 	}
 	if md.IsStreamingClient() {
 		return s.forwardUpload(ctx, name, method, input, ss)
@@ -116,11 +116,11 @@ func methodDescriptor(method string) (protoreflect.MethodDescriptor, error) {
 	name := strings.ReplaceAll(strings.TrimPrefix(method, "/"), "/", ".")
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))
 	if err != nil {
-		return nil, fmt.Errorf("passing on %s: %w", method, err)
+		return nil, fmt.Errorf("forwarding %s: %w", method, err)
 	}
 	md, ok := d.(protoreflect.MethodDescriptor)
 	if !ok {
-		return nil, fmt.Errorf("passing on %s: not a method", method)
+		return nil, fmt.Errorf("forwarding %s: not a method", method)
 	}
 	return md, nil
 }
@@ -132,7 +132,7 @@ func newResponse(method string) (proto.Message, error) {
 	}
 	t, err := protoregistry.GlobalTypes.FindMessageByName(md.Output().FullName())
 	if err != nil {
-		return nil, fmt.Errorf("passing on %s: %w", method, err)
+		return nil, fmt.Errorf("forwarding %s: %w", method, err)
 	}
 	return t.New().Interface(), nil
 }

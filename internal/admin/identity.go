@@ -87,7 +87,7 @@ func UnixTransport(group string) (credentials.TransportCredentials, error) {
 	}
 	own := os.Getuid()
 	return handshake{proto: "unix", server: func(c net.Conn) (net.Conn, Identity, error) {
-		uid, gids, err := peerCredentials(inside(c))
+		uid, gids, err := peerCredentials(unwrapConn(c))
 		if err != nil {
 			return nil, Identity{}, fmt.Errorf("reading peer credentials: %w", err)
 		}

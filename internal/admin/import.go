@@ -76,7 +76,7 @@ func (rs retainService) ImportRetained(ctx context.Context, req *pb.ImportRetain
 	case req.GetTopic() == "":
 		return nil, missing("topic", "no topic was given")
 	case len(req.GetPayload()) == 0:
-		return nil, missing("payload", "no payload was given; without one nothing is retained")
+		return nil, missing("payload", "the payload is empty; a retained message must have a payload")
 	case req.GetQos() > 2:
 		return nil, badQoS(req.GetQos())
 	}

@@ -55,7 +55,7 @@ func (s *Server) authorize(ctx context.Context, method string) (Identity, error)
 	need := s.roles[method]
 	if need == pb.Role_ROLE_UNSPECIFIED || id.Role < need {
 		return id, apierror.New(pb.ErrorReason_ERROR_REASON_ROLE_TOO_LOW,
-			fmt.Sprintf("%s has the role %s, and this needs %s", id.Name, roleName(id.Role), roleName(need)),
+			fmt.Sprintf("%s has the role %s, but this call requires %s", id.Name, roleName(id.Role), roleName(need)),
 			"role", roleName(id.Role), "required_role", roleName(need))
 	}
 	return id, nil
@@ -80,7 +80,7 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 	defer s.unary.Since(time.Now())
 	var resp any
 	m, _ := req.(proto.Message)
-	err := s.run(ctx, info.FullMethod, func() proto.Message { return m }, func(ctx context.Context, c *call) (err error) {
+	err := s.runCall(ctx, info.FullMethod, func() proto.Message { return m }, func(ctx context.Context, c *call) (err error) {
 		if err := s.admitRequest(c, m); err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ func (s *Server) interceptStream(srv any, ss grpc.ServerStream, info *grpc.Strea
 	}
 	defer s.streams.Since(time.Now())
 	w := &watchedStream{ServerStream: ss}
-	return s.run(ss.Context(), info.FullMethod, func() proto.Message { return w.request }, func(ctx context.Context, c *call) error {
+	return s.runCall(ss.Context(), info.FullMethod, func() proto.Message { return w.request }, func(ctx context.Context, c *call) error {
 		w.garbage = limitsOf(ctx).Garbage
 		w.onRequest = func(req proto.Message) error { return s.admitRequest(c, req) }
 		serve := func(ctx context.Context) error {
@@ -153,16 +153,16 @@ func (w *watchedStream) SendMsg(m any) error {
 	return w.ServerStream.SendMsg(m)
 }
 
-// run is the chain around every call: authorize, find the member that shall
+// runCall is the chain around every call: authorize, find the member that shall
 // answer ("" is this one), recover, map the error, audit.
-func (s *Server) run(ctx context.Context, method string, request func() proto.Message, do func(context.Context, *call) error) error {
+func (s *Server) runCall(ctx context.Context, method string, request func() proto.Message, do func(context.Context, *call) error) error {
 	c := call{method: method, start: time.Now()}
 	s.calls.Inc()
 	var err error
 	if c.id, err = s.authorize(ctx, method); err != nil {
 		s.refused.Inc()
 	} else {
-		err = s.perform(ctx, &c, do)
+		err = s.performCall(ctx, &c, do)
 	}
 	err = toStatus(err)
 	if err != nil {
@@ -173,8 +173,8 @@ func (s *Server) run(ctx context.Context, method string, request func() proto.Me
 	return err
 }
 
-// perform runs a call that is allowed, when there is a place for it.
-func (s *Server) perform(ctx context.Context, c *call, do func(context.Context, *call) error) (err error) {
+// performCall runs a call that is allowed, when there is a place for it.
+func (s *Server) performCall(ctx context.Context, c *call, do func(context.Context, *call) error) (err error) {
 	c.class = classOf(ctx, c.id)
 	if c.slot, err = s.acquireSlot(ctx, c.class); err != nil {
 		return err
@@ -186,15 +186,15 @@ func (s *Server) perform(ctx context.Context, c *call, do func(context.Context, 
 	if c.target, err = s.targetNode(ctx, c.id); err != nil {
 		return err
 	}
-	return s.guard(s.withLimits(withOrigin(ctx, c), c.class), c.method, func(ctx context.Context) error { return do(ctx, c) })
+	return s.recoverPanic(s.withLimits(withOrigin(ctx, c), c.class), c.method, func(ctx context.Context) error { return do(ctx, c) })
 }
 
-// guard turns a panic into an error of this one call.
-func (s *Server) guard(ctx context.Context, method string, call func(context.Context) error) (err error) {
+// recoverPanic turns a panic into an error of this one call.
+func (s *Server) recoverPanic(ctx context.Context, method string, call func(context.Context) error) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			s.cfg.Logger.Error("panic in an admin call", "method", method, "panic", r, "stack", string(debug.Stack()))
-			err = apierror.New(pb.ErrorReason_ERROR_REASON_INTERNAL, "the broker failed on this call; its log has the details")
+			err = apierror.New(pb.ErrorReason_ERROR_REASON_INTERNAL, "internal error; see the broker's log for details")
 		}
 	}()
 	return call(ctx)

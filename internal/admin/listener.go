@@ -39,9 +39,9 @@ type listenerService struct {
 func addressOf(a *pb.ListenerAddress) (ListenerAddress, error) {
 	switch {
 	case a.GetAddress() == "":
-		return ListenerAddress{}, missing("address", "no address was named")
+		return ListenerAddress{}, missing("address", "the address is missing")
 	case a.GetPort() > 65535:
-		return ListenerAddress{}, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a port is a number from 0 to 65535", "argument", "port")
+		return ListenerAddress{}, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the port must be a number from 0 to 65535", "argument", "port")
 	}
 	return ListenerAddress{Address: a.GetAddress(), Port: int(a.GetPort())}, nil
 }

@@ -26,9 +26,9 @@ func (v logService) ShowLoggers(ctx context.Context, _ *pb.ShowLoggersRequest) (
 func (v logService) SetLogLevel(ctx context.Context, req *pb.SetLogLevelRequest) (*pb.SetLogLevelResponse, error) {
 	switch {
 	case req.GetLogger() == "":
-		return nil, missing("logger", "no logger was named")
+		return nil, missing("logger", "the logger name is missing")
 	case req.GetLevel() == "":
-		return nil, missing("level", "no level was named")
+		return nil, missing("level", "the log level is missing")
 	}
 	return &pb.SetLogLevelResponse{}, v.s.cfg.Logs.SetLevel(ctx, req.GetLogger(), req.GetLevel())
 }

@@ -48,11 +48,11 @@ func (v lossService) ShowLosses(ctx context.Context, req *pb.ShowLossesRequest) 
 	byKey := req.GetBy() == pb.LossKey_LOSS_KEY_CLIENT || req.GetBy() == pb.LossKey_LOSS_KEY_TOPIC
 	switch {
 	case since <= 0 || since > loss.MaxSince:
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "losses are known for a day: the time must be between 1m and 24h", "argument", "since")
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the period must be between 1m and 24h, because losses are kept for one day", "argument", "since")
 	case pb.LossKey_name[int32(req.GetBy())] == "":
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "losses are counted by reason, client, topic or node", "argument", "by")
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "losses can only be grouped by reason, client, topic or node", "argument", "by")
 	case byKey && req.GetClientId() != "":
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the losses of one client are counted by reason or node only", "argument", "client-id")
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the losses of one client can only be grouped by reason or node", "argument", "client-id")
 	}
 	sum := lossSum{rows: map[lossID]*pb.Loss{}, response: &pb.ShowLossesResponse{}}
 	if req.GetLocalOnly() { // members want all rows
@@ -104,7 +104,7 @@ func (v lossService) local(req *pb.ShowLossesRequest, since time.Duration) (*pb.
 		resp.Others = total
 		for i := range r.Rows {
 			row := rowToProto(&r.Rows[i])
-			subtract(resp.Others, row)
+			subtractLoss(resp.Others, row)
 			row.Mountpoint = r.Rows[i].Mountpoint
 			if req.GetBy() == pb.LossKey_LOSS_KEY_CLIENT {
 				row.ClientId = r.Rows[i].Name
@@ -143,8 +143,8 @@ func sortReasons(l *pb.Loss) {
 	})
 }
 
-// subtract takes the losses of a row out of those that have none.
-func subtract(others, row *pb.Loss) {
+// subtractLoss takes the losses of a row out of those that have none.
+func subtractLoss(others, row *pb.Loss) {
 	others.Messages -= row.GetMessages()
 	for _, r := range row.GetReasons() {
 		i := slices.IndexFunc(others.Reasons, func(o *pb.LossReason) bool { return o.GetReason() == r.GetReason() })
@@ -183,7 +183,7 @@ func (s *lossSum) add(a answer[*pb.ShowLossesResponse]) {
 		if s.rows[id] == nil {
 			s.rows[id] = l
 		} else {
-			merge(s.rows[id], l)
+			mergeLoss(s.rows[id], l)
 		}
 	}
 	s.others(a.value.GetOthers())
@@ -195,11 +195,11 @@ func (s *lossSum) others(l *pb.Loss) {
 	case s.response.Others == nil:
 		s.response.Others = &pb.Loss{Messages: l.GetMessages(), Reasons: l.GetReasons(), Last: l.GetLast()}
 	default:
-		merge(s.response.Others, l)
+		mergeLoss(s.response.Others, l)
 	}
 }
 
-func merge(to, l *pb.Loss) {
+func mergeLoss(to, l *pb.Loss) {
 	to.Messages += l.GetMessages()
 	to.Partial = to.GetPartial() || l.GetPartial()
 	if l.GetLast().AsTime().After(to.GetLast().AsTime()) {

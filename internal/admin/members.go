@@ -63,7 +63,7 @@ type members[T any] struct {
 // call's; of several, each has its own. Answers are ordered by name.
 func (m members[T]) ask(ctx context.Context, t target) ([]answer[T], error) {
 	if t.all && t.node != "" {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "one member and all members cannot be named at the same time", "argument", "all")
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "specify either one node or all nodes, not both", "argument", "all")
 	}
 	var names []string
 	if m.s.cfg.Peers != nil {
@@ -72,9 +72,9 @@ func (m members[T]) ask(ctx context.Context, t target) ([]answer[T], error) {
 	if !t.all {
 		name := cmp.Or(t.node, m.s.cfg.Name)
 		if name != m.s.cfg.Name && !slices.Contains(names, name) {
-			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "no member is called "+name, "node", name)
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "the cluster has no node named "+name, "node", name)
 		}
-		a := m.one(ctx, name, name == m.s.cfg.Name)
+		a := m.askOne(ctx, name, name == m.s.cfg.Name)
 		return []answer[T]{a}, a.err
 	}
 	names = append(names, m.s.cfg.Name)
@@ -82,14 +82,14 @@ func (m members[T]) ask(ctx context.Context, t target) ([]answer[T], error) {
 	out := make([]answer[T], len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
-		wg.Go(func() { out[i] = m.one(ctx, name, name == m.s.cfg.Name) })
+		wg.Go(func() { out[i] = m.askOne(ctx, name, name == m.s.cfg.Name) })
 	}
 	wg.Wait()
 	return out, nil
 }
 
-// one asks one member, this one itself.
-func (m members[T]) one(ctx context.Context, name string, self bool) answer[T] {
+// askOne asks one member, this one itself.
+func (m members[T]) askOne(ctx context.Context, name string, self bool) answer[T] {
 	a := answer[T]{node: name}
 	if self {
 		a.value, a.err = m.local(ctx)
@@ -106,9 +106,9 @@ func (m members[T]) one(ctx context.Context, name string, self bool) answer[T] {
 	return a
 }
 
-// follow gives fn the answers of another member to a streaming call, until they end. It fails when
+// followStream gives fn the answers of another member to a streaming call, until they end. It fails when
 // the first one does not arrive within PeerTimeout.
-func follow[T any](ctx context.Context, s *Server, name string,
+func followStream[T any](ctx context.Context, s *Server, name string,
 	call func(context.Context, grpc.ClientConnInterface) (grpc.ServerStreamingClient[T], error), fn func(*T) error,
 ) error {
 	ctx, cancel := context.WithCancelCause(ctx)

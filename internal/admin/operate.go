@@ -32,13 +32,13 @@ func onOwner[T any](ctx context.Context, s *Server, id message.SessionID, local 
 }
 
 func unknownSession(id message.SessionID) *apierror.Error {
-	return apierror.New(pb.ErrorReason_ERROR_REASON_SESSION_UNKNOWN, fmt.Sprintf("there is no session of %s", id),
+	return apierror.New(pb.ErrorReason_ERROR_REASON_SESSION_UNKNOWN, fmt.Sprintf("there is no session for %s", id),
 		"client_id", id.ClientID, "mountpoint", id.Mountpoint)
 }
 
 func ownerDown(id message.SessionID, owner string) *apierror.Error {
 	return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
-		fmt.Sprintf("%s, which has the session of %s, cannot be reached", owner, id), "client_id", id.ClientID, "node", owner)
+		fmt.Sprintf("cannot reach %s, which has the session of %s", owner, id), "client_id", id.ClientID, "node", owner)
 }
 
 // sessionID reads the names of a session, of which the client id is required.

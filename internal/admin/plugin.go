@@ -26,7 +26,7 @@ func (v pluginService) ShowPlugins(ctx context.Context, _ *pb.ShowPluginsRequest
 
 func (v pluginService) EnablePlugin(ctx context.Context, req *pb.EnablePluginRequest) (*pb.EnablePluginResponse, error) {
 	if req.GetPlugin() == "" {
-		return nil, missing("name", "no plugin was named")
+		return nil, missing("name", "the plugin name is missing")
 	}
 	changed, err := v.s.cfg.Plugins.Enable(ctx, req.GetPlugin())
 	return &pb.EnablePluginResponse{Changed: changed}, err
@@ -34,7 +34,7 @@ func (v pluginService) EnablePlugin(ctx context.Context, req *pb.EnablePluginReq
 
 func (v pluginService) DisablePlugin(ctx context.Context, req *pb.DisablePluginRequest) (*pb.DisablePluginResponse, error) {
 	if req.GetPlugin() == "" {
-		return nil, missing("name", "no plugin was named")
+		return nil, missing("name", "the plugin name is missing")
 	}
 	changed, err := v.s.cfg.Plugins.Disable(ctx, req.GetPlugin())
 	return &pb.DisablePluginResponse{Changed: changed}, err

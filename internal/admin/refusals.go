@@ -70,7 +70,7 @@ func (r *refusals) flush() {
 		}
 		e := audit.Entry{
 			Time: time.Now(), Code: codes.Unauthenticated.String(),
-			Error: fmt.Sprintf("%d more calls of %s were refused within a minute", n, from),
+			Error: fmt.Sprintf("%d more calls from %s were refused within a minute", n, from),
 		}
 		if _, err := netip.ParseAddr(caller); err == nil {
 			e.Remote = caller

@@ -47,7 +47,7 @@ func (rs retainService) DeleteRetained(ctx context.Context, req *pb.DeleteRetain
 	if topic.HasWildcard(filter) {
 		first = ""
 	}
-	n, err := rs.each(ctx, req.GetMountpoint(), first, func(m *message.Message) (bool, bool) {
+	n, err := rs.applyToMatching(ctx, req.GetMountpoint(), first, func(m *message.Message) (bool, bool) {
 		done := m.Mountpoint != req.GetMountpoint() || first != "" && m.Topic != filter
 		return topic.Match(filter, m.Topic), done
 	}, func(m *message.Message) (bool, error) {
@@ -61,7 +61,7 @@ func (rs retainService) DeleteRetained(ctx context.Context, req *pb.DeleteRetain
 
 func (rs retainService) DeleteExpiredRetained(ctx context.Context, _ *pb.DeleteExpiredRetainedRequest) (*pb.DeleteExpiredRetainedResponse, error) {
 	now := time.Now()
-	n, err := rs.each(ctx, "", "", func(m *message.Message) (bool, bool) {
+	n, err := rs.applyToMatching(ctx, "", "", func(m *message.Message) (bool, bool) {
 		return m.Expired(now.UnixMilli()), false
 	}, func(m *message.Message) (bool, error) {
 		return rs.s.cfg.Retained.DeleteExpired(ctx, m.Mountpoint, m.Topic, now)
@@ -73,10 +73,10 @@ func (rs retainService) DeleteExpiredRetained(ctx context.Context, _ *pb.DeleteE
 // the entries of the metadata's log.
 const retainWorkers = 256
 
-// each calls do for the retained messages that chosen accepts, several at once,
+// applyToMatching calls do for the retained messages that chosen accepts, several at once,
 // until chosen says that there are no more or do has failed. It counts those
 // for which do has answered true.
-func (rs retainService) each(ctx context.Context, mountpoint, first string,
+func (rs retainService) applyToMatching(ctx context.Context, mountpoint, first string,
 	chosen func(*message.Message) (is, done bool), do func(*message.Message) (bool, error),
 ) (uint64, error) {
 	ctx, cancel := context.WithCancelCause(ctx)

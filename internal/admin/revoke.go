@@ -20,7 +20,7 @@ func (s *Server) verifyKey(id Identity) error {
 		return nil
 	}
 	if err := s.cfg.Keys.Verify(*id.Key); err != nil {
-		return &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, Err: fmt.Errorf("the call has ended: %w", err)}
+		return &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, Err: fmt.Errorf("the call was stopped: %w", err)}
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func (v scriptService) UnloadScript(ctx context.Context, req *pb.UnloadScriptReq
 
 func changeScript(ctx context.Context, path string, change func(context.Context, string) error) error {
 	if path == "" {
-		return missing("path", "no script was named")
+		return missing("path", "the script path is missing")
 	}
 	return change(ctx, path)
 }

@@ -151,20 +151,20 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg:     cfg,
 		roles:   methodRoles(),
-		waited:  cfg.Registry.Counter("admin_calls_waited", "Calls of the admin API that waited because admin.max_concurrent_calls were running."),
-		crowded: cfg.Registry.Counter("admin_connections_waited", "Connections to the admin API that waited because there were admin.max_connections."),
-		unkept:  cfg.Registry.Counter("audit_failed", "Calls of the admin API that could not be written to the audit log."),
-		summed:  cfg.Registry.Counter("audit_refusals_summed", "Refused calls of the admin API without an entry of their own in the audit log: a caller had more than a few within a minute, and one entry has their number."),
-		calls:   cfg.Registry.Counter("admin_calls", "Calls of the admin API."),
-		failed:  cfg.Registry.Counter("admin_calls_failed", "Calls of the admin API that failed."),
-		refused: cfg.Registry.Counter("admin_calls_refused", "Calls of the admin API that were refused for want of identity or role."),
+		waited:  cfg.Registry.Counter("admin_calls_waited", "Admin API calls that had to wait because admin.max_concurrent_calls was reached."),
+		crowded: cfg.Registry.Counter("admin_connections_waited", "Admin API connections that had to wait because admin.max_connections was reached."),
+		unkept:  cfg.Registry.Counter("audit_failed", "Admin API calls that could not be written to the audit log."),
+		summed:  cfg.Registry.Counter("audit_refusals_summed", "Refused admin API calls that share one summary entry in the audit log, because their caller was refused too often within a minute."),
+		calls:   cfg.Registry.Counter("admin_calls", "Admin API calls."),
+		failed:  cfg.Registry.Counter("admin_calls_failed", "Admin API calls that failed."),
+		refused: cfg.Registry.Counter("admin_calls_refused", "Admin API calls that were refused because the caller was not authenticated or lacked the required role."),
 	}
 	s.overLimit = cfg.Registry.Counter("admin_calls_over_limit",
 		"Admin API calls that were refused because they exceeded admin.max_streams, admin.max_regexp_size, admin.max_list_entries, "+
 			"admin.max_viewer_bytes or admin.max_viewer_message_size.")
 	s.lists = &query.Engine{
 		Node: cfg.Name, Sessions: cfg.Sessions, Queues: cfg.Queues, Retained: cfg.Retained, Routes: cfg.Routes,
-		Peers: cfg.Peers, PeerTimeout: cfg.PeerTimeout, Recover: s.guard,
+		Peers: cfg.Peers, PeerTimeout: cfg.PeerTimeout, Recover: s.recoverPanic,
 	}
 	s.capacity = map[class]capacity{}
 	for _, c := range allClasses() {
@@ -173,7 +173,7 @@ func New(cfg Config) (*Server, error) {
 	s.refusals.write = s.writeRefusals
 	s.local = sync.OnceValue(s.openLocal)
 	took := func(kind string) *metrics.Histogram {
-		return cfg.Registry.Histogram("admin_call_microseconds", "Calls of the admin API: those with one answer, and streams until their end.",
+		return cfg.Registry.Histogram("admin_call_microseconds", "Duration of admin API calls. A streaming call is measured until its stream ends.",
 			metrics.Latencies(), metrics.Label{Name: "kind", Value: kind})
 	}
 	s.unary, s.streams = took("unary"), took("stream")
@@ -205,7 +205,7 @@ func (s *Server) Serve(l net.Listener, transport credentials.TransportCredential
 	}
 	s.servers = append(s.servers, g)
 	s.mu.Unlock()
-	if err := g.Serve(limit(l, s.cfg.MaxConnections, s.crowded)); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+	if err := g.Serve(limitConnections(l, s.cfg.MaxConnections, s.crowded)); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 		return err
 	}
 	return nil

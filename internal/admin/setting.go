@@ -69,7 +69,7 @@ type settingService struct {
 // SetSettings checks a change here before any other member is asked.
 func (v settingService) SetSettings(ctx context.Context, req *pb.SetSettingsRequest) (*pb.SetSettingsResponse, error) {
 	if len(req.GetChanges()) == 0 {
-		return nil, missing("key", "no setting was named")
+		return nil, missing("key", "the setting name is missing")
 	}
 	r := SetRequest{ValidateOnly: req.GetValidateOnly(), Everywhere: req.GetAll() || req.GetEverywhere()}
 	for _, c := range req.GetChanges() {
@@ -184,7 +184,7 @@ func settingsToProto(list []Setting) []*pb.Setting {
 
 func (v settingService) DescribeSettings(ctx context.Context, req *pb.DescribeSettingsRequest) (*pb.DescribeSettingsResponse, error) {
 	if len(req.GetKeys()) == 0 {
-		return nil, missing("key", "no setting was named")
+		return nil, missing("key", "the setting name is missing")
 	}
 	resp := &pb.DescribeSettingsResponse{}
 	for _, key := range req.GetKeys() {

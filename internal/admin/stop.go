@@ -18,7 +18,7 @@ type Stopper interface {
 func (n nodeService) StopNode(ctx context.Context, _ *pb.StopNodeRequest) (*pb.StopNodeResponse, error) {
 	stopper, ok := n.s.cfg.Node.(Stopper)
 	if !ok {
-		return nil, status.Error(codes.Unimplemented, "this node cannot be stopped by a call")
+		return nil, status.Error(codes.Unimplemented, "this node cannot be stopped through the admin API")
 	}
 	return &pb.StopNodeResponse{Node: n.s.cfg.Name, Sessions: n.s.cfg.Node.Status().GetNumOnline()}, stopper.Stop(ctx)
 }

@@ -33,7 +33,7 @@ func (v traceService) TraceClient(req *pb.TraceClientRequest, stream grpc.Server
 		RateMax: int(req.GetRateMax()), RateInterval: req.GetRateInterval().AsDuration(), Payload: trace.DefaultPayload,
 	}
 	if r.ID.ClientID == "" {
-		return missing("client-id", "no client was named")
+		return missing("client-id", "the client id is missing")
 	}
 	if r.RateInterval < 0 {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the rate interval must be positive", "argument", "rate-interval")

@@ -49,14 +49,14 @@ func (s *Server) traceCluster(ctx context.Context, o trace.Options, req *pb.Trac
 	defer end(errTraceEnded) // runs first
 	err := s.trace(ctx, o, func(e *pb.TraceClientResponse) error {
 		if e.Existing == nil {
-			return t.pass(e)
+			return t.relayEvent(e)
 		}
 		t.nobody = e // no other goroutine uses it yet
 		for _, name := range s.cfg.Peers.Names() {
 			t.opening[name] = true
 		}
 		t.wg.Go(func() { t.watch(ctx) })
-		return t.begun("", e)
+		return t.onBegun("", e)
 	})
 	if errors.Is(context.Cause(ctx), errTraceEnded) {
 		return nil
@@ -88,7 +88,7 @@ func (t *clusterTrace) watch(ctx context.Context) {
 
 // follow emits the events of another member until its trace ends.
 func (t *clusterTrace) follow(ctx context.Context, name string) {
-	err := t.s.guard(ctx, "TraceClient", func(ctx context.Context) error { return t.ask(ctx, name) })
+	err := t.s.recoverPanic(ctx, "TraceClient", func(ctx context.Context) error { return t.traceOnNode(ctx, name) })
 	if ctx.Err() != nil {
 		return
 	}
@@ -101,29 +101,29 @@ func (t *clusterTrace) follow(ctx context.Context, name string) {
 	t.running[name] = false
 	if why := status.Convert(toStatus(err)).Message(); t.absent[name] != why {
 		t.absent[name] = why
-		_ = t.send(&pb.TraceClientResponse{Time: timestamppb.Now(), Node: name, Text: "Not traced on " + name + " for now: " + why})
+		_ = t.send(&pb.TraceClientResponse{Time: timestamppb.Now(), Node: name, Text: "Cannot trace on " + name + " at the moment: " + why})
 	}
 	_ = t.decide(name) // an error has ended the trace
 }
 
-// ask returns nil when the member has ended the trace.
-func (t *clusterTrace) ask(ctx context.Context, name string) error {
+// traceOnNode returns nil when the member has ended the trace.
+func (t *clusterTrace) traceOnNode(ctx context.Context, name string) error {
 	first := true // that of an older version is not counted
-	return follow(ctx, t.s, name, func(ctx context.Context, conn grpc.ClientConnInterface) (grpc.ServerStreamingClient[pb.TraceClientResponse], error) {
+	return followStream(ctx, t.s, name, func(ctx context.Context, conn grpc.ClientConnInterface) (grpc.ServerStreamingClient[pb.TraceClientResponse], error) {
 		return pb.NewTraceServiceClient(conn).TraceClient(ctx, t.request)
 	}, func(e *pb.TraceClientResponse) error {
 		e.Node = name
 		if first {
 			first = false
-			return t.begun(name, e)
+			return t.onBegun(name, e)
 		}
-		return t.pass(e)
+		return t.relayEvent(e)
 	})
 }
 
-// begun takes the first line of a member, "" for this one. It is shown if the client is
+// onBegun takes the first line of a member, "" for this one. It is shown if the client is
 // connected there, or if the member was named as absent.
-func (t *clusterTrace) begun(name string, e *pb.TraceClientResponse) error {
+func (t *clusterTrace) onBegun(name string, e *pb.TraceClientResponse) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, back := t.absent[name]
@@ -133,7 +133,7 @@ func (t *clusterTrace) begun(name string, e *pb.TraceClientResponse) error {
 		t.nobody = nil
 		return t.send(e)
 	case back:
-		e.Text = "Traced on " + name + " from now on"
+		e.Text = "Tracing has started on " + name
 		if err := t.send(e); err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (t *clusterTrace) decide(name string) error {
 	return t.send(e)
 }
 
-func (t *clusterTrace) pass(e *pb.TraceClientResponse) error {
+func (t *clusterTrace) relayEvent(e *pb.TraceClientResponse) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.send(e)

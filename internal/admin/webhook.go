@@ -51,9 +51,9 @@ func (v webhookService) DeregisterWebhook(ctx context.Context, req *pb.Deregiste
 func needHookAndEndpoint(hook, endpoint string) error {
 	switch {
 	case hook == "":
-		return missing("hook", "no hook was named")
+		return missing("hook", "the hook name is missing")
 	case endpoint == "":
-		return missing("endpoint", "no endpoint was named")
+		return missing("endpoint", "the endpoint URL is missing")
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func TestConsoleWithCertificates(t *testing.T) {
 	if resp.Request.URL.Path != "/console/" {
 		t.Errorf("with a key: %s", resp.Request.URL)
 	}
-	if path, text := browse(t, guest, base+"/audit"); path != "/console/audit" || !strings.Contains(text, "has the role viewer, and this needs admin") {
+	if path, text := browse(t, guest, base+"/audit"); path != "/console/audit" || !strings.Contains(text, "has the role viewer, but this call requires admin") {
 		t.Errorf("the audit log for a viewer: %s %s", path, text)
 	}
 }

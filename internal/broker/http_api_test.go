@@ -132,7 +132,7 @@ func TestRolesOverHTTP(t *testing.T) {
 		{path: "/api/v1/session/show", args: []string{"-u", api2 + ":"}, want: "401"},
 		{path: "/api/v2/client?client_id=x", args: []string{"-u", viewer + ":"}, want: "401"},
 		{path: "/api/v1/session/show", args: []string{"-u", viewer + ":"}, want: "200"},
-		{path: "/api/v1/session/disconnect?client-id=x", args: []string{"-u", viewer + ":"}, want: "403", has: "has the role viewer, and this needs operator"},
+		{path: "/api/v1/session/disconnect?client-id=x", args: []string{"-u", viewer + ":"}, want: "403", has: "has the role viewer, but this call requires operator"},
 		{path: "/api/v1/session/disconnect?client-id=x", args: []string{"-H", "x-api-key: " + operator}, want: "200", has: "Done"},
 		{path: "/api/v1/session/show", args: []string{"-u", viewer + ":", "-H", "Sec-Fetch-Site: cross-site"}, want: "403"},
 		{path: "/api/v1/session/show", args: []string{"-u", viewer + ":", "-X", "POST"}, want: "405"},
@@ -354,7 +354,7 @@ func TestREST(t *testing.T) {
 		{"GET", "/sessions?limit=x", "", 400, "limit=x: "},
 		{"GET", "/sessions?filters=client_id", "", 400, "expected a field"},
 		{"GET", "/sessions?filters=nonsense=1", "", 400, "code:UNKNOWN_FIELD"},
-		{"POST", "/cluster/join", `{"discovery_node":`, 400, "the body is not the JSON of a JoinClusterRequest"},
+		{"POST", "/cluster/join", `{"discovery_node":`, 400, "the body is not valid JSON for a JoinClusterRequest"},
 		{"POST", "/cluster/join", `{"nonsense":1}`, 400, `unknown field "nonsense"`},
 		{"GET", "/openapi.json", "", 200, "openapi:3.0.3"},
 	} {

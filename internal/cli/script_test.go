@@ -174,7 +174,7 @@ func (b *broker) Leave(_ context.Context, r *pb.LeaveClusterRequest, progress fu
 			"removing dead@h needs a majority, and there is none", "node", r.GetNode(),
 			"command", "mqadmin cluster leave node=dead@h --accept-risk=quorum-loss")
 	case r.GetNode() == "nobody@h":
-		return 0, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "no member is called nobody@h", "node", r.GetNode())
+		return 0, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "the cluster has no node named nobody@h", "node", r.GetNode())
 	case r.GetCancel():
 		return pb.LeaveOutcome_LEAVE_OUTCOME_RETURNED, nil
 	case !r.GetKillSessions():

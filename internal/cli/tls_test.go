@@ -36,7 +36,7 @@ func TestRemoteBrokerNeedsMutualTLS(t *testing.T) {
 		text string // in stderr
 	}{
 		"allowed":          {"metrics reset --server-name localhost --cacert " + ca.File + " --cert " + goodCert + " --key " + goodKey, 0, ""},
-		"role too low":     {"cluster join a@h --server-name localhost --cacert " + ca.File + " --cert " + goodCert + " --key " + goodKey, 4, "certificate ops has the role operator, and this needs admin"},
+		"role too low":     {"cluster join a@h --server-name localhost --cacert " + ca.File + " --cert " + goodCert + " --key " + goodKey, 4, "certificate ops has the role operator, but this call requires admin"},
 		"no role":          {"node ping --server-name localhost --cacert " + ca.File + " --cert " + noneCert + " --key " + noneKey, 4, "use an API key with the role viewer"},
 		"other authority":  {"node ping --server-name localhost --cacert " + ca.File + " --cert " + badCert + " --key " + badKey, 5, "error: node ping: "},
 		"wrong broker":     {"node ping --server-name localhost --cacert " + stranger.File + " --cert " + goodCert + " --key " + goodKey, 5, "unknown authority"},

@@ -24,15 +24,20 @@ const intro = `# The admin API
 
 Generated from the comments in ` + "`proto/`" + ` by ` + "`make proto`" + `; do not edit. gRPC, package ` + "`mqadmin.v1`" + `.
 
-| where | who |
+| endpoint | authentication |
 |---|---|
-| ` + "`admin.socket`" + `, a unix socket | root, the broker's user and ` + "`admin.socket.group`" + `, by the kernel's word: admins |
-| HTTP listeners with the module ` + "`rest_api`" + ` | an API key of the scope mgmt; methods and paths stand beside the calls, [the OpenAPI document](../../internal/admin/rest/openapi.json) has all of them, also as ` + "`/api/v3/openapi.json`" + ` |
-| ` + "`admin.listener`" + `, TLS 1.3 | a client certificate signed by ` + "`admin.cafile`" + ` whose organizational unit is a role, or an API key of the scope mgmt in the metadata ` + "`authorization: Bearer KEY`" + ` |
+| ` + "`admin.socket`" + `, a unix socket | The kernel identifies the caller. root, the broker's user and members of ` + "`admin.socket.group`" + ` have the role admin. |
+| HTTP listeners with the module ` + "`rest_api`" + ` | An API key with the scope mgmt. Each call below shows its HTTP method and path. [The OpenAPI document](../../internal/admin/rest/openapi.json) lists all of them, and is also served as ` + "`/api/v3/openapi.json`" + `. |
+| ` + "`admin.listener`" + `, TLS 1.3 | A client certificate that is signed by a CA in ` + "`admin.cafile`" + ` and whose organizational unit is a role, or an API key with the scope mgmt in the metadata ` + "`authorization: Bearer KEY`" + `. |
 
-Every call needs a role, and each role includes those before it: viewer, operator, admin. The metadata ` + "`mqadmin-node: NAME`" + ` lets
-another member answer. Errors carry a google.rpc.ErrorInfo with the domain ` + "`mqadmin`" + ` and a reason of [ErrorReason](#errorreason).
-gRPC's reflection (for viewers) and health service are there.
+Every call requires a role. The roles are viewer, operator and admin, and each includes the permissions of those before it.
+To have another node handle a call, send the metadata ` + "`mqadmin-node: NAME`" + `. The broker also serves gRPC reflection, which
+requires the role viewer, and the gRPC health service.
+
+Errors carry a google.rpc.ErrorInfo with the domain ` + "`mqadmin`" + ` and a reason from [ErrorReason](#errorreason). Each call lists
+its specific status codes, with the reasons in parentheses. In addition, any call can fail because of authentication, a missing
+role, a limit or a timeout. The REST API returns errors as JSON, except when the request line and headers together exceed
+about 28 KB: the HTTP server then answers 431 in plain text before it has parsed the path.
 `
 
 func main() {

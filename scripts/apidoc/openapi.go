@@ -23,8 +23,9 @@ type openAPI struct {
 	requests map[protoreflect.FullName]bool
 }
 
-const about = "The admin API of the broker as REST: the same calls, roles and errors as over gRPC. Lists come in pages: " +
-	"a summary with next_page_token has more behind it, which page_token gets. The header Mqadmin-Node names another member that shall answer."
+const about = "The REST form of the admin API, with the same calls, roles and errors as over gRPC. Lists are paged: " +
+	"if the summary has a next_page_token, pass it as page_token to get the next page. " +
+	"To have another node handle a call, put its name in the header Mqadmin-Node."
 
 // writeOpenAPI writes the document of all services into a file.
 func writeOpenAPI(file string, services []protoreflect.ServiceDescriptor) error {
@@ -51,8 +52,8 @@ func writeOpenAPI(file string, services []protoreflect.ServiceDescriptor) error 
 	o.schemas["Error"] = object{
 		"type": "object", "required": []string{"error"}, "properties": object{"error": object{
 			"type": "object", "required": []string{"code", "message"}, "properties": object{
-				"code":     object{"type": "string", "description": "A reason of ErrorReason, such as SESSION_UNKNOWN, or the name of a gRPC status."},
-				"message":  object{"type": "string", "description": "What went wrong, for people."},
+				"code":     object{"type": "string", "description": "A value of ErrorReason, such as SESSION_UNKNOWN, or the name of a gRPC status."},
+				"message":  object{"type": "string", "description": "Human-readable error message."},
 				"metadata": object{"type": "object", "additionalProperties": object{"type": "string"}},
 			},
 		}},
@@ -63,7 +64,7 @@ func writeOpenAPI(file string, services []protoreflect.ServiceDescriptor) error 
 		"security": []object{{"basic": []string{}}, {"key": []string{}}},
 		"paths":    o.paths,
 		"components": object{"schemas": o.schemas, "securitySchemes": object{
-			"basic": object{"type": "http", "scheme": "basic", "description": "An API key of the scope mgmt as user name, with any password."},
+			"basic": object{"type": "http", "scheme": "basic", "description": "An API key with the scope mgmt as the user name, and any password."},
 			"key":   object{"type": "apiKey", "in": "header", "name": "x-api-key"},
 		}},
 	}, "", " ")
@@ -129,11 +130,11 @@ func (o *openAPI) query(prefix string, md protoreflect.MessageDescriptor, but []
 		case m == nil:
 			schema = o.value(fd)
 		case m.Name() == "Filter":
-			text += " A field, one of = != =~ !~ < <= > >=, and a value, such as client_id=~^dev."
+			text += " Each filter is a field name, an operator (= != =~ !~ < <= > >=) and a value, such as client_id=~^dev."
 		case m.Name() == "Order":
-			text += " Names of fields; the greatest value first with - in front."
+			text += " Each entry is a field name. A leading - sorts in descending order."
 		case m.Name() == "Label":
-			text += " As name=value."
+			text += " Each entry has the form name=value."
 		case m.ParentFile().Package() == "mqadmin.v1":
 			out = append(out, o.query(prefix+name+".", m, nil)...)
 			continue

@@ -1,4 +1,4 @@
-// Package admintest makes the certificates that tests of mutual TLS need.
+// Package admintest creates the certificates for tests of mutual TLS.
 package admintest
 
 import (

@@ -1,5 +1,5 @@
-// Package audit writes administrative actions to a log file, one line of JSON for each call, and
-// reads it. The file is rotated.
+// Package audit writes and reads the audit log, a rotated file with one line of JSON for each administrative
+// call.
 package audit
 
 import (

@@ -190,7 +190,7 @@ var done = map[string]string{
 	"deleted":      "The session was deleted, with its subscriptions and messages.",
 	"nothing":      "There was no connection to close.",
 	"purged":       "The queue was cleared.",
-	"banned":       "The ban holds now, on all nodes.",
+	"banned":       "The ban is now active on all nodes.",
 	"unbanned":     "The ban was deleted.",
 }
 

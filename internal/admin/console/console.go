@@ -1,9 +1,10 @@
-// Package console is the web console. Its pages are rendered here, and all their data comes from
-// the admin API, with the identity of the user. So roles and the audit log are those of mqadmin.
+// Package console implements the web console. It renders its pages on the server, and gets all their data from
+// the admin API with the identity of the logged-in user. Roles and the audit log therefore work as they do for
+// mqadmin.
 //
-// The charts are drawn in chart.go. Chart libraries put style attributes into their SVG, which the
-// Content-Security-Policy of these pages forbids and which do not follow dark colours, and have
-// fonts and image formats of three megabytes.
+// The charts are drawn by chart.go instead of a library. Chart libraries put style attributes into their SVG,
+// which the Content-Security-Policy of these pages forbids and which do not adapt to dark mode. They also bring
+// three megabytes of fonts and image formats.
 package console
 
 import (
@@ -101,7 +102,7 @@ func (s *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if err := http.NewCrossOriginProtection().Check(r); err != nil {
 		s.reportRefusal(r, admin.Identity{}, err)
-		http.Error(w, "pages of other sites cannot use the console", http.StatusForbidden)
+		http.Error(w, "cross-site requests to the console are not allowed", http.StatusForbidden)
 		return
 	}
 	if _, err := url.ParseQuery(r.URL.RawQuery); err != nil { // URL.Query would drop a part, and show another client
@@ -114,7 +115,7 @@ func (s *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // Reasons for refusing a form.
 var (
 	errNoLogin      = errors.New("the form was sent without a valid login")
-	errForeignToken = errors.New("the form is from another login")
+	errForeignToken = errors.New("the form belongs to a different login")
 )
 
 func (s *Console) reportRefusal(r *http.Request, id admin.Identity, reason error) {
@@ -153,7 +154,7 @@ func (s *Console) page(show func(*request) error) http.Handler {
 			}
 			if !isSame(r.PostForm.Get("token"), req.token) {
 				s.reportRefusal(r, id, errForeignToken)
-				s.fail(req, http.StatusForbidden, "The form is from another login. Go back, reload the page, and try again.")
+				s.fail(req, http.StatusForbidden, "This form belongs to a different login. Go back, reload the page, and try again.")
 				return
 			}
 		}

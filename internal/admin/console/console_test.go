@@ -314,8 +314,8 @@ func TestWhatRolesSee(t *testing.T) {
 		}
 	}
 	v := enter(t, c, "boss")
-	a.err = status.Error(codes.PermissionDenied, "key x has the role viewer, and this needs operator")
-	if code, text := v.page("clients"); code != http.StatusForbidden || !strings.Contains(text, "Key x has the role viewer, and this needs operator.") {
+	a.err = status.Error(codes.PermissionDenied, "key x has the role viewer, but this call requires operator")
+	if code, text := v.page("clients"); code != http.StatusForbidden || !strings.Contains(text, "Key x has the role viewer, but this call requires operator.") {
 		t.Errorf("%d %s", code, text)
 	}
 	a.err = errors.New("secret of a lower package")
@@ -328,7 +328,7 @@ func TestProblems(t *testing.T) {
 	_, text := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "boss").page("")
 	last := -1
 	for _, want := range []string{
-		"n2 has been away for 1 h 0 min", "mqadmin cluster leave node=n2", "The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
+		"n2 has been down for 1 h 0 min", "mqadmin cluster leave node=n2", "The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
 		"n1 dropped 20 messages in the last ten minutes", "A certificate expires in 7 days: c1 in cert.pem, on n1", "The queue of c1 is full: 5 messages wait",
 	} {
 		i := strings.Index(text, want)

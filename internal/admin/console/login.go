@@ -137,13 +137,13 @@ func (s *Console) login(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case errors.Is(err, apikey.ErrLimited):
 		w.Header().Set("Retry-After", "60")
-		s.writeLogin(w, r, http.StatusTooManyRequests, loginPage{next, "Too many wrong keys came from your address. Wait a minute.", ""})
+		s.writeLogin(w, r, http.StatusTooManyRequests, loginPage{next, "Too many failed logins from your address. Wait a minute and try again.", ""})
 		return
 	case errors.Is(err, apikey.ErrExpired):
 		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{next, "This key has expired.", ""})
 		return
 	case err != nil:
-		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{next, "This is no API key of the scope mgmt.", ""})
+		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{next, "Invalid API key, or the key does not have the scope mgmt.", ""})
 		return
 	}
 	s.setCookie(w, r, s.cookieOf(key, time.Now().Add(s.MaxAge)), int(s.MaxAge/time.Second))

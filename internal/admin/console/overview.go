@@ -53,13 +53,13 @@ func (s *Console) overview(r *request) error {
 	answers := askAll(r.Context(), running, func(ctx context.Context, name string) (state, error) { return s.stateOf(ctx, r, name) })
 	byName := map[string][]line{}
 	for _, m := range view.GetMembers() {
-		n := nodeLines{Node: m.GetNode(), Error: "Away."}
+		n := nodeLines{Node: m.GetNode(), Error: "The node is down."}
 		for _, a := range answers {
 			if a.Node != m.GetNode() {
 				continue
 			}
 			if n.Error = a.Error(); n.Error == "" && len(a.Value.lines) == 0 {
-				n.Error = "Its version keeps no history."
+				n.Error = "The node's version does not record a history."
 			}
 			for _, l := range a.Value.lines {
 				byName[l.Name] = append(byName[l.Name], l)
@@ -88,9 +88,9 @@ func charts(byName map[string][]line) []chart {
 	return []chart{
 		{ID: "messages", Title: "Messages", Unit: "/s", IsWide: true, Lines: []line{total("in", "mqtt_publish_received"), total("out", "mqtt_publish_sent")}},
 		{ID: "online", Title: "Clients", Lines: []line{total("connected", "total_active_connections")}},
-		{ID: "connects", Title: "Connects", Unit: "/s", Lines: []line{total("tried", "mqtt_connect_received"), total("refused", "mqtt_connack_refused")}},
+		{ID: "connects", Title: "Connection attempts", Unit: "/s", Lines: []line{total("attempts", "mqtt_connect_received"), total("refused", "mqtt_connack_refused")}},
 		{ID: "waiting", Title: "Waiting messages", Lines: []line{total("in queues", "queue_message_waiting")}},
-		{ID: "dropped", Title: "Dropped messages", Unit: "/s", Lines: []line{total("queue full", "queue_message_drop"), total("expired or left", "queue_message_expired", "queue_message_unhandled")}},
+		{ID: "dropped", Title: "Dropped messages", Unit: "/s", Lines: []line{total("queue full", "queue_message_drop"), total("expired or session ended", "queue_message_expired", "queue_message_unhandled")}},
 	}
 }
 

@@ -27,9 +27,9 @@ type alarm struct{ metric, text, help, command string }
 
 func alarms() []alarm {
 	return []alarm{
-		{"message_store_unavailable", "cannot write messages to its disk", "Publishes that need the disk are refused. Make room, or look at the disk.", ""},
-		{"listener_tls_error", "cannot use new certificates; the former ones stay in force", "The log names the file.", "mqadmin tls show"},
-		{"auth_file_error", "cannot read its password or ACL file", "The former one stays in force. The log names the line.", "mqadmin log show"},
+		{"message_store_unavailable", "cannot write messages to its disk", "Messages that must be stored are refused. Free up disk space, or check the disk for errors.", ""},
+		{"listener_tls_error", "cannot load its new certificates and still uses the previous ones", "The log shows which file is affected.", "mqadmin tls show"},
+		{"auth_file_error", "cannot read its password or ACL file", "The previous version of the file stays in effect. The log shows which line is invalid.", "mqadmin log show"},
 	}
 }
 
@@ -38,7 +38,7 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []lo
 	out := clusterProblems(view)
 	for _, n := range nodes {
 		if n.Err != nil {
-			out = append(out, problem{Text: n.Node + " does not tell how it is", Help: n.Error()})
+			out = append(out, problem{Text: n.Node + " did not report its status", Help: n.Error()})
 			continue
 		}
 		out = append(out, n.Value.problems(n.Node)...)
@@ -47,10 +47,10 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []lo
 	for _, q := range queues {
 		p := problem{
 			Text: fmt.Sprintf("The queue of %s is nearly full: %s of %s messages", name(q.ID), count(q.Waiting), count(q.Limit)),
-			Help: "When it is full, messages are dropped.", Link: clientURL(q.Mountpoint, q.ID), Label: "Look at the client",
+			Help: "When it is full, messages are dropped.", Link: clientURL(q.Mountpoint, q.ID), Label: "Show the client",
 		}
 		if q.Waiting >= q.Limit {
-			p.Text, p.Help = fmt.Sprintf("The queue of %s is full: %s wait", name(q.ID), plural(q.Waiting, "message")), "Others are dropped."
+			p.Text, p.Help = fmt.Sprintf("The queue of %s is full: %s waiting", name(q.ID), plural(q.Waiting, "message")), "Further messages are dropped."
 		}
 		out = append(out, p)
 	}
@@ -67,39 +67,39 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 	var out []problem
 	if !view.GetHasQuorum() {
 		out = append(out, problem{
-			IsBad: true, Text: "There is no majority of members",
-			Help: "Clients with durable sessions cannot connect, and nothing can be changed. Start the missing members.", Command: "mqadmin cluster show",
+			IsBad: true, Text: "The cluster has no quorum: a majority of the nodes is unreachable",
+			Help: "Clients with durable sessions cannot connect, and no changes can be made. Start the nodes that are down.", Command: "mqadmin cluster show",
 		})
 	}
 	for _, m := range view.GetMembers() {
 		switch {
 		case !m.GetRunning():
 			out = append(out, problem{
-				IsBad: true, Text: m.GetNode() + " " + absence(m), Help: "Start its broker. If it is gone for good, take it out of the cluster:",
+				IsBad: true, Text: m.GetNode() + " " + absence(m), Help: "Start the broker on that node. If the node is permanently lost, remove it from the cluster:",
 				Command: "mqadmin cluster leave node=" + shellWord(m.GetNode()),
 			})
 		case m.GetDiverged():
-			out = append(out, problem{IsBad: true, Text: m.GetNode() + " went on without the others, and its data differ", Help: "docs/guides/clustering.md tells how it joins again."})
+			out = append(out, problem{IsBad: true, Text: m.GetNode() + " continued without the other nodes, and its data has diverged", Help: "docs/guides/clustering.md explains how to rejoin it."})
 		case m.GetCordoned():
 			out = append(out, problem{
-				Text: m.GetNode() + " takes no new connections: it is about to leave", Help: "To take that back:",
+				Text: m.GetNode() + " accepts no new connections because it is about to leave the cluster", Help: "To cancel the leave:",
 				Command: "mqadmin cluster leave node=" + shellWord(m.GetNode()) + " --cancel",
 			})
 		case m.Ready != nil && !m.GetReady():
-			out = append(out, problem{IsBad: true, Text: m.GetNode() + " takes no clients yet", Help: "It is catching up with the others, or has no majority."})
+			out = append(out, problem{IsBad: true, Text: m.GetNode() + " is not accepting clients yet", Help: "It is catching up with the other nodes, or cannot reach a majority of them."})
 		}
 	}
 	for _, p := range view.GetParted() {
-		out = append(out, problem{Text: p.GetNode() + " was given up in a recovery", Help: "It has to join again. On that node:", Command: "mqadmin cluster join discovery-node=" + shellWord(cmp.Or(p.GetDiscoveryNode(), view.GetNode()))})
+		out = append(out, problem{Text: p.GetNode() + " was removed in a forced recovery", Help: "It must join the cluster again. Run this on that node:", Command: "mqadmin cluster join discovery-node=" + shellWord(cmp.Or(p.GetDiscoveryNode(), view.GetNode()))})
 	}
 	return out
 }
 
 func absence(m *pb.Member) string {
 	if m.GetSince() == nil {
-		return "is away"
+		return "is down"
 	}
-	return "has been away for " + span(time.Since(m.GetSince().AsTime()))
+	return "has been down for " + span(time.Since(m.GetSince().AsTime()))
 }
 
 // Parts of a disk, in percent, that are little, and very little.
@@ -122,12 +122,12 @@ func (s state) problems(node string) []problem {
 	if s.DiskSize > 0 && s.DiskFree*100 < s.DiskSize*littleDisk {
 		out = append(out, problem{
 			IsBad: s.DiskFree*100 < s.DiskSize*veryLittleDisk, Text: fmt.Sprintf("The disk of %s is nearly full: %s free of %s", node, size(s.DiskFree), size(s.DiskSize)),
-			Help: "Below message_store.min_free_space publishes are refused.", Link: Path + "nodes", Label: "Nodes",
+			Help: "Publishes are refused when the free space falls below message_store.min_free_space.", Link: Path + "nodes", Label: "Nodes",
 		})
 	}
 	for _, e := range []struct{ metric, text, help, link, label string }{
-		{"mqtt_connack_refused", "refused %s in the last ten minutes", "Each has its reason.", Path + "events?kind=refused", "Refused clients"},
-		{"queue_message_drop", "dropped %s in the last ten minutes because queues were full", "Some clients read too slowly.", Path + "losses?by=client", "Which clients"},
+		{"mqtt_connack_refused", "refused %s in the last ten minutes", "The event list shows the reason for each one.", Path + "events?kind=refused", "Refused clients"},
+		{"queue_message_drop", "dropped %s in the last ten minutes because queues were full", "Some clients read too slowly.", Path + "losses?by=client", "Affected clients"},
 	} {
 		noun := "message"
 		if e.metric == "mqtt_connack_refused" {
@@ -164,7 +164,7 @@ func certificateProblems(nodes []answer[state]) []problem {
 
 // problem returns the problem of a certificate that ends soon, has ended, or cannot be read.
 func (c certificate) problem() (problem, bool) {
-	p := problem{Help: "Put a new one in its place; the broker reads it by itself.", Link: Path + "nodes#certificates", Label: "Certificates"}
+	p := problem{Help: "Replace the file; the broker reloads it automatically.", Link: Path + "nodes#certificates", Label: "Certificates"}
 	switch {
 	case c.Bad != "":
 		p.IsBad, p.Text = true, fmt.Sprintf("%s cannot be read: %s", name(c.GetFile()), name(c.Bad))

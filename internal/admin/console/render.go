@@ -86,8 +86,8 @@ func (s *Console) render(r *request, code int, name, title string, body any) {
 		panic(http.ErrAbortHandler) // a browser that still reads must not take an incomplete page for the whole
 	}
 	if err != nil {
-		s.Logger.Error("a page of the console could not be made", "page", name, "error", err)
-		http.Error(r.w, "the page could not be made; the broker's log has the reason", http.StatusInternalServerError)
+		s.Logger.Error("cannot render a console page", "page", name, "error", err)
+		http.Error(r.w, "cannot render the page; see the broker's log for details", http.StatusInternalServerError)
 		return
 	}
 	r.w.Header().Set("Content-Type", "text/html; charset=utf-8")

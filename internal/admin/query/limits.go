@@ -77,7 +77,7 @@ func (q *query) inspection(ctx context.Context) msgstore.Inspection {
 	switch {
 	case !slices.Contains(q.filled, "payload"):
 		how.MaxPayload = 0
-	case q.decides("payload"), slices.ContainsFunc(q.detail, func(f filter) bool { return f.fd.Name() == "payload" }):
+	case q.filtersOrSortsBy("payload"), slices.ContainsFunc(q.detail, func(f filter) bool { return f.fd.Name() == "payload" }):
 	case q.Preview > 0:
 		how.MaxPayload = q.Preview
 	case q.MaxBytes > 0:

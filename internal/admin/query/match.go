@@ -76,8 +76,8 @@ var ignoresCase = regexp.MustCompile(`\(\?[a-zU-]*i`)
 
 const foldedFactor = 10
 
-// spend subtracts the size of an expression and returns it.
-func (b *regexpBudget) spend(expr string) (int, error) {
+// charge subtracts the size of an expression and returns it.
+func (b *regexpBudget) charge(expr string) (int, error) {
 	classes := unicodeClassSize * len(unicodeClass.FindAllStringIndex(expr, int(*b)/unicodeClassSize+1))
 	if ignoresCase.MatchString(expr) {
 		classes *= foldedFactor
@@ -119,10 +119,10 @@ func expandedSize(re *syntax.Regexp) int {
 // its end: some 10 ms.
 const maxUninterruptedSteps = 1 << 20
 
-// matcher returns a function that reports whether a text contains a match of a regular expression.
+// newMatcher returns a function that reports whether a text contains a match of a regular expression.
 // After the end of ctx it returns at once, and its result means nothing.
-func matcher(ctx context.Context, expr string, budget *regexpBudget) (func(string) bool, error) {
-	size, err := budget.spend(expr)
+func newMatcher(ctx context.Context, expr string, budget *regexpBudget) (func(string) bool, error) {
+	size, err := budget.charge(expr)
 	if err != nil {
 		return nil, err
 	}
@@ -155,9 +155,9 @@ func (t cancelableText) ReadRune() (rune, int, error) {
 	return t.text.ReadRune()
 }
 
-// prefix returns a text with which a field of every row begins, as far as a
+// requiredPrefix returns a text with which a field of every row begins, as far as a
 // regular expression says so.
-func prefix(req request, field string) string {
+func requiredPrefix(req request, field string) string {
 	for _, f := range req.GetFilters() {
 		if f.GetField() != field || f.GetOperator() != pb.Filter_OPERATOR_MATCH {
 			continue

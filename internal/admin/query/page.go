@@ -239,11 +239,11 @@ func newOutlet(q *query, emit func(proto.Message) error) *outlet {
 	return &outlet{q: q, emit: emit}
 }
 
-// full reports whether the page has its rows.
-func (o *outlet) full() bool { return o.shown >= o.q.limit }
+// isFull reports whether the page has its rows.
+func (o *outlet) isFull() bool { return o.shown >= o.q.limit }
 
 func (o *outlet) add(row proto.Message) error {
-	if o.full() {
+	if o.isFull() {
 		return nil
 	}
 	o.shown++

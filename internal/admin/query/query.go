@@ -126,9 +126,9 @@ func newQuery(ctx context.Context, limits Limits, rows *schema, req request) (*q
 	return q, err
 }
 
-// decides reports whether rows are filtered by a field that they have anyway, or ordered by
+// filtersOrSortsBy reports whether rows are filtered by a field that they have anyway, or ordered by
 // other fields than the keys.
-func (q *query) decides(field string) bool {
+func (q *query) filtersOrSortsBy(field string) bool {
 	return slices.ContainsFunc(q.base, func(f filter) bool { return string(f.fd.Name()) == field }) ||
 		q.sorted && slices.ContainsFunc(q.order, func(k orderKey) bool { return string(k.fd.Name()) == field })
 }
@@ -203,7 +203,7 @@ func (q *query) addFilter(ctx context.Context, f *pb.Filter, budget *regexpBudge
 	out := filter{fd: fd}
 	switch op := f.GetOperator(); op {
 	case pb.Filter_OPERATOR_MATCH, pb.Filter_OPERATOR_NOT_MATCH:
-		match, err := matcher(ctx, f.GetValue(), budget)
+		match, err := newMatcher(ctx, f.GetValue(), budget)
 		if errors.Is(err, errRegexpSize) {
 			return err
 		}
@@ -289,8 +289,8 @@ func matchesAll(filters []filter, row proto.Message) bool {
 	return true
 }
 
-// equals returns the value that a text field must have, if a filter says so.
-func equals(req request, field string) *string {
+// requiredValue returns the value that a text field must have, if a filter says so.
+func requiredValue(req request, field string) *string {
 	for _, f := range req.GetFilters() {
 		if f.GetField() == field && f.GetOperator() == pb.Filter_OPERATOR_EQUAL {
 			return new(f.GetValue())
@@ -299,9 +299,9 @@ func equals(req request, field string) *string {
 	return nil
 }
 
-// accept returns a function that reports whether a text field passes all its filters; nil if there
+// textFilter returns a function that reports whether a text field passes all its filters; nil if there
 // are none. Rows that it refuses need not be read.
-func (q *query) accept(field string) func(string) bool {
+func (q *query) textFilter(field string) func(string) bool {
 	var of []filter
 	for _, f := range q.base {
 		if string(f.fd.Name()) == field {

@@ -66,14 +66,14 @@ func (e *Engine) ShowRetained(ctx context.Context, limits Limits, req *pb.ShowRe
 // walkRetained adds the matching retained messages to sel, and counts the expired ones in sum.
 func (e *Engine) walkRetained(ctx context.Context, q *query, req *pb.ShowRetainedRequest, sel *selection, sum *pb.ShowRetainedSummary) error {
 	mountpoint, name := "", ""
-	only := equals(req, "mountpoint")
+	only := requiredValue(req, "mountpoint")
 	if only != nil {
 		mountpoint = *only
 	}
 	if after, ok := q.afterRow().(*pb.RetainedRow); ok && !q.sorted {
 		mountpoint, name = after.GetMountpoint(), after.GetTopic()
 	}
-	accept := q.accept("topic")
+	accept := q.textFilter("topic")
 	now := time.Now().UnixMilli()
 	var failed error
 	err := e.Retained.Each(ctx, mountpoint, name, func(m *message.Message) bool {

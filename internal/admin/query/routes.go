@@ -55,7 +55,7 @@ func (e *Engine) walkRoutes(ctx context.Context, q *query, sel *selection) error
 	if after, ok := q.afterRow().(*pb.RouteRow); ok && !q.sorted {
 		mountpoint, filter = after.GetMountpoint(), after.GetTopic()
 	}
-	accept := q.accept("topic")
+	accept := q.textFilter("topic")
 	var draft routeDraft
 	var failed error
 	err := e.Routes.EachRoute(ctx, mountpoint, filter, func(r search.Route) bool {

@@ -61,7 +61,7 @@ func newSessionQuery(ctx context.Context, limits Limits, req *pb.ShowSessionsReq
 	for _, name := range q.filled {
 		f := rowFields[name]
 		q.fill = append(q.fill, f.fill)
-		if base.decides(name) {
+		if base.filtersOrSortsBy(name) {
 			q.decide = append(q.decide, f.fill)
 		}
 		q.needs |= f.group
@@ -72,10 +72,10 @@ func newSessionQuery(ctx context.Context, limits Limits, req *pb.ShowSessionsReq
 		}
 	}
 	q.scope = search.Scope{
-		ClientID: equals(req, "client_id"), Mountpoint: equals(req, "mountpoint"), Prefix: prefix(req, "client_id"),
+		ClientID: requiredValue(req, "client_id"), Mountpoint: requiredValue(req, "mountpoint"), Prefix: requiredPrefix(req, "client_id"),
 		Receives: req.GetReceives(), IsQuick: req.GetPageOnly(),
 	}
-	if client, mountpoint := q.accept("client_id"), q.accept("mountpoint"); client != nil || mountpoint != nil {
+	if client, mountpoint := q.textFilter("client_id"), q.textFilter("mountpoint"); client != nil || mountpoint != nil {
 		q.scope.Accept = func(id message.SessionID) bool {
 			return (client == nil || client(id.ClientID)) && (mountpoint == nil || mountpoint(id.Mountpoint))
 		}

@@ -85,7 +85,7 @@ func (e *Engine) mergeFeeds(ctx context.Context, q *sessionQuery, out *outlet) (
 			return e.askPeer(ctx, name, q, emit)
 		}))
 	}
-	for row := next(feeds, q.rowOrder()); row != nil; row = next(feeds, q.rowOrder()) {
+	for row := takeSmallest(feeds, q.rowOrder()); row != nil; row = takeSmallest(feeds, q.rowOrder()) {
 		if err := out.add(row); err != nil { // once it is full the feeds still count
 			return nil, err
 		}
@@ -144,8 +144,8 @@ func (e *Engine) guardFeed(run func() (*pb.ShowSessionsSummary, error)) (sum *pb
 	return sum, err
 }
 
-// next takes the smallest of the feeds' first rows; nil when all have ended.
-func next(feeds []*feed, order func(a, b *pb.SessionRow) int) *pb.SessionRow {
+// takeSmallest takes the smallest of the feeds' first rows; nil when all have ended.
+func takeSmallest(feeds []*feed, order func(a, b *pb.SessionRow) int) *pb.SessionRow {
 	var least *feed
 	for _, f := range feeds {
 		if f.head == nil {

@@ -33,10 +33,10 @@ func (e *endpoint) read(w http.ResponseWriter, r *http.Request, req proto.Messag
 	}
 	switch {
 	case len(body) > 0 && e.Method != http.MethodPost:
-		return &badRequest{e.Method + " takes no body: the fields of the request belong into the query"}
+		return &badRequest{e.Method + " requests must not have a body: put the fields in the query string"}
 	case len(body) > 0:
 		if err := protojson.Unmarshal(body, req); err != nil {
-			return &badRequest{"the body is not the JSON of a " + string(e.Call.Input().Name()) + ": " + plainText(err)}
+			return &badRequest{"the body is not valid JSON for a " + string(e.Call.Input().Name()) + ": " + plainText(err)}
 		}
 	}
 	if err := e.readQuery(r.URL.RawQuery, req); err != nil {
@@ -48,7 +48,7 @@ func (e *endpoint) read(w http.ResponseWriter, r *http.Request, req proto.Messag
 		}
 	}
 	if limited, ok := req.(interface{ GetLimit() uint32 }); ok && limited.GetLimit() > MaxRows {
-		return &badRequest{fmt.Sprintf("limit is above %d: get the rest with page_token", MaxRows)}
+		return &badRequest{fmt.Sprintf("limit must be at most %d; use page_token to get further rows", MaxRows)}
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func (e *endpoint) readQuery(raw string, req proto.Message) error {
 		}
 	}
 	if e.Method == http.MethodDelete && empty != "" && !hasText { // such as an unset variable in a script
-		return &badRequest{fmt.Sprintf("the parameter %q is empty, and no other one says what to delete", empty)}
+		return &badRequest{fmt.Sprintf("the parameter %q is empty, and no other parameter selects what to delete", empty)}
 	}
 	return nil
 }

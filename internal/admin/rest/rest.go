@@ -1,7 +1,7 @@
-// Package rest serves the admin API over HTTP and JSON. Each call with the option http in its
-// .proto file is a method and a path. Requests and answers are converted by their descriptors, so a
-// new call needs no code here. A stream of answers is one object: lists have pages, and of an
-// operation the result is returned.
+// Package rest serves the admin API as JSON over HTTP. Each call that has the option http in its .proto file
+// gets an HTTP method and a path. Requests and responses are converted using their protobuf descriptors, so a
+// new call needs no code here. A response stream becomes one JSON object, which contains one page of a list or
+// the final result of an operation.
 package rest
 
 import (
@@ -26,10 +26,10 @@ import (
 // Prefix begins the paths of all routes.
 const Prefix = "/api/v3"
 
-// NodeHeader names the member that shall answer, instead of the one that is asked.
+// NodeHeader names the node that must handle the call, if that is not the one that receives it.
 const NodeHeader = "Mqadmin-Node"
 
-// MaxBody is the longest body of a request in bytes, as long as gRPC's.
+// MaxBody is the maximum size of a request body in bytes, the same as over gRPC.
 const MaxBody = 1 << 20
 
 // MaxRows is how many rows a page can have.
@@ -42,7 +42,7 @@ var openAPI []byte
 
 // Route is a call of the admin API.
 type Route struct {
-	// Method is GET, POST or DELETE; Path begins behind Prefix.
+	// Method is GET, POST or DELETE. Path is relative to Prefix.
 	Method, Path string
 	// Fields of the request are in the path, as {field}.
 	Fields []string
@@ -62,7 +62,7 @@ func RouteOf(m protoreflect.MethodDescriptor) (Route, bool) {
 	return r, ok
 }
 
-// Routes returns those of all services.
+// Routes returns the REST routes of all services.
 func Routes() []Route {
 	var out []Route
 	protoregistry.GlobalFiles.RangeFilesByPackage("mqadmin.v1", func(fd protoreflect.FileDescriptor) bool {

@@ -119,7 +119,7 @@ func TestRequests(t *testing.T) {
 		{call: "ShowSessions", query: "limit=-1", fails: "limit=-1: "},
 		{call: "ShowSessions", query: "limit=10001", fails: "limit is above 10000"},
 		{call: "ShowSessions", body: "{}", fails: "GET takes no body"},
-		{call: "JoinCluster", body: `{"discovery_node":1}`, fails: "the body is not the JSON of a JoinClusterRequest: "},
+		{call: "JoinCluster", body: `{"discovery_node":1}`, fails: "the body is not valid JSON for a JoinClusterRequest: "},
 		{call: "JoinCluster", body: strings.Repeat(" ", MaxBody+1), fails: "http: request body too large"},
 	} {
 		e := endpointOf(t, c.call)

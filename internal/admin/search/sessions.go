@@ -1,6 +1,5 @@
-// Package search finds the rows of lists in this node and its metadata: sessions by client id,
-// prefix, mountpoint or topic, and the routes of the cluster. It reads slowly enough that messages
-// are not delayed.
+// Package search finds the data for the lists of the admin API: the sessions of this node by client id, prefix,
+// mountpoint or topic, and the routes of the cluster. It paces its reads so that they do not delay messages.
 package search
 
 import (
@@ -53,7 +52,7 @@ type Finder struct {
 // collects nothing.
 func (f *Finder) Each(ctx context.Context, scope Scope, fn func(*session.Info) bool) error {
 	if scope.Receives != "" {
-		for _, id := range f.receivers(scope) {
+		for _, id := range f.findReceivers(scope) {
 			if i, ok := f.Sessions.Get(id); ok && (ctx.Err() != nil || !fn(&i)) {
 				break
 			}
@@ -61,7 +60,7 @@ func (f *Finder) Each(ctx context.Context, scope Scope, fn func(*session.Info) b
 		return ctx.Err()
 	}
 	if scope.ClientID != nil {
-		for _, id := range f.named(scope) {
+		for _, id := range f.candidateIDs(scope) {
 			if i, ok := f.Sessions.Get(id); ok && !fn(&i) {
 				break
 			}
@@ -74,11 +73,11 @@ func (f *Finder) Each(ctx context.Context, scope Scope, fn func(*session.Info) b
 		pace = newPace(view.SessionCount(), quickBeats, quickBeat)
 		pace.traffic = f.Sessions.Traffic
 	}
-	f.among(view, scope, func(id message.SessionID, s *state.Session) bool {
+	f.scanRegistry(view, scope, func(id message.SessionID, s *state.Session) bool {
 		switch {
 		case !pace.step(ctx):
 			return false
-		case scope.Accept != nil && !scope.Accept(id), !f.here(s):
+		case scope.Accept != nil && !scope.Accept(id), !f.hasQueueHere(s):
 			return true
 		}
 		if scope.Count != nil || scope.IsConnected {
@@ -93,8 +92,8 @@ func (f *Finder) Each(ctx context.Context, scope Scope, fn func(*session.Info) b
 	return ctx.Err()
 }
 
-// receivers returns the sessions of this node that receive messages of the scope's topic, in order.
-func (f *Finder) receivers(scope Scope) []message.SessionID {
+// findReceivers returns the sessions of this node that receive messages of the scope's topic, in order.
+func (f *Finder) findReceivers(scope Scope) []message.SessionID {
 	var ids []message.SessionID
 	for _, mp := range f.mountpoints(scope) {
 		ids = append(ids, f.Router.Receivers(mp, scope.Receives)...)
@@ -105,9 +104,9 @@ func (f *Finder) receivers(scope Scope) []message.SessionID {
 	})
 }
 
-// among calls look for the sessions of the registry that a scope without a client id selects, in
+// scanRegistry calls look for the sessions of the registry that a scope without a client id selects, in
 // order, until it returns false. It reads only those with the scope's prefix.
-func (f *Finder) among(view *state.View, scope Scope, look func(message.SessionID, *state.Session) bool) {
+func (f *Finder) scanRegistry(view *state.View, scope Scope, look func(message.SessionID, *state.Session) bool) {
 	if scope.Mountpoint == nil && scope.Prefix == "" {
 		view.SessionsByID(scope.From, look)
 		return
@@ -139,15 +138,15 @@ func (f *Finder) mountpoints(scope Scope) []string {
 	return slices.DeleteFunc(f.Meta.View().Mountpoints(), func(mp string) bool { return mp < scope.From.Mountpoint })
 }
 
-// here reports whether this node has a queue of the session: as its owner, or
+// hasQueueHere reports whether this node has a queue of the session: as its owner, or
 // because its owner has not taken all over.
-func (f *Finder) here(s *state.Session) bool {
+func (f *Finder) hasQueueHere(s *state.Session) bool {
 	return s.Owner == f.Self || s.HasSource(f.Self)
 }
 
-// named are the sessions that a scope with a client id can mean, in order: one
+// candidateIDs are the sessions that a scope with a client id can mean, in order: one
 // for each mountpoint.
-func (f *Finder) named(scope Scope) []message.SessionID {
+func (f *Finder) candidateIDs(scope Scope) []message.SessionID {
 	var ids []message.SessionID
 	for _, mp := range f.mountpoints(scope) {
 		ids = append(ids, message.SessionID{Mountpoint: mp, ClientID: *scope.ClientID})
@@ -162,7 +161,7 @@ func (f *Finder) Locate(scope Scope) ([]string, bool) {
 		return nil, false // other members may have given it to themselves
 	}
 	var names []string
-	for _, id := range f.named(scope) {
+	for _, id := range f.candidateIDs(scope) {
 		s, ok := f.Meta.Session(id)
 		if !ok {
 			continue
@@ -170,7 +169,7 @@ func (f *Finder) Locate(scope Scope) ([]string, bool) {
 		if m, ok := f.Meta.Member(s.Owner); ok {
 			names = append(names, m.Name)
 		}
-		names = append(names, f.former(s)...)
+		names = append(names, f.previousNodes(s)...)
 	}
 	return names, true
 }
@@ -179,13 +178,13 @@ func (f *Finder) Locate(scope Scope) ([]string, bool) {
 // oldest first.
 func (f *Finder) Missing(id message.SessionID) []string {
 	if s, ok := f.Meta.Session(id); ok {
-		return f.former(s)
+		return f.previousNodes(s)
 	}
 	return nil
 }
 
-// former are the names of the other members that are sources of a session, oldest first.
-func (f *Finder) former(s *state.Session) (names []string) {
+// previousNodes are the names of the other members that are sources of a session, oldest first.
+func (f *Finder) previousNodes(s *state.Session) (names []string) {
 	for _, src := range s.Sources {
 		m, ok := f.Meta.Member(src.Node)
 		if ok && src.Node != s.Owner && !slices.Contains(names, m.Name) { // it may have had the session more than once

@@ -1,5 +1,5 @@
-// Package trace shows an operator the packets of one client. Without a trace it costs a connection
-// one atomic read for each packet.
+// Package trace shows an operator the packets of one client. When no trace is running, the cost for a
+// connection is one atomic read per packet.
 package trace
 
 import (
@@ -196,7 +196,7 @@ func (r *run) farewell(cause error, emit func(Event) error) error {
 		}
 	}
 	if n := r.dropped.Load(); n > 0 {
-		if err := emit(Event{At: time.Now(), Text: fmt.Sprintf("%d packets were not shown because they could not be written in time.", n)}); err != nil {
+		if err := emit(Event{At: time.Now(), Text: fmt.Sprintf("%d packets were omitted because the trace was read too slowly.", n)}); err != nil {
 			return err
 		}
 	}

@@ -38,12 +38,12 @@ func callerOf(r *http.Request) Caller {
 }
 
 // ErrLimited is an error of Keys: too many wrong keys came from that address.
-var ErrLimited = errors.New("too many wrong API keys")
+var ErrLimited = errors.New("too many invalid API keys from this address; wait a minute")
 
 // errNoKey: none was sent, or there are none.
 var errNoKey = errors.New("no API key")
 
-var errOtherSite = errors.New("pages of other sites cannot use this API")
+var errOtherSite = errors.New("cross-site requests to this API are not allowed")
 
 // counters are of all listeners together.
 type counters struct {
@@ -55,12 +55,12 @@ type counters struct {
 func newCounters(r *metrics.Registry) counters {
 	return counters{
 		requests: r.Counter("http_requests", "Requests to HTTP listeners."),
-		refused:  r.Counter("http_requests_refused", "Requests to HTTP listeners without a valid API key where one is needed."),
-		tooLarge: r.Counter("http_requests_too_large", "Requests to HTTP listeners refused because they had a body, or too long a one."),
+		refused:  r.Counter("http_requests_refused", "Requests to HTTP listeners that were refused because they lacked a valid API key."),
+		tooLarge: r.Counter("http_requests_too_large", "Requests to HTTP listeners that were refused because their body was unexpected or too long."),
 
 		published:      r.Counter("http_pub_published", "Messages published over HTTP."),
-		publishInvalid: r.Counter("http_pub_api_error", "Publishes over HTTP that could not be read."),
-		publishRefused: r.Counter("http_pub_auth_error", "Publishes over HTTP refused by a plugin: the client or the topic."),
+		publishInvalid: r.Counter("http_pub_api_error", "HTTP publish requests that were malformed."),
+		publishRefused: r.Counter("http_pub_auth_error", "HTTP publish requests for which a plugin refused the client or the topic."),
 	}
 }
 
@@ -92,7 +92,7 @@ func (h *handler) withGuards(next http.Handler) http.Handler {
 		header.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; frame-ancestors 'none'")
 		switch longest := h.longestBody(r); {
 		case longest == 0 && r.ContentLength != 0: // -1 is one of unknown length
-			h.refuseBody(w, "there is nothing here that takes a body")
+			h.refuseBody(w, "this endpoint does not accept a request body")
 			return
 		case r.ContentLength > longest: // before it is sent
 			h.refuseBody(w, fmt.Sprintf("the body is longer than %d bytes", longest))

@@ -52,7 +52,7 @@ var (
 	// ErrPublishOff: the plugin is not on.
 	ErrPublishOff = errors.New("plugins.vmq_http_pub is off")
 	// ErrUnavailable: the cluster takes no messages now.
-	ErrUnavailable = errors.New("the cluster takes no messages at the moment")
+	ErrUnavailable = errors.New("the cluster is not accepting messages at the moment")
 )
 
 func (h *handler) publishRoutes() (map[string]http.Handler, error) {
@@ -109,7 +109,7 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	default:
 		h.Logger.Error("a publish over HTTP failed", "topic", p.Topic, "error", err)
-		http.Error(w, "the broker failed on this message; its log has the details", http.StatusInternalServerError)
+		http.Error(w, "internal error while publishing; see the broker's log for details", http.StatusInternalServerError)
 	}
 }
 
@@ -122,7 +122,7 @@ func readPublication(r *http.Request, body []byte) (*Publication, error) {
 	}
 	switch inHeader, inQuery := r.Header.Get("Topic") != "", query.Has("topic"); {
 	case inHeader && inQuery:
-		return nil, errors.New("topic is in the header and in the URL: use one of them")
+		return nil, errors.New("the topic is in both the header and the URL; use only one of them")
 	case inHeader:
 		return parseFields(r.Header.Get, body)
 	case inQuery:
@@ -160,20 +160,20 @@ func parseJSON(query url.Values, body []byte) (*Publication, error) {
 	encoding := "plain"
 	for name, values := range query {
 		if name != "encoding" {
-			return nil, fmt.Errorf("%s in the URL: without topic there, only encoding can be", name)
+			return nil, fmt.Errorf("unexpected URL parameter %s: if the URL has no topic, only encoding is allowed", name)
 		}
 		encoding = values[0]
 	}
 	var b publishBody
 	if err := json.Unmarshal(body, &b); err != nil {
-		return nil, fmt.Errorf("the body is not JSON with the members topic and payload: %w; for another body, name the topic in the URL or in the header topic", err)
+		return nil, fmt.Errorf("the body is not a JSON object with topic and payload: %w; to send a raw payload, put the topic in the URL or in the Topic header", err)
 	}
 	if b.Topic == nil {
 		return nil, errors.New("topic is missing")
 	}
 	var text *string
 	if json.Unmarshal(b.Payload, &text) != nil || text == nil {
-		return nil, errors.New("payload is missing, or not a text: write an object or a number as text")
+		return nil, errors.New("payload is missing or is not a string; encode an object or a number as a string")
 	}
 	p := &Publication{Topic: *b.Topic, Payload: []byte(*text), ClientID: b.ClientID, Username: b.User, Password: b.Password}
 	switch encoding {
@@ -212,7 +212,7 @@ func (p *Publication) parseFlags(qos, retain string) error {
 		return fmt.Errorf("retain %q: valid values are {true|false}", retain)
 	}
 	if strings.HasPrefix(p.Topic, "$") {
-		return errors.New("topic: those that begin with $ are the broker's own")
+		return errors.New("topic: topics that start with $ are reserved for the broker")
 	}
 	if err := topic.ValidateName(p.Topic, 0); err != nil {
 		return fmt.Errorf("topic: %w", err)
@@ -223,7 +223,7 @@ func (p *Publication) parseFlags(qos, retain string) error {
 	}
 	for _, text := range texts {
 		if len(text) > topic.MaxLength || !utf8.ValidString(text) || strings.Contains(text, "\x00") {
-			return fmt.Errorf("%.40q is no text that MQTT can carry", text)
+			return fmt.Errorf("%.40q is not a valid MQTT string: it must be UTF-8 without NUL, and at most 65535 bytes long", text)
 		}
 	}
 	return nil
@@ -233,7 +233,7 @@ func (p *Publication) parseFlags(qos, retain string) error {
 func (p *Publication) parseProperties(text []byte) error {
 	var list []map[string]string
 	if err := json.Unmarshal(text, &list); err != nil {
-		return errors.New(`user_properties is not a list of objects with texts, such as [{"name":"value"}]`)
+		return errors.New(`user_properties must be a list of objects with string values, such as [{"name":"value"}]`)
 	}
 	for _, properties := range list {
 		for _, name := range slices.Sorted(maps.Keys(properties)) {

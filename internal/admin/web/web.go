@@ -1,6 +1,7 @@
-// Package web serves machines on listener.http and listener.https: Prometheus metrics, health for
-// load balancers and orchestrators, the status as JSON, and the HTTP APIs, with VerneMQ's paths and
-// texts. It has no rules of its own; the interfaces below provide health, metrics and commands.
+// Package web serves the endpoints of listener.http and listener.https: Prometheus metrics, health checks for
+// load balancers and orchestrators, the status page, and the HTTP APIs. Their paths and texts are compatible
+// with VerneMQ. The package contains no broker logic; the interfaces below provide health, metrics and
+// commands.
 package web
 
 import (
@@ -355,7 +356,7 @@ func (nodes byNode) MarshalJSON() ([]byte, error) {
 func (h *handler) write(w http.ResponseWriter, code int, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
-		h.Logger.Error("encoding an HTTP answer failed", "error", err)
+		h.Logger.Error("cannot encode an HTTP response", "error", err)
 		http.Error(w, "internal error", http.StatusInternalServerError)
 		return
 	}
@@ -369,5 +370,5 @@ type promLog struct{ log *slog.Logger }
 
 // Println logs an error of a scrape.
 func (p promLog) Println(v ...any) {
-	p.log.Error("exporting metrics", "error", strings.TrimSpace(fmt.Sprintln(v...)))
+	p.log.Error("cannot export metrics", "error", strings.TrimSpace(fmt.Sprintln(v...)))
 }

@@ -1,4 +1,4 @@
-// Package adapter implements interfaces of the admin API and of the HTTP status pages for packages that
-// do not implement them themselves. An adapter converts types and makes no decisions. The composition
-// root creates each adapter.
+// Package adapter connects the broker's components to the interfaces of the admin API and the HTTP status
+// pages, where a component does not implement such an interface itself. An adapter only converts types and
+// makes no decisions. Package broker creates the adapters.
 package adapter

@@ -46,7 +46,7 @@ func (a Diagnosis) Profile(ctx context.Context, kind pb.ProfileKind, d time.Dura
 	}
 	var b bytes.Buffer // the profiler ignores errors of its writer
 	if err := pprof.StartCPUProfile(&b); err != nil {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "another CPU profile is being taken")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "another CPU profile is already running")
 	}
 	cadence.Pause(ctx, d)
 	pprof.StopCPUProfile()

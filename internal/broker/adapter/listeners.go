@@ -100,10 +100,10 @@ func (a Listeners) clusterPorts() []*pb.Listener {
 func (a Listeners) Start(_ context.Context, r admin.ListenerStart) error {
 	address := r.Address + ":" + strconv.Itoa(r.Port)
 	if slices.Contains([]string{"vmq", "vmqs"}, r.Type) {
-		return badListener("there is one cluster port, that of the configuration file", address)
+		return badListener("the cluster port can only be set in the configuration file", address)
 	}
 	if key, err := a.find(r.ListenerAddress); err == nil {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_LISTENER_EXISTS, fmt.Sprintf("%s listens on %s already", key, address), "address", address)
+		return apierror.New(pb.ErrorReason_ERROR_REASON_LISTENER_EXISTS, fmt.Sprintf("%s is already listening on %s", key, address), "address", address)
 	}
 	c, err := a.Configure(r.Type, address, r.Options)
 	if err != nil {
@@ -147,7 +147,7 @@ func (a Listeners) find(at admin.ListenerAddress) (listener.Key, error) {
 	}
 	for _, l := range a.clusterPorts() {
 		if l.GetAddress() == at.Address && int(l.GetPort()) == at.Port {
-			return listener.Key{}, badListener(address+" is the cluster port; to end it, stop the node: mqadmin node stop", address)
+			return listener.Key{}, badListener(address+" is the cluster port; to close it, stop the node: mqadmin node stop", address)
 		}
 	}
 	return listener.Key{}, apierror.New(pb.ErrorReason_ERROR_REASON_LISTENER_UNKNOWN, "there is no listener on "+address, "address", address)

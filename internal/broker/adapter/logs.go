@@ -33,7 +33,7 @@ var levelSettings = map[string]string{"console": "log.console.level", "syslog": 
 func (l Logs) SetLevel(ctx context.Context, logger, level string) error {
 	known := slices.ContainsFunc(l.Log.Handlers(), func(h logging.Handler) bool { return h.Name == logger && h.Level() != "" })
 	if !known {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_LOGGER_UNKNOWN, fmt.Sprintf("there is no logger %q with a level", logger), "logger", logger)
+		return apierror.New(pb.ErrorReason_ERROR_REASON_LOGGER_UNKNOWN, fmt.Sprintf("there is no logger %q whose level can be changed", logger), "logger", logger)
 	}
 	if key := levelSettings[logger]; key != "" {
 		_, err := l.Settings.Set(ctx, admin.SetRequest{Changes: []admin.Change{{Key: key, Value: level}}})

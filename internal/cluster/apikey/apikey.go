@@ -1,5 +1,5 @@
-// Package apikey creates and checks API keys for the admin API over TLS and for modules of HTTP
-// listeners. The secret of a key is shown once, to its creator; the members store its hash.
+// Package apikey creates and verifies API keys, for the admin API over TLS and for the modules of HTTP
+// listeners. The secret of a key is shown only once, when the key is created; the nodes store its hash.
 package apikey
 
 import (
@@ -49,13 +49,13 @@ type Key struct {
 	CreatedBy string
 }
 
-// ID names the key where its secret must not stand.
+// ID identifies the key where its secret must not appear.
 func (k Key) ID() string { return hex.EncodeToString(k.Hash[:idBytes]) }
 
 // idBytes is the number of bytes of the hash that identify a key.
 const idBytes = 8
 
-// Expired reports whether the key's time is over.
+// Expired reports whether the key has expired at the given time.
 func (k Key) Expired(now time.Time) bool { return !k.Expires.IsZero() && !now.Before(k.Expires) }
 
 // Store keeps the keys, the same ones on every member.
@@ -63,26 +63,26 @@ type Store interface {
 	Key(hash Hash, scope string) (Key, bool)
 	// Keys returns all, in any order.
 	Keys() []Key
-	// Put enters a key; existed says that it was there, and is unchanged.
+	// Put stores a key. If it existed, it stays unchanged.
 	Put(ctx context.Context, k Key) (existed bool, err error)
-	// Drop strikes a key; existed says whether there was one.
+	// Drop deletes a key, and reports whether it existed.
 	Drop(ctx context.Context, hash Hash, scope string) (existed bool, err error)
 }
 
 // Errors of this package.
 var (
 	// ErrUnknown: no key with that secret and scope.
-	ErrUnknown = errors.New("the API key is not known, or not for this")
-	// ErrExpired: its time is over.
+	ErrUnknown = errors.New("invalid API key, or the key lacks the required scope")
+	// ErrExpired: the key has expired.
 	ErrExpired = errors.New("the API key has expired")
 	// ErrLimited: too many wrong keys came from the same address.
 	ErrLimited = errors.New("too many failed logins from this address; wait a minute")
 	// ErrExists: the key is already in that scope, with another role.
 	ErrExists = errors.New("the API key already exists with another role")
-	// ErrInvalid: a key cannot be made like that; the text says why.
+	// ErrInvalid: the request for a key is invalid; the wrapping error says why.
 	ErrInvalid = errors.New("invalid")
 	// ErrFull: there are as many keys as allowed.
-	ErrFull = errors.New("there are as many API keys as max_api_keys allows; delete some")
+	ErrFull = errors.New("the number of API keys has reached max_api_keys; delete unused keys or raise the limit")
 )
 
 // Config has the settings and collaborators of a Keyring.
@@ -106,7 +106,7 @@ type Config struct {
 	Registry *metrics.Registry
 }
 
-// Keyring makes, lists, strikes and checks keys.
+// Keyring creates, lists, revokes and verifies keys.
 type Keyring struct {
 	cfg             Config
 	failures        *failures
@@ -125,10 +125,10 @@ func New(cfg Config) *Keyring {
 	return &Keyring{
 		cfg: cfg,
 		failures: newFailures(cfg.MaxFailures, cfg.MaxAddresses,
-			cfg.Registry.Counter("api_key_addresses_forgotten", "Addresses with wrong API keys that were forgotten before their time because there were admin.max_failed_addresses.")),
-		failed:  cfg.Registry.Counter("api_key_failed", "API keys that were wrong or had expired."),
-		limited: cfg.Registry.Counter("api_key_limited", "Logins with an API key that were refused because too many had failed from that address."),
-		full:    cfg.Registry.Counter("api_key_full", "API keys that were not made because there were max_api_keys."),
+			cfg.Registry.Counter("api_key_addresses_forgotten", "Addresses whose failed logins were discarded early because admin.max_failed_addresses was reached.")),
+		failed:  cfg.Registry.Counter("api_key_failed", "Logins with an invalid or expired API key."),
+		limited: cfg.Registry.Counter("api_key_limited", "API key logins that were refused because too many logins from the same address had failed."),
+		full:    cfg.Registry.Counter("api_key_full", "API keys that were not created because max_api_keys was reached."),
 	}
 }
 
@@ -141,7 +141,7 @@ func (r *Keyring) Check(remote, secret, scope string) (Key, error) {
 	// The look-up is by hash: how long it takes says nothing about a secret.
 	k, ok := r.cfg.Store.Key(sha256.Sum256([]byte(secret)), scope)
 	valid := ok && !k.Expired(now)
-	if !r.failures.allowed(remote, now) && (!valid || len(secret) < guessable) {
+	if !r.failures.isAllowed(remote, now) && (!valid || len(secret) < guessable) {
 		r.limited.Inc()
 		return Key{}, ErrLimited
 	}
@@ -198,13 +198,13 @@ type Request struct {
 // Create creates a key and returns its secret, which cannot be read later. Adding a key that exists with the
 // same role succeeds, so that a script can run twice; the key then has the requested expiry.
 func (r *Keyring) Create(ctx context.Context, req Request) (string, Key, error) {
-	k, err := r.key(req)
+	k, err := r.validateRequest(req)
 	if err != nil {
 		return "", Key{}, err
 	}
 	secret := req.Secret
 	if secret == "" {
-		if secret, err = generate(max(defaultLength, r.cfg.MinLength)); err != nil {
+		if secret, err = generateSecret(max(defaultLength, r.cfg.MinLength)); err != nil {
 			return "", Key{}, err
 		}
 	}
@@ -244,8 +244,8 @@ func (r *Keyring) keys() []Key {
 	return slices.DeleteFunc(r.cfg.Store.Keys(), func(k Key) bool { return k.Scope == logoutScope })
 }
 
-// key checks a request.
-func (r *Keyring) key(req Request) (Key, error) {
+// validateRequest checks a request.
+func (r *Keyring) validateRequest(req Request) (Key, error) {
 	now := r.cfg.Now()
 	k := Key{Scope: req.Scope, Role: req.Role, Expires: req.Expires, Created: now, CreatedBy: req.CreatedBy}
 	if k.Scope == "" {
@@ -258,22 +258,22 @@ func (r *Keyring) key(req Request) (Key, error) {
 	case !slices.Contains(Scopes(), k.Scope):
 		return k, fmt.Errorf("%w scope %q: valid values are {%s}", ErrInvalid, k.Scope, strings.Join(Scopes(), "|"))
 	case k.Scope != Management && k.Role != "":
-		return k, fmt.Errorf("%w role: only keys of the scope %s have one", ErrInvalid, Management)
+		return k, fmt.Errorf("%w role: only keys with the scope %s have a role", ErrInvalid, Management)
 	case k.Scope == Management && !slices.Contains(Roles(), k.Role):
 		return k, fmt.Errorf("%w role %q: valid values are {%s}", ErrInvalid, k.Role, strings.Join(Roles(), "|"))
 	case req.Secret != "" && len(req.Secret) < r.cfg.MinLength:
-		return k, fmt.Errorf("%w key: min_apikey_length is %d characters", ErrInvalid, r.cfg.MinLength)
+		return k, fmt.Errorf("%w key: it must have at least %d characters (min_apikey_length)", ErrInvalid, r.cfg.MinLength)
 	case len(req.Secret) > maxLength:
 		return k, fmt.Errorf("%w key: it is longer than %d characters", ErrInvalid, maxLength)
 	case k.Expired(now):
-		return k, fmt.Errorf("%w expiry: %s is over", ErrInvalid, k.Expires.UTC().Format(time.RFC3339))
+		return k, fmt.Errorf("%w expiry: %s is in the past", ErrInvalid, k.Expires.UTC().Format(time.RFC3339))
 	case r.cfg.MaxAge > 0 && (k.Expires.IsZero() || k.Expires.Sub(now) > r.cfg.MaxAge):
-		return k, fmt.Errorf("%w expiry: max_apikey_expiry_days wants one at most %d days away", ErrInvalid, r.cfg.MaxAge/(24*time.Hour))
+		return k, fmt.Errorf("%w expiry: the key must expire within %d days (max_apikey_expiry_days)", ErrInvalid, r.cfg.MaxAge/(24*time.Hour))
 	}
 	return k, nil
 }
 
-// Delete strikes the key with that secret or ID in a scope, Management when
+// Delete revokes the key with that secret or ID in a scope, Management when
 // empty.
 func (r *Keyring) Delete(ctx context.Context, secretOrID, scope string) error {
 	if scope == "" {
@@ -314,12 +314,12 @@ func (r *Keyring) List(scope string) ([]Key, error) {
 	return out, nil
 }
 
-// Expired reports whether the time of a key is over now.
+// Expired reports whether a key has expired.
 func (r *Keyring) Expired(k Key) bool { return k.Expired(r.cfg.Now()) }
 
 const (
-	// guessable are secrets shorter than that: it is the default of
-	// min_apikey_length, and operators may allow less.
+	// guessable is the length below which a secret could be guessed. It is the default of
+	// min_apikey_length, which operators may lower.
 	guessable = 16
 	// defaultLength of a made secret: 190 bits.
 	defaultLength = 32
@@ -327,12 +327,12 @@ const (
 	alphabet      = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 )
 
-func generate(n int) (string, error) {
+func generateSecret(n int) (string, error) {
 	b := make([]byte, n)
 	for i := range b {
 		c, err := rand.Int(rand.Reader, big.NewInt(int64(len(alphabet))))
 		if err != nil {
-			return "", fmt.Errorf("drawing an API key: %w", err)
+			return "", fmt.Errorf("generating an API key: %w", err)
 		}
 		b[i] = alphabet[c.Int64()]
 	}

@@ -183,7 +183,7 @@ func TestFailuresAreBounded(t *testing.T) {
 	if got := forgotten.Value(); got != uint64(3*most-len(f.seen)) {
 		t.Errorf("%d were counted as forgotten", got)
 	}
-	if last := 3*most - 1; f.allowed(fmt.Sprintf("10.%d.%d.%d", last>>16, last>>8&255, last&255), now) {
+	if last := 3*most - 1; f.isAllowed(fmt.Sprintf("10.%d.%d.%d", last>>16, last>>8&255, last&255), now) {
 		t.Error("the newest was forgotten")
 	}
 }

@@ -35,9 +35,9 @@ func newFailures(limit, addresses int, forgotten *metrics.Counter) *failures {
 	return &failures{limit: limit, addresses: addresses, forgotten: forgotten, seen: map[string]bucket{}}
 }
 
-// allowed reports whether an address may try.
-func (f *failures) allowed(remote string, now time.Time) bool {
-	addr := address(remote)
+// isAllowed reports whether an address may try.
+func (f *failures) isAllowed(remote string, now time.Time) bool {
+	addr := limitedAddress(remote)
 	if f.limit == 0 || addr == "" {
 		return true
 	}
@@ -49,7 +49,7 @@ func (f *failures) allowed(remote string, now time.Time) bool {
 
 // add notes a failure.
 func (f *failures) add(remote string, now time.Time) {
-	addr := address(remote)
+	addr := limitedAddress(remote)
 	if f.limit == 0 || addr == "" {
 		return
 	}
@@ -84,8 +84,8 @@ func (f *failures) makeRoom() {
 	f.forgotten.Add(len(old))
 }
 
-// address is the host of remote; of IPv6 the network, which one host owns.
-func address(remote string) string {
+// limitedAddress is the host of remote; of IPv6 the network, which one host owns.
+func limitedAddress(remote string) string {
 	if host, _, err := net.SplitHostPort(remote); err == nil {
 		remote = host
 	}

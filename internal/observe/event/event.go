@@ -1,5 +1,5 @@
-// Package event has the recent events of a node. Reporting an event never waits for readers: a slow
-// one loses events, and gets their number.
+// Package event keeps the recent events of a node in memory. Adding an event never waits for readers. A reader
+// that is too slow misses events, and is told how many.
 package event
 
 import (

@@ -1,5 +1,5 @@
-// Package graphite pushes a node's metrics to a Graphite server, in its format
-// for plain text, over one TCP connection that is made again when it breaks.
+// Package graphite pushes a node's metrics to a Graphite server with the plaintext protocol. It uses one TCP
+// connection and reconnects when that fails.
 package graphite
 
 import (
@@ -74,8 +74,8 @@ func New(cfg Config) *Pusher {
 	}
 	return &Pusher{
 		cfg:    cfg,
-		pushes: cfg.Metrics.Counter("graphite_pushes", "Times that metrics were written to Graphite."),
-		failed: cfg.Metrics.Counter("graphite_push_errors", "Times that metrics could not be written to Graphite, or no connection to it could be made."),
+		pushes: cfg.Metrics.Counter("graphite_pushes", "Successful pushes of metrics to Graphite."),
+		failed: cfg.Metrics.Counter("graphite_push_errors", "Failed attempts to connect to Graphite or to push metrics to it."),
 	}
 }
 

@@ -1,6 +1,6 @@
-// Package logging builds the broker's slog.Logger from the log.* settings:
-// console, console file, error file, and a crash file with rotation. It
-// exists so that everything else only ever sees a *slog.Logger.
+// Package logging builds the broker's slog.Logger from the log.* settings: the console, the console file, the
+// error file, the crash file and syslog, with rotation of the files. All other packages see only a
+// *slog.Logger.
 package logging
 
 import (
@@ -233,7 +233,7 @@ func New(o Options) (*Logger, error) {
 
 // WarnOfRotation logs the error of a File that cannot be rotated.
 func (l *Logger) WarnOfRotation(err error) {
-	l.Warn("a log file cannot be rotated and grows: its directory must be writable, and the file itself no mount", "error", err)
+	l.Warn("a log file cannot be rotated and will keep growing; its directory must be writable, and the file must not be a mount point", "error", err)
 }
 
 // hideURLSecrets removes the secrets from URLs in texts and errors. Errors of HTTP clients quote their URL,

@@ -18,7 +18,7 @@ type Schedule struct {
 }
 
 // ErrSchedule is returned for text that is no schedule.
-var ErrSchedule = errors.New("bad rotation schedule")
+var ErrSchedule = errors.New("invalid rotation schedule")
 
 // scheduleSyntax is that of lager, which has it from newsyslog.
 var scheduleSyntax = regexp.MustCompile(`^\$(?:W([0-6])|M([0-9]{1,2}))?(?:D([0-9]{1,2}))?(?:H([0-9]{1,2}))?$`)

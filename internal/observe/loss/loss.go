@@ -1,5 +1,5 @@
-// Package loss counts messages that did not arrive, by cause, client and topic. All parts of the
-// broker that drop messages report it to a Ledger, so an operator finds the causes in one place.
+// Package loss counts undelivered messages by reason, client and topic. Every part of the broker that drops a
+// message reports it to a Ledger, so that an operator finds all causes in one place.
 package loss
 
 import (
@@ -17,35 +17,33 @@ type Reason byte
 
 // The reasons. Their names are part of the admin API.
 const (
-	// QueueFull: a limit of the client's queue.
+	// QueueFull: the client's queue had reached one of its limits.
 	QueueFull Reason = iota
-	// Expired: its expiry passed before it was sent.
+	// Expired: the message expired before it was sent.
 	Expired
-	// Offline: of QoS 0 or of online_only_topics, for a client that is offline.
+	// Offline: the client was offline, and the message had QoS 0 or matched online_only_topics.
 	Offline
-	// SessionEnded: it waited for a session that has ended, or was not acknowledged
-	// by then.
+	// SessionEnded: the session ended while the message was waiting or unacknowledged.
 	SessionEnded
-	// Purged: an operator deleted it.
+	// Purged: an operator deleted the message.
 	Purged
-	// TooLarge: larger than the client accepts, or than max_message_size allows.
+	// TooLarge: the message was larger than the client accepts, or than max_message_size allows.
 	TooLarge
 	// NotAuthorized: the client may not read the topic any more.
 	NotAuthorized
-	// NoMember: no member of a shared group could take it.
+	// NoMember: no member of a shared group could accept the message.
 	NoMember
-	// PublishDenied: its publisher may not publish it.
+	// PublishDenied: the publisher was not authorized.
 	PublishDenied
-	// PublishFailed: it was not accepted from its publisher, as the cluster or the
-	// disk was not ready.
+	// PublishFailed: the publish was refused because the cluster or the disk was not ready.
 	PublishFailed
-	// NodeUnreachable: QoS 0, for a member whose link was down or too slow.
+	// NodeUnreachable: the message had QoS 0, and the link to the subscriber's node was down or too slow.
 	NodeUnreachable
-	// SpoolFull: too much waited for a member that is away.
+	// SpoolFull: the spool for an unreachable node was full.
 	SpoolFull
-	// NotRetained: it was routed, but is not kept for later subscribers.
+	// NotRetained: the message was routed, but could not be retained for later subscribers.
 	NotRetained
-	// BridgeDropped: a bridge had it, and did not hand it on.
+	// BridgeDropped: a bridge dropped the message.
 	BridgeDropped
 
 	reasons = iota

@@ -1,5 +1,5 @@
-// Package systree publishes the metrics of a node on $SYS/<node>/…, for operators with only an MQTT
-// client. The messages are routed like those of a plugin. Clients cannot publish below $SYS.
+// Package systree publishes the metrics of a node under $SYS/<node>/, for operators who have only an MQTT
+// client. The messages are routed like those that a plugin publishes. Clients cannot publish under $SYS.
 package systree
 
 import (
@@ -61,7 +61,7 @@ func New(cfg Config) *Tree {
 	}
 	return &Tree{
 		cfg: cfg, prefix: "$SYS/" + level(cfg.Node) + "/",
-		late:   cfg.Metrics.Counter("systree_rounds_skipped", "Times that $SYS topics were not published because messages of the time before were still on their way."),
+		late:   cfg.Metrics.Counter("systree_rounds_skipped", "Updates of the $SYS topics that were skipped because the previous update was still being delivered."),
 		failed: cfg.Metrics.Counter("systree_publish_errors", "Messages on $SYS topics that could not be routed."),
 	}
 }

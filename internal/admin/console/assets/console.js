@@ -1,6 +1,6 @@
 // Keeps the parts of a page with data-live="seconds" current, by asking for the page again
-// and putting its new parts in place, and tells the values of a chart under the pointer.
-// Without it all pages work; they stand still.
+// and putting its new parts in place, and shows the values of a chart under the pointer.
+// All pages work without this script, but are then not updated.
 'use strict';
 
 const longest = 60; // seconds between two attempts while the broker does not answer
