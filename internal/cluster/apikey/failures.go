@@ -8,11 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// failures counts wrong keys by address: limit may come at once, and each
-// minute gives as many back, evenly.
+// failures limits invalid keys by address, with a token bucket that holds limit tokens and refills within window.
 type failures struct {
 	limit int
 	// addresses limits the number of addresses in memory; forgotten counts the others.
@@ -22,10 +23,10 @@ type failures struct {
 	seen      map[string]bucket
 }
 
-// bucket holds how many failures are left, as of at.
+// bucket has the tokens of one address, and the time of its last failure.
 type bucket struct {
-	left float64
-	at   time.Time
+	tokens *rate.Limiter
+	at     time.Time
 }
 
 // window is the time in which limit failures are forgiven.
@@ -44,7 +45,7 @@ func (f *failures) isAllowed(remote string, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	b, ok := f.seen[addr]
-	return !ok || f.refilled(b, now).left >= 1
+	return !ok || b.tokens.TokensAt(now) >= 1
 }
 
 // add notes a failure.
@@ -58,16 +59,11 @@ func (f *failures) add(remote string, now time.Time) {
 	b, ok := f.seen[addr]
 	if !ok {
 		f.makeRoom()
-		b = bucket{left: float64(f.limit), at: now}
+		b.tokens = rate.NewLimiter(rate.Limit(float64(f.limit)/window.Seconds()), f.limit)
 	}
-	b = f.refilled(b, now)
-	b.left = max(b.left-1, 0)
+	b.tokens.AllowN(now, 1)
+	b.at = now
 	f.seen[addr] = b
-}
-
-func (f *failures) refilled(b bucket, now time.Time) bucket {
-	gain := now.Sub(b.at).Seconds() / window.Seconds() * float64(f.limit)
-	return bucket{left: min(b.left+max(gain, 0), float64(f.limit)), at: now}
 }
 
 // makeRoom forgets the older half when the memory is full.

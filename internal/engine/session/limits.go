@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -150,19 +152,17 @@ type userRates struct {
 type userRate struct {
 	key     message.SessionID // mountpoint and user
 	clients int               // number of connections that use it
-
-	mu   sync.Mutex // guards next
-	next time.Time  // time from which the next PUBLISH is within the limit
+	tokens  *rate.Limiter     // holds the messages of one second
 }
 
 // acquire returns the rate of a user for one more connection. release must follow.
-func (r *userRates) acquire(mountpoint, user string) *userRate {
+func (r *userRates) acquire(mountpoint, user string, limit int) *userRate {
 	key := message.SessionID{Mountpoint: mountpoint, ClientID: user}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	u := r.by[key]
 	if u == nil {
-		u = &userRate{key: key}
+		u = &userRate{key: key, tokens: rate.NewLimiter(rate.Limit(limit), limit)}
 		r.by[key] = u
 	}
 	u.clients++
@@ -180,14 +180,14 @@ func (r *userRates) release(u *userRate) {
 // add counts a PUBLISH and returns the delay for its client, so that the user publishes at most
 // limit messages per second. Bursts of one second's messages are not delayed.
 func (u *userRate) add(limit int) time.Duration {
-	now := time.Now()
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.next = u.nextAfter(now, limit)
-	return max(u.next.Sub(now)-time.Second, 0)
+	return u.withLimit(limit).Reserve().Delay()
 }
 
-// nextAfter returns the value of next after one more PUBLISH. The caller holds mu.
-func (u *userRate) nextAfter(now time.Time, limit int) time.Time {
-	return now.Add(max(u.next.Sub(now), 0) + time.Second/time.Duration(limit))
+// withLimit returns the user's tokens under the caller's limit, which is a setting that can change at run time.
+func (u *userRate) withLimit(limit int) *rate.Limiter {
+	if u.tokens.Burst() != limit {
+		u.tokens.SetLimit(rate.Limit(limit))
+		u.tokens.SetBurst(limit)
+	}
+	return u.tokens
 }

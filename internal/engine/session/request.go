@@ -118,20 +118,13 @@ func (m *Manager) countRequest(c *hook.Client, s *Settings) error {
 
 // tryAdd counts a message unless userRate.add would delay it, and reports whether it did.
 func (r *userRates) tryAdd(mountpoint, name string, limit int) bool {
-	u := r.acquire(mountpoint, name)
-	u.mu.Lock()
-	next := u.nextAfter(time.Now(), limit)
-	isAllowed := time.Until(next) <= time.Second
-	if isAllowed {
-		u.next = next
-	}
-	u.mu.Unlock()
-	if isAllowed {
-		time.AfterFunc(time.Until(next), func() { r.release(u) }) // the count must outlive the request
-	} else {
+	u := r.acquire(mountpoint, name, limit)
+	if !u.withLimit(limit).Allow() {
 		r.release(u)
+		return false
 	}
-	return isAllowed
+	time.AfterFunc(time.Second, func() { r.release(u) }) // the count must outlive the request until the bucket has refilled
+	return true
 }
 
 // routeRequest routes an authorized message and waits for the result.
