@@ -29,7 +29,7 @@ func (v manifestService) ApplyManifest(stream grpc.ClientStreamingServer[pb.Appl
 	if err := v.s.receiveUpload(stream, req); err != nil {
 		return err
 	}
-	resp, err := v.s.cfg.Manifests.ApplyManifest(stream.Context(), req, actor(stream.Context()))
+	resp, err := v.s.cfg.Manifests.ApplyManifest(stream.Context(), req, callerName(stream.Context()))
 	if err != nil {
 		return err
 	}

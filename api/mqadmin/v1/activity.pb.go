@@ -22,14 +22,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ShowActivityRequest says how to count.
+// ShowActivityRequest sets the period and the number of rows.
 type ShowActivityRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How long to count; 1s when absent, 10s at most.
+	// Length of the measurement, at most 10s; 1s if absent.
 	Period *durationpb.Duration `protobuf:"bytes,1,opt,name=period,proto3" json:"period,omitempty"`
-	// Most rows of each kind; 10 when 0, 100 at most.
+	// Maximum number of rows in each list, at most 100; 0 means 10.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Only the node that answers: members ask each other so.
+	// If true, the node does not ask the other nodes. Nodes set it when they call each other.
 	LocalOnly     bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -86,19 +86,19 @@ func (x *ShowActivityRequest) GetLocalOnly() bool {
 	return false
 }
 
-// ShowActivityResponse has what was counted. Rates are per second.
+// ShowActivityResponse contains the measurements. Rates are per second.
 type ShowActivityResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Members that answered, by name.
+	// The nodes that responded, ordered by name.
 	Nodes []*NodeActivity `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Clients with the most messages in both directions, the busiest first.
+	// The clients that sent and received the most messages, busiest first.
 	Clients []*ClientActivity `protobuf:"bytes,2,rep,name=clients,proto3" json:"clients,omitempty"`
-	// Topics with the most messages from clients, the busiest first. From some
-	// thousand messages a second on it is a sample that is counted.
+	// The topics to which clients published the most messages, busiest first. Above a few thousand
+	// messages per second, the rates are estimated from a sample.
 	Topics []*TopicActivity `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
-	// Clients for which the most messages wait, the longest queue first.
+	// The clients with the most waiting messages, longest queue first.
 	Queues []*QueueLength `protobuf:"bytes,4,rep,name=queues,proto3" json:"queues,omitempty"`
-	// Members that did not answer.
+	// Nodes that did not respond.
 	Failures      []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -169,26 +169,26 @@ func (x *ShowActivityResponse) GetFailures() []*NodeFailure {
 	return nil
 }
 
-// NodeActivity is how busy a member is.
+// NodeActivity is the load of one node.
 type NodeActivity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name.
+	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Messages from clients.
+	// Messages received from clients per second.
 	Received float64 `protobuf:"fixed64,2,opt,name=received,proto3" json:"received,omitempty"`
-	// Messages to clients.
+	// Messages sent to clients per second.
 	Sent float64 `protobuf:"fixed64,3,opt,name=sent,proto3" json:"sent,omitempty"`
-	// Messages that limits have dropped.
+	// Messages dropped per second because of limits.
 	Dropped float64 `protobuf:"fixed64,4,opt,name=dropped,proto3" json:"dropped,omitempty"`
-	// Clients that have connected.
+	// New client connections per second.
 	Connects float64 `protobuf:"fixed64,5,opt,name=connects,proto3" json:"connects,omitempty"`
-	// Clients that are connected.
+	// Number of connected clients.
 	Clients int64 `protobuf:"varint,6,opt,name=clients,proto3" json:"clients,omitempty"`
-	// Messages that wait in queues.
+	// Number of messages waiting in queues.
 	Waiting int64 `protobuf:"varint,7,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Share of one processor that the broker has used, 1 for one that is always busy.
+	// CPU usage of the broker, where 1 is one fully used processor.
 	Cpu float64 `protobuf:"fixed64,8,opt,name=cpu,proto3" json:"cpu,omitempty"`
-	// Bytes of memory that the broker has.
+	// Memory used by the broker, in bytes.
 	Memory        int64 `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -287,18 +287,18 @@ func (x *NodeActivity) GetMemory() int64 {
 	return 0
 }
 
-// ClientActivity is how busy a connected client is.
+// ClientActivity is the message rate of one connected client.
 type ClientActivity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Its mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Member that it is connected to.
+	// Node to which the client is connected.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	// Messages that it has published.
+	// Messages published by the client per second.
 	Received float64 `protobuf:"fixed64,4,opt,name=received,proto3" json:"received,omitempty"`
-	// Messages that it was sent.
+	// Messages sent to the client per second.
 	Sent          float64 `protobuf:"fixed64,5,opt,name=sent,proto3" json:"sent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -369,14 +369,14 @@ func (x *ClientActivity) GetSent() float64 {
 	return 0
 }
 
-// TopicActivity is how busy a topic is.
+// TopicActivity is the message rate of one topic.
 type TopicActivity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The topic.
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Its mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Messages published to it.
+	// Messages published to the topic per second.
 	Received      float64 `protobuf:"fixed64,3,opt,name=received,proto3" json:"received,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -433,18 +433,18 @@ func (x *TopicActivity) GetReceived() float64 {
 	return 0
 }
 
-// QueueLength is how much waits for a client.
+// QueueLength is the length of one client's queue.
 type QueueLength struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Its mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Member that has the queue.
+	// Node that has the queue.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	// Messages that wait.
+	// Number of waiting messages.
 	Waiting int64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Whether the client is connected: it takes messages more slowly than they come.
+	// Whether the client is connected. If it is, it consumes messages more slowly than they arrive.
 	IsOnline      bool `protobuf:"varint,5,opt,name=is_online,json=isOnline,proto3" json:"is_online,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

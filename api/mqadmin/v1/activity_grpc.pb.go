@@ -26,11 +26,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ActivityService tells what members, clients and topics are doing at the moment.
+// ActivityService reports the current load of nodes, clients and topics.
 type ActivityServiceClient interface {
-	// ShowActivity counts messages on all members for a short time, and returns the
-	// busiest clients and topics of it and the longest queues. Members that do not
-	// answer are named. Nothing is counted while nobody asks.
+	// ShowActivity counts messages on all nodes for a short period. It returns the busiest clients
+	// and topics of that period, and the longest queues. Nodes that do not respond are listed. The
+	// broker counts only while a call is running.
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowActivity(ctx context.Context, in *ShowActivityRequest, opts ...grpc.CallOption) (*ShowActivityResponse, error)
@@ -58,11 +58,11 @@ func (c *activityServiceClient) ShowActivity(ctx context.Context, in *ShowActivi
 // All implementations must embed UnimplementedActivityServiceServer
 // for forward compatibility.
 //
-// ActivityService tells what members, clients and topics are doing at the moment.
+// ActivityService reports the current load of nodes, clients and topics.
 type ActivityServiceServer interface {
-	// ShowActivity counts messages on all members for a short time, and returns the
-	// busiest clients and topics of it and the longest queues. Members that do not
-	// answer are named. Nothing is counted while nobody asks.
+	// ShowActivity counts messages on all nodes for a short period. It returns the busiest clients
+	// and topics of that period, and the longest queues. Nodes that do not respond are listed. The
+	// broker counts only while a call is running.
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowActivity(context.Context, *ShowActivityRequest) (*ShowActivityResponse, error)

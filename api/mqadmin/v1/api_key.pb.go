@@ -22,17 +22,17 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// CreateApiKeyRequest describes the key.
+// CreateApiKeyRequest describes the new key.
 type CreateApiKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What it opens: mgmt (this API, the default), status, metrics, health, api2
-	// or httppub.
+	// What the key gives access to: mgmt (this API, the default), status, metrics, health, api2 or
+	// httppub.
 	Scope string `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	// What it may do, in the scope mgmt: viewer, operator or admin, the default.
+	// Role of a key with the scope mgmt: viewer, operator or admin (the default).
 	KeyRole string `protobuf:"bytes,2,opt,name=key_role,json=keyRole,proto3" json:"key_role,omitempty"`
-	// When it ends; absent for never.
+	// Expiry time; absent if it never expires.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// The secret; empty for a random one.
+	// The secret to use; empty to generate a random one.
 	Secret        string `protobuf:"bytes,4,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -96,12 +96,12 @@ func (x *CreateApiKeyRequest) GetSecret() string {
 	return ""
 }
 
-// CreateApiKeyResponse has the key, for the only time.
+// CreateApiKeyResponse contains the new key. It is the only response that includes the secret.
 type CreateApiKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The secret.
 	Secret string `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
-	// The key without it.
+	// The key's other properties.
 	Key           *ApiKey `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -151,22 +151,22 @@ func (x *CreateApiKeyResponse) GetKey() *ApiKey {
 	return nil
 }
 
-// ApiKey is a key without its secret.
+// ApiKey describes a key without its secret.
 type ApiKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names the key: 16 hexadecimal digits of the secret's SHA-256.
+	// Identifier of the key: the first 16 hexadecimal digits of the SHA-256 hash of the secret.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// What it opens.
+	// What the key gives access to.
 	Scope string `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
-	// viewer, operator or admin in the scope mgmt, else empty.
+	// viewer, operator or admin if the scope is mgmt; otherwise empty.
 	KeyRole string `protobuf:"bytes,3,opt,name=key_role,json=keyRole,proto3" json:"key_role,omitempty"`
-	// When it ends; absent for never.
+	// Expiry time; absent if it never expires.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// Whether it has ended, by the clock of the answering node.
+	// Whether the key has expired, according to the clock of the node that handles the call.
 	Expired bool `protobuf:"varint,5,opt,name=expired,proto3" json:"expired,omitempty"`
-	// When it was made.
+	// When the key was created.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Who made it.
+	// Identity of the caller that created the key.
 	CreatedBy     string `protobuf:"bytes,7,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -251,12 +251,12 @@ func (x *ApiKey) GetCreatedBy() string {
 	return ""
 }
 
-// DeleteApiKeyRequest names the key.
+// DeleteApiKeyRequest identifies the key to delete.
 type DeleteApiKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its secret, or its id.
+	// The secret or the id of the key.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Its scope; mgmt when empty.
+	// Scope of the key; mgmt if empty.
 	Scope         string `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -306,7 +306,7 @@ func (x *DeleteApiKeyRequest) GetScope() string {
 	return ""
 }
 
-// DeleteApiKeyResponse has no content.
+// DeleteApiKeyResponse is empty.
 type DeleteApiKeyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -343,10 +343,10 @@ func (*DeleteApiKeyResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_api_key_proto_rawDescGZIP(), []int{4}
 }
 
-// ShowApiKeysRequest chooses keys.
+// ShowApiKeysRequest selects keys.
 type ShowApiKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only those of this scope; all when empty.
+	// Selects the keys of this scope; empty for all scopes.
 	Scope         string `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -389,7 +389,7 @@ func (x *ShowApiKeysRequest) GetScope() string {
 	return ""
 }
 
-// ShowApiKeysResponse has the keys.
+// ShowApiKeysResponse contains the keys.
 type ShowApiKeysResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The keys, ordered by scope and id.

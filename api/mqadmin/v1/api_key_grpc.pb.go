@@ -28,22 +28,21 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ApiKeyService makes, lists and deletes the keys that open the admin API over
-// TLS, and modules of HTTP listeners. All members have the same ones.
+// ApiKeyService creates, lists and deletes API keys. A key gives access to the admin API over TLS,
+// or to a module of the HTTP listeners. Keys are replicated to all nodes.
 type ApiKeyServiceClient interface {
-	// CreateApiKey makes a key and returns its secret, which is kept nowhere and
-	// cannot be asked for again.
+	// CreateApiKey creates a key and returns its secret. The secret is not stored and cannot be
+	// retrieved later.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), ALREADY_EXISTS
-	// (API_KEY_EXISTS), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
-	// (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), ALREADY_EXISTS (API_KEY_EXISTS),
+	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
 	CreateApiKey(ctx context.Context, in *CreateApiKeyRequest, opts ...grpc.CallOption) (*CreateApiKeyResponse, error)
-	// DeleteApiKey strikes a key on all members.
+	// DeleteApiKey revokes a key on all nodes.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
-	// (API_KEY_UNKNOWN), UNAVAILABLE (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE
+	// (NO_QUORUM).
 	DeleteApiKey(ctx context.Context, in *DeleteApiKeyRequest, opts ...grpc.CallOption) (*DeleteApiKeyResponse, error)
-	// ShowApiKeys lists the keys by scope and id, without their secrets.
+	// ShowApiKeys lists the keys without their secrets, ordered by scope and id.
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowApiKeys(ctx context.Context, in *ShowApiKeysRequest, opts ...grpc.CallOption) (*ShowApiKeysResponse, error)
@@ -91,22 +90,21 @@ func (c *apiKeyServiceClient) ShowApiKeys(ctx context.Context, in *ShowApiKeysRe
 // All implementations must embed UnimplementedApiKeyServiceServer
 // for forward compatibility.
 //
-// ApiKeyService makes, lists and deletes the keys that open the admin API over
-// TLS, and modules of HTTP listeners. All members have the same ones.
+// ApiKeyService creates, lists and deletes API keys. A key gives access to the admin API over TLS,
+// or to a module of the HTTP listeners. Keys are replicated to all nodes.
 type ApiKeyServiceServer interface {
-	// CreateApiKey makes a key and returns its secret, which is kept nowhere and
-	// cannot be asked for again.
+	// CreateApiKey creates a key and returns its secret. The secret is not stored and cannot be
+	// retrieved later.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), ALREADY_EXISTS
-	// (API_KEY_EXISTS), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
-	// (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), ALREADY_EXISTS (API_KEY_EXISTS),
+	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
 	CreateApiKey(context.Context, *CreateApiKeyRequest) (*CreateApiKeyResponse, error)
-	// DeleteApiKey strikes a key on all members.
+	// DeleteApiKey revokes a key on all nodes.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
-	// (API_KEY_UNKNOWN), UNAVAILABLE (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE
+	// (NO_QUORUM).
 	DeleteApiKey(context.Context, *DeleteApiKeyRequest) (*DeleteApiKeyResponse, error)
-	// ShowApiKeys lists the keys by scope and id, without their secrets.
+	// ShowApiKeys lists the keys without their secrets, ordered by scope and id.
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowApiKeys(context.Context, *ShowApiKeysRequest) (*ShowApiKeysResponse, error)

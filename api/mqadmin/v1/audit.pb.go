@@ -23,18 +23,19 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ShowAuditRequest chooses entries.
+// ShowAuditRequest selects entries.
 type ShowAuditRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most so many, the newest; 100 when 0.
+	// Maximum number of entries, of which the latest are returned; 0 means 100.
 	Limit uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Only those from then on; absent for all.
+	// Selects entries from this time on; absent for all.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	// Only those whose caller, or whom another member acted for, contains this.
+	// Selects entries whose caller contains this text. For a call from another node, the original
+	// caller also counts.
 	Caller string `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`
-	// Only those whose method contains this.
+	// Selects entries whose method contains this text.
 	Method string `protobuf:"bytes,4,opt,name=method,proto3" json:"method,omitempty"`
-	// Only those that failed.
+	// If true, only failed calls are returned.
 	Failed        bool `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -105,7 +106,7 @@ func (x *ShowAuditRequest) GetFailed() bool {
 	return false
 }
 
-// ShowAuditResponse has some entries.
+// ShowAuditResponse contains the next entries.
 type ShowAuditResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The entries, oldest first.
@@ -151,30 +152,30 @@ func (x *ShowAuditResponse) GetEntries() []*AuditEntry {
 	return nil
 }
 
-// AuditEntry is one call.
+// AuditEntry records one call.
 type AuditEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// When it ended.
+	// When the call ended.
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
 	// The node that wrote the entry.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Who called: uid, certificate, API key or node.
+	// Identity of the caller: a uid, a certificate, an API key or a node.
 	Caller string `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`
-	// Whom a node acted for; empty if it was nobody else.
+	// The original caller if another node forwarded the call; otherwise empty.
 	For string `protobuf:"bytes,4,opt,name=for,proto3" json:"for,omitempty"`
-	// The address of the caller, if it came over the network.
+	// Network address of the caller, if the call came over the network.
 	Remote string `protobuf:"bytes,5,opt,name=remote,proto3" json:"remote,omitempty"`
 	// Service and method.
 	Method string `protobuf:"bytes,6,opt,name=method,proto3" json:"method,omitempty"`
 	// The request as JSON, without secrets.
 	Arguments string `protobuf:"bytes,7,opt,name=arguments,proto3" json:"arguments,omitempty"`
-	// The member that was to answer, if it was another one.
+	// The node that was asked to handle the call, if it was not this one.
 	Target string `protobuf:"bytes,8,opt,name=target,proto3" json:"target,omitempty"`
-	// Status code: OK, NOT_FOUND.
+	// Status code, such as OK or NOT_FOUND.
 	Code string `protobuf:"bytes,9,opt,name=code,proto3" json:"code,omitempty"`
-	// Why it failed.
+	// The error message if the call failed.
 	Error string `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
-	// How long it took.
+	// Duration of the call.
 	Took          *durationpb.Duration `protobuf:"bytes,11,opt,name=took,proto3" json:"took,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -26,13 +26,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// AuditService reads the audit log of the node that answers.
+// AuditService reads the audit log of the node that handles the call.
 type AuditServiceClient interface {
-	// ShowAudit returns the newest entries that pass, oldest first. Rotated files
-	// that are still there are read too.
+	// ShowAudit returns the latest entries that match the request, oldest first. It also reads
+	// rotated files that still exist.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), FAILED_PRECONDITION
-	// (AUDIT_OFF).
+	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), FAILED_PRECONDITION (AUDIT_OFF).
 	ShowAudit(ctx context.Context, in *ShowAuditRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowAuditResponse], error)
 }
 
@@ -67,13 +66,12 @@ type AuditService_ShowAuditClient = grpc.ServerStreamingClient[ShowAuditResponse
 // All implementations must embed UnimplementedAuditServiceServer
 // for forward compatibility.
 //
-// AuditService reads the audit log of the node that answers.
+// AuditService reads the audit log of the node that handles the call.
 type AuditServiceServer interface {
-	// ShowAudit returns the newest entries that pass, oldest first. Rotated files
-	// that are still there are read too.
+	// ShowAudit returns the latest entries that match the request, oldest first. It also reads
+	// rotated files that still exist.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), FAILED_PRECONDITION
-	// (AUDIT_OFF).
+	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), FAILED_PRECONDITION (AUDIT_OFF).
 	ShowAudit(*ShowAuditRequest, grpc.ServerStreamingServer[ShowAuditResponse]) error
 	mustEmbedUnimplementedAuditServiceServer()
 }

@@ -22,25 +22,24 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Ban names clients that may not connect: by exactly one of client_id, user and
-// address.
+// Ban describes clients that may not connect. Exactly one of client_id, user and address is set.
 type Ban struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The client with this id.
+	// Bans the client with this id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// The clients of this user.
+	// Bans all clients with this user name.
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	// The clients of an address, 192.0.2.7, or of a range, 192.0.2.0/24.
+	// Bans all clients from an address, such as 192.0.2.7, or from a range, such as 192.0.2.0/24.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// Only with client_id and user: their mountpoint; empty is the default one.
+	// Mountpoint of client_id or user; empty for the default mountpoint. Not allowed with address.
 	Mountpoint string `protobuf:"bytes,4,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Why, for people. Clients are not told.
+	// A note for operators on why the ban exists. It is not sent to clients.
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// When it ends; absent for never.
+	// Expiry time; absent if it never expires.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// When it was added.
+	// When the ban was added.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Who added it.
+	// Identity of the caller that added the ban.
 	CreatedBy     string `protobuf:"bytes,8,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -132,20 +131,20 @@ func (x *Ban) GetCreatedBy() string {
 	return ""
 }
 
-// AddBanRequest describes the ban.
+// AddBanRequest describes the new ban.
 type AddBanRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The client with this id.
+	// Bans the client with this id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// The clients of this user.
+	// Bans all clients with this user name.
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	// The clients of an address or of a range.
+	// Bans all clients from an address or an address range.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// Only with client_id and user: their mountpoint; empty is the default one.
+	// Mountpoint of client_id or user; empty for the default mountpoint. Not allowed with address.
 	Mountpoint string `protobuf:"bytes,4,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Why, for people. Clients are not told.
+	// A note for operators on why the ban exists. It is not sent to clients.
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// When it ends; absent for never.
+	// Expiry time; absent if it never expires.
 	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -223,12 +222,12 @@ func (x *AddBanRequest) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AddBanResponse has the ban as it holds.
+// AddBanResponse contains the ban as it was stored.
 type AddBanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ban.
 	Ban *Ban `protobuf:"bytes,1,opt,name=ban,proto3" json:"ban,omitempty"`
-	// There was one of the same clients.
+	// Whether an existing ban of the same clients was replaced.
 	Replaced      bool `protobuf:"varint,2,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -278,16 +277,16 @@ func (x *AddBanResponse) GetReplaced() bool {
 	return false
 }
 
-// DeleteBanRequest names a ban by exactly one of client_id, user and address.
+// DeleteBanRequest identifies a ban by exactly one of client_id, user and address.
 type DeleteBanRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// User.
+	// User name.
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	// Address or range, as it was added.
+	// Address or range, written as when the ban was added.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// Only with client_id and user: their mountpoint; empty is the default one.
+	// Mountpoint of client_id or user; empty for the default mountpoint. Not allowed with address.
 	Mountpoint    string `protobuf:"bytes,4,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -351,7 +350,7 @@ func (x *DeleteBanRequest) GetMountpoint() string {
 	return ""
 }
 
-// DeleteBanResponse has no content.
+// DeleteBanResponse is empty.
 type DeleteBanResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -425,7 +424,7 @@ func (*ShowBansRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_ban_proto_rawDescGZIP(), []int{5}
 }
 
-// ShowBansResponse has the bans.
+// ShowBansResponse contains the bans.
 type ShowBansResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Ordered by client id, user and address.

@@ -28,22 +28,22 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BanService keeps clients out. Bans hold on all members, and over restarts.
+// BanService prevents clients from connecting. Bans apply on all nodes and survive restarts.
 type BanServiceClient interface {
-	// AddBan refuses the clients that a ban names and disconnects those that are
-	// connected. A ban of the same clients is replaced.
+	// AddBan bans clients and disconnects those that are connected. It replaces an existing ban of
+	// the same client id, user or address.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
+	// (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
 	AddBan(ctx context.Context, in *AddBanRequest, opts ...grpc.CallOption) (*AddBanResponse, error)
-	// DeleteBan lets clients connect again.
+	// DeleteBan lifts a ban, so that its clients can connect again.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (BAN_UNKNOWN), UNAVAILABLE (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND (BAN_UNKNOWN),
+	// UNAVAILABLE (NO_QUORUM).
 	DeleteBan(ctx context.Context, in *DeleteBanRequest, opts ...grpc.CallOption) (*DeleteBanResponse, error)
-	// ShowBans lists the bans in force, by client id, user and address.
+	// ShowBans lists the active bans, ordered by client id, user and address.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowBans(ctx context.Context, in *ShowBansRequest, opts ...grpc.CallOption) (*ShowBansResponse, error)
 }
 
@@ -89,22 +89,22 @@ func (c *banServiceClient) ShowBans(ctx context.Context, in *ShowBansRequest, op
 // All implementations must embed UnimplementedBanServiceServer
 // for forward compatibility.
 //
-// BanService keeps clients out. Bans hold on all members, and over restarts.
+// BanService prevents clients from connecting. Bans apply on all nodes and survive restarts.
 type BanServiceServer interface {
-	// AddBan refuses the clients that a ban names and disconnects those that are
-	// connected. A ban of the same clients is replaced.
+	// AddBan bans clients and disconnects those that are connected. It replaces an existing ban of
+	// the same client id, user or address.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
+	// (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
 	AddBan(context.Context, *AddBanRequest) (*AddBanResponse, error)
-	// DeleteBan lets clients connect again.
+	// DeleteBan lifts a ban, so that its clients can connect again.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (BAN_UNKNOWN), UNAVAILABLE (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND (BAN_UNKNOWN),
+	// UNAVAILABLE (NO_QUORUM).
 	DeleteBan(context.Context, *DeleteBanRequest) (*DeleteBanResponse, error)
-	// ShowBans lists the bans in force, by client id, user and address.
+	// ShowBans lists the active bans, ordered by client id, user and address.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowBans(context.Context, *ShowBansRequest) (*ShowBansResponse, error)
 	mustEmbedUnimplementedBanServiceServer()
 }

@@ -59,7 +59,7 @@ func (*ShowBridgesRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{0}
 }
 
-// ShowBridgesResponse has the bridges.
+// ShowBridgesResponse contains the bridges.
 type ShowBridgesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Ordered by name.
@@ -105,33 +105,34 @@ func (x *ShowBridgesResponse) GetBridges() []*Bridge {
 	return nil
 }
 
-// Bridge is the connection to a remote broker.
+// Bridge is a connection to a remote broker.
 type Bridge struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, as in the setting vmq_bridge.tcp.NAME.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Address of the remote broker.
 	Endpoint string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	// connecting, connected, stalled (connected, but one side accepts no messages),
-	// waiting (for the next attempt), standby (another node runs it) or stopped.
+	// connecting, connected, stalled (connected, but one side accepts no messages), waiting (for the
+	// next attempt), standby (another node runs the bridge) or stopped.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
-	// When that state began.
+	// When the bridge entered this state.
 	Since *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
 	// The node that runs the bridge; empty if it is not known.
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	// The last error, which may be over.
+	// The most recent error. Its cause may no longer exist.
 	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
-	// When that was.
+	// When that error occurred.
 	ErrorTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=error_time,json=errorTime,proto3" json:"error_time,omitempty"`
-	// Messages that wait for the remote broker; only on the node that runs the bridge.
+	// Number of messages waiting to be sent to the remote broker. Only the node that runs the bridge
+	// reports it.
 	Waiting uint64 `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// How many may wait; 0 is no limit.
+	// Maximum number of waiting messages; 0 is no limit.
 	MaxWaiting uint64 `protobuf:"varint,9,opt,name=max_waiting,json=maxWaiting,proto3" json:"max_waiting,omitempty"`
-	// Messages that did not cross the bridge, since the start of this node.
+	// Number of messages that did not cross the bridge since this node started.
 	Dropped uint64 `protobuf:"varint,10,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// The dropped messages by reason, ordered by reason.
 	Losses []*BridgeLoss `protobuf:"bytes,11,rep,name=losses,proto3" json:"losses,omitempty"`
-	// Subscriptions that the remote broker has not confirmed on the present connection.
+	// Subscriptions that the remote broker has not confirmed on the current connection.
 	MissingSubscriptions []*BridgeSubscription `protobuf:"bytes,12,rep,name=missing_subscriptions,json=missingSubscriptions,proto3" json:"missing_subscriptions,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
@@ -254,8 +255,8 @@ func (x *Bridge) GetMissingSubscriptions() []*BridgeSubscription {
 // BridgeLoss counts the messages that did not cross a bridge for one reason.
 type BridgeLoss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// refused, undeliverable, too_large, invalid_topic, no_rule, too_slow, or a reason
-	// of the bridge's queue such as queue_full, expired or offline.
+	// refused, undeliverable, too_large, invalid_topic, no_rule, too_slow, or a reason of the
+	// bridge's queue such as queue_full, expired or offline.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Number of messages.
 	Messages      uint64 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
@@ -312,7 +313,7 @@ type BridgeSubscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topic filter at the remote broker.
 	Filter string `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Why the last attempt failed; empty if there was none.
+	// Why the last attempt to subscribe failed; empty if no attempt has failed.
 	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -362,10 +363,10 @@ func (x *BridgeSubscription) GetError() string {
 	return ""
 }
 
-// StartBridgeRequest names a bridge.
+// StartBridgeRequest identifies a bridge.
 type StartBridgeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name; empty for all.
+	// Name of the bridge; empty for all bridges.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -445,10 +446,10 @@ func (*StartBridgeResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{6}
 }
 
-// StopBridgeRequest names a bridge.
+// StopBridgeRequest identifies a bridge.
 type StopBridgeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name.
+	// Name of the bridge.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,19 +28,20 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BridgeService shows and controls the bridges to other brokers, as the node that
-// answers knows them.
+// BridgeService shows and controls the bridges to other brokers, as seen by the node that handles
+// the call.
 type BridgeServiceClient interface {
-	// ShowBridges returns the bridges of this node's settings, ordered by name.
+	// ShowBridges returns the bridges in this node's configuration, ordered by name.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowBridges(ctx context.Context, in *ShowBridgesRequest, opts ...grpc.CallOption) (*ShowBridgesResponse, error)
-	// StartBridge lets a bridge connect anew on this node, after StopBridge as well.
+	// StartBridge makes a bridge reconnect on this node. It also starts a bridge that was stopped
+	// with StopBridge.
 	//
 	// Status codes: NOT_FOUND (BRIDGE_UNKNOWN).
 	StartBridge(ctx context.Context, in *StartBridgeRequest, opts ...grpc.CallOption) (*StartBridgeResponse, error)
-	// StopBridge ends a bridge on this node until StartBridge, or until the broker
-	// stops. Another node that has it takes it over.
+	// StopBridge stops a bridge on this node until StartBridge is called or the broker restarts. If
+	// another node has the same bridge configured, that node takes it over.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (BRIDGE_UNKNOWN).
 	StopBridge(ctx context.Context, in *StopBridgeRequest, opts ...grpc.CallOption) (*StopBridgeResponse, error)
@@ -88,19 +89,20 @@ func (c *bridgeServiceClient) StopBridge(ctx context.Context, in *StopBridgeRequ
 // All implementations must embed UnimplementedBridgeServiceServer
 // for forward compatibility.
 //
-// BridgeService shows and controls the bridges to other brokers, as the node that
-// answers knows them.
+// BridgeService shows and controls the bridges to other brokers, as seen by the node that handles
+// the call.
 type BridgeServiceServer interface {
-	// ShowBridges returns the bridges of this node's settings, ordered by name.
+	// ShowBridges returns the bridges in this node's configuration, ordered by name.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowBridges(context.Context, *ShowBridgesRequest) (*ShowBridgesResponse, error)
-	// StartBridge lets a bridge connect anew on this node, after StopBridge as well.
+	// StartBridge makes a bridge reconnect on this node. It also starts a bridge that was stopped
+	// with StopBridge.
 	//
 	// Status codes: NOT_FOUND (BRIDGE_UNKNOWN).
 	StartBridge(context.Context, *StartBridgeRequest) (*StartBridgeResponse, error)
-	// StopBridge ends a bridge on this node until StartBridge, or until the broker
-	// stops. Another node that has it takes it over.
+	// StopBridge stops a bridge on this node until StartBridge is called or the broker restarts. If
+	// another node has the same bridge configured, that node takes it over.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (BRIDGE_UNKNOWN).
 	StopBridge(context.Context, *StopBridgeRequest) (*StopBridgeResponse, error)

@@ -23,15 +23,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// PartingKind is why a node is not part of the cluster any more.
+// PartingKind is the reason why a node is no longer part of the cluster.
 type PartingKind int32
 
 const (
 	// Not known.
 	PartingKind_PARTING_KIND_UNSPECIFIED PartingKind = 0
-	// The cluster went on without the node. It serves nobody until it joins again.
+	// The cluster continued without the node. The node serves no clients until it joins again.
 	PartingKind_PARTING_KIND_GIVEN_UP PartingKind = 1
-	// Each went on without the other, and serves its clients.
+	// The node and the cluster each continued without the other, and both serve clients.
 	PartingKind_PARTING_KIND_DIVERGED PartingKind = 2
 )
 
@@ -76,17 +76,17 @@ func (PartingKind) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
-// MemberRole is a member's part in the metadata store.
+// MemberRole is the Raft role of a node in the metadata store.
 type MemberRole int32
 
 const (
-	// Not known to the answering node.
+	// The node that handles the call does not know the role.
 	MemberRole_MEMBER_ROLE_UNSPECIFIED MemberRole = 0
-	// Votes, and orders the changes at present.
+	// The node is the current leader: it votes, and it orders all changes.
 	MemberRole_MEMBER_ROLE_LEADER MemberRole = 1
-	// Votes.
+	// The node votes in elections and commits.
 	MemberRole_MEMBER_ROLE_VOTER MemberRole = 2
-	// Has the data and does not vote.
+	// The node replicates the metadata but does not vote.
 	MemberRole_MEMBER_ROLE_NON_VOTER MemberRole = 3
 )
 
@@ -137,9 +137,9 @@ func (MemberRole) EnumDescriptor() ([]byte, []int) {
 type JoinPhase int32
 
 const (
-	// Not set; never sent.
+	// Not set. The broker never sends this value.
 	JoinPhase_JOIN_PHASE_UNSPECIFIED JoinPhase = 0
-	// Connecting to the discovery node and proving the cookie.
+	// Connecting to the discovery node and authenticating with the cookie.
 	JoinPhase_JOIN_PHASE_CONNECT JoinPhase = 1
 	// Checking names, versions and members.
 	JoinPhase_JOIN_PHASE_CHECK JoinPhase = 2
@@ -198,14 +198,14 @@ func (JoinPhase) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{2}
 }
 
-// Risk is a consequence that the caller must accept by name.
+// Risk is a consequence that the caller must accept explicitly.
 type Risk int32
 
 const (
-	// Not set; accepts nothing.
+	// Not set. No risk is accepted.
 	Risk_RISK_UNSPECIFIED Risk = 0
-	// The change cannot be agreed on by a majority: members that are away now
-	// come back as strangers.
+	// No majority can agree on the change. Nodes that are down now will no longer be members when
+	// they return.
 	Risk_RISK_QUORUM_LOSS Risk = 1
 )
 
@@ -252,7 +252,7 @@ func (Risk) EnumDescriptor() ([]byte, []int) {
 type LeavePhase int32
 
 const (
-	// Not set; never sent.
+	// Not set. The broker never sends this value.
 	LeavePhase_LEAVE_PHASE_UNSPECIFIED LeavePhase = 0
 	// Suspending the listeners.
 	LeavePhase_LEAVE_PHASE_CORDON LeavePhase = 1
@@ -309,11 +309,11 @@ func (LeavePhase) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
-// LeaveOutcome is what a leave came to.
+// LeaveOutcome is the state of a node after a leave.
 type LeaveOutcome int32
 
 const (
-	// Not set; never sent.
+	// Not set. The broker never sends this value.
 	LeaveOutcome_LEAVE_OUTCOME_UNSPECIFIED LeaveOutcome = 0
 	// New connections are refused; the node is still a member.
 	LeaveOutcome_LEAVE_OUTCOME_CORDONED LeaveOutcome = 1
@@ -321,7 +321,7 @@ const (
 	LeaveOutcome_LEAVE_OUTCOME_LEFT LeaveOutcome = 2
 	// The node could not be reached and was removed.
 	LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN LeaveOutcome = 3
-	// The leave was taken back: the node takes connections again.
+	// The leave was cancelled, and the node accepts connections again.
 	LeaveOutcome_LEAVE_OUTCOME_RETURNED LeaveOutcome = 4
 )
 
@@ -407,23 +407,23 @@ func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
-// ShowClusterResponse is the cluster as one node sees it.
+// ShowClusterResponse describes the cluster as one node sees it.
 type ShowClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The members, ordered by name.
 	Members []*Member `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
-	// Name of the node that answered.
+	// Name of the node that handled the call.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// Name of the leader; empty when there is none.
 	Leader string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
-	// Whether the answering node has a leader with a majority behind it.
+	// Whether this node has a leader that is supported by a majority.
 	HasQuorum bool `protobuf:"varint,4,opt,name=has_quorum,json=hasQuorum,proto3" json:"has_quorum,omitempty"`
 	// Identity of the cluster, 16 hexadecimal digits.
 	ClusterId string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Number of forced recoveries that the cluster went through.
+	// Number of forced recoveries that the cluster has gone through.
 	Generation uint32 `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"`
-	// Nodes that a forced recovery has parted from the cluster, ordered by name. The
-	// answering node itself, if its cluster went on without it.
+	// Nodes that a forced recovery has separated from the cluster, ordered by name. The list includes
+	// this node if its cluster continued without it.
 	Parted        []*PartedNode `protobuf:"bytes,7,rep,name=parted,proto3" json:"parted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -508,17 +508,16 @@ func (x *ShowClusterResponse) GetParted() []*PartedNode {
 	return nil
 }
 
-// PartedNode is a node that a forced recovery has parted from the cluster.
+// PartedNode is a node that a forced recovery has separated from the cluster.
 type PartedNode struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name.
+	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Why it is not part of the cluster.
+	// Why the node is not part of the cluster.
 	Kind PartingKind `protobuf:"varint,2,opt,name=kind,proto3,enum=mqadmin.v1.PartingKind" json:"kind,omitempty"`
-	// Number of forced recoveries that its own cluster went through.
+	// Number of forced recoveries that the node's own cluster has gone through.
 	Generation uint32 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
-	// What it has to name as discovery node to join the cluster again; empty when
-	// not known.
+	// The discovery node that the node must use to join the cluster again; empty if unknown.
 	DiscoveryNode string `protobuf:"bytes,4,opt,name=discovery_node,json=discoveryNode,proto3" json:"discovery_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -587,36 +586,35 @@ type Member struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, such as VerneMQ@192.168.100.123.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Whether it runs: the answering node is connected to it, and it has answered
-	// within a second.
+	// Whether the node is running: the node that handles the call is connected to it and got a
+	// response within one second.
 	Running bool `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
-	// Its part in the metadata store.
+	// Raft role of the node.
 	Role MemberRole `protobuf:"varint,3,opt,name=role,proto3,enum=mqadmin.v1.MemberRole" json:"role,omitempty"`
-	// Index of the last change it has applied; absent when not known.
+	// Index of the last metadata change that the node has applied; absent if unknown.
 	Applied *uint64 `protobuf:"varint,4,opt,name=applied,proto3,oneof" json:"applied,omitempty"`
-	// How many changes the member that is furthest has applied and it has not;
-	// absent when not known.
+	// Number of changes by which the node is behind the most up-to-date node; absent if unknown.
 	Lag *uint64 `protobuf:"varint,5,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
-	// Version of its program.
+	// Version of the broker on the node.
 	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
-	// Address of its cluster port.
+	// Address of the node's cluster port.
 	Address string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
-	// Identity of its data directory, 16 hexadecimal digits.
+	// Identity of the node's data directory, 16 hexadecimal digits.
 	NodeId string `protobuf:"bytes,8,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Since when it has been running, or has been away.
+	// Since when the node has been running, or has been down.
 	Since *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
-	// Whether it takes no new connections because it is about to leave.
+	// Whether the node refuses new connections because it is about to leave the cluster.
 	Cordoned bool `protobuf:"varint,10,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
-	// Whether its metadata parted from this cluster's in a forced recovery.
+	// Whether the node's metadata diverged from this cluster's in a forced recovery.
 	Diverged bool `protobuf:"varint,11,opt,name=diverged,proto3" json:"diverged,omitempty"`
-	// Number of sessions on it, online and offline; absent when not known.
+	// Number of online and offline sessions on the node; absent if unknown.
 	Sessions *int64 `protobuf:"varint,12,opt,name=sessions,proto3,oneof" json:"sessions,omitempty"`
-	// Number of messages in its queues; absent when not known.
+	// Number of messages in the node's queues; absent if unknown.
 	Queued *int64 `protobuf:"varint,13,opt,name=queued,proto3,oneof" json:"queued,omitempty"`
-	// Whether a client can connect to it and publish; absent when not known.
+	// Whether a client can connect to the node and publish; absent if unknown.
 	Ready *bool `protobuf:"varint,14,opt,name=ready,proto3,oneof" json:"ready,omitempty"`
-	// Bytes of messages that wait for it on the disks of the members that have
-	// answered, because it could not be reached.
+	// Size of the messages that other nodes have spooled to disk for this node because it was
+	// unreachable, in bytes. Only nodes that responded are counted.
 	SpooledBytes  int64 `protobuf:"varint,15,opt,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -757,10 +755,10 @@ func (x *Member) GetSpooledBytes() int64 {
 	return 0
 }
 
-// JoinClusterRequest names the cluster to join.
+// JoinClusterRequest identifies the cluster to join.
 type JoinClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A member of it: name@host or name@host:port; the default port is 44053.
+	// Any node of that cluster, as name@host or name@host:port. The default port is 44053.
 	DiscoveryNode string `protobuf:"bytes,1,opt,name=discovery_node,json=discoveryNode,proto3" json:"discovery_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -803,10 +801,10 @@ func (x *JoinClusterRequest) GetDiscoveryNode() string {
 	return ""
 }
 
-// JoinClusterResponse is one step of a join, and at last its result.
+// JoinClusterResponse reports the progress of a join. The last message contains the result.
 type JoinClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the message carries.
+	// The content of this message.
 	//
 	// Types that are valid to be assigned to Event:
 	//
@@ -877,12 +875,12 @@ type isJoinClusterResponse_Event interface {
 }
 
 type JoinClusterResponse_Progress struct {
-	// How far the join is.
+	// Progress of the join.
 	Progress *JoinProgress `protobuf:"bytes,1,opt,name=progress,proto3,oneof"`
 }
 
 type JoinClusterResponse_Result struct {
-	// The join is complete; nothing follows.
+	// The result of the completed join. No message follows it.
 	Result *JoinResult `protobuf:"bytes,2,opt,name=result,proto3,oneof"`
 }
 
@@ -890,16 +888,16 @@ func (*JoinClusterResponse_Progress) isJoinClusterResponse_Event() {}
 
 func (*JoinClusterResponse_Result) isJoinClusterResponse_Event() {}
 
-// JoinProgress is how far a join is.
+// JoinProgress describes the progress of a join.
 type JoinProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The step that runs now.
+	// The current phase.
 	Phase JoinPhase `protobuf:"varint,1,opt,name=phase,proto3,enum=mqadmin.v1.JoinPhase" json:"phase,omitempty"`
-	// What it does, for people.
+	// Human-readable description of the phase.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// How much of the step is done; 0 of 0 when that is not known.
+	// Amount of work done in this phase. done and total are both 0 if the amount is unknown.
 	Done uint64 `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
-	// How much there is to do.
+	// Total amount of work in this phase.
 	Total         uint64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -963,13 +961,12 @@ func (x *JoinProgress) GetTotal() uint64 {
 	return 0
 }
 
-// JoinResult is what a join brought.
+// JoinResult is the outcome of a join.
 type JoinResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names of all members, ordered.
+	// Names of all members, sorted.
 	Members []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
-	// Settings and keys of this node that the cluster's replaced, one
-	// name each.
+	// Names of this node's settings and keys that were replaced by those of the cluster.
 	Dropped       []string `protobuf:"bytes,2,rep,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1019,21 +1016,22 @@ func (x *JoinResult) GetDropped() []string {
 	return nil
 }
 
-// LeaveClusterRequest names the member to take out of service.
+// LeaveClusterRequest identifies the node to take out of service.
 type LeaveClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The member's name.
+	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Close its sessions, move its queues and remove it.
+	// If true, the node's connections are closed, its queues are moved, and it is removed from the
+	// cluster.
 	KillSessions bool `protobuf:"varint,2,opt,name=kill_sessions,json=killSessions,proto3" json:"kill_sessions,omitempty"`
-	// Time between two reports of progress; default 5 s.
+	// Interval between progress reports; 5 s by default.
 	SummaryInterval *durationpb.Duration `protobuf:"bytes,3,opt,name=summary_interval,json=summaryInterval,proto3" json:"summary_interval,omitempty"`
-	// How long to wait for its sessions to go offline; default 60 s.
+	// How long to wait for the node's sessions to go offline; 60 s by default.
 	Timeout *durationpb.Duration `protobuf:"bytes,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// What the caller accepts.
+	// The risks that the caller accepts.
 	AcceptRisks []Risk `protobuf:"varint,5,rep,packed,name=accept_risks,json=acceptRisks,proto3,enum=mqadmin.v1.Risk" json:"accept_risks,omitempty"`
-	// Take a leave without kill_sessions back: the node takes connections again.
-	// Nothing else is looked at.
+	// If true, an earlier leave without kill_sessions is cancelled, and the node accepts connections
+	// again. The other options are ignored.
 	Cancel        bool `protobuf:"varint,6,opt,name=cancel,proto3" json:"cancel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1111,10 +1109,10 @@ func (x *LeaveClusterRequest) GetCancel() bool {
 	return false
 }
 
-// LeaveClusterResponse is one step of a leave, and at last its result.
+// LeaveClusterResponse reports the progress of a leave. The last message contains the result.
 type LeaveClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the message carries.
+	// The content of this message.
 	//
 	// Types that are valid to be assigned to Event:
 	//
@@ -1185,12 +1183,12 @@ type isLeaveClusterResponse_Event interface {
 }
 
 type LeaveClusterResponse_Progress struct {
-	// How far the leave is.
+	// Progress of the leave.
 	Progress *LeaveProgress `protobuf:"bytes,1,opt,name=progress,proto3,oneof"`
 }
 
 type LeaveClusterResponse_Result struct {
-	// The leave is complete; nothing follows.
+	// The result of the completed leave. No message follows it.
 	Result *LeaveResult `protobuf:"bytes,2,opt,name=result,proto3,oneof"`
 }
 
@@ -1198,12 +1196,12 @@ func (*LeaveClusterResponse_Progress) isLeaveClusterResponse_Event() {}
 
 func (*LeaveClusterResponse_Result) isLeaveClusterResponse_Event() {}
 
-// LeaveProgress is how far a leave is.
+// LeaveProgress describes the progress of a leave.
 type LeaveProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The step that runs now.
+	// The current phase.
 	Phase LeavePhase `protobuf:"varint,1,opt,name=phase,proto3,enum=mqadmin.v1.LeavePhase" json:"phase,omitempty"`
-	// What it does, for people; empty when the counts below say it.
+	// Human-readable description of the phase; empty if the counts below describe it.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	// Sessions that are still online.
 	SessionsOnline int64 `protobuf:"varint,3,opt,name=sessions_online,json=sessionsOnline,proto3" json:"sessions_online,omitempty"`
@@ -1298,12 +1296,12 @@ func (x *LeaveProgress) GetMessagesTotal() int64 {
 	return 0
 }
 
-// LeaveResult is what a leave came to.
+// LeaveResult is the outcome of a leave.
 type LeaveResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What happened to the member.
+	// What happened to the node.
 	Outcome LeaveOutcome `protobuf:"varint,1,opt,name=outcome,proto3,enum=mqadmin.v1.LeaveOutcome" json:"outcome,omitempty"`
-	// Names of the members that remain, ordered.
+	// Names of the remaining members, sorted.
 	Members       []string `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1353,10 +1351,10 @@ func (x *LeaveResult) GetMembers() []string {
 	return nil
 }
 
-// PlanRecoveryRequest names a member that is gone.
+// PlanRecoveryRequest identifies a failed node.
 type PlanRecoveryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The member's name.
+	// Name of the node.
 	Node          string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1399,15 +1397,15 @@ func (x *PlanRecoveryRequest) GetNode() string {
 	return ""
 }
 
-// PlanRecoveryResponse is what a recovery without a majority would come to.
+// PlanRecoveryResponse describes the consequences of a recovery without a majority.
 type PlanRecoveryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The members that cannot be reached and would be given up, ordered by name.
+	// The unreachable nodes that would be removed, ordered by name.
 	Lost []*LostMember `protobuf:"bytes,1,rep,name=lost,proto3" json:"lost,omitempty"`
-	// Names of the members that would go on, ordered.
+	// Names of the nodes that would continue, sorted.
 	Members []string `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
-	// Whether those know every change that the cluster has agreed on. If not, the
-	// latest may only be known to members that are lost.
+	// Whether the continuing nodes have every change that the cluster has committed. If false, the
+	// latest changes may exist only on the unreachable nodes.
 	Complete      bool `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1464,12 +1462,12 @@ func (x *PlanRecoveryResponse) GetComplete() bool {
 	return false
 }
 
-// LostMember is a member that cannot be reached.
+// LostMember is an unreachable node.
 type LostMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name.
+	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// When the answering node heard it last; absent when not known.
+	// When the node that handles the call last heard from it; absent if unknown.
 	LastContact *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"`
 	// Number of durable sessions that may have queued messages on its disk.
 	Sessions      int64 `protobuf:"varint,3,opt,name=sessions,proto3" json:"sessions,omitempty"`

@@ -29,43 +29,38 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ClusterService shows and changes the set of members. Every member answers
-// every call; what only the leader can do is passed on to it.
+// ClusterService shows and changes the membership of the cluster. Any node accepts any call, and
+// forwards to the leader the steps that only the leader can perform.
 type ClusterServiceClient interface {
-	// ShowCluster returns the members as the answering node sees them, ordered
-	// by name. It also answers without quorum.
+	// ShowCluster returns the members of the cluster as this node sees them, ordered by name. It also
+	// works without a quorum.
 	//
 	// Status codes: UNAVAILABLE (SHUTTING_DOWN).
 	ShowCluster(ctx context.Context, in *ShowClusterRequest, opts ...grpc.CallOption) (*ShowClusterResponse, error)
-	// JoinCluster makes the answering node a member of the discovery node's
-	// cluster. The last message has a result; a call that fails, or whose stream
-	// ends before, leaves both sides as they were. Do not call it on a node that
-	// has other members.
+	// JoinCluster adds the node that handles the call to the cluster of the discovery node. The last
+	// message contains the result. If the call fails or the stream ends earlier, both sides stay
+	// unchanged. Do not call it on a node that is already in a cluster with other nodes.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, BAD_NODE_NAME),
-	// FAILED_PRECONDITION (NODE_UNREACHABLE, SELF_JOIN, HAS_MEMBERS,
-	// COOKIE_MISMATCH, VERSION_MISMATCH, RISK_NOT_ACCEPTED, DIVERGED),
-	// ALREADY_EXISTS (ALREADY_MEMBER, NAME_TAKEN), ABORTED
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, BAD_NODE_NAME), FAILED_PRECONDITION
+	// (NODE_UNREACHABLE, SELF_JOIN, HAS_MEMBERS, COOKIE_MISMATCH, VERSION_MISMATCH,
+	// RISK_NOT_ACCEPTED, DIVERGED), ALREADY_EXISTS (ALREADY_MEMBER, NAME_TAKEN), ABORTED
 	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	JoinCluster(ctx context.Context, in *JoinClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[JoinClusterResponse], error)
-	// LeaveCluster takes a member out of service. Without kill_sessions it only
-	// stops new connections to it and the membership stays; with it, clients are
-	// sent elsewhere, queues move and the member is removed. A member that
-	// cannot be reached is removed and its durable sessions are given to the
-	// others. With kill_sessions, the only member of a cluster stops and keeps its
-	// data. The last message has a result.
+	// LeaveCluster takes a node out of service. Without kill_sessions, the node only stops accepting
+	// connections and remains a member. With kill_sessions, its clients are sent to other nodes, its
+	// queues are moved, and it is removed. An unreachable node is removed, and its durable sessions
+	// are assigned to the other nodes. If the node is the only member, kill_sessions stops it and
+	// keeps its data. The last message contains the result.
 	//
-	// With RISK_QUORUM_LOSS accepted the members that can be reached go on without
-	// all that cannot, though they are no majority. PlanRecovery tells before what
-	// that comes to.
+	// If RISK_QUORUM_LOSS is accepted, the reachable nodes continue without all unreachable nodes,
+	// even though they are not a majority. PlanRecovery shows the consequences in advance.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (NODE_UNKNOWN), FAILED_PRECONDITION (RISK_NOT_ACCEPTED,
-	// LAST_NODE, SESSIONS_ONLINE, NOTHING_TO_FORCE), ABORTED (OPERATION_RUNNING),
-	// UNAVAILABLE (NO_QUORUM, NO_LEADER).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN),
+	// FAILED_PRECONDITION (RISK_NOT_ACCEPTED, LAST_NODE, SESSIONS_ONLINE, NOTHING_TO_FORCE), ABORTED
+	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	LeaveCluster(ctx context.Context, in *LeaveClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LeaveClusterResponse], error)
-	// PlanRecovery tells what it would come to if the answering node went on
-	// without a member that is gone, and without a majority. It changes nothing.
+	// PlanRecovery shows what would happen if this node continued without a failed node and without a
+	// majority. It changes nothing.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (NODE_UNKNOWN),
 	// FAILED_PRECONDITION (NOTHING_TO_FORCE).
@@ -142,43 +137,38 @@ func (c *clusterServiceClient) PlanRecovery(ctx context.Context, in *PlanRecover
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// ClusterService shows and changes the set of members. Every member answers
-// every call; what only the leader can do is passed on to it.
+// ClusterService shows and changes the membership of the cluster. Any node accepts any call, and
+// forwards to the leader the steps that only the leader can perform.
 type ClusterServiceServer interface {
-	// ShowCluster returns the members as the answering node sees them, ordered
-	// by name. It also answers without quorum.
+	// ShowCluster returns the members of the cluster as this node sees them, ordered by name. It also
+	// works without a quorum.
 	//
 	// Status codes: UNAVAILABLE (SHUTTING_DOWN).
 	ShowCluster(context.Context, *ShowClusterRequest) (*ShowClusterResponse, error)
-	// JoinCluster makes the answering node a member of the discovery node's
-	// cluster. The last message has a result; a call that fails, or whose stream
-	// ends before, leaves both sides as they were. Do not call it on a node that
-	// has other members.
+	// JoinCluster adds the node that handles the call to the cluster of the discovery node. The last
+	// message contains the result. If the call fails or the stream ends earlier, both sides stay
+	// unchanged. Do not call it on a node that is already in a cluster with other nodes.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, BAD_NODE_NAME),
-	// FAILED_PRECONDITION (NODE_UNREACHABLE, SELF_JOIN, HAS_MEMBERS,
-	// COOKIE_MISMATCH, VERSION_MISMATCH, RISK_NOT_ACCEPTED, DIVERGED),
-	// ALREADY_EXISTS (ALREADY_MEMBER, NAME_TAKEN), ABORTED
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, BAD_NODE_NAME), FAILED_PRECONDITION
+	// (NODE_UNREACHABLE, SELF_JOIN, HAS_MEMBERS, COOKIE_MISMATCH, VERSION_MISMATCH,
+	// RISK_NOT_ACCEPTED, DIVERGED), ALREADY_EXISTS (ALREADY_MEMBER, NAME_TAKEN), ABORTED
 	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	JoinCluster(*JoinClusterRequest, grpc.ServerStreamingServer[JoinClusterResponse]) error
-	// LeaveCluster takes a member out of service. Without kill_sessions it only
-	// stops new connections to it and the membership stays; with it, clients are
-	// sent elsewhere, queues move and the member is removed. A member that
-	// cannot be reached is removed and its durable sessions are given to the
-	// others. With kill_sessions, the only member of a cluster stops and keeps its
-	// data. The last message has a result.
+	// LeaveCluster takes a node out of service. Without kill_sessions, the node only stops accepting
+	// connections and remains a member. With kill_sessions, its clients are sent to other nodes, its
+	// queues are moved, and it is removed. An unreachable node is removed, and its durable sessions
+	// are assigned to the other nodes. If the node is the only member, kill_sessions stops it and
+	// keeps its data. The last message contains the result.
 	//
-	// With RISK_QUORUM_LOSS accepted the members that can be reached go on without
-	// all that cannot, though they are no majority. PlanRecovery tells before what
-	// that comes to.
+	// If RISK_QUORUM_LOSS is accepted, the reachable nodes continue without all unreachable nodes,
+	// even though they are not a majority. PlanRecovery shows the consequences in advance.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (NODE_UNKNOWN), FAILED_PRECONDITION (RISK_NOT_ACCEPTED,
-	// LAST_NODE, SESSIONS_ONLINE, NOTHING_TO_FORCE), ABORTED (OPERATION_RUNNING),
-	// UNAVAILABLE (NO_QUORUM, NO_LEADER).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN),
+	// FAILED_PRECONDITION (RISK_NOT_ACCEPTED, LAST_NODE, SESSIONS_ONLINE, NOTHING_TO_FORCE), ABORTED
+	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	LeaveCluster(*LeaveClusterRequest, grpc.ServerStreamingServer[LeaveClusterResponse]) error
-	// PlanRecovery tells what it would come to if the answering node went on
-	// without a member that is gone, and without a majority. It changes nothing.
+	// PlanRecovery shows what would happen if this node continued without a failed node and without a
+	// majority. It changes nothing.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (NODE_UNKNOWN),
 	// FAILED_PRECONDITION (NOTHING_TO_FORCE).

@@ -22,17 +22,17 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ProfileKind is what is measured.
+// ProfileKind is the type of a profile.
 type ProfileKind int32
 
 const (
-	// Not named.
+	// Not set.
 	ProfileKind_PROFILE_KIND_UNSPECIFIED ProfileKind = 0
-	// Where the processors' time goes, for go tool pprof.
+	// CPU usage, in the format of go tool pprof.
 	ProfileKind_PROFILE_KIND_CPU ProfileKind = 1
-	// What holds memory, for go tool pprof.
+	// Memory usage, in the format of go tool pprof.
 	ProfileKind_PROFILE_KIND_HEAP ProfileKind = 2
-	// What all goroutines do, as text that go tool pprof reads, too.
+	// The stacks of all goroutines, as text that go tool pprof can also read.
 	ProfileKind_PROFILE_KIND_GOROUTINES ProfileKind = 3
 )
 
@@ -79,13 +79,12 @@ func (ProfileKind) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_diagnosis_proto_rawDescGZIP(), []int{0}
 }
 
-// ProfileNodeRequest says what to measure.
+// ProfileNodeRequest selects the profile.
 type ProfileNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Required.
+	// Type of the profile; required.
 	Kind ProfileKind `protobuf:"varint,1,opt,name=kind,proto3,enum=mqadmin.v1.ProfileKind" json:"kind,omitempty"`
-	// How long a CPU profile takes, one hour at most; absent is 30 s. The others are of
-	// one moment.
+	// Duration of a CPU profile, at most one hour; 30 s if absent. The other profiles are snapshots.
 	Duration      *durationpb.Duration `protobuf:"bytes,2,opt,name=duration,proto3" json:"duration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -138,7 +137,7 @@ func (x *ProfileNodeRequest) GetDuration() *durationpb.Duration {
 // ProfileNodeResponse is the next part of the file.
 type ProfileNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its bytes.
+	// The next bytes of the file.
 	Data          []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -181,10 +180,11 @@ func (x *ProfileNodeResponse) GetData() []byte {
 	return nil
 }
 
-// ReportNodeRequest says what to put into the archive.
+// ReportNodeRequest selects the content of the archive.
 type ReportNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How long its CPU profile takes, one hour at most; absent is 5 s, 0 leaves it out.
+	// Duration of the CPU profile in the archive, at most one hour; 5 s if absent. 0 omits the
+	// profile.
 	CpuDuration   *durationpb.Duration `protobuf:"bytes,1,opt,name=cpu_duration,json=cpuDuration,proto3" json:"cpu_duration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -230,7 +230,7 @@ func (x *ReportNodeRequest) GetCpuDuration() *durationpb.Duration {
 // ReportNodeResponse is the next part of the archive.
 type ReportNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its bytes.
+	// The next bytes of the file.
 	Data          []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

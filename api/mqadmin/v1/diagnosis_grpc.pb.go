@@ -27,17 +27,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// DiagnosisService gives what the maintainers of the broker need to see of the
-// node that answers.
+// DiagnosisService collects diagnostic data from the node that handles the call, for bug reports.
 type DiagnosisServiceClient interface {
-	// ProfileNode measures the broker's process and returns the file, in parts.
+	// ProfileNode profiles the broker process and streams the resulting file in parts.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ABORTED
-	// (OPERATION_RUNNING): one CPU profile is taken at a time.
+	// (OPERATION_RUNNING) if another CPU profile is being taken.
 	ProfileNode(ctx context.Context, in *ProfileNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ProfileNodeResponse], error)
-	// ReportNode returns a tar archive, compressed with gzip, in parts: settings without
-	// secrets, versions, the states of cluster and metadata, the ends of the log files,
-	// metrics and profiles. The log names clients, users and topics.
+	// ReportNode streams a gzip-compressed tar archive in parts. It contains the settings without
+	// secrets, version numbers, the state of the cluster and its metadata, the last lines of the log
+	// files, metrics and profiles. The logs contain client ids, user names and topics.
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ReportNode(ctx context.Context, in *ReportNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReportNodeResponse], error)
@@ -93,17 +92,16 @@ type DiagnosisService_ReportNodeClient = grpc.ServerStreamingClient[ReportNodeRe
 // All implementations must embed UnimplementedDiagnosisServiceServer
 // for forward compatibility.
 //
-// DiagnosisService gives what the maintainers of the broker need to see of the
-// node that answers.
+// DiagnosisService collects diagnostic data from the node that handles the call, for bug reports.
 type DiagnosisServiceServer interface {
-	// ProfileNode measures the broker's process and returns the file, in parts.
+	// ProfileNode profiles the broker process and streams the resulting file in parts.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ABORTED
-	// (OPERATION_RUNNING): one CPU profile is taken at a time.
+	// (OPERATION_RUNNING) if another CPU profile is being taken.
 	ProfileNode(*ProfileNodeRequest, grpc.ServerStreamingServer[ProfileNodeResponse]) error
-	// ReportNode returns a tar archive, compressed with gzip, in parts: settings without
-	// secrets, versions, the states of cluster and metadata, the ends of the log files,
-	// metrics and profiles. The log names clients, users and topics.
+	// ReportNode streams a gzip-compressed tar archive in parts. It contains the settings without
+	// secrets, version numbers, the state of the cluster and its metadata, the last lines of the log
+	// files, metrics and profiles. The logs contain client ids, user names and topics.
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ReportNode(*ReportNodeRequest, grpc.ServerStreamingServer[ReportNodeResponse]) error

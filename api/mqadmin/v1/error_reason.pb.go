@@ -21,128 +21,124 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ErrorReason tells machines why a call failed. The name without its prefix is
-// the reason of a google.rpc.ErrorInfo whose domain is "mqadmin"; the comment
-// names the metadata that goes with it and the status code.
+// ErrorReason is the machine-readable cause of a failed call. The name without its prefix is sent
+// as the reason of a google.rpc.ErrorInfo with the domain "mqadmin". The description of each value
+// lists its metadata keys and its gRPC status code.
 type ErrorReason int32
 
 const (
-	// Not set; never sent.
+	// Not set. The broker never sends this value.
 	ErrorReason_ERROR_REASON_UNSPECIFIED ErrorReason = 0
-	// A fault inside the broker; its log has the details. INTERNAL.
+	// An internal error occurred in the broker; its log has the details. Status: INTERNAL.
 	ErrorReason_ERROR_REASON_INTERNAL ErrorReason = 1
-	// A required argument is missing: argument. INVALID_ARGUMENT.
+	// A required argument is missing. Metadata: argument. Status: INVALID_ARGUMENT.
 	ErrorReason_ERROR_REASON_MISSING_ARGUMENT ErrorReason = 2
-	// An argument has a value that is not allowed: argument, value.
+	// An argument has a value that is not allowed. Metadata: argument, value. Status:
 	// INVALID_ARGUMENT.
 	ErrorReason_ERROR_REASON_INVALID_ARGUMENT ErrorReason = 3
-	// A row has no such field: field, suggestion. INVALID_ARGUMENT.
+	// A row has no such field. Metadata: field, suggestion. Status: INVALID_ARGUMENT.
 	ErrorReason_ERROR_REASON_UNKNOWN_FIELD ErrorReason = 4
-	// A limit of the broker was reached: limit. RESOURCE_EXHAUSTED.
+	// A limit of the broker was reached. Metadata: limit. Status: RESOURCE_EXHAUSTED.
 	ErrorReason_ERROR_REASON_LIMIT_REACHED ErrorReason = 5
-	// The call took longer than its deadline; work may go on.
-	// DEADLINE_EXCEEDED.
+	// The call exceeded its deadline; the operation may still be running. Status: DEADLINE_EXCEEDED.
 	ErrorReason_ERROR_REASON_TIMEOUT ErrorReason = 6
-	// The caller could not be identified. UNAUTHENTICATED.
+	// The caller could not be identified. Status: UNAUTHENTICATED.
 	ErrorReason_ERROR_REASON_NOT_AUTHENTICATED ErrorReason = 10
-	// The caller's role does not allow the call: role, required_role.
+	// The caller's role does not allow the call. Metadata: role, required_role. Status:
 	// PERMISSION_DENIED.
 	ErrorReason_ERROR_REASON_ROLE_TOO_LOW ErrorReason = 11
-	// Too many logins failed from the caller's address. UNAUTHENTICATED.
+	// Too many logins from the caller's address have failed. Status: UNAUTHENTICATED.
 	ErrorReason_ERROR_REASON_LOGIN_LIMITED ErrorReason = 12
-	// No API key with that secret or id in the scope. NOT_FOUND.
+	// The scope has no API key with that secret or id. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_API_KEY_UNKNOWN ErrorReason = 13
-	// The key is there already, in that scope. ALREADY_EXISTS.
+	// The key already exists in that scope. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_API_KEY_EXISTS ErrorReason = 14
-	// The node writes no audit log: setting. FAILED_PRECONDITION.
+	// The audit log is disabled on the node. Metadata: setting. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_AUDIT_OFF ErrorReason = 15
-	// No majority of the members can be reached. UNAVAILABLE.
+	// The node cannot reach a majority of the cluster. Status: UNAVAILABLE.
 	ErrorReason_ERROR_REASON_NO_QUORUM ErrorReason = 20
-	// There is no leader at present; an election may be running. UNAVAILABLE.
+	// There is no leader at present; an election may be running. Status: UNAVAILABLE.
 	ErrorReason_ERROR_REASON_NO_LEADER ErrorReason = 21
-	// The node has not caught up with the cluster yet. UNAVAILABLE.
+	// The node has not caught up with the cluster yet. Status: UNAVAILABLE.
 	ErrorReason_ERROR_REASON_NOT_READY ErrorReason = 22
-	// The broker is stopping. UNAVAILABLE.
+	// The broker is stopping. Status: UNAVAILABLE.
 	ErrorReason_ERROR_REASON_SHUTTING_DOWN ErrorReason = 23
-	// No member has that name: node, suggestion. NOT_FOUND.
+	// No member has that name. Metadata: node, suggestion. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_NODE_UNKNOWN ErrorReason = 30
-	// Nothing answers at the node's address: node, address.
-	// FAILED_PRECONDITION.
+	// The node does not respond at its address. Metadata: node, address. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_NODE_UNREACHABLE ErrorReason = 31
-	// The node was told to join itself: node. FAILED_PRECONDITION.
+	// The node was asked to join itself. Metadata: node. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_SELF_JOIN ErrorReason = 32
-	// The node is a member of that cluster already: node. ALREADY_EXISTS.
+	// The node is already a member of that cluster. Metadata: node. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_ALREADY_MEMBER ErrorReason = 33
-	// The joining node has other members itself: members. FAILED_PRECONDITION.
-	ErrorReason_ERROR_REASON_HAS_MEMBERS ErrorReason = 34
-	// The two nodes have different cookies: node, address.
+	// The joining node is already in a cluster with other nodes. Metadata: members. Status:
 	// FAILED_PRECONDITION.
+	ErrorReason_ERROR_REASON_HAS_MEMBERS ErrorReason = 34
+	// The two nodes have different cookies. Metadata: node, address. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_COOKIE_MISMATCH ErrorReason = 35
-	// The two nodes share no protocol version: node, version, own_version.
+	// The two nodes have no protocol version in common. Metadata: node, version, own_version. Status:
 	// FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_VERSION_MISMATCH ErrorReason = 36
-	// A living member has the same name: node. ALREADY_EXISTS.
+	// A running member has the same name. Metadata: node. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_NAME_TAKEN ErrorReason = 37
-	// The operation cannot be committed by a majority and was not told to accept
-	// that: node, risk, command (the line to run instead).
-	// FAILED_PRECONDITION.
+	// No majority can commit the operation, and the caller has not accepted that risk. Metadata:
+	// node, risk, command (the command line to run instead). Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED ErrorReason = 38
-	// The node is the only member, or the only one ready: node.
+	// The node is the only member, or the only member that is ready. Metadata: node. Status:
 	// FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_LAST_NODE ErrorReason = 39
-	// Another join, leave or recovery is running: operation. ABORTED.
+	// Another join, leave or recovery is running. Metadata: operation. Status: ABORTED.
 	ErrorReason_ERROR_REASON_OPERATION_RUNNING ErrorReason = 40
-	// Sessions were still online when the time was up; nothing was removed, and
-	// the call may be repeated: node, sessions. FAILED_PRECONDITION.
+	// Some sessions were still online when the timeout expired. Nothing was removed, and the call can
+	// be repeated. Metadata: node, sessions. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_SESSIONS_ONLINE ErrorReason = 41
-	// The node belongs to a diverged or foreign cluster: node, cluster.
+	// The node belongs to a diverged cluster or to a different one. Metadata: node, cluster. Status:
 	// FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_DIVERGED ErrorReason = 42
-	// A node name has no form that can be reached: node. INVALID_ARGUMENT.
+	// The node name does not contain a usable address. Metadata: node. Status: INVALID_ARGUMENT.
 	ErrorReason_ERROR_REASON_BAD_NODE_NAME ErrorReason = 43
-	// The member that shall answer has no link to the one that was asked: node.
-	// UNAVAILABLE.
+	// The node that received the call cannot reach the node that must handle it. Metadata: node.
+	// Status: UNAVAILABLE.
 	ErrorReason_ERROR_REASON_NODE_DOWN ErrorReason = 44
-	// A removal was to be forced, and the member runs or a majority can agree on it.
-	// FAILED_PRECONDITION.
+	// A forced removal was requested, but the node is running or a majority can agree on a normal
+	// removal. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_NOTHING_TO_FORCE ErrorReason = 45
-	// There is no such session: client_id, mountpoint. NOT_FOUND.
+	// There is no such session. Metadata: client_id, mountpoint. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_SESSION_UNKNOWN ErrorReason = 50
-	// The session has no such subscription: client_id, topic. NOT_FOUND.
+	// The session has no such subscription. Metadata: client_id, topic. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_SUBSCRIPTION_UNKNOWN ErrorReason = 51
-	// There is no such setting: key. INVALID_ARGUMENT.
+	// There is no such setting. Metadata: key. Status: INVALID_ARGUMENT.
 	ErrorReason_ERROR_REASON_SETTING_UNKNOWN ErrorReason = 70
-	// The setting cannot be changed while the broker runs: key.
+	// The setting cannot be changed while the broker runs. Metadata: key. Status:
 	// FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_SETTING_NEEDS_RESTART ErrorReason = 71
-	// There is no such listener: address. NOT_FOUND.
+	// There is no such listener. Metadata: address. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_LISTENER_UNKNOWN ErrorReason = 72
-	// There is a listener on that address: address. ALREADY_EXISTS.
+	// A listener already exists on that address. Metadata: address. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_LISTENER_EXISTS ErrorReason = 73
-	// The listener cannot be opened: address. FAILED_PRECONDITION.
+	// The listener cannot be opened. Metadata: address. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_LISTENER_FAILED ErrorReason = 74
-	// There is no such plugin: plugin. NOT_FOUND.
+	// There is no such plugin. Metadata: plugin. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_PLUGIN_UNKNOWN ErrorReason = 75
-	// A trace is running already: client_id. ABORTED.
+	// Another trace is already running. Metadata: client_id. Status: ABORTED.
 	ErrorReason_ERROR_REASON_TRACE_RUNNING ErrorReason = 76
-	// There is no such logger: logger. NOT_FOUND.
+	// There is no such logger. Metadata: logger. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_LOGGER_UNKNOWN ErrorReason = 77
-	// The command belongs to a plugin that is turned off: plugin.
-	// FAILED_PRECONDITION.
+	// The call needs a plugin that is disabled. Metadata: plugin. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_PLUGIN_OFF ErrorReason = 80
-	// The hook has that endpoint already: hook. ALREADY_EXISTS.
+	// The endpoint is already registered for the hook. Metadata: hook. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_WEBHOOK_EXISTS ErrorReason = 81
-	// The hook has no such endpoint: hook. NOT_FOUND.
+	// The hook has no such endpoint. Metadata: hook. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_WEBHOOK_UNKNOWN ErrorReason = 82
-	// The script is loaded already: path. ALREADY_EXISTS.
+	// The script is already loaded. Metadata: path. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_SCRIPT_LOADED ErrorReason = 83
-	// There is no such script: path. NOT_FOUND.
+	// There is no such script. Metadata: path. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_SCRIPT_UNKNOWN ErrorReason = 84
-	// The script has a mistake or cannot be read: path. FAILED_PRECONDITION.
+	// The script contains an error or cannot be read. Metadata: path. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_SCRIPT_FAILED ErrorReason = 85
-	// There is no such bridge: name. NOT_FOUND.
+	// There is no such bridge. Metadata: name. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_BRIDGE_UNKNOWN ErrorReason = 90
-	// There is no such ban: client_id, user or address. NOT_FOUND.
+	// There is no such ban. Metadata: client_id, user or address. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_BAN_UNKNOWN ErrorReason = 91
 	// The user exists with another password: name. ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_USER_EXISTS ErrorReason = 100

@@ -26,42 +26,41 @@ const (
 type EventType int32
 
 const (
-	// Not set; never sent.
+	// Not set. The broker never sends this value.
 	EventType_EVENT_TYPE_UNSPECIFIED EventType = 0
 	// A client has connected.
 	EventType_EVENT_TYPE_CLIENT_CONNECTED EventType = 1
-	// The connection of a client has ended, for a reason.
+	// The connection of a client has ended. The event includes the reason.
 	EventType_EVENT_TYPE_CLIENT_DISCONNECTED EventType = 2
-	// A client was refused, for a reason.
+	// A client was refused. The event includes the reason.
 	EventType_EVENT_TYPE_CLIENT_REFUSED EventType = 3
-	// A client connected again while it was connected: the former connection ended.
+	// A new connection used the client id of an existing one, which was closed.
 	EventType_EVENT_TYPE_SESSION_TAKEN_OVER EventType = 4
-	// A client connects again and again and has to wait.
+	// A client reconnects too often, and its connections are delayed.
 	EventType_EVENT_TYPE_CLIENT_SLOWED EventType = 5
-	// A queue begins to drop messages.
+	// A queue has started to drop messages.
 	EventType_EVENT_TYPE_MESSAGES_DROPPED EventType = 6
-	// A client published what it may not. What it repeats within a minute is told
-	// once.
+	// A client was not authorized to publish. Repetitions within a minute are reported once.
 	EventType_EVENT_TYPE_PUBLISH_DENIED EventType = 7
-	// A client subscribed to what it may not; as for publishes.
+	// A client was not authorized to subscribe. Repetitions within a minute are reported once.
 	EventType_EVENT_TYPE_SUBSCRIBE_DENIED EventType = 8
-	// A node is a member of the cluster.
+	// A node has joined the cluster.
 	EventType_EVENT_TYPE_MEMBER_JOINED EventType = 10
-	// A node is a member no more.
+	// A node has left the cluster.
 	EventType_EVENT_TYPE_MEMBER_LEFT EventType = 11
-	// The node that tells has a link to a member.
+	// The reporting node has established its link to another node.
 	EventType_EVENT_TYPE_MEMBER_REACHED EventType = 12
-	// It has lost the link.
+	// The reporting node has lost its link to another node.
 	EventType_EVENT_TYPE_MEMBER_LOST EventType = 13
-	// Another member leads.
+	// The cluster has a new leader.
 	EventType_EVENT_TYPE_LEADER_CHANGED EventType = 14
-	// A listener takes connections.
+	// A listener has started to accept connections.
 	EventType_EVENT_TYPE_LISTENER_STARTED EventType = 20
-	// A listener takes no connections.
+	// A listener has stopped accepting connections.
 	EventType_EVENT_TYPE_LISTENER_STOPPED EventType = 21
-	// A ban was added, or changed.
+	// A ban was added or changed.
 	EventType_EVENT_TYPE_BAN_ADDED EventType = 30
-	// A ban was deleted, or its time is over.
+	// A ban was deleted or has expired.
 	EventType_EVENT_TYPE_BAN_ENDED EventType = 31
 )
 
@@ -136,26 +135,27 @@ func (EventType) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_event_proto_rawDescGZIP(), []int{0}
 }
 
-// WatchEventsRequest chooses events; each filter that is set must pass.
+// WatchEventsRequest selects events. An event must match every filter that is set.
 type WatchEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Go on with what happens from now on.
+	// If true, the stream continues with new events.
 	Follow bool `protobuf:"varint,1,opt,name=follow,proto3" json:"follow,omitempty"`
-	// At most so many of those before, the newest; absent for all that are kept.
+	// Maximum number of past events, of which the latest are sent; absent for all that the nodes have
+	// kept.
 	Limit *uint32 `protobuf:"varint,2,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
-	// Only events of these types; all when empty.
+	// Selects events of these types; empty for all types.
 	Types []EventType `protobuf:"varint,3,rep,packed,name=types,proto3,enum=mqadmin.v1.EventType" json:"types,omitempty"`
-	// Only events of this client.
+	// Selects events of this client.
 	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Only events of this client's mountpoint; all when absent.
+	// Selects events of clients in this mountpoint; absent for all mountpoints.
 	Mountpoint *string `protobuf:"bytes,5,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
-	// Only events of clients of this user.
+	// Selects events of clients with this user name.
 	User string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
-	// Only what this member has told or what is about it.
+	// Selects events that this node reported, or that are about it.
 	Node string `protobuf:"bytes,7,opt,name=node,proto3" json:"node,omitempty"`
-	// Only events from then on.
+	// Selects events from this time on.
 	Since *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`
-	// Only the node that answers: members ask each other so.
+	// If true, the node does not ask the other nodes. Nodes set it when they call each other.
 	LocalOnly     bool `protobuf:"varint,9,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -254,18 +254,18 @@ func (x *WatchEventsRequest) GetLocalOnly() bool {
 	return false
 }
 
-// WatchEventsResponse is one event, or tells of some that are missing.
+// WatchEventsResponse contains one event, or a notice about the stream.
 type WatchEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The event; absent when lost or a missing member is told.
+	// The event; absent if the message is a notice.
 	Event *Event `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
-	// So many events before this were lost, because the caller read too slowly.
+	// Number of events that were dropped before this message because the caller read too slowly.
 	Lost uint64 `protobuf:"varint,2,opt,name=lost,proto3" json:"lost,omitempty"`
-	// A member whose events are missing from now on.
+	// A node whose events are missing from now on.
 	MissingNode string `protobuf:"bytes,3,opt,name=missing_node,json=missingNode,proto3" json:"missing_node,omitempty"`
-	// The former events were sent; what follows happens now.
+	// True when all past events have been sent. The following events are new.
 	Live bool `protobuf:"varint,4,opt,name=live,proto3" json:"live,omitempty"`
-	// The member in missing_node runs a version without this call.
+	// True if the node in missing_node runs a version that does not support this call.
 	Outdated      bool `protobuf:"varint,5,opt,name=outdated,proto3" json:"outdated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -336,28 +336,28 @@ func (x *WatchEventsResponse) GetOutdated() bool {
 	return false
 }
 
-// Event is something that happened. Fields that do not belong to it are empty.
+// Event is one event. Fields that do not apply to its type are empty.
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// When, by the clock of the member that tells.
+	// When the event happened, according to the clock of the reporting node.
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
-	// The kind.
+	// Type of the event.
 	Type EventType `protobuf:"varint,2,opt,name=type,proto3,enum=mqadmin.v1.EventType" json:"type,omitempty"`
-	// The member that tells.
+	// The node that reported the event.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	// The client.
+	// MQTT client id.
 	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Its mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Its user.
+	// User name of the client.
 	User string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
-	// Its address, or that of a listener.
+	// Address of the client or listener.
 	Address string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
-	// Why; of a listener, its name.
+	// Cause of the event. For a listener event, the name of the listener.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The member that it is about.
+	// The node that the event is about.
 	Member string `protobuf:"bytes,9,opt,name=member,proto3" json:"member,omitempty"`
-	// The topic, or filter, that was refused.
+	// The topic or topic filter that was denied.
 	Topic         string `protobuf:"bytes,10,opt,name=topic,proto3" json:"topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

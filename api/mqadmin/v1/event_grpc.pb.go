@@ -26,12 +26,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// EventService tells what happens to clients, members and listeners.
+// EventService reports events of clients, nodes and listeners.
 type EventServiceClient interface {
-	// WatchEvents sends the latest events of the whole cluster, in the order of
-	// their time, and with follow then those that happen, until the caller ends the
-	// call. A caller that reads too slowly loses events and is told how many. A
-	// member that does not answer is named, and followed as soon as it can.
+	// WatchEvents streams the recent events of the whole cluster in chronological order. With follow,
+	// it then streams new events until the caller ends the call. If the caller reads too slowly,
+	// events are dropped and their number is reported. A node that does not respond is reported, and
+	// its events resume as soon as it is reachable.
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
@@ -68,12 +68,12 @@ type EventService_WatchEventsClient = grpc.ServerStreamingClient[WatchEventsResp
 // All implementations must embed UnimplementedEventServiceServer
 // for forward compatibility.
 //
-// EventService tells what happens to clients, members and listeners.
+// EventService reports events of clients, nodes and listeners.
 type EventServiceServer interface {
-	// WatchEvents sends the latest events of the whole cluster, in the order of
-	// their time, and with follow then those that happen, until the caller ends the
-	// call. A caller that reads too slowly loses events and is told how many. A
-	// member that does not answer is named, and followed as soon as it can.
+	// WatchEvents streams the recent events of the whole cluster in chronological order. With follow,
+	// it then streams new events until the caller ends the call. If the caller reads too slowly,
+	// events are dropped and their number is reported. A node that does not respond is reported, and
+	// its events resume as soon as it is reachable.
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error

@@ -21,10 +21,10 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ListenerAddress is where a listener listens.
+// ListenerAddress is the address of a listener.
 type ListenerAddress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// An IP address, or local:/path of a unix socket.
+	// An IP address, or local:/path for a unix socket.
 	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
 	// The port; 0 for a unix socket.
 	Port          uint32 `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
@@ -76,12 +76,12 @@ func (x *ListenerAddress) GetPort() uint32 {
 	return 0
 }
 
-// ListenerOption is one option, as behind listener.TYPE.NAME in the file.
+// ListenerOption is one option of a listener, as in the settings listener.TYPE.NAME.OPTION.
 type ListenerOption struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, such as max_connections.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Value, as it would stand in the file.
+	// Value, in the syntax of the configuration file.
 	Value         string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -134,13 +134,13 @@ func (x *ListenerOption) GetValue() string {
 // StartListenerRequest describes a new listener.
 type StartListenerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Where.
+	// Address to listen on.
 	Address *ListenerAddress `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
-	// What is spoken: tcp, ssl, ws, wss, http or https, as in the file.
+	// Protocol, as in the configuration file: tcp, ssl, ws, wss, http or https.
 	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
-	// Options that are not as the settings have them.
+	// Options that differ from the configured values.
 	Options []*ListenerOption `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty"`
-	// The passphrase of the private key, apart so that no log has it.
+	// Passphrase of the private key. It is a separate field so that it is never logged.
 	KeyPassword   string `protobuf:"bytes,4,opt,name=key_password,json=keyPassword,proto3" json:"key_password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -241,12 +241,12 @@ func (*StartListenerResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_listener_proto_rawDescGZIP(), []int{3}
 }
 
-// StopListenerRequest names a listener.
+// StopListenerRequest identifies a listener.
 type StopListenerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Where it listens.
+	// Address of the listener.
 	Address *ListenerAddress `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
-	// Close its connections, too.
+	// If true, the listener's connections are also closed.
 	KillSessions  bool `protobuf:"varint,2,opt,name=kill_sessions,json=killSessions,proto3" json:"kill_sessions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -333,10 +333,10 @@ func (*StopListenerResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_listener_proto_rawDescGZIP(), []int{5}
 }
 
-// RestartListenerRequest names a listener.
+// RestartListenerRequest identifies a listener.
 type RestartListenerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Where it listened.
+	// Address of the stopped listener.
 	Address       *ListenerAddress `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -416,10 +416,10 @@ func (*RestartListenerResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_listener_proto_rawDescGZIP(), []int{7}
 }
 
-// DeleteListenerRequest names a listener.
+// DeleteListenerRequest identifies a listener.
 type DeleteListenerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Where it listens.
+	// Address of the listener.
 	Address       *ListenerAddress `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -536,22 +536,22 @@ func (*ShowListenersRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_listener_proto_rawDescGZIP(), []int{10}
 }
 
-// ListenerTLS has the TLS options of a listener.
+// ListenerTLS contains the TLS options of a listener.
 type ListenerTLS struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Allowed versions, such as tlsv1.2,tlsv1.3.
 	TlsVersion string `protobuf:"bytes,1,opt,name=tls_version,json=tlsVersion,proto3" json:"tls_version,omitempty"`
 	// File with the certificate.
 	Certfile string `protobuf:"bytes,2,opt,name=certfile,proto3" json:"certfile,omitempty"`
-	// File with the authorities of client certificates.
+	// File with the CA certificates that are used to verify client certificates.
 	Cafile string `protobuf:"bytes,3,opt,name=cafile,proto3" json:"cafile,omitempty"`
 	// File with the private key.
 	Keyfile string `protobuf:"bytes,4,opt,name=keyfile,proto3" json:"keyfile,omitempty"`
-	// Clients must have a certificate.
+	// Whether clients must present a certificate.
 	RequireCertificate bool `protobuf:"varint,5,opt,name=require_certificate,json=requireCertificate,proto3" json:"require_certificate,omitempty"`
-	// The certificate's common name is the user name.
+	// Whether the certificate's common name is used as the user name.
 	UseIdentityAsUsername bool `protobuf:"varint,6,opt,name=use_identity_as_username,json=useIdentityAsUsername,proto3" json:"use_identity_as_username,omitempty"`
-	// Pre-shared keys are accepted.
+	// Whether pre-shared keys are accepted.
 	PskSupport bool `protobuf:"varint,7,opt,name=psk_support,json=pskSupport,proto3" json:"psk_support,omitempty"`
 	// File with pre-shared keys.
 	Pskfile       string `protobuf:"bytes,8,opt,name=pskfile,proto3" json:"pskfile,omitempty"`
@@ -652,23 +652,23 @@ type Listener struct {
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
 	// running, suspended or stopped.
 	Status string `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
-	// An IP address, or local:/path of a unix socket.
+	// An IP address, or local:/path for a unix socket.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// The port; 0 for a unix socket.
 	Port uint32 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`
-	// The namespace of its clients; empty is the common one.
+	// Mountpoint of the listener's clients; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// How many connections may be open; 0 is no limit.
+	// Maximum number of open connections; 0 is no limit.
 	MaxConns int64 `protobuf:"varint,6,opt,name=max_conns,json=maxConns,proto3" json:"max_conns,omitempty"`
-	// How many are; absent when not known.
+	// Number of open connections; absent if unknown.
 	ActiveConns *int64 `protobuf:"varint,7,opt,name=active_conns,json=activeConns,proto3,oneof" json:"active_conns,omitempty"`
-	// How many there were since the start; absent when not known.
+	// Total number of connections since the start; absent if unknown.
 	AllConns *int64 `protobuf:"varint,8,opt,name=all_conns,json=allConns,proto3,oneof" json:"all_conns,omitempty"`
-	// Absent on plain listeners.
+	// TLS options; absent on listeners without TLS.
 	Tls *ListenerTLS `protobuf:"bytes,9,opt,name=tls,proto3" json:"tls,omitempty"`
-	// CONNECT levels that are accepted; empty where clients do not speak MQTT.
+	// Accepted MQTT protocol levels; empty if the listener is not for MQTT.
 	AllowedProtocolVersions []uint32 `protobuf:"varint,10,rep,packed,name=allowed_protocol_versions,json=allowedProtocolVersions,proto3" json:"allowed_protocol_versions,omitempty"`
-	// Anonymous clients are accepted whatever allow_anonymous says.
+	// Whether anonymous clients are accepted regardless of allow_anonymous.
 	AllowAnonymousOverride bool `protobuf:"varint,11,opt,name=allow_anonymous_override,json=allowAnonymousOverride,proto3" json:"allow_anonymous_override,omitempty"`
 	// Name in the settings, such as listener.tcp.default.
 	Name          string `protobuf:"bytes,12,opt,name=name,proto3" json:"name,omitempty"`
@@ -790,10 +790,10 @@ func (x *Listener) GetName() string {
 	return ""
 }
 
-// ShowListenersResponse has the listeners.
+// ShowListenersResponse contains the listeners.
 type ShowListenersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In order.
+	// The listeners, ordered by type, address and port.
 	Listeners     []*Listener `protobuf:"bytes,1,rep,name=listeners,proto3" json:"listeners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,35 +30,34 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ListenerService opens, stops and shows the listeners of the node that
-// answers. What is started here is forgotten when the broker stops.
+// ListenerService starts, stops and lists the listeners of the node that handles the call.
+// Listeners that are started through this service do not survive a restart of the broker.
 type ListenerServiceClient interface {
 	// ShowListeners returns every listener, ordered by type, address and port.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowListeners(ctx context.Context, in *ShowListenersRequest, opts ...grpc.CallOption) (*ShowListenersResponse, error)
-	// StartListener opens a new listener. Do not call it to resume one that was
-	// stopped: that is RestartListener.
+	// StartListener opens a new listener. To resume a stopped listener, use RestartListener.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// ALREADY_EXISTS (LISTENER_EXISTS), FAILED_PRECONDITION (LISTENER_FAILED).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ALREADY_EXISTS
+	// (LISTENER_EXISTS), FAILED_PRECONDITION (LISTENER_FAILED).
 	StartListener(ctx context.Context, in *StartListenerRequest, opts ...grpc.CallOption) (*StartListenerResponse, error)
-	// StopListener accepts no new connections any more, and closes those that
-	// there are if kill_sessions says so. The cluster port cannot be stopped.
+	// StopListener makes a listener stop accepting connections. With kill_sessions it also closes the
+	// existing connections. The cluster port cannot be stopped.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (LISTENER_UNKNOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
+	// (LISTENER_UNKNOWN).
 	StopListener(ctx context.Context, in *StopListenerRequest, opts ...grpc.CallOption) (*StopListenerResponse, error)
 	// RestartListener opens a listener that was stopped.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (LISTENER_UNKNOWN), FAILED_PRECONDITION (LISTENER_FAILED).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
+	// (LISTENER_UNKNOWN), FAILED_PRECONDITION (LISTENER_FAILED).
 	RestartListener(ctx context.Context, in *RestartListenerRequest, opts ...grpc.CallOption) (*RestartListenerResponse, error)
-	// DeleteListener stops a listener, closes its connections and forgets it
-	// until the next start of the broker. The cluster port cannot be deleted.
+	// DeleteListener stops a listener, closes its connections, and removes it until the broker
+	// restarts. The cluster port cannot be deleted.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (LISTENER_UNKNOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
+	// (LISTENER_UNKNOWN).
 	DeleteListener(ctx context.Context, in *DeleteListenerRequest, opts ...grpc.CallOption) (*DeleteListenerResponse, error)
 }
 
@@ -124,35 +123,34 @@ func (c *listenerServiceClient) DeleteListener(ctx context.Context, in *DeleteLi
 // All implementations must embed UnimplementedListenerServiceServer
 // for forward compatibility.
 //
-// ListenerService opens, stops and shows the listeners of the node that
-// answers. What is started here is forgotten when the broker stops.
+// ListenerService starts, stops and lists the listeners of the node that handles the call.
+// Listeners that are started through this service do not survive a restart of the broker.
 type ListenerServiceServer interface {
 	// ShowListeners returns every listener, ordered by type, address and port.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowListeners(context.Context, *ShowListenersRequest) (*ShowListenersResponse, error)
-	// StartListener opens a new listener. Do not call it to resume one that was
-	// stopped: that is RestartListener.
+	// StartListener opens a new listener. To resume a stopped listener, use RestartListener.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// ALREADY_EXISTS (LISTENER_EXISTS), FAILED_PRECONDITION (LISTENER_FAILED).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ALREADY_EXISTS
+	// (LISTENER_EXISTS), FAILED_PRECONDITION (LISTENER_FAILED).
 	StartListener(context.Context, *StartListenerRequest) (*StartListenerResponse, error)
-	// StopListener accepts no new connections any more, and closes those that
-	// there are if kill_sessions says so. The cluster port cannot be stopped.
+	// StopListener makes a listener stop accepting connections. With kill_sessions it also closes the
+	// existing connections. The cluster port cannot be stopped.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (LISTENER_UNKNOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
+	// (LISTENER_UNKNOWN).
 	StopListener(context.Context, *StopListenerRequest) (*StopListenerResponse, error)
 	// RestartListener opens a listener that was stopped.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (LISTENER_UNKNOWN), FAILED_PRECONDITION (LISTENER_FAILED).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
+	// (LISTENER_UNKNOWN), FAILED_PRECONDITION (LISTENER_FAILED).
 	RestartListener(context.Context, *RestartListenerRequest) (*RestartListenerResponse, error)
-	// DeleteListener stops a listener, closes its connections and forgets it
-	// until the next start of the broker. The cluster port cannot be deleted.
+	// DeleteListener stops a listener, closes its connections, and removes it until the broker
+	// restarts. The cluster port cannot be deleted.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (LISTENER_UNKNOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
+	// (LISTENER_UNKNOWN).
 	DeleteListener(context.Context, *DeleteListenerRequest) (*DeleteListenerResponse, error)
 	mustEmbedUnimplementedListenerServiceServer()
 }

@@ -58,16 +58,16 @@ func (*ShowLoggersRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_log_proto_rawDescGZIP(), []int{0}
 }
 
-// LogHandler is one place where records go.
+// LogHandler is one log destination.
 type LogHandler struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name: console, error, crash or syslog.
 	Logger string `protobuf:"bytes,1,opt,name=logger,proto3" json:"logger,omitempty"`
-	// This level and worse; empty for what has no level.
+	// Lowest severity that is written; empty if the logger has no level.
 	Level string `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`
-	// What is written to: standard output, file, syslog.
+	// Type of the destination: standard output, file or syslog.
 	Type string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
-	// Path of the file; empty for what is none.
+	// Path of the file; empty if the destination is not a file.
 	File          string `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -131,10 +131,10 @@ func (x *LogHandler) GetFile() string {
 	return ""
 }
 
-// ShowLoggersResponse has the places.
+// ShowLoggersResponse contains the log destinations.
 type ShowLoggersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In a fixed order.
+	// The destinations, in a fixed order.
 	Loggers       []*LogHandler `protobuf:"bytes,1,rep,name=loggers,proto3" json:"loggers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -177,10 +177,10 @@ func (x *ShowLoggersResponse) GetLoggers() []*LogHandler {
 	return nil
 }
 
-// SetLogLevelRequest names a logger and its new level.
+// SetLogLevelRequest identifies a logger and its new level.
 type SetLogLevelRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As in LogHandler.
+	// Name of the logger, as in LogHandler.
 	Logger string `protobuf:"bytes,1,opt,name=logger,proto3" json:"logger,omitempty"`
 	// debug, info, notice, warning, error, critical, alert or emergency.
 	Level         string `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`

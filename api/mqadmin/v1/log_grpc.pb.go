@@ -27,16 +27,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LogService shows and changes what the node that answers logs.
+// LogService shows and changes the logging of the node that handles the call.
 type LogServiceClient interface {
-	// ShowLoggers returns the places where records go.
+	// ShowLoggers returns the log destinations.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowLoggers(ctx context.Context, in *ShowLoggersRequest, opts ...grpc.CallOption) (*ShowLoggersResponse, error)
-	// SetLogLevel changes what one logger writes, until the broker stops.
+	// SetLogLevel changes the level of one logger until the broker restarts.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (LOGGER_UNKNOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
+	// (LOGGER_UNKNOWN).
 	SetLogLevel(ctx context.Context, in *SetLogLevelRequest, opts ...grpc.CallOption) (*SetLogLevelResponse, error)
 }
 
@@ -72,16 +72,16 @@ func (c *logServiceClient) SetLogLevel(ctx context.Context, in *SetLogLevelReque
 // All implementations must embed UnimplementedLogServiceServer
 // for forward compatibility.
 //
-// LogService shows and changes what the node that answers logs.
+// LogService shows and changes the logging of the node that handles the call.
 type LogServiceServer interface {
-	// ShowLoggers returns the places where records go.
+	// ShowLoggers returns the log destinations.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowLoggers(context.Context, *ShowLoggersRequest) (*ShowLoggersResponse, error)
-	// SetLogLevel changes what one logger writes, until the broker stops.
+	// SetLogLevel changes the level of one logger until the broker restarts.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (LOGGER_UNKNOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
+	// (LOGGER_UNKNOWN).
 	SetLogLevel(context.Context, *SetLogLevelRequest) (*SetLogLevelResponse, error)
 	mustEmbedUnimplementedLogServiceServer()
 }

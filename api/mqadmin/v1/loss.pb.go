@@ -23,19 +23,19 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// LossKey is what losses are counted by.
+// LossKey is the dimension by which losses are grouped.
 type LossKey int32
 
 const (
-	// As LOSS_KEY_REASON.
+	// The same as LOSS_KEY_REASON.
 	LossKey_LOSS_KEY_UNSPECIFIED LossKey = 0
-	// Why the messages were lost.
+	// The reason for the loss.
 	LossKey_LOSS_KEY_REASON LossKey = 1
-	// The client that did not get them, or whose publish was refused.
+	// The client that did not receive the messages, or whose publish was refused.
 	LossKey_LOSS_KEY_CLIENT LossKey = 2
-	// The first levels of their topic.
+	// The first levels of the topic.
 	LossKey_LOSS_KEY_TOPIC LossKey = 3
-	// The member that lost them.
+	// The node that lost the messages.
 	LossKey_LOSS_KEY_NODE LossKey = 4
 )
 
@@ -84,21 +84,21 @@ func (LossKey) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_loss_proto_rawDescGZIP(), []int{0}
 }
 
-// ShowLossesRequest says what to count.
+// ShowLossesRequest selects and groups losses.
 type ShowLossesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One row for each of these.
+	// The dimension to group by. The response has one row for each value.
 	By LossKey `protobuf:"varint,1,opt,name=by,proto3,enum=mqadmin.v1.LossKey" json:"by,omitempty"`
-	// Only losses of that last time, a day at most; an hour when absent. Up to an
-	// hour it is rounded up to minutes, beyond it to quarters of an hour.
+	// How far to look back, at most one day; one hour if absent. Up to one hour it is rounded up to
+	// whole minutes, and above that to quarters of an hour.
 	Since *durationpb.Duration `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	// Most rows, the largest; 100 when 0.
+	// Maximum number of rows, of which the largest are returned; 0 means 100.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Only losses of this client; with by = LOSS_KEY_REASON or LOSS_KEY_NODE.
+	// Selects the losses of this client. by must then be LOSS_KEY_REASON or LOSS_KEY_NODE.
 	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Its mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Only the node that answers: members ask each other so.
+	// If true, the node does not ask the other nodes. Nodes set it when they call each other.
 	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -176,23 +176,23 @@ func (x *ShowLossesRequest) GetLocalOnly() bool {
 	return false
 }
 
-// ShowLossesResponse has the counts.
+// ShowLossesResponse contains the counts.
 type ShowLossesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The rows, the largest first.
 	Losses []*Loss `protobuf:"bytes,1,rep,name=losses,proto3" json:"losses,omitempty"`
-	// The sum of all that has no row; absent when there is none.
+	// The sum of the losses that are not in any row; absent if there are none.
 	Others *Loss `protobuf:"bytes,2,opt,name=others,proto3" json:"others,omitempty"`
-	// All messages that were lost.
+	// Total number of lost messages.
 	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
-	// From when on they were counted.
+	// Start of the period that was counted.
 	Since *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
-	// Members that did not answer, and whose losses are missing.
+	// Nodes that did not respond. Their losses are not included.
 	MissingNodes []string `protobuf:"bytes,5,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
-	// Those of missing_nodes that run a version without this call.
+	// The nodes in missing_nodes that run a version that does not support this call.
 	OutdatedNodes []string `protobuf:"bytes,6,rep,name=outdated_nodes,json=outdatedNodes,proto3" json:"outdated_nodes,omitempty"`
-	// Nodes whose queued messages were lost in that time, the oldest first. The
-	// number of these messages is unknown, so total does not include them.
+	// Nodes whose queued messages were lost during the period, oldest first. The number of these
+	// messages is unknown, so total does not include them.
 	LostDisks     []*LostDisk `protobuf:"bytes,7,rep,name=lost_disks,json=lostDisks,proto3" json:"lost_disks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -277,8 +277,8 @@ func (x *ShowLossesResponse) GetLostDisks() []*LostDisk {
 	return nil
 }
 
-// LostDisk is a node that was removed while it could not be reached, or that was
-// started from an old copy of its data.
+// LostDisk is a node that was removed while it could not be reached, or that was started from an
+// old copy of its data.
 type LostDisk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
@@ -342,28 +342,27 @@ func (x *LostDisk) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// Loss is a number of lost messages. Of the keys it has the one that was asked
-// for.
+// Loss is a number of lost messages. Only the key that the request grouped by is set.
 type Loss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Why, such as queue_full; docs/guides/losses.md explains each.
+	// Reason for the loss, such as queue_full. docs/guides/losses.md explains each reason.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Client id.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint of the client or topic; empty is the default one.
+	// Mountpoint of the client or topic; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// The first levels of the topic.
 	Topic string `protobuf:"bytes,4,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Name of the member.
+	// Name of the node.
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	// How many messages.
+	// Number of messages.
 	Messages uint64 `protobuf:"varint,6,opt,name=messages,proto3" json:"messages,omitempty"`
-	// The same by reason, the largest first.
+	// The same messages, grouped by reason, largest count first.
 	Reasons []*LossReason `protobuf:"bytes,7,rep,name=reasons,proto3" json:"reasons,omitempty"`
-	// Some earlier losses of this client or topic may be among the others: so many
-	// clients or topics had losses that it had no row of its own then.
+	// True if some earlier losses of this client or topic may be counted in others instead. That
+	// happens when too many clients or topics have losses to track each one.
 	Partial bool `protobuf:"varint,8,opt,name=partial,proto3" json:"partial,omitempty"`
-	// When the last of them was lost, to the minute.
+	// When the last of these messages was lost, to the minute.
 	Last          *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=last,proto3" json:"last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -465,9 +464,9 @@ func (x *Loss) GetLast() *timestamppb.Timestamp {
 // LossReason is the number of messages that were lost for one reason.
 type LossReason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Why, such as queue_full.
+	// Reason for the loss, such as queue_full.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	// How many messages.
+	// Number of messages.
 	Messages      uint64 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -26,12 +26,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LossService tells which messages did not arrive, and why.
+// LossService reports which messages were not delivered, and why.
 type LossServiceClient interface {
-	// ShowLosses counts the messages that the whole cluster has lost in the last
-	// time: for a limit, an expiry, a full queue, a refused publish, or because a
-	// session ended. Members that do not answer are named. Each member counts in
-	// memory, for a day; a restart begins anew.
+	// ShowLosses counts the messages that the cluster has recently lost because of a limit, an
+	// expiry, a full queue, a refused publish or an ended session. Nodes that do not respond are
+	// listed. Each node keeps its counts in memory for one day, and a restart resets them.
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowLosses(ctx context.Context, in *ShowLossesRequest, opts ...grpc.CallOption) (*ShowLossesResponse, error)
@@ -59,12 +58,11 @@ func (c *lossServiceClient) ShowLosses(ctx context.Context, in *ShowLossesReques
 // All implementations must embed UnimplementedLossServiceServer
 // for forward compatibility.
 //
-// LossService tells which messages did not arrive, and why.
+// LossService reports which messages were not delivered, and why.
 type LossServiceServer interface {
-	// ShowLosses counts the messages that the whole cluster has lost in the last
-	// time: for a limit, an expiry, a full queue, a refused publish, or because a
-	// session ended. Members that do not answer are named. Each member counts in
-	// memory, for a day; a restart begins anew.
+	// ShowLosses counts the messages that the cluster has recently lost because of a limit, an
+	// expiry, a full queue, a refused publish or an ended session. Nodes that do not respond are
+	// listed. Each node keeps its counts in memory for one day, and a restart resets them.
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowLosses(context.Context, *ShowLossesRequest) (*ShowLossesResponse, error)

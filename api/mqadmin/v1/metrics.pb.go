@@ -21,15 +21,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// MetricType tells how a value behaves.
+// MetricType is the type of a metric.
 type MetricType int32
 
 const (
-	// Not set; never sent.
+	// Not set. The broker never sends this value.
 	MetricType_METRIC_TYPE_UNSPECIFIED MetricType = 0
-	// Only grows, until it is reset.
+	// A value that only increases, until it is reset.
 	MetricType_METRIC_TYPE_COUNTER MetricType = 1
-	// Goes up and down.
+	// A value that can increase and decrease.
 	MetricType_METRIC_TYPE_GAUGE MetricType = 2
 	// A distribution in buckets.
 	MetricType_METRIC_TYPE_HISTOGRAM MetricType = 3
@@ -78,16 +78,16 @@ func (MetricType) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{0}
 }
 
-// ShowMetricsRequest chooses metrics.
+// ShowMetricsRequest selects metrics.
 type ShowMetricsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only metrics that have all of these labels with exactly these values.
+	// Selects metrics that have all of these labels with exactly these values.
 	Labels []*Label `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty"`
-	// Sum metrics of equal names and drop their labels.
+	// If true, metrics with the same name are summed and their labels are dropped.
 	Aggregate bool `protobuf:"varint,2,opt,name=aggregate,proto3" json:"aggregate,omitempty"`
-	// Only metrics of these names; empty means all.
+	// Selects metrics with these names; empty for all.
 	Names []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
-	// Also return how the node's main figures were during the last hour.
+	// If true, the response includes the node's main metrics over the last hour.
 	History       bool `protobuf:"varint,4,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -151,16 +151,16 @@ func (x *ShowMetricsRequest) GetHistory() bool {
 	return false
 }
 
-// ShowMetricsResponse has the chosen metrics.
+// ShowMetricsResponse contains the selected metrics.
 type ShowMetricsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The metrics, ordered by name, then by labels.
 	Metrics []*Metric `protobuf:"bytes,1,rep,name=metrics,proto3" json:"metrics,omitempty"`
-	// Name of the node that answered.
+	// Name of the node that handled the call.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// What the node puts before every name on /metrics; may be empty.
+	// The prefix of every metric name on /metrics; may be empty.
 	Namespace string `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// Absent unless it was asked for.
+	// Recent values of the main metrics; absent unless requested.
 	History       *MetricHistory `protobuf:"bytes,4,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -224,13 +224,13 @@ func (x *ShowMetricsResponse) GetHistory() *MetricHistory {
 	return nil
 }
 
-// MetricHistory is how the node's main figures were during the last hour, or
-// since its start: one sample every ten seconds, and one of this moment.
+// MetricHistory contains the node's main metrics over the last hour, or since its start. It has one
+// sample for every ten seconds, and one for the current time.
 type MetricHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// When the samples were taken, Unix milliseconds, oldest first.
+	// Times of the samples in Unix milliseconds, oldest first.
 	Times []int64 `protobuf:"varint,1,rep,packed,name=times,proto3" json:"times,omitempty"`
-	// The figures.
+	// One series for each metric.
 	Series        []*MetricSeries `protobuf:"bytes,2,rep,name=series,proto3" json:"series,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -280,13 +280,13 @@ func (x *MetricHistory) GetSeries() []*MetricSeries {
 	return nil
 }
 
-// MetricSeries is one figure of a MetricHistory.
+// MetricSeries is one metric in a MetricHistory.
 type MetricSeries struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the metric, whose values are summed over its labels;
-	// mqtt_connack_refused is the part of mqtt_connack_sent that refused a client.
+	// Name of the metric. Its values are summed over all labels. mqtt_connack_refused counts the
+	// CONNACKs in mqtt_connack_sent that refused a client.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// How the values behave.
+	// Type of the metric.
 	Type MetricType `protobuf:"varint,2,opt,name=type,proto3,enum=mqadmin.v1.MetricType" json:"type,omitempty"`
 	// One value for each of the times.
 	Values        []int64 `protobuf:"varint,3,rep,packed,name=values,proto3" json:"values,omitempty"`
@@ -400,16 +400,16 @@ func (x *Label) GetValue() string {
 	return ""
 }
 
-// Metric is one value and its name.
+// Metric is one metric with its current value.
 type Metric struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How the value behaves.
+	// Type of the metric.
 	Type MetricType `protobuf:"varint,1,opt,name=type,proto3,enum=mqadmin.v1.MetricType" json:"type,omitempty"`
 	// Name, such as mqtt_publish_received.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// What is counted, one sentence.
+	// Description of the metric.
 	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
-	// Its dimensions; empty in an aggregate.
+	// Labels of the metric; empty if metrics were aggregated.
 	Labels []*Label `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty"`
 	// The value of a counter or gauge.
 	Value int64 `protobuf:"varint,5,opt,name=value,proto3" json:"value,omitempty"`
@@ -491,10 +491,10 @@ func (x *Metric) GetHistogram() *Histogram {
 	return nil
 }
 
-// Histogram is a distribution.
+// Histogram is a distribution of values.
 type Histogram struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Buckets, ordered by bound; each includes those before it.
+	// Cumulative buckets, ordered by bound.
 	Buckets []*Bucket `protobuf:"bytes,1,rep,name=buckets,proto3" json:"buckets,omitempty"`
 	// Sum of all values seen.
 	Sum int64 `protobuf:"varint,2,opt,name=sum,proto3" json:"sum,omitempty"`
@@ -558,7 +558,7 @@ func (x *Histogram) GetCount() uint64 {
 // Bucket counts the values up to a bound.
 type Bucket struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Upper bound, included; absent for the last bucket, which has none.
+	// Inclusive upper bound; absent for the last bucket, which has no bound.
 	Bound *int64 `protobuf:"varint,1,opt,name=bound,proto3,oneof" json:"bound,omitempty"`
 	// Number of values up to the bound.
 	Count         uint64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
@@ -647,7 +647,7 @@ func (*ResetMetricsRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{8}
 }
 
-// ResetMetricsResponse has no content.
+// ResetMetricsResponse is empty.
 type ResetMetricsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

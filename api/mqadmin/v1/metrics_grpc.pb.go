@@ -27,16 +27,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// MetricsService reads and resets the counters of the node that answers.
+// MetricsService reads and resets the metrics of the node that handles the call.
 type MetricsServiceClient interface {
 	// ShowMetrics returns the metrics ordered by name, then by labels.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT).
 	ShowMetrics(ctx context.Context, in *ShowMetricsRequest, opts ...grpc.CallOption) (*ShowMetricsResponse, error)
-	// ResetMetrics sets the broker's counters to zero. Gauges and the runtime's
-	// own figures stay. Do not call it where a monitoring system computes rates.
+	// ResetMetrics sets the broker's counters to zero. Gauges and the metrics of the Go runtime are
+	// not changed. Do not call it if a monitoring system computes rates from the counters.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ResetMetrics(ctx context.Context, in *ResetMetricsRequest, opts ...grpc.CallOption) (*ResetMetricsResponse, error)
 }
 
@@ -72,16 +72,16 @@ func (c *metricsServiceClient) ResetMetrics(ctx context.Context, in *ResetMetric
 // All implementations must embed UnimplementedMetricsServiceServer
 // for forward compatibility.
 //
-// MetricsService reads and resets the counters of the node that answers.
+// MetricsService reads and resets the metrics of the node that handles the call.
 type MetricsServiceServer interface {
 	// ShowMetrics returns the metrics ordered by name, then by labels.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT).
 	ShowMetrics(context.Context, *ShowMetricsRequest) (*ShowMetricsResponse, error)
-	// ResetMetrics sets the broker's counters to zero. Gauges and the runtime's
-	// own figures stay. Do not call it where a monitoring system computes rates.
+	// ResetMetrics sets the broker's counters to zero. Gauges and the metrics of the Go runtime are
+	// not changed. Do not call it if a monitoring system computes rates from the counters.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ResetMetrics(context.Context, *ResetMetricsRequest) (*ResetMetricsResponse, error)
 	mustEmbedUnimplementedMetricsServiceServer()
 }

@@ -59,12 +59,12 @@ func (*StopNodeRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{0}
 }
 
-// StopNodeResponse tells which process will end.
+// StopNodeResponse identifies the node that is stopping.
 type StopNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Sessions that are connected to it.
+	// Number of sessions that are connected to the node.
 	Sessions      int64 `protobuf:"varint,2,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -151,7 +151,7 @@ func (*GetNodeStatusRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
-// GetNodeStatusResponse has the figures of one node since its start.
+// GetNodeStatusResponse contains the statistics of one node since its start.
 type GetNodeStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Connected clients.
@@ -164,13 +164,13 @@ type GetNodeStatusResponse struct {
 	MsgOut int64 `protobuf:"varint,4,opt,name=msg_out,json=msgOut,proto3" json:"msg_out,omitempty"`
 	// Messages that entered queues.
 	QueueIn int64 `protobuf:"varint,5,opt,name=queue_in,json=queueIn,proto3" json:"queue_in,omitempty"`
-	// Messages that left queues towards clients.
+	// Messages that were taken from queues and sent to clients.
 	QueueOut int64 `protobuf:"varint,6,opt,name=queue_out,json=queueOut,proto3" json:"queue_out,omitempty"`
 	// Messages dropped because a queue was full.
 	QueueDrop int64 `protobuf:"varint,7,opt,name=queue_drop,json=queueDrop,proto3" json:"queue_drop,omitempty"`
-	// Messages discarded because nobody could receive them any more.
+	// Messages discarded because their recipient could no longer receive them.
 	QueueUnhandled int64 `protobuf:"varint,8,opt,name=queue_unhandled,json=queueUnhandled,proto3" json:"queue_unhandled,omitempty"`
-	// Subscriptions that the node routes by.
+	// Subscriptions in the node's routing table.
 	NumSubscriptions int64 `protobuf:"varint,9,opt,name=num_subscriptions,json=numSubscriptions,proto3" json:"num_subscriptions,omitempty"`
 	// Retained messages.
 	NumRetained int64 `protobuf:"varint,10,opt,name=num_retained,json=numRetained,proto3" json:"num_retained,omitempty"`
@@ -182,22 +182,22 @@ type GetNodeStatusResponse struct {
 	Version string `protobuf:"bytes,13,opt,name=version,proto3" json:"version,omitempty"`
 	// Name of the node.
 	Node string `protobuf:"bytes,14,opt,name=node,proto3" json:"node,omitempty"`
-	// Whether clients are served.
+	// Whether the node is ready to serve clients.
 	Ready bool `protobuf:"varint,15,opt,name=ready,proto3" json:"ready,omitempty"`
 	// When the process started.
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	// Messages that wait in queues.
 	NumQueued int64 `protobuf:"varint,19,opt,name=num_queued,json=numQueued,proto3" json:"num_queued,omitempty"`
-	// Index of the last change of the shared metadata that it has applied.
+	// Index of the last metadata change that the node has applied.
 	Applied uint64 `protobuf:"varint,20,opt,name=applied,proto3" json:"applied,omitempty"`
-	// Whether it takes no new connections because it is about to leave.
+	// Whether the node refuses new connections because it is about to leave the cluster.
 	Cordoned bool `protobuf:"varint,21,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
-	// All members by name, and whether this node reaches them.
+	// The names of all members, and whether this node can reach each of them.
 	Members map[string]bool `protobuf:"bytes,17,rep,name=members,proto3" json:"members,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Listeners of the node, those of the cluster not included.
+	// Listeners of the node, excluding the cluster port.
 	Listeners []*NodeListener `protobuf:"bytes,18,rep,name=listeners,proto3" json:"listeners,omitempty"`
-	// Bytes of messages that wait on this node's disk for other members, by the
-	// name of the member.
+	// Size of the messages that this node has spooled to disk for other nodes, in bytes, by node
+	// name.
 	SpooledBytes  map[string]int64 `protobuf:"bytes,22,rep,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -387,20 +387,20 @@ func (x *GetNodeStatusResponse) GetSpooledBytes() map[string]int64 {
 	return nil
 }
 
-// NodeListener is a listener as a status page shows it.
+// NodeListener is the summary of a listener for status pages.
 type NodeListener struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Type: mqtt, mqtts, mqttws, mqttwss, http or https.
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
 	// State: running, suspended or stopped.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	// Address that it is bound to, or path of a unix socket.
+	// The bound address, or the path of a unix socket.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// Port, 0 for a unix socket.
 	Port int32 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`
-	// Mountpoint of its clients.
+	// Mountpoint of the listener's clients.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Bound of its connections, 0 for none.
+	// Maximum number of connections; 0 is no limit.
 	MaxConnections int32 `protobuf:"varint,6,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -515,14 +515,14 @@ func (*PingNodeRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
-// PingNodeResponse tells who answered.
+// PingNodeResponse identifies the node that responded.
 type PingNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Version of its program.
+	// Version of the broker on the node.
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	// Whether clients are served.
+	// Whether the node is ready to serve clients.
 	Ready         bool `protobuf:"varint,3,opt,name=ready,proto3" json:"ready,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

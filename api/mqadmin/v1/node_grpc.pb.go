@@ -28,22 +28,22 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeService tells about the node that answers.
+// NodeService reports on and stops the node that handles the call.
 type NodeServiceClient interface {
-	// GetNodeStatus returns the node's main figures.
+	// GetNodeStatus returns the node's main statistics.
 	//
 	// Status codes: UNAVAILABLE (SHUTTING_DOWN).
 	GetNodeStatus(ctx context.Context, in *GetNodeStatusRequest, opts ...grpc.CallOption) (*GetNodeStatusResponse, error)
-	// StopNode ends the broker's process as its own command line does: clients
-	// are disconnected, and what they wait for is kept. The node stays a member
-	// with its identity. The call returns before the end. To take a node out of
-	// the cluster, call LeaveCluster instead.
+	// StopNode shuts the broker down in the same way as its own stop command: clients are
+	// disconnected, and their queued messages are kept. The node remains a member and keeps its
+	// identity. The call returns before the process has exited. To remove a node from the cluster,
+	// use LeaveCluster.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	StopNode(ctx context.Context, in *StopNodeRequest, opts ...grpc.CallOption) (*StopNodeResponse, error)
-	// PingNode answers as long as the node lives, ready for clients or not.
+	// PingNode succeeds as long as the node is running, even if it is not ready for clients.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	PingNode(ctx context.Context, in *PingNodeRequest, opts ...grpc.CallOption) (*PingNodeResponse, error)
 }
 
@@ -89,22 +89,22 @@ func (c *nodeServiceClient) PingNode(ctx context.Context, in *PingNodeRequest, o
 // All implementations must embed UnimplementedNodeServiceServer
 // for forward compatibility.
 //
-// NodeService tells about the node that answers.
+// NodeService reports on and stops the node that handles the call.
 type NodeServiceServer interface {
-	// GetNodeStatus returns the node's main figures.
+	// GetNodeStatus returns the node's main statistics.
 	//
 	// Status codes: UNAVAILABLE (SHUTTING_DOWN).
 	GetNodeStatus(context.Context, *GetNodeStatusRequest) (*GetNodeStatusResponse, error)
-	// StopNode ends the broker's process as its own command line does: clients
-	// are disconnected, and what they wait for is kept. The node stays a member
-	// with its identity. The call returns before the end. To take a node out of
-	// the cluster, call LeaveCluster instead.
+	// StopNode shuts the broker down in the same way as its own stop command: clients are
+	// disconnected, and their queued messages are kept. The node remains a member and keeps its
+	// identity. The call returns before the process has exited. To remove a node from the cluster,
+	// use LeaveCluster.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	StopNode(context.Context, *StopNodeRequest) (*StopNodeResponse, error)
-	// PingNode answers as long as the node lives, ready for clients or not.
+	// PingNode succeeds as long as the node is running, even if it is not ready for clients.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	PingNode(context.Context, *PingNodeRequest) (*PingNodeResponse, error)
 	mustEmbedUnimplementedNodeServiceServer()
 }

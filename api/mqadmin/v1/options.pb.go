@@ -22,17 +22,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Role is what a caller may do. Each role includes those before it.
+// Role determines which calls a caller may make. Each role includes the permissions of those before
+// it.
 type Role int32
 
 const (
-	// No role: the caller may call nothing.
+	// No role. The caller may not make any call.
 	Role_ROLE_UNSPECIFIED Role = 0
-	// Reads state. Sees client ids, topics and queued payloads.
+	// May read state, including client ids, topics and queued payloads.
 	Role_ROLE_VIEWER Role = 1
-	// Acts on sessions and counters; the set of members stays as it is.
+	// May also change sessions and counters, but not the membership of the cluster.
 	Role_ROLE_OPERATOR Role = 2
-	// Changes the cluster itself.
+	// May also change the cluster itself.
 	Role_ROLE_ADMIN Role = 3
 )
 
@@ -108,14 +109,13 @@ var file_mqadmin_v1_options_proto_extTypes = []protoimpl.ExtensionInfo{
 
 // Extension fields to descriptorpb.MethodOptions.
 var (
-	// The least role that may call the method. A method without one is refused
-	// to everybody.
+	// The lowest role that may call the method. A method without a role is refused for all callers.
 	//
 	// optional mqadmin.v1.Role role = 50201;
 	E_Role = &file_mqadmin_v1_options_proto_extTypes[0]
-	// Method and path of the call in the REST API, below /api/v3. {field} stands
-	// for a field of the request; the others are in the query, or with POST in the
-	// body. A call without one is not part of the REST API.
+	// HTTP method and path of the call in the REST API, relative to /api/v3. {field} is replaced by a
+	// field of the request. The other fields go in the query, or in the body of a POST. A call
+	// without this option is not part of the REST API.
 	//
 	// optional string http = 50202;
 	E_Http = &file_mqadmin_v1_options_proto_extTypes[1]
@@ -123,8 +123,8 @@ var (
 
 // Extension fields to descriptorpb.FieldOptions.
 var (
-	// A field of a row that mqadmin can show and filter by, and its text in the help
-	// of the command. {a|b} in it are the values that are completed.
+	// Marks a field of a row that mqadmin can show and filter by. The value is the field's text in
+	// the command's help. {a|b} in the text lists the values for shell completion.
 	//
 	// optional string column = 50203;
 	E_Column = &file_mqadmin_v1_options_proto_extTypes[2]

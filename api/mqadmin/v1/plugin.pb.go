@@ -58,18 +58,18 @@ func (*ShowPluginsRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_plugin_proto_rawDescGZIP(), []int{0}
 }
 
-// Plugin is one plugin.
+// Plugin describes one plugin.
 type Plugin struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, as in the setting plugins.NAME.
 	Plugin string `protobuf:"bytes,1,opt,name=plugin,proto3" json:"plugin,omitempty"`
-	// application, or internal for what is no plugin of the settings.
+	// application, or internal for a built-in component that has no plugin setting.
 	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
-	// Names of the hooks that it has, in a fixed order.
+	// Names of the hooks that the plugin implements, in a fixed order.
 	Hooks []string `protobuf:"bytes,3,rep,name=hooks,proto3" json:"hooks,omitempty"`
-	// What is called, one for each hook.
+	// The function that is called for each hook.
 	Functions []string `protobuf:"bytes,4,rep,name=functions,proto3" json:"functions,omitempty"`
-	// It is turned on.
+	// Whether the plugin is enabled.
 	Enabled       bool `protobuf:"varint,5,opt,name=enabled,proto3" json:"enabled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -140,11 +140,10 @@ func (x *Plugin) GetEnabled() bool {
 	return false
 }
 
-// ShowPluginsResponse has the plugins that there are, those that are turned off
-// last.
+// ShowPluginsResponse contains all plugins. Disabled plugins come last.
 type ShowPluginsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In order.
+	// The plugins, in the order in which they are called.
 	Plugins       []*Plugin `protobuf:"bytes,1,rep,name=plugins,proto3" json:"plugins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -187,10 +186,10 @@ func (x *ShowPluginsResponse) GetPlugins() []*Plugin {
 	return nil
 }
 
-// EnablePluginRequest names a plugin.
+// EnablePluginRequest identifies a plugin.
 type EnablePluginRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name.
+	// Name of the plugin.
 	Plugin        string `protobuf:"bytes,1,opt,name=plugin,proto3" json:"plugin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -233,10 +232,10 @@ func (x *EnablePluginRequest) GetPlugin() string {
 	return ""
 }
 
-// EnablePluginResponse tells whether something changed.
+// EnablePluginResponse reports whether anything changed.
 type EnablePluginResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// It was off.
+	// True if the plugin was disabled before the call.
 	Changed       bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -279,10 +278,10 @@ func (x *EnablePluginResponse) GetChanged() bool {
 	return false
 }
 
-// DisablePluginRequest names a plugin.
+// DisablePluginRequest identifies a plugin.
 type DisablePluginRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name.
+	// Name of the plugin.
 	Plugin        string `protobuf:"bytes,1,opt,name=plugin,proto3" json:"plugin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -325,10 +324,10 @@ func (x *DisablePluginRequest) GetPlugin() string {
 	return ""
 }
 
-// DisablePluginResponse tells whether something changed.
+// DisablePluginResponse reports whether anything changed.
 type DisablePluginResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// It was on.
+	// True if the plugin was enabled before the call.
 	Changed       bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

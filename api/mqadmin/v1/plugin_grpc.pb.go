@@ -28,25 +28,21 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// PluginService shows, enables and disables the plugins that are built into
-// the node that answers.
+// PluginService lists, enables and disables the built-in plugins of the node that handles the call.
 type PluginServiceClient interface {
-	// ShowPlugins returns the plugins that are enabled, in the order in which
-	// they are asked.
+	// ShowPlugins returns the enabled plugins in the order in which they are called.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowPlugins(ctx context.Context, in *ShowPluginsRequest, opts ...grpc.CallOption) (*ShowPluginsResponse, error)
-	// EnablePlugin turns a plugin on until the broker stops; it is asked after
-	// those that are on already.
+	// EnablePlugin enables a plugin until the broker restarts. It is called after the plugins that
+	// are already enabled.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
-	// (PLUGIN_UNKNOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (PLUGIN_UNKNOWN).
 	EnablePlugin(ctx context.Context, in *EnablePluginRequest, opts ...grpc.CallOption) (*EnablePluginResponse, error)
-	// DisablePlugin turns a plugin off until the broker stops. Listeners whose
-	// own list names it refuse what it would have decided.
+	// DisablePlugin disables a plugin until the broker restarts. A listener that names the plugin in
+	// its own plugin list then refuses the requests that the plugin would have decided.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
-	// (PLUGIN_UNKNOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (PLUGIN_UNKNOWN).
 	DisablePlugin(ctx context.Context, in *DisablePluginRequest, opts ...grpc.CallOption) (*DisablePluginResponse, error)
 }
 
@@ -92,25 +88,21 @@ func (c *pluginServiceClient) DisablePlugin(ctx context.Context, in *DisablePlug
 // All implementations must embed UnimplementedPluginServiceServer
 // for forward compatibility.
 //
-// PluginService shows, enables and disables the plugins that are built into
-// the node that answers.
+// PluginService lists, enables and disables the built-in plugins of the node that handles the call.
 type PluginServiceServer interface {
-	// ShowPlugins returns the plugins that are enabled, in the order in which
-	// they are asked.
+	// ShowPlugins returns the enabled plugins in the order in which they are called.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowPlugins(context.Context, *ShowPluginsRequest) (*ShowPluginsResponse, error)
-	// EnablePlugin turns a plugin on until the broker stops; it is asked after
-	// those that are on already.
+	// EnablePlugin enables a plugin until the broker restarts. It is called after the plugins that
+	// are already enabled.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
-	// (PLUGIN_UNKNOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (PLUGIN_UNKNOWN).
 	EnablePlugin(context.Context, *EnablePluginRequest) (*EnablePluginResponse, error)
-	// DisablePlugin turns a plugin off until the broker stops. Listeners whose
-	// own list names it refuse what it would have decided.
+	// DisablePlugin disables a plugin until the broker restarts. A listener that names the plugin in
+	// its own plugin list then refuses the requests that the plugin would have decided.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
-	// (PLUGIN_UNKNOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (PLUGIN_UNKNOWN).
 	DisablePlugin(context.Context, *DisablePluginRequest) (*DisablePluginResponse, error)
 	mustEmbedUnimplementedPluginServiceServer()
 }

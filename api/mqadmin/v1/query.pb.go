@@ -21,17 +21,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// How to compare. Numbers compare as numbers, false is less than true, texts
-// compare byte by byte.
+// Operator is a comparison. Numbers are compared numerically, false is less than true, and text
+// is compared byte by byte.
 type Filter_Operator int32
 
 const (
-	// Not set; refused.
+	// Not set. The request is refused.
 	Filter_OPERATOR_UNSPECIFIED Filter_Operator = 0
 	// The field equals the value.
 	Filter_OPERATOR_EQUAL Filter_Operator = 1
-	// The field, as text, contains a match of the regular expression (RE2
-	// syntax).
+	// The field, as text, contains a match of the regular expression (RE2 syntax).
 	Filter_OPERATOR_MATCH Filter_Operator = 2
 	// The field does not equal the value.
 	Filter_OPERATOR_NOT_EQUAL Filter_Operator = 3
@@ -100,15 +99,15 @@ func (Filter_Operator) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_query_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// Filter is a condition on one field of a row. A field without a value passes
-// none but OPERATOR_NOT_EQUAL and OPERATOR_NOT_MATCH.
+// Filter is a condition on one field of a row. A field without a value matches only
+// OPERATOR_NOT_EQUAL and OPERATOR_NOT_MATCH.
 type Filter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of a field of the row.
 	Field string `protobuf:"bytes,1,opt,name=field,proto3" json:"field,omitempty"`
-	// How to compare.
+	// The comparison to apply.
 	Operator Filter_Operator `protobuf:"varint,2,opt,name=operator,proto3,enum=mqadmin.v1.Filter_Operator" json:"operator,omitempty"`
-	// What to compare with.
+	// The value to compare with.
 	Value         string `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -165,13 +164,12 @@ func (x *Filter) GetValue() string {
 	return ""
 }
 
-// Order is one field by which rows are ordered. A row without a value in it
-// comes last.
+// Order is one field by which rows are sorted. Rows without a value in that field come last.
 type Order struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of a field of the row.
 	Field string `protobuf:"bytes,1,opt,name=field,proto3" json:"field,omitempty"`
-	// The greatest value first.
+	// If true, the greatest value comes first.
 	Descending    bool `protobuf:"varint,2,opt,name=descending,proto3" json:"descending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -221,12 +219,12 @@ func (x *Order) GetDescending() bool {
 	return false
 }
 
-// NodeFailure tells that a node did not do its part.
+// NodeFailure reports that a node failed to do its part of a call.
 type NodeFailure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// What went wrong, for people.
+	// Human-readable error message.
 	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -21,26 +21,25 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ShowQueueRequest names a session, and chooses rows and columns.
+// ShowQueueRequest identifies a session and selects rows and columns.
 type ShowQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Names of the fields of QueueRow to fill. Empty means state, qos, topic,
-	// payload.
+	// Names of the QueueRow fields to return; empty for state, qos, topic and payload.
 	Fields []string `protobuf:"bytes,3,rep,name=fields,proto3" json:"fields,omitempty"`
-	// Rows must pass all of them.
+	// Filters. A row is returned only if it matches all of them.
 	Filters []*Filter `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
-	// Most rows to send; 0 means 100. With order_by it is at most 10,000.
+	// Maximum number of rows; 0 means 100. With order_by, a page has at most 10,000 rows.
 	Limit uint32 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Order of the rows; empty means that in which they are sent.
+	// Sort order of the rows; empty for delivery order.
 	OrderBy []*Order `protobuf:"bytes,6,rep,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// ShowQueueSummary.next_page_token of a former answer to the same question:
-	// the rows go on behind it.
+	// The next_page_token of the previous page, to get the next one. The fields, filters and order
+	// must be the same as for that page.
 	PageToken string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Ask only the answering node.
+	// If true, the node does not ask the other nodes.
 	LocalOnly     bool `protobuf:"varint,8,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -132,10 +131,11 @@ func (x *ShowQueueRequest) GetLocalOnly() bool {
 	return false
 }
 
-// ShowQueueResponse is some rows, or the summary that ends the stream.
+// ShowQueueResponse contains the next rows. The last message of the stream also contains the
+// summary.
 type ShowQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rows, in order.
+	// The next rows of the list.
 	Rows []*QueueRow `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
 	// Set in the last message only.
 	Summary       *ShowQueueSummary `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
@@ -187,16 +187,16 @@ func (x *ShowQueueResponse) GetSummary() *ShowQueueSummary {
 	return nil
 }
 
-// ShowQueueSummary tells what the rows are a part of.
+// ShowQueueSummary describes a page and its place in the whole list.
 type ShowQueueSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rows sent.
+	// Number of rows on this page.
 	Shown uint64 `protobuf:"varint,1,opt,name=shown,proto3" json:"shown,omitempty"`
-	// Rows that pass the filters.
+	// Number of rows that match the filters, on all pages.
 	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	// Names the rest for page_token; empty when there is none.
+	// The page_token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Rows of former pages, which total counts too.
+	// Number of rows on earlier pages. They are included in total.
 	Before        uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -260,31 +260,30 @@ func (x *ShowQueueSummary) GetBefore() uint64 {
 	return 0
 }
 
-// QueueRow is a message for a client. A field is absent when it was not asked for
-// or has no value.
+// QueueRow is a queued message. A field is absent if it was not requested or has no value.
 type QueueRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id of the session.
 	ClientId *string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
-	// Its mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint *string `protobuf:"bytes,2,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
-	// Place in the queue: later messages have greater numbers, with gaps.
+	// Position in the queue. Later messages have greater numbers, and there may be gaps.
 	Position *uint64 `protobuf:"varint,3,opt,name=position,proto3,oneof" json:"position,omitempty"`
-	// waiting, or in flight: sent and not acknowledged.
+	// "waiting", or "in flight" if the message was sent but not yet acknowledged.
 	State *string `protobuf:"bytes,4,opt,name=state,proto3,oneof" json:"state,omitempty"`
-	// QoS at which it is delivered.
+	// QoS with which the message is delivered.
 	Qos *uint32 `protobuf:"varint,5,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
-	// Topic it was published to.
+	// Topic to which the message was published.
 	Topic *string `protobuf:"bytes,6,opt,name=topic,proto3,oneof" json:"topic,omitempty"`
-	// Its payload.
+	// Payload of the message.
 	Payload []byte `protobuf:"bytes,7,opt,name=payload,proto3,oneof" json:"payload,omitempty"`
-	// Bytes of the payload.
+	// Size of the payload in bytes.
 	PayloadSize *int64 `protobuf:"varint,8,opt,name=payload_size,json=payloadSize,proto3,oneof" json:"payload_size,omitempty"`
 	// Client id of the publisher.
 	Publisher *string `protobuf:"bytes,9,opt,name=publisher,proto3,oneof" json:"publisher,omitempty"`
-	// Whether it is sent as a retained message.
+	// Whether the message is sent with the retain flag.
 	Retain *bool `protobuf:"varint,10,opt,name=retain,proto3,oneof" json:"retain,omitempty"`
-	// When it expires, Unix milliseconds.
+	// Expiry time of the message in Unix milliseconds.
 	ExpiresAt     *int64 `protobuf:"varint,11,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -397,14 +396,14 @@ func (x *QueueRow) GetExpiresAt() int64 {
 	return 0
 }
 
-// PurgeQueueRequest names a session.
+// PurgeQueueRequest identifies a session.
 type PurgeQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Act only on the answering node.
+	// If true, the node does not forward the request to other nodes.
 	LocalOnly     bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -461,10 +460,10 @@ func (x *PurgeQueueRequest) GetLocalOnly() bool {
 	return false
 }
 
-// PurgeQueueResponse tells what was deleted.
+// PurgeQueueResponse reports how many messages were deleted.
 type PurgeQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Messages deleted.
+	// Number of deleted messages.
 	Deleted       uint64 `protobuf:"varint,1,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -533,23 +532,23 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\x05shown\x18\x01 \x01(\x04R\x05shown\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x04 \x01(\x04R\x06before\"\xc8\x06\n" +
-	"\bQueueRow\x12F\n" +
-	"\tclient_id\x18\x01 \x01(\tB$\xda\xc1\x18 client whose queue it is; neededH\x00R\bclientId\x88\x01\x01\x12I\n" +
+	"\x06before\x18\x04 \x01(\x04R\x06before\"\xcf\x06\n" +
+	"\bQueueRow\x12I\n" +
+	"\tclient_id\x18\x01 \x01(\tB'\xda\xc1\x18#client id of the session (required)H\x00R\bclientId\x88\x01\x01\x12E\n" +
 	"\n" +
-	"mountpoint\x18\x02 \x01(\tB$\xda\xc1\x18 its mountpoint, empty by defaultH\x01R\n" +
-	"mountpoint\x88\x01\x01\x12B\n" +
-	"\bposition\x18\x03 \x01(\x04B!\xda\xc1\x18\x1dplace in the queue, with gapsH\x02R\bposition\x88\x01\x01\x122\n" +
-	"\x05state\x18\x04 \x01(\tB\x17\xda\xc1\x18\x13{waiting|in flight}H\x03R\x05state\x88\x01\x01\x127\n" +
-	"\x03qos\x18\x05 \x01(\rB \xda\xc1\x18\x1cQoS at which it is deliveredH\x04R\x03qos\x88\x01\x01\x128\n" +
-	"\x05topic\x18\x06 \x01(\tB\x1d\xda\xc1\x18\x19topic it was published toH\x05R\x05topic\x88\x01\x01\x12*\n" +
-	"\apayload\x18\a \x01(\fB\v\xda\xc1\x18\apayloadH\x06R\apayload\x88\x01\x01\x12@\n" +
-	"\fpayload_size\x18\b \x01(\x03B\x18\xda\xc1\x18\x14bytes of the payloadH\aR\vpayloadSize\x88\x01\x01\x12A\n" +
-	"\tpublisher\x18\t \x01(\tB\x1e\xda\xc1\x18\x1aclient id of the publisherH\bR\tpublisher\x88\x01\x01\x12I\n" +
+	"mountpoint\x18\x02 \x01(\tB \xda\xc1\x18\x1cmountpoint, empty by defaultH\x01R\n" +
+	"mountpoint\x88\x01\x01\x12Q\n" +
+	"\bposition\x18\x03 \x01(\x04B0\xda\xc1\x18,position in the queue; numbers may have gapsH\x02R\bposition\x88\x01\x01\x122\n" +
+	"\x05state\x18\x04 \x01(\tB\x17\xda\xc1\x18\x13{waiting|in flight}H\x03R\x05state\x88\x01\x01\x12.\n" +
+	"\x03qos\x18\x05 \x01(\rB\x17\xda\xc1\x18\x13QoS of the deliveryH\x04R\x03qos\x88\x01\x01\x123\n" +
+	"\x05topic\x18\x06 \x01(\tB\x18\xda\xc1\x18\x14topic of the messageH\x05R\x05topic\x88\x01\x01\x12*\n" +
+	"\apayload\x18\a \x01(\fB\v\xda\xc1\x18\apayloadH\x06R\apayload\x88\x01\x01\x12H\n" +
+	"\fpayload_size\x18\b \x01(\x03B \xda\xc1\x18\x1csize of the payload in bytesH\aR\vpayloadSize\x88\x01\x01\x12A\n" +
+	"\tpublisher\x18\t \x01(\tB\x1e\xda\xc1\x18\x1aclient id of the publisherH\bR\tpublisher\x88\x01\x01\x12?\n" +
 	"\x06retain\x18\n" +
-	" \x01(\bB,\xda\xc1\x18(whether it is sent as a retained messageH\tR\x06retain\x88\x01\x01\x127\n" +
+	" \x01(\bB\"\xda\xc1\x18\x1ewhether the retain flag is setH\tR\x06retain\x88\x01\x01\x12@\n" +
 	"\n" +
-	"expires_at\x18\v \x01(\x03B\x13\xda\xc1\x18\x0fwhen it expiresH\n" +
+	"expires_at\x18\v \x01(\x03B\x1c\xda\xc1\x18\x18when the message expiresH\n" +
 	"R\texpiresAt\x88\x01\x01B\f\n" +
 	"\n" +
 	"_client_idB\r\n" +

@@ -27,20 +27,20 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// QueueService shows and deletes the messages that wait for one client.
+// QueueService lists and deletes the queued messages of one client.
 type QueueServiceClient interface {
-	// ShowQueue streams the messages of a queue in the order in which they are sent,
-	// and then one summary. The node that has the session answers, whichever is asked.
+	// ShowQueue streams the messages of a queue in delivery order, followed by a summary. Any node
+	// accepts the call and forwards it to the node that has the session.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, UNKNOWN_FIELD,
-	// INVALID_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, UNKNOWN_FIELD, INVALID_ARGUMENT), NOT_FOUND
+	// (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN).
 	ShowQueue(ctx context.Context, in *ShowQueueRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowQueueResponse], error)
-	// PurgeQueue deletes the messages that wait for a client, connected or not. Those
-	// that it has been sent and has not acknowledged stay, and so do those that come
-	// after the call has begun.
+	// PurgeQueue deletes the messages that are waiting for a client, whether or not it is connected.
+	// It keeps messages that were sent but not yet acknowledged, and messages that arrive after the
+	// call has started.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
-	// (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NOT_READY).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE
+	// (NODE_DOWN, NOT_READY).
 	PurgeQueue(ctx context.Context, in *PurgeQueueRequest, opts ...grpc.CallOption) (*PurgeQueueResponse, error)
 }
 
@@ -85,20 +85,20 @@ func (c *queueServiceClient) PurgeQueue(ctx context.Context, in *PurgeQueueReque
 // All implementations must embed UnimplementedQueueServiceServer
 // for forward compatibility.
 //
-// QueueService shows and deletes the messages that wait for one client.
+// QueueService lists and deletes the queued messages of one client.
 type QueueServiceServer interface {
-	// ShowQueue streams the messages of a queue in the order in which they are sent,
-	// and then one summary. The node that has the session answers, whichever is asked.
+	// ShowQueue streams the messages of a queue in delivery order, followed by a summary. Any node
+	// accepts the call and forwards it to the node that has the session.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, UNKNOWN_FIELD,
-	// INVALID_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, UNKNOWN_FIELD, INVALID_ARGUMENT), NOT_FOUND
+	// (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN).
 	ShowQueue(*ShowQueueRequest, grpc.ServerStreamingServer[ShowQueueResponse]) error
-	// PurgeQueue deletes the messages that wait for a client, connected or not. Those
-	// that it has been sent and has not acknowledged stay, and so do those that come
-	// after the call has begun.
+	// PurgeQueue deletes the messages that are waiting for a client, whether or not it is connected.
+	// It keeps messages that were sent but not yet acknowledged, and messages that arrive after the
+	// call has started.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
-	// (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NOT_READY).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE
+	// (NODE_DOWN, NOT_READY).
 	PurgeQueue(context.Context, *PurgeQueueRequest) (*PurgeQueueResponse, error)
 	mustEmbedUnimplementedQueueServiceServer()
 }

@@ -21,21 +21,21 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ShowRetainedRequest chooses rows and columns.
+// ShowRetainedRequest selects rows and columns.
 type ShowRetainedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names of the fields of RetainedRow to fill. Empty means payload and topic.
+	// Names of the RetainedRow fields to return; empty for payload and topic.
 	Fields []string `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
-	// Rows must pass all of them.
+	// Filters. A row is returned only if it matches all of them.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
-	// Most rows to send; 0 means 100. With order_by it is at most 10,000.
+	// Maximum number of rows; 0 means 100. With order_by, a page has at most 10,000 rows.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Order of the rows; empty means mountpoint, topic.
+	// Sort order of the rows; empty for mountpoint and topic.
 	OrderBy []*Order `protobuf:"bytes,4,rep,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// ShowRetainedSummary.next_page_token of a former answer to the same
-	// question: the rows go on behind it.
+	// The next_page_token of the previous page, to get the next one. The fields, filters and order
+	// must be the same as for that page.
 	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Only topics that this topic filter matches; empty means all.
+	// Selects the topics that match this topic filter; empty for all.
 	TopicFilter   string `protobuf:"bytes,6,opt,name=topic_filter,json=topicFilter,proto3" json:"topic_filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -113,10 +113,11 @@ func (x *ShowRetainedRequest) GetTopicFilter() string {
 	return ""
 }
 
-// ShowRetainedResponse is some rows, or the summary that ends the stream.
+// ShowRetainedResponse contains the next rows. The last message of the stream also contains the
+// summary.
 type ShowRetainedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rows, in order.
+	// The next rows of the list.
 	Rows []*RetainedRow `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
 	// Set in the last message only.
 	Summary       *ShowRetainedSummary `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
@@ -168,18 +169,18 @@ func (x *ShowRetainedResponse) GetSummary() *ShowRetainedSummary {
 	return nil
 }
 
-// ShowRetainedSummary tells what the rows are a part of.
+// ShowRetainedSummary describes a page and its place in the whole list.
 type ShowRetainedSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rows sent.
+	// Number of rows on this page.
 	Shown uint64 `protobuf:"varint,1,opt,name=shown,proto3" json:"shown,omitempty"`
-	// Rows that pass the filters.
+	// Number of rows that match the filters, on all pages.
 	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	// Messages that would pass them and have expired.
+	// Number of messages that match the filters but have expired.
 	Expired uint64 `protobuf:"varint,3,opt,name=expired,proto3" json:"expired,omitempty"`
-	// Names the rest for page_token; empty when there is none.
+	// The page_token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Rows of former pages, which total counts too.
+	// Number of rows on earlier pages. They are included in total.
 	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -250,23 +251,22 @@ func (x *ShowRetainedSummary) GetBefore() uint64 {
 	return 0
 }
 
-// RetainedRow is a retained message. A field is absent when it was not asked
-// for or has no value.
+// RetainedRow is a retained message. A field is absent if it was not requested or has no value.
 type RetainedRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its payload.
+	// Payload of the message.
 	Payload []byte `protobuf:"bytes,1,opt,name=payload,proto3,oneof" json:"payload,omitempty"`
 	// Topic.
 	Topic *string `protobuf:"bytes,2,opt,name=topic,proto3,oneof" json:"topic,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint *string `protobuf:"bytes,3,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
-	// QoS it was published with.
+	// QoS with which the message was published.
 	Qos *uint32 `protobuf:"varint,4,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
-	// Bytes of the payload.
+	// Size of the payload in bytes.
 	PayloadSize *int64 `protobuf:"varint,5,opt,name=payload_size,json=payloadSize,proto3,oneof" json:"payload_size,omitempty"`
-	// Client id of the publisher; absent when the broker itself was.
+	// Client id of the publisher; absent if the broker itself published the message.
 	Publisher *string `protobuf:"bytes,6,opt,name=publisher,proto3,oneof" json:"publisher,omitempty"`
-	// When it expires, Unix milliseconds; absent for never.
+	// Expiry time in Unix milliseconds; absent if the message never expires.
 	ExpiresAt     *int64 `protobuf:"varint,7,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -351,14 +351,14 @@ func (x *RetainedRow) GetExpiresAt() int64 {
 	return 0
 }
 
-// DeleteRetainedRequest names messages by their topic.
+// DeleteRetainedRequest selects messages by topic.
 type DeleteRetainedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topic, or filter with wildcards.
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Change nothing; tell how many there are.
+	// If true, nothing is deleted, and the response reports how many messages match.
 	ValidateOnly  bool `protobuf:"varint,3,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -415,10 +415,10 @@ func (x *DeleteRetainedRequest) GetValidateOnly() bool {
 	return false
 }
 
-// DeleteRetainedResponse tells what was done.
+// DeleteRetainedResponse reports how many messages were deleted.
 type DeleteRetainedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Messages deleted, or that would be.
+	// Number of messages that were deleted, or would be deleted with validate_only.
 	Deleted       uint64 `protobuf:"varint,1,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -498,10 +498,10 @@ func (*DeleteExpiredRetainedRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_retain_proto_rawDescGZIP(), []int{6}
 }
 
-// DeleteExpiredRetainedResponse tells what was done.
+// DeleteExpiredRetainedResponse reports how many messages were deleted.
 type DeleteExpiredRetainedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Messages deleted.
+	// Number of deleted messages.
 	Expired       uint64 `protobuf:"varint,1,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -544,22 +544,22 @@ func (x *DeleteExpiredRetainedResponse) GetExpired() uint64 {
 	return 0
 }
 
-// ImportRetainedRequest is a retained message as another broker has it.
+// ImportRetainedRequest contains a retained message from another broker.
 type ImportRetainedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topic.
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Payload, not empty.
+	// Payload; must not be empty.
 	Payload []byte `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
-	// QoS, 0 to 2: subscribers get it with no higher one.
+	// QoS, 0 to 2. Subscribers receive the message with at most this QoS.
 	Qos uint32 `protobuf:"varint,4,opt,name=qos,proto3" json:"qos,omitempty"`
-	// Seconds after which it expires; 0 means never.
+	// Number of seconds until the message expires; 0 for no expiry.
 	Expiry uint32 `protobuf:"varint,5,opt,name=expiry,proto3" json:"expiry,omitempty"`
-	// Properties of MQTT 5; absent when it has none.
+	// MQTT 5 properties; absent if the message has none.
 	Properties *MessageProperties `protobuf:"bytes,6,opt,name=properties,proto3" json:"properties,omitempty"`
-	// Change nothing; tell what would be done.
+	// If true, nothing is changed, and the response reports what would be done.
 	ValidateOnly  bool `protobuf:"varint,7,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -644,7 +644,7 @@ func (x *ImportRetainedRequest) GetValidateOnly() bool {
 	return false
 }
 
-// MessageProperties are those of MQTT 5 that go to subscribers unaltered.
+// MessageProperties contains the MQTT 5 properties that are passed on to subscribers unchanged.
 type MessageProperties struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Payload format indicator: 1 for UTF-8.
@@ -726,7 +726,7 @@ func (x *MessageProperties) GetUserProperties() []*UserProperty {
 	return nil
 }
 
-// UserProperty is one of several, whose names may repeat.
+// UserProperty is an MQTT 5 user property. A message may have several with the same name.
 type UserProperty struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name.
@@ -781,10 +781,10 @@ func (x *UserProperty) GetValue() string {
 	return ""
 }
 
-// ImportRetainedResponse tells what was done, or would be.
+// ImportRetainedResponse reports what was done, or what would be done with validate_only.
 type ImportRetainedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How the message was found.
+	// Outcome of the import.
 	Outcome       ImportOutcome `protobuf:"varint,1,opt,name=outcome,proto3,enum=mqadmin.v1.ImportOutcome" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -849,18 +849,18 @@ const file_mqadmin_v1_retain_proto_rawDesc = "" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x18\n" +
 	"\aexpired\x18\x03 \x01(\x04R\aexpired\x12&\n" +
 	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x06 \x01(\x04R\x06before\"\xa6\x04\n" +
+	"\x06before\x18\x06 \x01(\x04R\x06before\"\xa7\x04\n" +
 	"\vRetainedRow\x12*\n" +
-	"\apayload\x18\x01 \x01(\fB\v\xda\xc1\x18\apayloadH\x00R\apayload\x88\x01\x01\x12U\n" +
-	"\x05topic\x18\x02 \x01(\tB:\xda\xc1\x186topic; with a value, a topic filter that it must matchH\x01R\x05topic\x88\x01\x01\x12E\n" +
+	"\apayload\x18\x01 \x01(\fB\v\xda\xc1\x18\apayloadH\x00R\apayload\x88\x01\x01\x12L\n" +
+	"\x05topic\x18\x02 \x01(\tB1\xda\xc1\x18-topic; as a filter, it accepts MQTT wildcardsH\x01R\x05topic\x88\x01\x01\x12E\n" +
 	"\n" +
 	"mountpoint\x18\x03 \x01(\tB \xda\xc1\x18\x1cmountpoint, empty by defaultH\x02R\n" +
-	"mountpoint\x88\x01\x01\x124\n" +
-	"\x03qos\x18\x04 \x01(\rB\x1d\xda\xc1\x18\x19QoS it was published withH\x03R\x03qos\x88\x01\x01\x12@\n" +
-	"\fpayload_size\x18\x05 \x01(\x03B\x18\xda\xc1\x18\x14bytes of the payloadH\x04R\vpayloadSize\x88\x01\x01\x12A\n" +
-	"\tpublisher\x18\x06 \x01(\tB\x1e\xda\xc1\x18\x1aclient id of the publisherH\x05R\tpublisher\x88\x01\x01\x127\n" +
+	"mountpoint\x88\x01\x01\x12-\n" +
+	"\x03qos\x18\x04 \x01(\rB\x16\xda\xc1\x18\x12QoS of the messageH\x03R\x03qos\x88\x01\x01\x12H\n" +
+	"\fpayload_size\x18\x05 \x01(\x03B \xda\xc1\x18\x1csize of the payload in bytesH\x04R\vpayloadSize\x88\x01\x01\x12A\n" +
+	"\tpublisher\x18\x06 \x01(\tB\x1e\xda\xc1\x18\x1aclient id of the publisherH\x05R\tpublisher\x88\x01\x01\x12@\n" +
 	"\n" +
-	"expires_at\x18\a \x01(\x03B\x13\xda\xc1\x18\x0fwhen it expiresH\x06R\texpiresAt\x88\x01\x01B\n" +
+	"expires_at\x18\a \x01(\x03B\x1c\xda\xc1\x18\x18when the message expiresH\x06R\texpiresAt\x88\x01\x01B\n" +
 	"\n" +
 	"\b_payloadB\b\n" +
 	"\x06_topicB\r\n" +

@@ -29,34 +29,32 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// RetainService shows and deletes retained messages. Every member has all of
-// them, so any answers for the whole cluster.
+// RetainService lists, deletes and imports retained messages. Every node has all of them, so any
+// node can answer for the whole cluster.
 type RetainServiceClient interface {
-	// ShowRetained streams rows in order, by mountpoint and topic unless asked
-	// otherwise, and then one summary. A message whose expiry has passed is not
-	// among them: no client gets it any more.
+	// ShowRetained streams the retained messages, followed by a summary. By default they are sorted
+	// by mountpoint and topic. Expired messages are not listed, because clients no longer receive
+	// them.
 	//
-	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT),
-	// DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowRetained(ctx context.Context, in *ShowRetainedRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowRetainedResponse], error)
-	// DeleteRetained deletes the retained message of a topic, or those of all
-	// topics that match a filter with wildcards. That there is none is no error.
-	// Clients that have received it are not told.
+	// DeleteRetained deletes the retained message of a topic, or those of all topics that match a
+	// filter with wildcards. It is not an error if there is none. Clients that have already received
+	// a message are not notified.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// UNAVAILABLE (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), UNAVAILABLE (NO_QUORUM).
 	DeleteRetained(ctx context.Context, in *DeleteRetainedRequest, opts ...grpc.CallOption) (*DeleteRetainedResponse, error)
-	// DeleteExpiredRetained deletes the retained messages of all mountpoints
-	// whose expiry has passed. One that is replaced meanwhile stays.
+	// DeleteExpiredRetained deletes the expired retained messages of all mountpoints. A message that
+	// is replaced during the call is kept.
 	//
 	// Status codes: UNAVAILABLE (NO_QUORUM).
 	DeleteExpiredRetained(ctx context.Context, in *DeleteExpiredRetainedRequest, opts ...grpc.CallOption) (*DeleteExpiredRetainedResponse, error)
-	// ImportRetained stores a retained message of another broker. It is not sent
-	// to those who are subscribed already. Repeated, it replaces what it stored
-	// before; a message that a client of this cluster has retained stays.
+	// ImportRetained stores a retained message from another broker. Existing subscribers do not
+	// receive it. A repeated import replaces the message of the earlier import, but never a message
+	// that a client of this cluster has retained.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
+	// (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
 	ImportRetained(ctx context.Context, in *ImportRetainedRequest, opts ...grpc.CallOption) (*ImportRetainedResponse, error)
 }
 
@@ -121,34 +119,32 @@ func (c *retainServiceClient) ImportRetained(ctx context.Context, in *ImportReta
 // All implementations must embed UnimplementedRetainServiceServer
 // for forward compatibility.
 //
-// RetainService shows and deletes retained messages. Every member has all of
-// them, so any answers for the whole cluster.
+// RetainService lists, deletes and imports retained messages. Every node has all of them, so any
+// node can answer for the whole cluster.
 type RetainServiceServer interface {
-	// ShowRetained streams rows in order, by mountpoint and topic unless asked
-	// otherwise, and then one summary. A message whose expiry has passed is not
-	// among them: no client gets it any more.
+	// ShowRetained streams the retained messages, followed by a summary. By default they are sorted
+	// by mountpoint and topic. Expired messages are not listed, because clients no longer receive
+	// them.
 	//
-	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT),
-	// DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowRetained(*ShowRetainedRequest, grpc.ServerStreamingServer[ShowRetainedResponse]) error
-	// DeleteRetained deletes the retained message of a topic, or those of all
-	// topics that match a filter with wildcards. That there is none is no error.
-	// Clients that have received it are not told.
+	// DeleteRetained deletes the retained message of a topic, or those of all topics that match a
+	// filter with wildcards. It is not an error if there is none. Clients that have already received
+	// a message are not notified.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// UNAVAILABLE (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), UNAVAILABLE (NO_QUORUM).
 	DeleteRetained(context.Context, *DeleteRetainedRequest) (*DeleteRetainedResponse, error)
-	// DeleteExpiredRetained deletes the retained messages of all mountpoints
-	// whose expiry has passed. One that is replaced meanwhile stays.
+	// DeleteExpiredRetained deletes the expired retained messages of all mountpoints. A message that
+	// is replaced during the call is kept.
 	//
 	// Status codes: UNAVAILABLE (NO_QUORUM).
 	DeleteExpiredRetained(context.Context, *DeleteExpiredRetainedRequest) (*DeleteExpiredRetainedResponse, error)
-	// ImportRetained stores a retained message of another broker. It is not sent
-	// to those who are subscribed already. Repeated, it replaces what it stored
-	// before; a message that a client of this cluster has retained stays.
+	// ImportRetained stores a retained message from another broker. Existing subscribers do not
+	// receive it. A repeated import replaces the message of the earlier import, but never a message
+	// that a client of this cluster has retained.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
+	// (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
 	ImportRetained(context.Context, *ImportRetainedRequest) (*ImportRetainedResponse, error)
 	mustEmbedUnimplementedRetainServiceServer()
 }

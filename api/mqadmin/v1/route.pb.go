@@ -21,19 +21,19 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ShowRoutesRequest chooses rows and columns.
+// ShowRoutesRequest selects rows and columns.
 type ShowRoutesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names of the fields of RouteRow to fill. Empty means topic and node.
+	// Names of the RouteRow fields to return; empty for topic and node.
 	Fields []string `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
-	// Rows must pass all of them.
+	// Filters. A row is returned only if it matches all of them.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
-	// Most rows to send; 0 means 100. With order_by it is at most 10,000.
+	// Maximum number of rows; 0 means 100. With order_by, a page has at most 10,000 rows.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Order of the rows; empty means mountpoint, topic, group, node.
+	// Sort order of the rows; empty for mountpoint, topic, group and node.
 	OrderBy []*Order `protobuf:"bytes,4,rep,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// ShowRoutesSummary.next_page_token of a former answer to the same question:
-	// the rows go on behind it.
+	// The next_page_token of the previous page, to get the next one. The fields, filters and order
+	// must be the same as for that page.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -104,10 +104,11 @@ func (x *ShowRoutesRequest) GetPageToken() string {
 	return ""
 }
 
-// ShowRoutesResponse is some rows, or the summary that ends the stream.
+// ShowRoutesResponse contains the next rows. The last message of the stream also contains the
+// summary.
 type ShowRoutesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rows, in order.
+	// The next rows of the list.
 	Rows []*RouteRow `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
 	// Set in the last message only.
 	Summary       *ShowRoutesSummary `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
@@ -159,16 +160,16 @@ func (x *ShowRoutesResponse) GetSummary() *ShowRoutesSummary {
 	return nil
 }
 
-// ShowRoutesSummary tells what the rows are a part of.
+// ShowRoutesSummary describes a page and its place in the whole list.
 type ShowRoutesSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rows sent.
+	// Number of rows on this page.
 	Shown uint64 `protobuf:"varint,1,opt,name=shown,proto3" json:"shown,omitempty"`
-	// Rows that pass the filters.
+	// Number of rows that match the filters, on all pages.
 	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	// Names the rest for page_token; empty when there is none.
+	// The page_token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Rows of former pages, which total counts too.
+	// Number of rows on earlier pages. They are included in total.
 	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -232,15 +233,15 @@ func (x *ShowRoutesSummary) GetBefore() uint64 {
 	return 0
 }
 
-// RouteRow says that a node has subscribers of a topic filter. A field is
-// absent when it was not asked for or has no value.
+// RouteRow states that a node has subscribers for a topic filter. A field is absent if it was not
+// requested or has no value.
 type RouteRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topic filter, without $share and the group.
 	Topic *string `protobuf:"bytes,1,opt,name=topic,proto3,oneof" json:"topic,omitempty"`
 	// Node that has subscribers.
 	Node *string `protobuf:"bytes,2,opt,name=node,proto3,oneof" json:"node,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint *string `protobuf:"bytes,3,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
 	// Group of a shared subscription.
 	Group         *string `protobuf:"bytes,4,opt,name=group,proto3,oneof" json:"group,omitempty"`
@@ -326,10 +327,10 @@ const file_mqadmin_v1_route_proto_rawDesc = "" +
 	"\x05shown\x18\x01 \x01(\x04R\x05shown\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12&\n" +
 	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x06 \x01(\x04R\x06before\"\xb2\x02\n" +
+	"\x06before\x18\x06 \x01(\x04R\x06before\"\xba\x02\n" +
 	"\bRouteRow\x12@\n" +
-	"\x05topic\x18\x01 \x01(\tB%\xda\xc1\x18!topic filter that has subscribersH\x00R\x05topic\x88\x01\x01\x122\n" +
-	"\x04node\x18\x02 \x01(\tB\x19\xda\xc1\x18\x15node that they are onH\x01R\x04node\x88\x01\x01\x12E\n" +
+	"\x05topic\x18\x01 \x01(\tB%\xda\xc1\x18!topic filter that has subscribersH\x00R\x05topic\x88\x01\x01\x12:\n" +
+	"\x04node\x18\x02 \x01(\tB!\xda\xc1\x18\x1dnode that has the subscribersH\x01R\x04node\x88\x01\x01\x12E\n" +
 	"\n" +
 	"mountpoint\x18\x03 \x01(\tB \xda\xc1\x18\x1cmountpoint, empty by defaultH\x02R\n" +
 	"mountpoint\x88\x01\x01\x12=\n" +

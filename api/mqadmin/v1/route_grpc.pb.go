@@ -26,14 +26,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// RouteService shows which topic filters have subscribers on which nodes. Every
-// member knows all of them, so any answers for the whole cluster.
+// RouteService shows which topic filters have subscribers on which nodes. Every node knows all
+// routes, so any node can answer for the whole cluster.
 type RouteServiceClient interface {
-	// ShowRoutes streams rows in order, by mountpoint, topic, group and node
-	// unless asked otherwise, and then one summary.
+	// ShowRoutes streams the routes, followed by a summary. By default they are sorted by mountpoint,
+	// topic, group and node.
 	//
-	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT),
-	// DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowRoutes(ctx context.Context, in *ShowRoutesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowRoutesResponse], error)
 }
 
@@ -68,14 +67,13 @@ type RouteService_ShowRoutesClient = grpc.ServerStreamingClient[ShowRoutesRespon
 // All implementations must embed UnimplementedRouteServiceServer
 // for forward compatibility.
 //
-// RouteService shows which topic filters have subscribers on which nodes. Every
-// member knows all of them, so any answers for the whole cluster.
+// RouteService shows which topic filters have subscribers on which nodes. Every node knows all
+// routes, so any node can answer for the whole cluster.
 type RouteServiceServer interface {
-	// ShowRoutes streams rows in order, by mountpoint, topic, group and node
-	// unless asked otherwise, and then one summary.
+	// ShowRoutes streams the routes, followed by a summary. By default they are sorted by mountpoint,
+	// topic, group and node.
 	//
-	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT),
-	// DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowRoutes(*ShowRoutesRequest, grpc.ServerStreamingServer[ShowRoutesResponse]) error
 	mustEmbedUnimplementedRouteServiceServer()
 }

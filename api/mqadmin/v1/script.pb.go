@@ -59,12 +59,12 @@ func (*ShowScriptsRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_script_proto_rawDescGZIP(), []int{0}
 }
 
-// ScriptHook is a hook of a script that was called.
+// ScriptHook is a hook of a script that has been called at least once.
 type ScriptHook struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, such as auth_on_register.
 	Hook string `protobuf:"bytes,1,opt,name=hook,proto3" json:"hook,omitempty"`
-	// Mean time of the last calls, 100 at most, with the wait for a state.
+	// Mean duration of the last 100 calls at most, including the wait for a free Lua state.
 	Mean          *durationpb.Duration `protobuf:"bytes,2,opt,name=mean,proto3" json:"mean,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -114,12 +114,12 @@ func (x *ScriptHook) GetMean() *durationpb.Duration {
 	return nil
 }
 
-// Script is a file that is loaded.
+// Script is a loaded script file.
 type Script struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Path, as it was loaded.
+	// The path with which the script was loaded.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	// The hooks that were called, by name.
+	// The hooks that have been called, ordered by name.
 	Hooks         []*ScriptHook `protobuf:"bytes,2,rep,name=hooks,proto3" json:"hooks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -169,7 +169,7 @@ func (x *Script) GetHooks() []*ScriptHook {
 	return nil
 }
 
-// ShowScriptsResponse has the scripts in the order in which they are asked.
+// ShowScriptsResponse contains the scripts in the order in which they are called.
 type ShowScriptsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The scripts.
@@ -215,7 +215,7 @@ func (x *ShowScriptsResponse) GetScripts() []*Script {
 	return nil
 }
 
-// LoadScriptRequest names a file.
+// LoadScriptRequest identifies a file.
 type LoadScriptRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Path on the node's disk.
@@ -298,10 +298,10 @@ func (*LoadScriptResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_script_proto_rawDescGZIP(), []int{5}
 }
 
-// ReloadScriptRequest names a script.
+// ReloadScriptRequest identifies a script.
 type ReloadScriptRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Path, as ShowScripts has it.
+	// Path of the script, as returned by ShowScripts.
 	Path          string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -381,10 +381,10 @@ func (*ReloadScriptResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_script_proto_rawDescGZIP(), []int{7}
 }
 
-// UnloadScriptRequest names a script.
+// UnloadScriptRequest identifies a script.
 type UnloadScriptRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Path, as ShowScripts has it.
+	// Path of the script, as returned by ShowScripts.
 	Path          string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -22,19 +22,19 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ImportOutcome is what became of something that was imported.
+// ImportOutcome is the result of importing a session or a retained message.
 type ImportOutcome int32
 
 const (
 	// Not set.
 	ImportOutcome_IMPORT_OUTCOME_UNSPECIFIED ImportOutcome = 0
-	// It was not here before.
+	// The item did not exist and was created.
 	ImportOutcome_IMPORT_OUTCOME_CREATED ImportOutcome = 1
-	// A former import had brought another state.
+	// The item existed from an earlier import and was updated.
 	ImportOutcome_IMPORT_OUTCOME_UPDATED ImportOutcome = 2
-	// It was here just so.
+	// The item already existed in the same state.
 	ImportOutcome_IMPORT_OUTCOME_UNCHANGED ImportOutcome = 3
-	// Clients here have their own, which stays.
+	// A client of this cluster has created its own version of the item, which was kept.
 	ImportOutcome_IMPORT_OUTCOME_KEPT ImportOutcome = 4
 )
 
@@ -83,37 +83,34 @@ func (ImportOutcome) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{0}
 }
 
-// ShowSessionsRequest chooses rows and columns.
+// ShowSessionsRequest selects rows and columns.
 type ShowSessionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names of the fields of SessionRow to fill. Empty means client_id,
-	// is_online, mountpoint, peer_host, peer_port, user. A field of a
-	// subscription makes one row per subscription, a field of a message one row
-	// per message.
+	// Names of the SessionRow fields to return; empty for client_id, is_online, mountpoint,
+	// peer_host, peer_port and user. A subscription field produces one row per subscription, and a
+	// message field one row per message.
 	Fields []string `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
-	// Rows must pass all of them.
+	// Filters. A row is returned only if it matches all of them.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
-	// Most rows to send; 0 means 100. With order_by it is at most 10,000: the
-	// rest follows page by page.
+	// Maximum number of rows; 0 means 100. With order_by, a page has at most 10,000 rows, and the
+	// rest follows on further pages.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Longest time to spend on reading the subscriptions and messages of one
-	// session, which is left out when it takes longer; default 100 ms.
+	// Time limit for reading the subscriptions and messages of one session; 100 ms by default. A
+	// session that takes longer is skipped.
 	RowTimeout *durationpb.Duration `protobuf:"bytes,4,opt,name=row_timeout,json=rowTimeout,proto3" json:"row_timeout,omitempty"`
-	// Ask only the answering node.
+	// If true, the node does not ask the other nodes.
 	LocalOnly bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
-	// Order of the rows; empty means mountpoint, client id, node, which also
-	// decide between rows that are equal in these fields.
+	// Sort order of the rows; empty for mountpoint, client id and node. These three also break ties.
 	OrderBy []*Order `protobuf:"bytes,6,rep,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// ShowSessionsSummary.next_page_token of a former answer to the same
-	// question: the rows go on behind it.
+	// The next_page_token of the previous page, to get the next one. The fields, filters and order
+	// must be the same as for that page.
 	PageToken string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Do not look further than the page needs. ShowSessionsSummary.total then only
-	// tells whether there are more rows: it is greater than shown and before
-	// together if there are.
+	// If true, the search stops when the page is full. ShowSessionsSummary.total then only indicates
+	// whether more rows exist: if they do, it is greater than the sum of shown and before.
 	PageOnly bool `protobuf:"varint,8,opt,name=page_only,json=pageOnly,proto3" json:"page_only,omitempty"`
-	// Only sessions with a subscription that matches this topic. They are looked
-	// up. Of a session with other subscriptions, too, topic and qos tell the
-	// matching ones. A topic filter stands for all of its topics.
+	// Selects sessions with a subscription that matches this topic, by a lookup in the routing table.
+	// The fields topic and qos then show only the matching subscriptions. A topic filter selects the
+	// subscriptions that match all of its topics.
 	Receives      string `protobuf:"bytes,9,opt,name=receives,proto3" json:"receives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -212,10 +209,11 @@ func (x *ShowSessionsRequest) GetReceives() string {
 	return ""
 }
 
-// ShowSessionsResponse is some rows, or the summary that ends the stream.
+// ShowSessionsResponse contains the next rows. The last message of the stream also contains the
+// summary.
 type ShowSessionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rows, in order.
+	// The next rows of the list.
 	Rows []*SessionRow `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
 	// Set in the last message only.
 	Summary       *ShowSessionsSummary `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
@@ -267,20 +265,20 @@ func (x *ShowSessionsResponse) GetSummary() *ShowSessionsSummary {
 	return nil
 }
 
-// ShowSessionsSummary tells what the rows are a part of.
+// ShowSessionsSummary describes a page and its place in the whole list.
 type ShowSessionsSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rows sent.
+	// Number of rows on this page.
 	Shown uint64 `protobuf:"varint,1,opt,name=shown,proto3" json:"shown,omitempty"`
-	// Rows that pass the filters on all nodes that answered.
+	// Number of rows that match the filters on all nodes that responded.
 	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	// Sessions left out because of row_timeout.
+	// Number of sessions that were skipped because of row_timeout.
 	Skipped uint64 `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// Nodes that did not answer.
+	// Nodes that did not respond.
 	Failures []*NodeFailure `protobuf:"bytes,4,rep,name=failures,proto3" json:"failures,omitempty"`
-	// Names the rest for page_token; empty when there is none.
+	// The page_token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Rows of former pages, which total counts too.
+	// Number of rows on earlier pages. They are included in total.
 	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -358,14 +356,13 @@ func (x *ShowSessionsSummary) GetBefore() uint64 {
 	return 0
 }
 
-// SessionRow is a session, together with one of its subscriptions and one of
-// its messages where those were asked for. A field is absent when it was not
-// asked for or has no value.
+// SessionRow is a session, combined with one of its subscriptions and one of its messages if such
+// fields were requested. A field is absent if it was not requested or has no value.
 type SessionRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Node that holds the queue.
 	Node *string `protobuf:"bytes,1,opt,name=node,proto3,oneof" json:"node,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint *string `protobuf:"bytes,2,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
 	// MQTT client id.
 	ClientId *string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
@@ -377,12 +374,12 @@ type SessionRow struct {
 	SessionPid *string `protobuf:"bytes,6,opt,name=session_pid,json=sessionPid,proto3,oneof" json:"session_pid,omitempty"`
 	// Whether the session has no connection.
 	IsOffline *bool `protobuf:"varint,7,opt,name=is_offline,json=isOffline,proto3,oneof" json:"is_offline,omitempty"`
-	// Whether the session is not offline; true also while it moves.
+	// Whether the session is not offline. It is also true while the session moves between nodes.
 	IsOnline *bool `protobuf:"varint,8,opt,name=is_online,json=isOnline,proto3,oneof" json:"is_online,omitempty"`
 	// online, offline, wait_for_offline or drain.
 	Statename *string `protobuf:"bytes,9,opt,name=statename,proto3,oneof" json:"statename,omitempty"`
-	// fanout or balance: who gets a message when several connections share the
-	// client id.
+	// fanout or balance: whether all connections that share the client id receive each message, or
+	// only one of them.
 	DeliverMode *string `protobuf:"bytes,10,opt,name=deliver_mode,json=deliverMode,proto3,oneof" json:"deliver_mode,omitempty"`
 	// Messages stored for an offline session.
 	OfflineMessages *int64 `protobuf:"varint,11,opt,name=offline_messages,json=offlineMessages,proto3,oneof" json:"offline_messages,omitempty"`
@@ -394,7 +391,7 @@ type SessionRow struct {
 	CleanSession *bool `protobuf:"varint,14,opt,name=clean_session,json=cleanSession,proto3,oneof" json:"clean_session,omitempty"`
 	// Whether the queue belongs to a plugin.
 	IsPlugin *bool `protobuf:"varint,15,opt,name=is_plugin,json=isPlugin,proto3,oneof" json:"is_plugin,omitempty"`
-	// When the queue was made, Unix milliseconds.
+	// When the queue was created, in Unix milliseconds.
 	QueueStartedAt *int64 `protobuf:"varint,16,opt,name=queue_started_at,json=queueStartedAt,proto3,oneof" json:"queue_started_at,omitempty"`
 	// User name.
 	User *string `protobuf:"bytes,17,opt,name=user,proto3,oneof" json:"user,omitempty"`
@@ -412,42 +409,40 @@ type SessionRow struct {
 	Topic *string `protobuf:"bytes,23,opt,name=topic,proto3,oneof" json:"topic,omitempty"`
 	// QoS of the subscription.
 	Qos *uint32 `protobuf:"varint,24,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
-	// Retain as published.
+	// The subscription option Retain As Published.
 	Rap *bool `protobuf:"varint,25,opt,name=rap,proto3,oneof" json:"rap,omitempty"`
-	// No local.
+	// The subscription option No Local.
 	NoLocal *bool `protobuf:"varint,26,opt,name=no_local,json=noLocal,proto3,oneof" json:"no_local,omitempty"`
-	// Identity of a queued message, base64.
+	// Id of a queued message, in base64.
 	MsgRef *string `protobuf:"bytes,27,opt,name=msg_ref,json=msgRef,proto3,oneof" json:"msg_ref,omitempty"`
-	// QoS at which it will be delivered.
+	// QoS with which the message will be delivered.
 	MsgQos *uint32 `protobuf:"varint,28,opt,name=msg_qos,json=msgQos,proto3,oneof" json:"msg_qos,omitempty"`
-	// Topic it was published to.
+	// Topic to which the message was published.
 	RoutingKey *string `protobuf:"bytes,29,opt,name=routing_key,json=routingKey,proto3,oneof" json:"routing_key,omitempty"`
-	// Whether it was sent before.
+	// Whether the message was sent before.
 	Dup *bool `protobuf:"varint,30,opt,name=dup,proto3,oneof" json:"dup,omitempty"`
-	// Its payload.
+	// Payload of the message.
 	Payload []byte `protobuf:"bytes,31,opt,name=payload,proto3,oneof" json:"payload,omitempty"`
-	// Nodes that had the session before and from which a part of its queue may
-	// still come, with commas between. Absent when everything is there. One that
-	// runs stays named while another member is down that may have messages for it.
+	// Comma-separated nodes that previously had the session and may still have part of its queue.
+	// Absent if the queue is complete. A running node stays in the list while another node that may
+	// have messages for it is down.
 	MissingNodes *string `protobuf:"bytes,32,opt,name=missing_nodes,json=missingNodes,proto3,oneof" json:"missing_nodes,omitempty"`
-	// When the last connection ended, Unix milliseconds. Absent while there is one.
+	// When the last connection ended, in Unix milliseconds. Absent while the client is connected.
 	OfflineSince *int64 `protobuf:"varint,33,opt,name=offline_since,json=offlineSince,proto3,oneof" json:"offline_since,omitempty"`
-	// Why it ended, for people. Absent while there is a connection, and when it is not
-	// known.
+	// Human-readable reason why the last connection ended. Absent while the client is connected, and
+	// if the reason is unknown.
 	OfflineReason *string `protobuf:"bytes,34,opt,name=offline_reason,json=offlineReason,proto3,oneof" json:"offline_reason,omitempty"`
-	// Messages that the limits of the queue have dropped since the session began. A crash
-	// of the node may take up to half of them from the count.
+	// Number of messages dropped because of queue limits since the session began. After a crash of
+	// the node, up to half of them may be missing from the count.
 	DroppedMessages *int64 `protobuf:"varint,35,opt,name=dropped_messages,json=droppedMessages,proto3,oneof" json:"dropped_messages,omitempty"`
-	// Listener that the client came through, its type and name as in the settings:
-	// tcp.default.
+	// Type and name of the listener through which the client connected, such as tcp.default.
 	Listener *string `protobuf:"bytes,36,opt,name=listener,proto3,oneof" json:"listener,omitempty"`
-	// How long the client waited for messages on former nodes of its session when it
-	// connected, in milliseconds. Absent if the session did not move.
+	// How long the client waited at connect for messages from the previous nodes of its session, in
+	// milliseconds. Absent if the session did not move.
 	HandoverWait *int64 `protobuf:"varint,37,opt,name=handover_wait,json=handoverWait,proto3,oneof" json:"handover_wait,omitempty"`
-	// The former node for which it waited longest.
+	// The previous node for which the client waited longest.
 	HandoverNode *string `protobuf:"bytes,38,opt,name=handover_node,json=handoverNode,proto3,oneof" json:"handover_node,omitempty"`
-	// Size of the messages that waiting_acks counts, in bytes. Absent from a member of an
-	// older version.
+	// Size of the messages counted in waiting_acks, in bytes. Absent for nodes of older versions.
 	WaitingAcksBytes *int64 `protobuf:"varint,39,opt,name=waiting_acks_bytes,json=waitingAcksBytes,proto3,oneof" json:"waiting_acks_bytes,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -756,16 +751,16 @@ func (x *SessionRow) GetWaitingAcksBytes() int64 {
 	return 0
 }
 
-// DisconnectSessionRequest names a session.
+// DisconnectSessionRequest identifies a session.
 type DisconnectSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Also delete its subscriptions and queued messages.
+	// If true, the session's subscriptions and queued messages are also deleted.
 	Cleanup bool `protobuf:"varint,3,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
-	// Act only on the answering node's part.
+	// If true, only the part of the session on this node is affected.
 	LocalOnly     bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -829,7 +824,7 @@ func (x *DisconnectSessionRequest) GetLocalOnly() bool {
 	return false
 }
 
-// DisconnectSessionResponse tells what was found.
+// DisconnectSessionResponse reports what was done.
 type DisconnectSessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether a connection was closed.
@@ -893,24 +888,24 @@ func (x *DisconnectSessionResponse) GetNode() string {
 	return ""
 }
 
-// DisconnectSessionsRequest names sessions, or how many.
+// DisconnectSessionsRequest selects sessions by client id or by number.
 type DisconnectSessionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// These client ids; not together with count.
+	// The clients to disconnect. It cannot be combined with count.
 	ClientIds []string `protobuf:"bytes,1,rep,name=client_ids,json=clientIds,proto3" json:"client_ids,omitempty"`
-	// At most so many connected clients, on all nodes together.
+	// Maximum number of connected clients to disconnect, on all nodes together.
 	Count uint32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	// With count: none of these.
+	// With count: clients that must not be disconnected.
 	ExcludeClientIds []string `protobuf:"bytes,3,rep,name=exclude_client_ids,json=excludeClientIds,proto3" json:"exclude_client_ids,omitempty"`
-	// With count: only clients of these nodes; empty means all.
+	// With count: selects the clients of these nodes; empty for all nodes.
 	Nodes []string `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Mountpoint of the clients; empty is the default one.
+	// Mountpoint of the clients; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Also delete their subscriptions and queued messages.
+	// If true, the sessions' subscriptions and queued messages are also deleted.
 	Cleanup bool `protobuf:"varint,6,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
-	// With count: act only on the answering node.
+	// With count: if true, only clients of this node are disconnected.
 	LocalOnly bool `protobuf:"varint,7,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
-	// Change nothing; tell what would be done.
+	// If true, nothing is changed, and the response reports what would be done.
 	ValidateOnly  bool `protobuf:"varint,8,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1002,10 +997,10 @@ func (x *DisconnectSessionsRequest) GetValidateOnly() bool {
 	return false
 }
 
-// DisconnectSessionsResponse is progress, or the result that ends the stream.
+// DisconnectSessionsResponse contains a progress report, or the result that ends the stream.
 type DisconnectSessionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What it tells.
+	// The content of this message.
 	//
 	// Types that are valid to be assigned to Event:
 	//
@@ -1076,12 +1071,12 @@ type isDisconnectSessionsResponse_Event interface {
 }
 
 type DisconnectSessionsResponse_Progress struct {
-	// How far it is.
+	// Progress of the operation.
 	Progress *DisconnectProgress `protobuf:"bytes,1,opt,name=progress,proto3,oneof"`
 }
 
 type DisconnectSessionsResponse_Result struct {
-	// The end.
+	// The final result.
 	Result *DisconnectResult `protobuf:"bytes,2,opt,name=result,proto3,oneof"`
 }
 
@@ -1089,12 +1084,12 @@ func (*DisconnectSessionsResponse_Progress) isDisconnectSessionsResponse_Event()
 
 func (*DisconnectSessionsResponse_Result) isDisconnectSessionsResponse_Event() {}
 
-// DisconnectProgress is how far DisconnectSessions is.
+// DisconnectProgress describes the progress of DisconnectSessions.
 type DisconnectProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Sessions dealt with.
+	// Number of sessions processed so far.
 	Done uint64 `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
-	// Sessions to deal with, as far as known.
+	// Number of sessions to process, as far as known.
 	Total         uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1144,19 +1139,18 @@ func (x *DisconnectProgress) GetTotal() uint64 {
 	return 0
 }
 
-// DisconnectResult is what DisconnectSessions did.
+// DisconnectResult is the outcome of DisconnectSessions.
 type DisconnectResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Connections closed, or that would be.
+	// Number of connections that were closed, or would be closed with validate_only.
 	Disconnected uint64 `protobuf:"varint,1,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
-	// Sessions whose stored state was deleted, or would be.
+	// Number of sessions whose stored state was deleted, or would be deleted with validate_only.
 	Cleaned uint64 `protobuf:"varint,2,opt,name=cleaned,proto3" json:"cleaned,omitempty"`
-	// Of client_ids, those that no session has.
+	// The entries of client_ids for which no session exists.
 	UnknownClientIds []string `protobuf:"bytes,3,rep,name=unknown_client_ids,json=unknownClientIds,proto3" json:"unknown_client_ids,omitempty"`
-	// Sessions that could not be dealt with.
+	// Number of sessions that could not be disconnected.
 	Failed uint64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
-	// Nodes that did not do their part, and the first failure of a session with
-	// the node that has it.
+	// The nodes that failed, and the first error for a session together with that session's node.
 	Failures      []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1227,18 +1221,18 @@ func (x *DisconnectResult) GetFailures() []*NodeFailure {
 	return nil
 }
 
-// SubscribeSessionRequest is a subscription for a session.
+// SubscribeSessionRequest describes a subscription to add to a session.
 type SubscribeSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// Topic filter, which may begin with $share.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Highest QoS of deliveries, 0 to 2.
+	// Maximum QoS of the subscription, 0 to 2.
 	Qos uint32 `protobuf:"varint,4,opt,name=qos,proto3" json:"qos,omitempty"`
-	// Act only on the answering node.
+	// If true, the node does not forward the request to other nodes.
 	LocalOnly     bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1309,10 +1303,10 @@ func (x *SubscribeSessionRequest) GetLocalOnly() bool {
 	return false
 }
 
-// SubscribeSessionResponse tells that it is done.
+// SubscribeSessionResponse confirms the subscription.
 type SubscribeSessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whether the session had a subscription to this filter, which is replaced.
+	// Whether an existing subscription with the same filter was replaced.
 	Existed       bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1355,18 +1349,18 @@ func (x *SubscribeSessionResponse) GetExisted() bool {
 	return false
 }
 
-// UnsubscribeSessionRequest names a subscription.
+// UnsubscribeSessionRequest identifies a subscription.
 type UnsubscribeSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// Topic filter as the client subscribed to it.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Tell the plugins (on_topic_unsubscribed).
+	// If true, the plugins are notified with the hook on_topic_unsubscribed.
 	Plugin bool `protobuf:"varint,4,opt,name=plugin,proto3" json:"plugin,omitempty"`
-	// Act only on the answering node.
+	// If true, the node does not forward the request to other nodes.
 	LocalOnly     bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1437,7 +1431,7 @@ func (x *UnsubscribeSessionRequest) GetLocalOnly() bool {
 	return false
 }
 
-// UnsubscribeSessionResponse tells that it is done.
+// UnsubscribeSessionResponse is empty.
 type UnsubscribeSessionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1474,16 +1468,16 @@ func (*UnsubscribeSessionResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
-// ReauthorizeSessionRequest names a session and in whose name to ask.
+// ReauthorizeSessionRequest identifies a session and the user to authorize it as.
 type ReauthorizeSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// User name that the plugins are told.
+	// User name that is passed to the plugins.
 	Username string `protobuf:"bytes,1,opt,name=username,proto3" json:"username,omitempty"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Act only on the answering node.
+	// If true, the node does not forward the request to other nodes.
 	LocalOnly     bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1547,7 +1541,7 @@ func (x *ReauthorizeSessionRequest) GetLocalOnly() bool {
 	return false
 }
 
-// ReauthorizeSessionResponse tells what changed.
+// ReauthorizeSessionResponse lists the changed subscriptions.
 type ReauthorizeSessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Filters that were removed because they are refused now.
@@ -1602,18 +1596,18 @@ func (x *ReauthorizeSessionResponse) GetReplaced() []string {
 	return nil
 }
 
-// ImportSessionRequest is a session as another broker has it.
+// ImportSessionRequest contains a session from another broker.
 type ImportSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty is the default one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// All subscriptions of the session.
 	Subscriptions []*ImportedSubscription `protobuf:"bytes,3,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
-	// Change nothing; tell what would be done.
+	// If true, nothing is changed, and the response reports what would be done.
 	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Act only on the answering node.
+	// If true, the node does not forward the request to other nodes.
 	LocalOnly     bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1689,11 +1683,11 @@ type ImportedSubscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topic filter, which may begin with $share.
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Highest QoS of deliveries, 0 to 2.
+	// Maximum QoS of the subscription, 0 to 2.
 	Qos uint32 `protobuf:"varint,2,opt,name=qos,proto3" json:"qos,omitempty"`
-	// What the client publishes itself is not delivered.
+	// If true, the client does not receive its own messages.
 	NoLocal bool `protobuf:"varint,3,opt,name=no_local,json=noLocal,proto3" json:"no_local,omitempty"`
-	// Deliveries keep the retain flag of the publisher.
+	// If true, delivered messages keep the publisher's retain flag.
 	RetainAsPublished bool `protobuf:"varint,4,opt,name=retain_as_published,json=retainAsPublished,proto3" json:"retain_as_published,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -1757,10 +1751,10 @@ func (x *ImportedSubscription) GetRetainAsPublished() bool {
 	return false
 }
 
-// ImportSessionResponse tells what was done, or would be.
+// ImportSessionResponse reports what was done, or what would be done with validate_only.
 type ImportSessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How the session was found.
+	// Outcome of the import.
 	Outcome       ImportOutcome `protobuf:"varint,1,opt,name=outcome,proto3,enum=mqadmin.v1.ImportOutcome" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1831,7 +1825,7 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\askipped\x18\x03 \x01(\x04R\askipped\x123\n" +
 	"\bfailures\x18\x04 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12&\n" +
 	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x06 \x01(\x04R\x06before\"\xfb\x19\n" +
+	"\x06before\x18\x06 \x01(\x04R\x06before\"\xc7\x1b\n" +
 	"\n" +
 	"SessionRow\x126\n" +
 	"\x04node\x18\x01 \x01(\tB\x1d\xda\xc1\x18\x19node that holds the queueH\x00R\x04node\x88\x01\x01\x12E\n" +
@@ -1843,20 +1837,20 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"queue_size\x18\x05 \x01(\x03B/\xda\xc1\x18+messages in the queue, waiting or in flightH\x04R\tqueueSize\x88\x01\x01\x12H\n" +
 	"\vsession_pid\x18\x06 \x01(\tB\"\xda\xc1\x18\x1ename of the connection in logsH\x05R\n" +
-	"sessionPid\x88\x01\x01\x125\n" +
+	"sessionPid\x88\x01\x01\x12M\n" +
 	"\n" +
-	"is_offline\x18\a \x01(\bB\x11\xda\xc1\x18\rno connectionH\x06R\tisOffline\x88\x01\x01\x121\n" +
-	"\tis_online\x18\b \x01(\bB\x0f\xda\xc1\x18\vnot offlineH\aR\bisOnline\x88\x01\x01\x12N\n" +
+	"is_offline\x18\a \x01(\bB)\xda\xc1\x18%whether the session has no connectionH\x06R\tisOffline\x88\x01\x01\x12_\n" +
+	"\tis_online\x18\b \x01(\bB=\xda\xc1\x189whether the session is online, or is moving between nodesH\aR\bisOnline\x88\x01\x01\x12N\n" +
 	"\tstatename\x18\t \x01(\tB+\xda\xc1\x18'{online|offline|wait_for_offline|drain}H\bR\tstatename\x88\x01\x01\x12<\n" +
 	"\fdeliver_mode\x18\n" +
 	" \x01(\tB\x14\xda\xc1\x18\x10{fanout|balance}H\tR\vdeliverMode\x88\x01\x01\x12Q\n" +
 	"\x10offline_messages\x18\v \x01(\x03B!\xda\xc1\x18\x1dmessages stored while offlineH\n" +
 	"R\x0fofflineMessages\x88\x01\x01\x12O\n" +
 	"\x0fonline_messages\x18\f \x01(\x03B!\xda\xc1\x18\x1dmessages waiting while onlineH\vR\x0eonlineMessages\x88\x01\x01\x12K\n" +
-	"\fnum_sessions\x18\r \x01(\x03B#\xda\xc1\x18\x1fconnections with this client idH\fR\vnumSessions\x88\x01\x01\x12F\n" +
-	"\rclean_session\x18\x0e \x01(\bB\x1c\xda\xc1\x18\x18ends with its connectionH\rR\fcleanSession\x88\x01\x01\x129\n" +
-	"\tis_plugin\x18\x0f \x01(\bB\x17\xda\xc1\x18\x13belongs to a pluginH\x0eR\bisPlugin\x88\x01\x01\x12J\n" +
-	"\x10queue_started_at\x18\x10 \x01(\x03B\x1b\xda\xc1\x18\x17when the queue was madeH\x0fR\x0equeueStartedAt\x88\x01\x01\x12&\n" +
+	"\fnum_sessions\x18\r \x01(\x03B#\xda\xc1\x18\x1fconnections with this client idH\fR\vnumSessions\x88\x01\x01\x12Z\n" +
+	"\rclean_session\x18\x0e \x01(\bB0\xda\xc1\x18,whether the session ends with its connectionH\rR\fcleanSession\x88\x01\x01\x12K\n" +
+	"\tis_plugin\x18\x0f \x01(\bB)\xda\xc1\x18%whether the queue belongs to a pluginH\x0eR\bisPlugin\x88\x01\x01\x12M\n" +
+	"\x10queue_started_at\x18\x10 \x01(\x03B\x1e\xda\xc1\x18\x1awhen the queue was createdH\x0fR\x0equeueStartedAt\x88\x01\x01\x12&\n" +
 	"\x04user\x18\x11 \x01(\tB\r\xda\xc1\x18\tuser nameH\x10R\x04user\x88\x01\x01\x126\n" +
 	"\tpeer_host\x18\x12 \x01(\tB\x14\xda\xc1\x18\x10client's addressH\x11R\bpeerHost\x88\x01\x01\x123\n" +
 	"\tpeer_port\x18\x13 \x01(\rB\x11\xda\xc1\x18\rclient's portH\x12R\bpeerPort\x88\x01\x01\x12E\n" +
@@ -1864,22 +1858,22 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\fwaiting_acks\x18\x15 \x01(\x03B!\xda\xc1\x18\x1dmessages not acknowledged yetH\x14R\vwaitingAcks\x88\x01\x01\x12P\n" +
 	"\x12session_started_at\x18\x16 \x01(\x03B\x1d\xda\xc1\x18\x19when the client connectedH\x15R\x10sessionStartedAt\x88\x01\x01\x12F\n" +
 	"\x05topic\x18\x17 \x01(\tB+\xda\xc1\x18'topic filter (one row per subscription)H\x16R\x05topic\x88\x01\x01\x122\n" +
-	"\x03qos\x18\x18 \x01(\rB\x1b\xda\xc1\x18\x17QoS of the subscriptionH\x17R\x03qos\x88\x01\x01\x12.\n" +
-	"\x03rap\x18\x19 \x01(\bB\x17\xda\xc1\x18\x13retain as publishedH\x18R\x03rap\x88\x01\x01\x12,\n" +
-	"\bno_local\x18\x1a \x01(\bB\f\xda\xc1\x18\bno localH\x19R\anoLocal\x88\x01\x01\x12N\n" +
+	"\x03qos\x18\x18 \x01(\rB\x1b\xda\xc1\x18\x17QoS of the subscriptionH\x17R\x03qos\x88\x01\x01\x12B\n" +
+	"\x03rap\x18\x19 \x01(\bB+\xda\xc1\x18'subscription option Retain As PublishedH\x18R\x03rap\x88\x01\x01\x12@\n" +
+	"\bno_local\x18\x1a \x01(\bB \xda\xc1\x18\x1csubscription option No LocalH\x19R\anoLocal\x88\x01\x01\x12N\n" +
 	"\amsg_ref\x18\x1b \x01(\tB0\xda\xc1\x18,id of a queued message (one row per message)H\x1aR\x06msgRef\x88\x01\x01\x124\n" +
 	"\amsg_qos\x18\x1c \x01(\rB\x16\xda\xc1\x18\x12QoS of the messageH\x1bR\x06msgQos\x88\x01\x01\x12>\n" +
 	"\vrouting_key\x18\x1d \x01(\tB\x18\xda\xc1\x18\x14topic of the messageH\x1cR\n" +
-	"routingKey\x88\x01\x01\x12&\n" +
-	"\x03dup\x18\x1e \x01(\bB\x0f\xda\xc1\x18\vsent beforeH\x1dR\x03dup\x88\x01\x01\x129\n" +
-	"\apayload\x18\x1f \x01(\fB\x1a\xda\xc1\x18\x16payload of the messageH\x1eR\apayload\x88\x01\x01\x12h\n" +
-	"\rmissing_nodes\x18  \x01(\tB>\xda\xc1\x18:former nodes from which a part of the queue may still comeH\x1fR\fmissingNodes\x88\x01\x01\x12L\n" +
-	"\roffline_since\x18! \x01(\x03B\"\xda\xc1\x18\x1ewhen the last connection endedH R\fofflineSince\x88\x01\x01\x12<\n" +
-	"\x0eoffline_reason\x18\" \x01(\tB\x10\xda\xc1\x18\fwhy it endedH!R\rofflineReason\x88\x01\x01\x12b\n" +
-	"\x10dropped_messages\x18# \x01(\x03B2\xda\xc1\x18.messages that limits of the queue have droppedH\"R\x0fdroppedMessages\x88\x01\x01\x12_\n" +
-	"\blistener\x18$ \x01(\tB>\xda\xc1\x18:listener that the client came through, such as tcp.defaultH#R\blistener\x88\x01\x01\x12d\n" +
-	"\rhandover_wait\x18% \x01(\x03B:\xda\xc1\x186ms that the client waited for messages on former nodesH$R\fhandoverWait\x88\x01\x01\x12U\n" +
-	"\rhandover_node\x18& \x01(\tB+\xda\xc1\x18'former node for which it waited longestH%R\fhandoverNode\x88\x01\x01\x12]\n" +
+	"routingKey\x88\x01\x01\x12>\n" +
+	"\x03dup\x18\x1e \x01(\bB'\xda\xc1\x18#whether the message was sent beforeH\x1dR\x03dup\x88\x01\x01\x129\n" +
+	"\apayload\x18\x1f \x01(\fB\x1a\xda\xc1\x18\x16payload of the messageH\x1eR\apayload\x88\x01\x01\x12b\n" +
+	"\rmissing_nodes\x18  \x01(\tB8\xda\xc1\x184previous nodes that may still have part of the queueH\x1fR\fmissingNodes\x88\x01\x01\x12L\n" +
+	"\roffline_since\x18! \x01(\x03B\"\xda\xc1\x18\x1ewhen the last connection endedH R\fofflineSince\x88\x01\x01\x12M\n" +
+	"\x0eoffline_reason\x18\" \x01(\tB!\xda\xc1\x18\x1dwhy the last connection endedH!R\rofflineReason\x88\x01\x01\x12\\\n" +
+	"\x10dropped_messages\x18# \x01(\x03B,\xda\xc1\x18(messages dropped because of queue limitsH\"R\x0fdroppedMessages\x88\x01\x01\x12_\n" +
+	"\blistener\x18$ \x01(\tB>\xda\xc1\x18:listener that the client connected to, such as tcp.defaultH#R\blistener\x88\x01\x01\x12r\n" +
+	"\rhandover_wait\x18% \x01(\x03BH\xda\xc1\x18Dmilliseconds that the client waited for messages from previous nodesH$R\fhandoverWait\x88\x01\x01\x12_\n" +
+	"\rhandover_node\x18& \x01(\tB5\xda\xc1\x181previous node for which the client waited longestH%R\fhandoverNode\x88\x01\x01\x12]\n" +
 	"\x12waiting_acks_bytes\x18' \x01(\x03B*\xda\xc1\x18&bytes of messages not acknowledged yetH&R\x10waitingAcksBytes\x88\x01\x01B\a\n" +
 	"\x05_nodeB\r\n" +
 	"\v_mountpointB\f\n" +

@@ -32,62 +32,57 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// SessionService shows and ends MQTT sessions in the whole cluster.
+// SessionService lists, changes and ends MQTT sessions in the whole cluster.
 type SessionServiceClient interface {
-	// ShowSessions streams rows in order and then one summary. A node that does
-	// not answer is named in the summary and spoils nothing else. Rows of one
-	// client id (a filter that it equals) are looked up: only the nodes that the
-	// registry names are asked.
+	// ShowSessions streams the matching rows in order, followed by a summary. If a node does not
+	// respond, the summary names it, and the rows of the other nodes are still returned. With an
+	// equality filter on client_id, only the nodes that have that session according to the registry
+	// are asked.
 	//
-	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT),
-	// DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowSessions(ctx context.Context, in *ShowSessionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowSessionsResponse], error)
-	// DisconnectSession closes a session's connection wherever it is: MQTT 5
-	// clients get DISCONNECT 0x98 (administrative action), and the will is
-	// published. With cleanup, its subscriptions and queued messages are deleted
-	// on every node.
+	// DisconnectSession closes the connection of a session on whichever node it is. An MQTT 5 client
+	// receives DISCONNECT 0x98 (administrative action), and the will is published. With cleanup, the
+	// session's subscriptions and queued messages are deleted on every node.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), UNAVAILABLE
-	// (NO_QUORUM, NO_LEADER).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	DisconnectSession(ctx context.Context, in *DisconnectSessionRequest, opts ...grpc.CallOption) (*DisconnectSessionResponse, error)
-	// DisconnectSessions does the same for a list of client ids, or for some
-	// number of connected clients, whichever they are: to spread them anew, for
-	// instance. It streams progress and then one result. What fails for one
-	// session or node is in the result and stops nothing else.
+	// DisconnectSessions works like DisconnectSession for a list of client ids, or for a given number
+	// of arbitrary connected clients, for example to rebalance them. It streams progress reports,
+	// followed by a result. A failure for one session or node is reported in the result and does not
+	// stop the others.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (NODE_UNKNOWN), DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN),
+	// DEADLINE_EXCEEDED (TIMEOUT).
 	DisconnectSessions(ctx context.Context, in *DisconnectSessionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DisconnectSessionsResponse], error)
-	// SubscribeSession subscribes a session, connected or not, as if its client
-	// had sent SUBSCRIBE, without asking whether it may. Retained messages are
-	// delivered. The client is not told.
+	// SubscribeSession adds a subscription to an online or offline session, as if its client had sent
+	// SUBSCRIBE, but without authorization. Retained messages are delivered. The client is not
+	// notified.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NO_QUORUM).
-	SubscribeSession(ctx context.Context, in *SubscribeSessionRequest, opts ...grpc.CallOption) (*SubscribeSessionResponse, error)
-	// UnsubscribeSession removes one subscription of a session, connected or not.
-	// The client is not told.
-	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
-	// (SESSION_UNKNOWN, SUBSCRIPTION_UNKNOWN), UNAVAILABLE (NODE_DOWN,
-	// NO_QUORUM).
-	UnsubscribeSession(ctx context.Context, in *UnsubscribeSessionRequest, opts ...grpc.CallOption) (*UnsubscribeSessionResponse, error)
-	// ReauthorizeSession asks the plugins again, for each subscription of a
-	// session, whether it may have it (auth_on_subscribe). What is refused is
-	// removed, what they change is replaced.
-	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
 	// (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NO_QUORUM).
-	ReauthorizeSession(ctx context.Context, in *ReauthorizeSessionRequest, opts ...grpc.CallOption) (*ReauthorizeSessionResponse, error)
-	// ImportSession gives a client of another broker its session here, before it
-	// has connected for the first time: a durable one with these subscriptions,
-	// so that messages wait for it. Retained messages are not delivered, as the
-	// client has had them. Repeated, it changes what differs. A session whose
-	// client has connected here is left as it is. The plugins are asked about the
-	// subscriptions when the client connects.
+	SubscribeSession(ctx context.Context, in *SubscribeSessionRequest, opts ...grpc.CallOption) (*SubscribeSessionResponse, error)
+	// UnsubscribeSession removes one subscription from an online or offline session. The client is
+	// not notified.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// UNAVAILABLE (NODE_DOWN, NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN,
+	// SUBSCRIPTION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NO_QUORUM).
+	UnsubscribeSession(ctx context.Context, in *UnsubscribeSessionRequest, opts ...grpc.CallOption) (*UnsubscribeSessionResponse, error)
+	// ReauthorizeSession authorizes each subscription of a session again with the hook
+	// auth_on_subscribe. Subscriptions that the plugins refuse are removed, and those that they
+	// modify are replaced.
+	//
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE
+	// (NODE_DOWN, NO_QUORUM).
+	ReauthorizeSession(ctx context.Context, in *ReauthorizeSessionRequest, opts ...grpc.CallOption) (*ReauthorizeSessionResponse, error)
+	// ImportSession creates a durable session with the given subscriptions for a client that is
+	// migrating from another broker, so that messages are queued before its first connection.
+	// Retained messages are not delivered, because the client has already received them. A repeated
+	// import applies the differences. A session whose client has already connected to this cluster is
+	// not changed. The subscriptions are authorized when the client connects.
+	//
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), UNAVAILABLE (NODE_DOWN,
+	// NO_QUORUM).
 	ImportSession(ctx context.Context, in *ImportSessionRequest, opts ...grpc.CallOption) (*ImportSessionResponse, error)
 }
 
@@ -191,62 +186,57 @@ func (c *sessionServiceClient) ImportSession(ctx context.Context, in *ImportSess
 // All implementations must embed UnimplementedSessionServiceServer
 // for forward compatibility.
 //
-// SessionService shows and ends MQTT sessions in the whole cluster.
+// SessionService lists, changes and ends MQTT sessions in the whole cluster.
 type SessionServiceServer interface {
-	// ShowSessions streams rows in order and then one summary. A node that does
-	// not answer is named in the summary and spoils nothing else. Rows of one
-	// client id (a filter that it equals) are looked up: only the nodes that the
-	// registry names are asked.
+	// ShowSessions streams the matching rows in order, followed by a summary. If a node does not
+	// respond, the summary names it, and the rows of the other nodes are still returned. With an
+	// equality filter on client_id, only the nodes that have that session according to the registry
+	// are asked.
 	//
-	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT),
-	// DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowSessions(*ShowSessionsRequest, grpc.ServerStreamingServer[ShowSessionsResponse]) error
-	// DisconnectSession closes a session's connection wherever it is: MQTT 5
-	// clients get DISCONNECT 0x98 (administrative action), and the will is
-	// published. With cleanup, its subscriptions and queued messages are deleted
-	// on every node.
+	// DisconnectSession closes the connection of a session on whichever node it is. An MQTT 5 client
+	// receives DISCONNECT 0x98 (administrative action), and the will is published. With cleanup, the
+	// session's subscriptions and queued messages are deleted on every node.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), UNAVAILABLE
-	// (NO_QUORUM, NO_LEADER).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	DisconnectSession(context.Context, *DisconnectSessionRequest) (*DisconnectSessionResponse, error)
-	// DisconnectSessions does the same for a list of client ids, or for some
-	// number of connected clients, whichever they are: to spread them anew, for
-	// instance. It streams progress and then one result. What fails for one
-	// session or node is in the result and stops nothing else.
+	// DisconnectSessions works like DisconnectSession for a list of client ids, or for a given number
+	// of arbitrary connected clients, for example to rebalance them. It streams progress reports,
+	// followed by a result. A failure for one session or node is reported in the result and does not
+	// stop the others.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (NODE_UNKNOWN), DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN),
+	// DEADLINE_EXCEEDED (TIMEOUT).
 	DisconnectSessions(*DisconnectSessionsRequest, grpc.ServerStreamingServer[DisconnectSessionsResponse]) error
-	// SubscribeSession subscribes a session, connected or not, as if its client
-	// had sent SUBSCRIBE, without asking whether it may. Retained messages are
-	// delivered. The client is not told.
+	// SubscribeSession adds a subscription to an online or offline session, as if its client had sent
+	// SUBSCRIBE, but without authorization. Retained messages are delivered. The client is not
+	// notified.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NO_QUORUM).
-	SubscribeSession(context.Context, *SubscribeSessionRequest) (*SubscribeSessionResponse, error)
-	// UnsubscribeSession removes one subscription of a session, connected or not.
-	// The client is not told.
-	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
-	// (SESSION_UNKNOWN, SUBSCRIPTION_UNKNOWN), UNAVAILABLE (NODE_DOWN,
-	// NO_QUORUM).
-	UnsubscribeSession(context.Context, *UnsubscribeSessionRequest) (*UnsubscribeSessionResponse, error)
-	// ReauthorizeSession asks the plugins again, for each subscription of a
-	// session, whether it may have it (auth_on_subscribe). What is refused is
-	// removed, what they change is replaced.
-	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
 	// (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NO_QUORUM).
-	ReauthorizeSession(context.Context, *ReauthorizeSessionRequest) (*ReauthorizeSessionResponse, error)
-	// ImportSession gives a client of another broker its session here, before it
-	// has connected for the first time: a durable one with these subscriptions,
-	// so that messages wait for it. Retained messages are not delivered, as the
-	// client has had them. Repeated, it changes what differs. A session whose
-	// client has connected here is left as it is. The plugins are asked about the
-	// subscriptions when the client connects.
+	SubscribeSession(context.Context, *SubscribeSessionRequest) (*SubscribeSessionResponse, error)
+	// UnsubscribeSession removes one subscription from an online or offline session. The client is
+	// not notified.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// UNAVAILABLE (NODE_DOWN, NO_QUORUM).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN,
+	// SUBSCRIPTION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NO_QUORUM).
+	UnsubscribeSession(context.Context, *UnsubscribeSessionRequest) (*UnsubscribeSessionResponse, error)
+	// ReauthorizeSession authorizes each subscription of a session again with the hook
+	// auth_on_subscribe. Subscriptions that the plugins refuse are removed, and those that they
+	// modify are replaced.
+	//
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE
+	// (NODE_DOWN, NO_QUORUM).
+	ReauthorizeSession(context.Context, *ReauthorizeSessionRequest) (*ReauthorizeSessionResponse, error)
+	// ImportSession creates a durable session with the given subscriptions for a client that is
+	// migrating from another broker, so that messages are queued before its first connection.
+	// Retained messages are not delivered, because the client has already received them. A repeated
+	// import applies the differences. A session whose client has already connected to this cluster is
+	// not changed. The subscriptions are authorized when the client connects.
+	//
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), UNAVAILABLE (NODE_DOWN,
+	// NO_QUORUM).
 	ImportSession(context.Context, *ImportSessionRequest) (*ImportSessionResponse, error)
 	mustEmbedUnimplementedSessionServiceServer()
 }

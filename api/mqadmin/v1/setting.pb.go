@@ -21,13 +21,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// SettingOrigin is the kind of place a value comes from.
+// SettingOrigin is the source of a setting's value.
 type SettingOrigin int32
 
 const (
-	// Not set; never sent.
+	// Not set. The broker never sends this value.
 	SettingOrigin_SETTING_ORIGIN_UNSPECIFIED SettingOrigin = 0
-	// Built in.
+	// The built-in default.
 	SettingOrigin_SETTING_ORIGIN_DEFAULT SettingOrigin = 1
 	// The configuration file.
 	SettingOrigin_SETTING_ORIGIN_FILE SettingOrigin = 2
@@ -35,9 +35,9 @@ const (
 	SettingOrigin_SETTING_ORIGIN_ENVIRONMENT SettingOrigin = 3
 	// The command line of the process.
 	SettingOrigin_SETTING_ORIGIN_FLAG SettingOrigin = 4
-	// Set at run time on this member.
+	// Set at run time on this node.
 	SettingOrigin_SETTING_ORIGIN_SET SettingOrigin = 5
-	// Set at run time on every member.
+	// Set at run time on every node.
 	SettingOrigin_SETTING_ORIGIN_SET_ALL SettingOrigin = 6
 )
 
@@ -90,12 +90,12 @@ func (SettingOrigin) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_setting_proto_rawDescGZIP(), []int{0}
 }
 
-// SettingChange is one setting and its new value, as in the file.
+// SettingChange is one setting and its new value.
 type SettingChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, such as max_client_id_size.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Text as it would stand in the file.
+	// Value, in the syntax of the configuration file.
 	Value         string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -145,18 +145,18 @@ func (x *SettingChange) GetValue() string {
 	return ""
 }
 
-// SetSettingsRequest has the new values and says where they shall hold.
+// SetSettingsRequest contains the new values and selects the nodes.
 type SetSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At least one.
+	// The changes; at least one is required.
 	Changes []*SettingChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
-	// A member's name; empty is the one that answers.
+	// Name of a node; empty for the node that handles the call.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Every member; excludes node.
+	// If true, the request applies to every node. It cannot be combined with node.
 	All bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
-	// Check everything and change nothing.
+	// If true, the changes are only validated.
 	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// For calls between members: the value is set on every member.
+	// Used between nodes: marks the value as set on every node.
 	Everywhere    bool `protobuf:"varint,5,opt,name=everywhere,proto3" json:"everywhere,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -227,20 +227,20 @@ func (x *SetSettingsRequest) GetEverywhere() bool {
 	return false
 }
 
-// SettingChanged tells what became of one setting on one member.
+// SettingChanged is the result of changing one setting on one node.
 type SettingChanged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the setting.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// The value that holds now.
+	// The current value.
 	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	// The one that held before.
+	// The previous value.
 	Former string `protobuf:"bytes,3,opt,name=former,proto3" json:"former,omitempty"`
-	// Connections that are open keep the former value.
+	// True if existing connections keep the previous value.
 	NewConnectionsOnly bool `protobuf:"varint,4,opt,name=new_connections_only,json=newConnectionsOnly,proto3" json:"new_connections_only,omitempty"`
-	// Why the setting has no effect; empty when it has.
+	// Why the setting has no effect; empty if it has an effect.
 	Warning string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
-	// Where the value that holds now comes from.
+	// Origin of the current value.
 	Origin        string `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -318,16 +318,16 @@ func (x *SettingChanged) GetOrigin() string {
 	return ""
 }
 
-// NodeSettingsChanged is one member's answer.
+// NodeSettingsChanged is the result of one node.
 type NodeSettingsChanged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the member.
+	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// What was changed there.
+	// The settings that were changed on the node.
 	Changes []*SettingChanged `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
-	// Why nothing was changed there; empty when it was.
+	// Why nothing was changed on the node; empty on success.
 	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
-	// The member could not be reached.
+	// True if the node could not be reached.
 	Unreachable   bool `protobuf:"varint,4,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -391,11 +391,11 @@ func (x *NodeSettingsChanged) GetUnreachable() bool {
 	return false
 }
 
-// SetSettingsResponse has one entry per member that was asked, ordered by
-// name, the answering one among them.
+// SetSettingsResponse contains one entry for each selected node, including the one that handled the
+// call, ordered by name.
 type SetSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The answers.
+	// The result of each node.
 	Nodes         []*NodeSettingsChanged `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -438,22 +438,22 @@ func (x *SetSettingsResponse) GetNodes() []*NodeSettingsChanged {
 	return nil
 }
 
-// ResetSettingsRequest says what to take back. Without app and key it is every
-// setting. What was set on every member is taken back with all only.
+// ResetSettingsRequest selects the settings to reset. Without app and key, it selects all settings.
+// A value that was set on every node is reset only with all.
 type ResetSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only settings of one part: vmq_server or a plugin's name.
+	// Selects the settings of one component: vmq_server or the name of a plugin.
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	// Only this setting.
+	// Selects only this setting.
 	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	// Only what was set on single members; so it is without all.
+	// Selects only values that were set on single nodes. This is the default without all.
 	Local bool `protobuf:"varint,3,opt,name=local,proto3" json:"local,omitempty"`
-	// Only what was set on every member. With local, as members ask each other:
-	// both.
+	// Selects only values that were set on every node. Nodes set both local and global in calls to
+	// each other, which selects both kinds.
 	Global bool `protobuf:"varint,4,opt,name=global,proto3" json:"global,omitempty"`
-	// A member's name; empty is the one that answers.
+	// Name of a node; empty for the node that handles the call.
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	// Every member; excludes node.
+	// If true, the request applies to every node. It cannot be combined with node.
 	All           bool `protobuf:"varint,6,opt,name=all,proto3" json:"all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -531,10 +531,10 @@ func (x *ResetSettingsRequest) GetAll() bool {
 	return false
 }
 
-// ResetSettingsResponse has one entry per member that was asked.
+// ResetSettingsResponse contains one entry for each selected node.
 type ResetSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The answers, ordered by name.
+	// The result of each node, ordered by node name.
 	Nodes         []*NodeSettingsChanged `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -577,22 +577,22 @@ func (x *ResetSettingsResponse) GetNodes() []*NodeSettingsChanged {
 	return nil
 }
 
-// Setting is one setting of one member.
+// Setting is one setting of one node.
 type Setting struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Value, as it would stand in the file; secrets are hidden.
+	// Value, in the syntax of the configuration file. Secrets are masked.
 	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	// The kind of place it comes from.
+	// Source of the value.
 	Origin SettingOrigin `protobuf:"varint,3,opt,name=origin,proto3,enum=mqadmin.v1.SettingOrigin" json:"origin,omitempty"`
-	// That place: "default", "/etc/vernemq.conf:12", "set at run time".
+	// Human-readable source, such as "default", "/etc/vernemq.conf:12" or "set at run time".
 	Place string `protobuf:"bytes,4,opt,name=place,proto3" json:"place,omitempty"`
-	// Can be changed at run time.
+	// Whether the setting can be changed at run time.
 	Runtime bool `protobuf:"varint,5,opt,name=runtime,proto3" json:"runtime,omitempty"`
-	// The part it belongs to: vmq_server or a plugin's name.
+	// The component that the setting belongs to: vmq_server or the name of a plugin.
 	App string `protobuf:"bytes,6,opt,name=app,proto3" json:"app,omitempty"`
-	// The words that it accepts, if it accepts words.
+	// The keywords that the setting accepts as values, if any.
 	Words         []string `protobuf:"bytes,7,rep,name=words,proto3" json:"words,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -677,16 +677,16 @@ func (x *Setting) GetWords() []string {
 	return nil
 }
 
-// ShowSettingsRequest names settings and members.
+// ShowSettingsRequest selects settings and nodes.
 type ShowSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names; none is every setting that has a value.
+	// Names of the settings; empty for every setting that has a value.
 	Keys []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
-	// A member's name; empty is the one that answers.
+	// Name of a node; empty for the node that handles the call.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Every member; excludes node.
+	// If true, the request applies to every node. It cannot be combined with node.
 	All bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
-	// Only settings of one part: vmq_server or a plugin's name.
+	// Selects the settings of one component: vmq_server or the name of a plugin.
 	App           string `protobuf:"bytes,4,opt,name=app,proto3" json:"app,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -750,14 +750,14 @@ func (x *ShowSettingsRequest) GetApp() string {
 	return ""
 }
 
-// NodeSettings are the settings of one member.
+// NodeSettings contains the settings of one node.
 type NodeSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the member.
+	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// In the order of the request, or by name.
+	// The settings in the order of the request, or else ordered by name.
 	Settings []*Setting `protobuf:"bytes,2,rep,name=settings,proto3" json:"settings,omitempty"`
-	// Why there are none; empty when there are.
+	// Why the node returned no settings; empty on success.
 	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -814,10 +814,10 @@ func (x *NodeSettings) GetError() string {
 	return ""
 }
 
-// ShowSettingsResponse has one entry per member that was asked.
+// ShowSettingsResponse contains one entry for each selected node.
 type ShowSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The answers, ordered by name.
+	// The result of each node, ordered by node name.
 	Nodes         []*NodeSettings `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -860,7 +860,7 @@ func (x *ShowSettingsResponse) GetNodes() []*NodeSettings {
 	return nil
 }
 
-// DescribeSettingsRequest names settings.
+// DescribeSettingsRequest selects settings.
 type DescribeSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Names, or patterns such as listener.tcp.$name.
@@ -911,7 +911,7 @@ type SettingDescription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Text of several lines, with the value that holds on the answering member.
+	// Multi-line description, including the current value on the node that handles the call.
 	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -961,7 +961,7 @@ func (x *SettingDescription) GetText() string {
 	return ""
 }
 
-// DescribeSettingsResponse has what was asked for, in that order.
+// DescribeSettingsResponse contains the descriptions in the order of the request.
 type DescribeSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The descriptions.

@@ -59,20 +59,20 @@ func (*ShowCertificatesRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{0}
 }
 
-// Certificate is one certificate of a file.
+// Certificate is one certificate in a file.
 type Certificate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Path of the file.
 	File string `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
-	// When its validity begins.
+	// Start of the validity period.
 	NotBefore *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	// When it ends.
+	// End of the validity period.
 	NotAfter *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=not_after,json=notAfter,proto3" json:"not_after,omitempty"`
 	// Common name.
 	Cn string `protobuf:"bytes,4,opt,name=cn,proto3" json:"cn,omitempty"`
 	// The issuer's name.
 	Issuer string `protobuf:"bytes,5,opt,name=issuer,proto3" json:"issuer,omitempty"`
-	// Other names: hosts, addresses, mail addresses, URIs.
+	// Subject alternative names: host names, IP addresses, email addresses and URIs.
 	San           []string `protobuf:"bytes,6,rep,name=san,proto3" json:"san,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -155,7 +155,7 @@ type FileFailure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Path of the file, or the listener that it belongs to.
 	File string `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
-	// Why.
+	// The error message.
 	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -205,14 +205,14 @@ func (x *FileFailure) GetMessage() string {
 	return ""
 }
 
-// ShowCertificatesResponse has the certificates.
+// ShowCertificatesResponse contains the certificates.
 type ShowCertificatesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Ordered by file, then as they stand in it.
+	// The certificates, ordered by file and then by their position in the file.
 	Certificates []*Certificate `protobuf:"bytes,1,rep,name=certificates,proto3" json:"certificates,omitempty"`
 	// Files that cannot be read.
 	Failures []*FileFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
-	// The broker's time.
+	// The current time on the broker.
 	Now           *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -306,10 +306,10 @@ func (*ReloadCertificatesRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{4}
 }
 
-// ReloadCertificatesResponse tells what could not be used.
+// ReloadCertificatesResponse lists the files that could not be used.
 type ReloadCertificatesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Listeners whose files cannot be used as they are.
+	// Listeners whose files are unusable.
 	Failures      []*FileFailure `protobuf:"bytes,1,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,18 +27,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// TLSService shows the certificates that the node that answers is configured
-// with, and reads them again.
+// TLSService shows and reloads the configured certificates of the node that handles the call.
 type TLSServiceClient interface {
-	// ShowCertificates reads every configured certificate file now.
+	// ShowCertificates reads every configured certificate file and returns its certificates.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowCertificates(ctx context.Context, in *ShowCertificatesRequest, opts ...grpc.CallOption) (*ShowCertificatesResponse, error)
-	// ReloadCertificates reads certificates, keys and revocation lists of all
-	// listeners again, as happens when the files change. Those that cannot be
-	// used leave the former ones in force.
+	// ReloadCertificates reloads the certificates, keys and revocation lists of all listeners, as the
+	// broker does when the files change. If a file is unusable, its previous content stays in effect.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ReloadCertificates(ctx context.Context, in *ReloadCertificatesRequest, opts ...grpc.CallOption) (*ReloadCertificatesResponse, error)
 }
 
@@ -74,18 +72,16 @@ func (c *tLSServiceClient) ReloadCertificates(ctx context.Context, in *ReloadCer
 // All implementations must embed UnimplementedTLSServiceServer
 // for forward compatibility.
 //
-// TLSService shows the certificates that the node that answers is configured
-// with, and reads them again.
+// TLSService shows and reloads the configured certificates of the node that handles the call.
 type TLSServiceServer interface {
-	// ShowCertificates reads every configured certificate file now.
+	// ShowCertificates reads every configured certificate file and returns its certificates.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ShowCertificates(context.Context, *ShowCertificatesRequest) (*ShowCertificatesResponse, error)
-	// ReloadCertificates reads certificates, keys and revocation lists of all
-	// listeners again, as happens when the files change. Those that cannot be
-	// used leave the former ones in force.
+	// ReloadCertificates reloads the certificates, keys and revocation lists of all listeners, as the
+	// broker does when the files change. If a file is unusable, its previous content stays in effect.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ReloadCertificates(context.Context, *ReloadCertificatesRequest) (*ReloadCertificatesResponse, error)
 	mustEmbedUnimplementedTLSServiceServer()
 }

@@ -23,11 +23,11 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// TraceDirection says what a line is about.
+// TraceDirection is the type of a trace line.
 type TraceDirection int32
 
 const (
-	// A sentence.
+	// A notice from the broker, not a packet.
 	TraceDirection_TRACE_DIRECTION_UNSPECIFIED TraceDirection = 0
 	// A packet that the client sent.
 	TraceDirection_TRACE_DIRECTION_RECEIVED TraceDirection = 1
@@ -76,20 +76,20 @@ func (TraceDirection) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{0}
 }
 
-// TraceClientRequest names a client, connected or not.
+// TraceClientRequest identifies a client, which need not be connected.
 type TraceClientRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its client id.
+	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Its mountpoint; empty is the common one.
+	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// More packets than this within rate_interval end the trace; 0 is 10.
+	// The trace ends if there are more packets than this within rate_interval; 0 means 10.
 	RateMax uint32 `protobuf:"varint,3,opt,name=rate_max,json=rateMax,proto3" json:"rate_max,omitempty"`
-	// Default 100 ms.
+	// Interval of the rate limit; 100 ms by default.
 	RateInterval *durationpb.Duration `protobuf:"bytes,4,opt,name=rate_interval,json=rateInterval,proto3" json:"rate_interval,omitempty"`
-	// How many bytes of a payload are shown; absent is 200, 0 none.
+	// Number of bytes of each payload to show; 200 if absent. 0 shows no payload.
 	TruncPayload *uint32 `protobuf:"varint,5,opt,name=trunc_payload,json=truncPayload,proto3,oneof" json:"trunc_payload,omitempty"`
-	// Only the node that answers: members ask each other so.
+	// If true, the node does not ask the other nodes. Nodes set it when they call each other.
 	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -167,28 +167,28 @@ func (x *TraceClientRequest) GetLocalOnly() bool {
 	return false
 }
 
-// TraceClientResponse is one packet or sentence.
+// TraceClientResponse is one trace line: a packet or a notice.
 type TraceClientResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// When it was seen.
+	// When the packet was seen.
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
-	// What it is about.
+	// Type of the line.
 	Direction TraceDirection `protobuf:"varint,2,opt,name=direction,proto3,enum=mqadmin.v1.TraceDirection" json:"direction,omitempty"`
-	// The client's address, which tells connections apart.
+	// Address of the client, which distinguishes its connections.
 	Connection string `protobuf:"bytes,3,opt,name=connection,proto3" json:"connection,omitempty"`
-	// Name of the packet, such as PUBLISH; empty for sentences.
+	// Name of the packet, such as PUBLISH; empty for a notice.
 	Packet string `protobuf:"bytes,4,opt,name=packet,proto3" json:"packet,omitempty"`
-	// The packet in one line, or the sentence.
+	// One-line summary of the packet, or the text of the notice.
 	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
-	// Further lines: topics, properties.
+	// Further lines, such as topics and properties.
 	Details []string `protobuf:"bytes,6,rep,name=details,proto3" json:"details,omitempty"`
-	// Payload of a message, cut as asked for.
+	// Payload of a message, truncated to trunc_payload.
 	Payload []byte `protobuf:"bytes,7,opt,name=payload,proto3,oneof" json:"payload,omitempty"`
-	// The payload was longer.
+	// True if the payload was truncated.
 	PayloadCut bool `protobuf:"varint,8,opt,name=payload_cut,json=payloadCut,proto3" json:"payload_cut,omitempty"`
-	// The member that has seen it.
+	// The node that saw the packet.
 	Node string `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`
-	// In the first line of a member: how many connections the client had there.
+	// In the first line of each node: the number of connections that the client had there.
 	Existing      *uint32 `protobuf:"varint,10,opt,name=existing,proto3,oneof" json:"existing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -331,10 +331,10 @@ func (*StopTracesRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{2}
 }
 
-// StopTracesResponse tells what was ended.
+// StopTracesResponse reports how many traces were stopped.
 type StopTracesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many traces.
+	// Number of stopped traces.
 	Stopped       uint32 `protobuf:"varint,1,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,21 +27,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// TraceService shows the packets of a client as they come and go, on whichever
-// member it is connected to. One trace runs at a time.
+// TraceService shows the packets that a client sends and receives, on whichever node it is
+// connected to. Only one trace can run at a time.
 type TraceServiceClient interface {
-	// TraceClient sends lines until the caller ends the call, the rate limit is
-	// exceeded on a member, or StopTraces is called on one. A member that cannot be
-	// reached is named, and traced as soon as it can. Do not call it for clients that
-	// send much: the rate limit ends it.
+	// TraceClient streams trace lines until the caller ends the call, a node exceeds the rate limit,
+	// or StopTraces is called on any node. An unreachable node is reported, and is traced as soon as
+	// it is reachable. The trace of a very busy client ends early because of the rate limit.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// ABORTED (TRACE_RUNNING).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ABORTED (TRACE_RUNNING).
 	TraceClient(ctx context.Context, in *TraceClientRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TraceClientResponse], error)
-	// StopTraces ends the trace that runs on the node that answers, and with it those
-	// of the other members; it is no error when none does.
+	// StopTraces ends the trace that runs on the node that handles the call, and with it the trace on
+	// the other nodes. It is not an error if no trace is running.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	StopTraces(ctx context.Context, in *StopTracesRequest, opts ...grpc.CallOption) (*StopTracesResponse, error)
 }
 
@@ -86,21 +84,19 @@ func (c *traceServiceClient) StopTraces(ctx context.Context, in *StopTracesReque
 // All implementations must embed UnimplementedTraceServiceServer
 // for forward compatibility.
 //
-// TraceService shows the packets of a client as they come and go, on whichever
-// member it is connected to. One trace runs at a time.
+// TraceService shows the packets that a client sends and receives, on whichever node it is
+// connected to. Only one trace can run at a time.
 type TraceServiceServer interface {
-	// TraceClient sends lines until the caller ends the call, the rate limit is
-	// exceeded on a member, or StopTraces is called on one. A member that cannot be
-	// reached is named, and traced as soon as it can. Do not call it for clients that
-	// send much: the rate limit ends it.
+	// TraceClient streams trace lines until the caller ends the call, a node exceeds the rate limit,
+	// or StopTraces is called on any node. An unreachable node is reported, and is traced as soon as
+	// it is reachable. The trace of a very busy client ends early because of the rate limit.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// ABORTED (TRACE_RUNNING).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ABORTED (TRACE_RUNNING).
 	TraceClient(*TraceClientRequest, grpc.ServerStreamingServer[TraceClientResponse]) error
-	// StopTraces ends the trace that runs on the node that answers, and with it those
-	// of the other members; it is no error when none does.
+	// StopTraces ends the trace that runs on the node that handles the call, and with it the trace on
+	// the other nodes. It is not an error if no trace is running.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	StopTraces(context.Context, *StopTracesRequest) (*StopTracesResponse, error)
 	mustEmbedUnimplementedTraceServiceServer()
 }

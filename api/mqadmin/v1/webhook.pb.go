@@ -64,13 +64,13 @@ type Webhook struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the hook, such as auth_on_register.
 	Hook string `protobuf:"bytes,1,opt,name=hook,proto3" json:"hook,omitempty"`
-	// URL; a password in it is hidden.
+	// URL of the endpoint, with its secrets masked.
 	Endpoint string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	// Payloads are in base64.
+	// Whether payloads are sent in base64.
 	Base64Payload bool `protobuf:"varint,3,opt,name=base64_payload,json=base64Payload,proto3" json:"base64_payload,omitempty"`
-	// Requests have no payload.
+	// Whether payloads are omitted from requests.
 	NoPayload bool `protobuf:"varint,4,opt,name=no_payload,json=noPayload,proto3" json:"no_payload,omitempty"`
-	// How long an answer may take.
+	// How long to wait for a response.
 	ResponseTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=response_timeout,json=responseTimeout,proto3" json:"response_timeout,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -141,8 +141,7 @@ func (x *Webhook) GetResponseTimeout() *durationpb.Duration {
 	return nil
 }
 
-// ShowWebhooksResponse has the endpoints by hook, in the order in which they
-// are called.
+// ShowWebhooksResponse contains the endpoints by hook, in the order in which they are called.
 type ShowWebhooksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The endpoints.
@@ -193,13 +192,13 @@ type RegisterWebhookRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the hook, such as auth_on_register.
 	Hook string `protobuf:"bytes,1,opt,name=hook,proto3" json:"hook,omitempty"`
-	// URL, http or https. It may have a user and a password.
+	// An http or https URL. It may include a user name and a password.
 	Endpoint string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	// Payloads are in base64; absent is true.
+	// Whether payloads are sent in base64; true if absent.
 	Base64Payload *bool `protobuf:"varint,3,opt,name=base64_payload,json=base64Payload,proto3,oneof" json:"base64_payload,omitempty"`
-	// Leave the payload out of auth_on_publish.
+	// If true, the payload is omitted from auth_on_publish requests.
 	NoPayload bool `protobuf:"varint,4,opt,name=no_payload,json=noPayload,proto3" json:"no_payload,omitempty"`
-	// How long an answer may take; absent is 5 s.
+	// How long to wait for a response; 5 s if absent.
 	ResponseTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=response_timeout,json=responseTimeout,proto3" json:"response_timeout,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -307,12 +306,12 @@ func (*RegisterWebhookResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_webhook_proto_rawDescGZIP(), []int{4}
 }
 
-// DeregisterWebhookRequest names an endpoint of one hook.
+// DeregisterWebhookRequest identifies an endpoint of one hook.
 type DeregisterWebhookRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the hook.
 	Hook string `protobuf:"bytes,1,opt,name=hook,proto3" json:"hook,omitempty"`
-	// URL, as it was registered or as ShowWebhooks has it.
+	// The URL as it was registered, or as returned by ShowWebhooks.
 	Endpoint      string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -436,16 +435,16 @@ func (*ShowWebhookCacheRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_webhook_proto_rawDescGZIP(), []int{7}
 }
 
-// WebhookCacheStat is one number.
+// WebhookCacheStat is one statistic of the response cache.
 type WebhookCacheStat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// hits, misses or entries.
 	Stat string `protobuf:"bytes,1,opt,name=stat,proto3" json:"stat,omitempty"`
-	// URL; a password in it is hidden.
+	// URL of the endpoint, with its secrets masked.
 	Endpoint string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
 	// Name of the hook.
 	Hook string `protobuf:"bytes,3,opt,name=hook,proto3" json:"hook,omitempty"`
-	// The number.
+	// Value of the statistic.
 	Value         uint64 `protobuf:"varint,4,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -509,11 +508,11 @@ func (x *WebhookCacheStat) GetValue() uint64 {
 	return 0
 }
 
-// ShowWebhookCacheResponse has three numbers for each endpoint whose answers
-// can be remembered.
+// ShowWebhookCacheResponse contains three statistics for each endpoint whose responses can be
+// cached.
 type ShowWebhookCacheResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The numbers.
+	// The statistics.
 	Stats         []*WebhookCacheStat `protobuf:"bytes,1,rep,name=stats,proto3" json:"stats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -630,15 +629,15 @@ func (*ResetWebhookCacheStatsResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_webhook_proto_rawDescGZIP(), []int{11}
 }
 
-// ClearWebhookCacheRequest says whose answers are forgotten: all of them, or
-// those that are about a user, a client, or both.
+// ClearWebhookCacheRequest selects the cached responses to delete: all of them, or those for a
+// user, a client, or both.
 type ClearWebhookCacheRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// User name.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// Client id.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// For calls between members: only on the answering one.
+	// If true, only this node's cache is cleared. Nodes set it when they call each other.
 	LocalOnly     bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -695,14 +694,14 @@ func (x *ClearWebhookCacheRequest) GetLocalOnly() bool {
 	return false
 }
 
-// NodeWebhookCache is one member's answer.
+// NodeWebhookCache is the result of one node.
 type NodeWebhookCache struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the member.
+	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// How many answers it has forgotten.
+	// Number of deleted responses.
 	Cleared uint64 `protobuf:"varint,2,opt,name=cleared,proto3" json:"cleared,omitempty"`
-	// Why it has not; empty when it has.
+	// Why the cache was not cleared; empty on success.
 	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -759,10 +758,10 @@ func (x *NodeWebhookCache) GetError() string {
 	return ""
 }
 
-// ClearWebhookCacheResponse has one entry per member, ordered by name.
+// ClearWebhookCacheResponse contains one entry for each node, ordered by name.
 type ClearWebhookCacheResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The answers.
+	// The result of each node.
 	Nodes         []*NodeWebhookCache `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

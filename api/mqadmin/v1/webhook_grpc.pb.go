@@ -31,38 +31,37 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// WebhookService shows and changes the HTTP endpoints that the plugin
-// vmq_webhooks of the answering node calls, and what it remembers of their
-// answers. Endpoints that are registered here are forgotten when the broker
-// stops; the configuration file has those that stay.
+// WebhookService lists and changes the HTTP endpoints that the plugin vmq_webhooks calls on the
+// node that handles the call, and manages the cache of their responses. Endpoints that are
+// registered through this service do not survive a restart of the broker; permanent ones belong in
+// the configuration file.
 type WebhookServiceClient interface {
 	// ShowWebhooks returns the endpoints.
 	//
 	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
 	ShowWebhooks(ctx context.Context, in *ShowWebhooksRequest, opts ...grpc.CallOption) (*ShowWebhooksResponse, error)
-	// RegisterWebhook adds an endpoint; it is called after those that the hook
-	// has.
+	// RegisterWebhook adds an endpoint to a hook. It is called after the hook's existing endpoints.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// ALREADY_EXISTS (WEBHOOK_EXISTS), FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ALREADY_EXISTS
+	// (WEBHOOK_EXISTS), FAILED_PRECONDITION (PLUGIN_OFF).
 	RegisterWebhook(ctx context.Context, in *RegisterWebhookRequest, opts ...grpc.CallOption) (*RegisterWebhookResponse, error)
 	// DeregisterWebhook removes an endpoint from a hook.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (WEBHOOK_UNKNOWN), FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
+	// (WEBHOOK_UNKNOWN), FAILED_PRECONDITION (PLUGIN_OFF).
 	DeregisterWebhook(ctx context.Context, in *DeregisterWebhookRequest, opts ...grpc.CallOption) (*DeregisterWebhookResponse, error)
-	// ShowWebhookCache returns how often answers were remembered.
+	// ShowWebhookCache returns statistics of the response cache.
 	//
 	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
 	ShowWebhookCache(ctx context.Context, in *ShowWebhookCacheRequest, opts ...grpc.CallOption) (*ShowWebhookCacheResponse, error)
-	// ResetWebhookCacheStats counts hits and misses from 0 again. The answers stay.
+	// ResetWebhookCacheStats resets the hit and miss counters to zero. Cached responses are kept.
 	//
 	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
 	ResetWebhookCacheStats(ctx context.Context, in *ResetWebhookCacheStatsRequest, opts ...grpc.CallOption) (*ResetWebhookCacheStatsResponse, error)
-	// ClearWebhookCache forgets answers on all members, so that the endpoints are
-	// asked again. Connections and subscriptions stay.
+	// ClearWebhookCache deletes cached responses on all nodes, so that the endpoints are called
+	// again. Existing connections and subscriptions are not affected.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ClearWebhookCache(ctx context.Context, in *ClearWebhookCacheRequest, opts ...grpc.CallOption) (*ClearWebhookCacheResponse, error)
 }
 
@@ -138,38 +137,37 @@ func (c *webhookServiceClient) ClearWebhookCache(ctx context.Context, in *ClearW
 // All implementations must embed UnimplementedWebhookServiceServer
 // for forward compatibility.
 //
-// WebhookService shows and changes the HTTP endpoints that the plugin
-// vmq_webhooks of the answering node calls, and what it remembers of their
-// answers. Endpoints that are registered here are forgotten when the broker
-// stops; the configuration file has those that stay.
+// WebhookService lists and changes the HTTP endpoints that the plugin vmq_webhooks calls on the
+// node that handles the call, and manages the cache of their responses. Endpoints that are
+// registered through this service do not survive a restart of the broker; permanent ones belong in
+// the configuration file.
 type WebhookServiceServer interface {
 	// ShowWebhooks returns the endpoints.
 	//
 	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
 	ShowWebhooks(context.Context, *ShowWebhooksRequest) (*ShowWebhooksResponse, error)
-	// RegisterWebhook adds an endpoint; it is called after those that the hook
-	// has.
+	// RegisterWebhook adds an endpoint to a hook. It is called after the hook's existing endpoints.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// ALREADY_EXISTS (WEBHOOK_EXISTS), FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ALREADY_EXISTS
+	// (WEBHOOK_EXISTS), FAILED_PRECONDITION (PLUGIN_OFF).
 	RegisterWebhook(context.Context, *RegisterWebhookRequest) (*RegisterWebhookResponse, error)
 	// DeregisterWebhook removes an endpoint from a hook.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
-	// NOT_FOUND (WEBHOOK_UNKNOWN), FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
+	// (WEBHOOK_UNKNOWN), FAILED_PRECONDITION (PLUGIN_OFF).
 	DeregisterWebhook(context.Context, *DeregisterWebhookRequest) (*DeregisterWebhookResponse, error)
-	// ShowWebhookCache returns how often answers were remembered.
+	// ShowWebhookCache returns statistics of the response cache.
 	//
 	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
 	ShowWebhookCache(context.Context, *ShowWebhookCacheRequest) (*ShowWebhookCacheResponse, error)
-	// ResetWebhookCacheStats counts hits and misses from 0 again. The answers stay.
+	// ResetWebhookCacheStats resets the hit and miss counters to zero. Cached responses are kept.
 	//
 	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
 	ResetWebhookCacheStats(context.Context, *ResetWebhookCacheStatsRequest) (*ResetWebhookCacheStatsResponse, error)
-	// ClearWebhookCache forgets answers on all members, so that the endpoints are
-	// asked again. Connections and subscriptions stay.
+	// ClearWebhookCache deletes cached responses on all nodes, so that the endpoints are called
+	// again. Existing connections and subscriptions are not affected.
 	//
-	// Status codes: none of its own.
+	// Status codes: none specific to this call.
 	ClearWebhookCache(context.Context, *ClearWebhookCacheRequest) (*ClearWebhookCacheResponse, error)
 	mustEmbedUnimplementedWebhookServiceServer()
 }
