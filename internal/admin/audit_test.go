@@ -63,8 +63,8 @@ func TestRefusedCallersCannotFillTheAuditLog(t *testing.T) {
 			time.Sleep(refusalWindow + time.Second)
 			synctest.Wait()
 			want := []string{
-				fmt.Sprintf("|%d more calls of other callers were refused within a minute", 10_000-refusedCallers+1),
-				"10.0.0.1|997 more calls of 10.0.0.1 were refused within a minute",
+				fmt.Sprintf("|%d more calls from other callers were refused within a minute", 10_000-refusedCallers+1),
+				"10.0.0.1|997 more calls from 10.0.0.1 were refused within a minute",
 			}
 			if !slices.Equal(summaries[round*2:], want) {
 				t.Errorf("got %q, want %q", summaries, want)

@@ -59,7 +59,7 @@ func TestATraceRunsOnAllMembers(t *testing.T) {
 		"nowhere":             {0, 0, 0, []string{"0 connections"}},
 		"elsewhere":           {0, 2, 0, []string{"n2: 2 connections"}},
 		"here":                {1, 0, 0, []string{"1 connections"}},
-		"a member that fails": {0, 0, 1, []string{"n2: Not traced on n2 for now: not today", "0 connections", "n2: Traced on n2 from now on"}},
+		"a member that fails": {0, 0, 1, []string{"n2: Cannot trace on n2 at the moment: not today", "0 connections", "n2: Tracing has started on n2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			here, there := newFakeTraces(c.here), newFakeTraces(c.there)

@@ -59,7 +59,7 @@ func TestConsoleWithCertificates(t *testing.T) {
 	if path, text := browse(t, browser("", ""), base); path != "/console/login" || strings.Contains(text, "Your certificate") {
 		t.Errorf("without a certificate: %s %s", path, text)
 	}
-	if path, text := browse(t, browser("device-7", ""), base); path != "/console/login" || !strings.Contains(text, "Your certificate, device-7, has no role here") {
+	if path, text := browse(t, browser("device-7", ""), base); path != "/console/login" || !strings.Contains(text, "Your certificate, device-7, does not grant a role") {
 		t.Errorf("with a device's certificate: %s %s", path, text)
 	}
 	ann := browser("ann", "operator")

@@ -117,8 +117,8 @@ func TestRequests(t *testing.T) {
 		{call: "ShowMetrics", query: "nonsense", fails: `there is no parameter "nonsense"`},
 		{call: "ShowSessions", query: "limit.x=1", fails: `there is no parameter "limit.x"`},
 		{call: "ShowSessions", query: "limit=-1", fails: "limit=-1: "},
-		{call: "ShowSessions", query: "limit=10001", fails: "limit is above 10000"},
-		{call: "ShowSessions", body: "{}", fails: "GET takes no body"},
+		{call: "ShowSessions", query: "limit=10001", fails: "limit must be at most 10000"},
+		{call: "ShowSessions", body: "{}", fails: "GET requests must not have a body"},
 		{call: "JoinCluster", body: `{"discovery_node":1}`, fails: "the body is not valid JSON for a JoinClusterRequest: "},
 		{call: "JoinCluster", body: strings.Repeat(" ", MaxBody+1), fails: "http: request body too large"},
 	} {

@@ -194,7 +194,7 @@ func TestPacketsThatAreNotShown(t *testing.T) {
 	}
 	var last string
 	err := r.farewell(errStopped, func(e Event) error { last += e.Text; return nil })
-	if err != nil || last != "7 packets were not shown because they could not be written in time."+errStopped.Error() {
+	if err != nil || last != "7 packets were omitted because the trace was read too slowly."+errStopped.Error() {
 		t.Error(err, last)
 	}
 }

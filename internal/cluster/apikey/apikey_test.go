@@ -78,13 +78,13 @@ func TestCreateChecks(t *testing.T) {
 	soon := now.Add(time.Hour)
 	for text, req := range map[string]Request{
 		"invalid scope \"x\": valid values are {status|mgmt|": {Scope: "x", Expires: soon},
-		"only keys of the scope mgmt have one":                {Scope: Status, Role: "admin", Expires: soon},
+		"only keys with the scope mgmt":                       {Scope: Status, Role: "admin", Expires: soon},
 		"invalid role \"root\"":                               {Role: "root", Expires: soon},
-		"min_apikey_length is 40":                             {Secret: "short", Expires: soon},
+		"at least 40 characters":                              {Secret: "short", Expires: soon},
 		"longer than 1024":                                    {Secret: strings.Repeat("x", 1025), Expires: soon},
-		"is over":                                             {Expires: now.Add(-time.Second)},
-		"at most 2 days away":                                 {},
-		"invalid expiry: max_apikey_expiry_days":              {Expires: now.Add(72 * time.Hour)},
+		"is in the past":                                      {Expires: now.Add(-time.Second)},
+		"within 2 days":                                       {},
+		"(max_apikey_expiry_days)":                            {Expires: now.Add(72 * time.Hour)},
 	} {
 		if _, _, err := r.Create(t.Context(), req); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), text) {
 			t.Errorf("%+v: %v, want %q", req, err, text)

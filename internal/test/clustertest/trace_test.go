@@ -44,9 +44,9 @@ func followed(t *testing.T, nodes []*clustertest.Node) {
 	shows(`Z n2@127\.0\.0\.1 <127\.0\.0\.1:\d+> MQTT SEND: CID: "wanderer" DISCONNECT\(rc: 142\)`)
 	shows(`Z n2@127\.0\.0\.1 <127\.0\.0\.1:\d+> Trace session for 127\.0\.0\.1:\d+ stopped: session taken over`)
 	nodes[2].Kill()
-	shows(`Z n3@127\.0\.0\.1 Not traced on n3@127\.0\.0\.1 for now: `)
+	shows(`Z n3@127\.0\.0\.1 Cannot trace on n3@127\.0\.0\.1 at the moment: `)
 	start(t, nodes[2])
-	shows(`Z n3@127\.0\.0\.1 Traced on n3@127\.0\.0\.1 from now on`)
+	shows(`Z n3@127\.0\.0\.1 Tracing has started on n3@127\.0\.0\.1`)
 	if r := nodes[1].Admin(t.Context(), "trace", "stop_all"); r.Code != 0 {
 		t.Errorf("%+v", r)
 	}
