@@ -137,6 +137,9 @@ func TestWebhookRestarts(t *testing.T) {
 
 // TestWebhookOfTheManual runs the endpoint of docs/guides/access.
 func TestWebhookOfTheManual(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		t.Skip("python3 is not installed")

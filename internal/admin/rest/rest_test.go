@@ -74,6 +74,9 @@ func TestEveryCallHasARoute(t *testing.T) {
 
 // TestOpenAPIIsValid asks a validator that others wrote.
 func TestOpenAPIIsValid(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	if err := exec.CommandContext(t.Context(), "python3", "-c", "import openapi_spec_validator").Run(); err != nil {
 		t.Skip("needs Python's openapi-spec-validator")
 	}

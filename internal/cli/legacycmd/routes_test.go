@@ -11,6 +11,9 @@ import (
 
 // TestMatchingFilters compares the expression with the broker's matching.
 func TestMatchingFilters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	r := rand.New(rand.NewPCG(1, 2))
 	join := func(from []string) string {
 		levels := make([]string, 1+r.IntN(4))

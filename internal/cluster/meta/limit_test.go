@@ -130,6 +130,9 @@ func TestPartsOfLargeSessions(t *testing.T) {
 }
 
 func TestCommandTooLarge(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	n := cluster(t, 1)[0]
 	m := &message.Message{Topic: "t", Payload: make([]byte, maxCommand)}
 	if _, err := n.store.SetRetained(t.Context(), m, Options{}); !errors.Is(err, ErrTooLarge) {

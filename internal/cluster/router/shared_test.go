@@ -614,6 +614,9 @@ func TestGroupOnline(t *testing.T) {
 // A session may be in very many groups. The cost of joining or leaving one does not grow with their
 // number.
 func TestManyGroupsOfOneSession(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	groups := func(n int) {
 		tb := &tables{}
 		tb.init(self)

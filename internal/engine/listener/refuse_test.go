@@ -49,6 +49,9 @@ func read(c net.Conn, _ *Info) bool {
 // A refused connection that sends a PROXY header, or a part of one, and then
 // nothing is over after refusalTime.
 func TestRefusalBehindProxyEnds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	header := proxyproto.HeaderProxyFromAddrs(1, &net.TCPAddr{IP: net.IPv4(10, 1, 2, 3), Port: 4}, &net.TCPAddr{IP: net.IPv4(10, 1, 2, 4), Port: 5})
 	var whole bytes.Buffer
 	if _, err := header.WriteTo(&whole); err != nil {

@@ -161,6 +161,9 @@ func countInMemory(q *Queue) int {
 // A message for it costs no read, other sessions are as fast as before, a start does not
 // load it, and its client gets all messages page by page.
 func TestLongOfflineQueue(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	l := newLong(t)
 	defer func() { l.rig.stop() }()
 	n := *messageCount
@@ -239,6 +242,9 @@ func (l *longQueueRig) drainLong(t *testing.T, n int) {
 // TestBurstToSlowSubscriber: a burst of a million messages to a client that
 // reads nothing fills the memory up to the configured limits only.
 func TestBurstToSlowSubscriber(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for _, c := range []struct {
 		name       string
 		durable    bool

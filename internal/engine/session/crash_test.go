@@ -474,6 +474,9 @@ func crashAtPoint(t *testing.T, batch int, after bool, wire string, version byte
 // TestCrashQoS2 cuts the power before or after a random batch while many messages are in flight,
 // some of them to a node that does not answer.
 func TestCrashQoS2(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for seed := range *crashSeeds {
 		synctest.Test(t, func(t *testing.T) { crashQoS2(t, rand.New(rand.NewPCG(seed, 3))) })
 		if t.Failed() {

@@ -135,6 +135,9 @@ func (c *crossing) take(nc net.Conn) {
 // TestCrossing: messages cross in their order and are acknowledged in it, however the two connections
 // gather them.
 func TestCrossing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for _, qos := range []byte{1, 2} {
 		for _, version := range []byte{packet.V311, packet.V5} {
 			t.Run(fmt.Sprintf("QoS %d, level %d", qos, version), func(t *testing.T) {

@@ -193,6 +193,9 @@ func runToCrash(t *testing.T, seed uint64, mode SyncMode) crashRun {
 // After a crash at any moment the store opens, has every acknowledged batch, no part of any other,
 // and consistent references.
 func TestCrash(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for seed := range *seeds {
 		r := runToCrash(t, seed, SyncAlways)
 		s := open(t, testConfig(r.image))
@@ -225,6 +228,9 @@ func TestCrash(t *testing.T) {
 // Without fsync a power failure may take batches, but only the last ones, and
 // the store opens.
 func TestCrashWithoutSync(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for seed := range *seeds / 3 {
 		r := runToCrash(t, seed, SyncNever)
 		s := open(t, testConfig(r.image))

@@ -25,6 +25,9 @@ func storeOnDisk(t *testing.T, sizes []int) *Store {
 }
 
 func TestInspectQueueLeavesTheCacheSmall(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	var sizes []int
 	for i := range 2 * inspectedRecords {
 		sizes = append(sizes, []int{3, 150 << 10}[i%2]) // embedded and shared

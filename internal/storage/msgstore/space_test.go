@@ -32,6 +32,9 @@ func drain(t testing.TB, s *Store, from, n uint64) {
 // The disk space of consumed messages comes back while the store is in use,
 // without a restart.
 func TestSpaceComesBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for name, tc := range map[string]struct {
 		n    uint64
 		size int

@@ -20,6 +20,9 @@ var (
 // TestDifferential runs programs here and in the reference interpreter, and compares their results. Each program is
 // one line. Both interpreters must return the same values of the same types, or both must raise an error.
 func TestDifferential(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	reference, err := exec.LookPath("lua5.3")
 	if err != nil {
 		t.Skip("lua5.3 is not installed")
