@@ -52,7 +52,7 @@ func newCluster(dir, bin string, out io.Writer) (*cluster, error) {
 	if err := os.WriteFile(acl, []byte("# everybody may do everything\ntopic #\n"), 0o600); err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(out, "Three brokers, with their files below %s:\n\n", dir)
+	fmt.Fprintf(out, "Starting three brokers, with their files in %s:\n\n", dir)
 	for i := 1; i <= 3; i++ {
 		n, err := clustertest.New(clustertest.Config{
 			Bin: bin, Dir: filepath.Join(dir, fmt.Sprintf("n%d", i)), Name: fmt.Sprintf("n%d@127.0.0.1", i),
@@ -81,7 +81,7 @@ func (c *cluster) start(ctx context.Context) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.out, "All three serve after %s.\n", seconds(time.Since(began)))
+	fmt.Fprintf(c.out, "All three brokers were ready after %s.\n", seconds(time.Since(began)))
 	first := c.nodes[0]
 	for _, n := range c.nodes[1:] {
 		c.show(n, "cluster", "join", "discovery-node="+first.Discovery())
@@ -101,7 +101,7 @@ func (c *cluster) start(ctx context.Context) error {
 		return err
 	}
 	took := time.Since(began)
-	fmt.Fprintf(c.out, "One cluster of three, %s after the start", seconds(took))
+	fmt.Fprintf(c.out, "The three nodes formed a cluster %s after the start", seconds(took))
 	if took > joinedTarget {
 		fmt.Fprintf(c.out, "; it should be %s at most (is the machine busy?)", seconds(joinedTarget))
 	}
@@ -156,7 +156,7 @@ func (c *cluster) stop(signalled bool) error {
 func (c *cluster) explain(w io.Writer) {
 	for _, n := range c.nodes {
 		if t := n.Tail(); t != "" {
-			fmt.Fprintf(w, "\n%s printed last:\n%s", n.Name, t)
+			fmt.Fprintf(w, "\nLast output of %s:\n%s", n.Name, t)
 		}
 	}
 }
@@ -164,19 +164,19 @@ func (c *cluster) explain(w io.Writer) {
 // suggest prints complete lines to go on with.
 func (c *cluster) suggest() {
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
-	fmt.Fprintf(c.out, `The cluster is running; Ctrl-C ends it. In another terminal, in this directory:
+	fmt.Fprintf(c.out, `The cluster is running; press Ctrl-C to stop it. Try these commands in another terminal, in this directory:
 
   %s
   %s
   %s
   %s
 
-With mosquitto's clients, a subscriber on one node and a publisher on another:
+Use mosquitto's clients to subscribe on one node and publish on another:
 
   mosquitto_sub %s -i me -c -q 2 -t 'hello/#' -v
   mosquitto_pub %s -q 2 -t hello/world -m hi
 
-Then the end of that session, and of a node:
+Then delete that session and remove a node:
 
   %s
   %s

@@ -68,7 +68,7 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	}
 	switch {
 	case err != nil && o.stay && interrupted(ctx): // the user has ended the demo
-		fmt.Fprintln(out, "\nended before everything was counted")
+		fmt.Fprintln(out, "\ninterrupted before all messages were counted")
 		return nil
 	case err != nil:
 		return err

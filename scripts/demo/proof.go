@@ -57,7 +57,7 @@ func (c *cluster) prove(ctx context.Context, messages int) error {
 	for _, n := range c.nodes {
 		brokers = append(brokers, n.MQTT)
 	}
-	fmt.Fprintf(c.out, "Publishing %s messages of QoS 2 on all nodes into $share/workers/demo/jobs, which has a consumer on each node.\n",
+	fmt.Fprintf(c.out, "Publishing %s QoS 2 messages on all nodes to the shared subscription $share/workers/demo/jobs, which has a consumer on each node.\n",
 		thousands(int64(messages)))
 	counted := false
 	bounded, cancel := context.WithTimeout(ctx, proofTimeout)
@@ -77,11 +77,11 @@ func (c *cluster) prove(ctx context.Context, messages int) error {
 		err = errors.Join(err, c.count(ctx, int64(messages)))
 	}
 	if !rep.Perfect(messages) {
-		err = errors.Join(err, fmt.Errorf("of %d messages, %d were acknowledged, %d are missing, %d came again and %d were never published",
+		err = errors.Join(err, fmt.Errorf("of %d messages, %d were acknowledged, %d are missing, %d arrived twice and %d were never published",
 			messages, rep.Acked, rep.Missing, rep.Duplicates, rep.Wrong))
 	}
 	if err == nil {
-		fmt.Fprint(c.out, "Nothing was lost, and nothing came twice.\n\n")
+		fmt.Fprint(c.out, "No message was lost or delivered twice.\n\n")
 	}
 	return err
 }

@@ -3,7 +3,7 @@
 #   kubectl create secret generic mqadmin --from-literal=cookie="$(openssl rand -hex 16)" --from-literal=password="$(openssl rand -hex 8)"
 #   kubectl apply -f kubernetes.yaml
 #
-# Clients log in as alice. More replicas need no other change: they join the three that are seeds.
+# Clients log in as alice. To scale out, just raise the number of replicas; new pods join the first three.
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,7 +14,7 @@ spec:
   ports:
     - {name: mqtt, port: 1883, targetPort: mqtt}
 ---
-# A name for each broker, also before it takes clients: mqadmin-0.mqadmin-nodes.
+# Gives each broker a DNS name such as mqadmin-0.mqadmin-nodes, even before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -27,7 +27,7 @@ spec:
   ports:
     - {name: cluster, port: 44053, targetPort: cluster}
 ---
-# A majority stays when machines are emptied.
+# Keeps a majority of the brokers running while Kubernetes nodes are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

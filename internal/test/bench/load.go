@@ -1,7 +1,6 @@
-// Package bench measures brokers: a load generator that runs in a process of
-// its own, the brokers that it is pointed at, and the report. Everything is a
-// closed loop, so that no broker has to drop anything, and bounded in count
-// and time. Nothing imports it but scripts/bench.
+// Package bench measures brokers for scripts/bench. It has a load generator that runs in its own
+// process, launchers for the brokers, and the report. The load is a closed loop, so that no broker
+// has to drop messages.
 package bench
 
 import (

@@ -1,6 +1,5 @@
-// Package clustertest runs brokers as an operator does: the real binaries, as
-// processes of their own, on loopback or in network namespaces that the test
-// made. Nothing imports it but tests, the demo and the benchmarks.
+// Package clustertest runs the real programs as separate processes, on loopback or in network
+// namespaces that the test creates. Only tests, the demo and the benchmarks import it.
 package clustertest
 
 import (

@@ -1,8 +1,7 @@
 //go:build unix
 
-// Package databasetest starts throw-away database servers for tests: on loopback, on free
-// ports, with data in a directory that is deleted. A test that wants a server which this
-// machine does not have is skipped, and says so.
+// Package databasetest starts temporary database servers for tests, on free loopback ports. A test
+// is skipped if the server that it needs is not installed.
 package databasetest
 
 import (

@@ -1,6 +1,4 @@
-// Package hostile holds tests that treat a broker as badly as its protocol
-// allows: packets that are none, senders that drip, readers that never read,
-// floods, and connections that end in the middle of something. A broker holds
-// if it does not panic, leaks nothing, stays within its limits, and serves
-// everybody else meanwhile.
+// Package hostile tests the broker with malformed packets, very slow senders, clients that never
+// read, floods, and connections that end in the middle of a packet. The broker must not panic or
+// leak, must stay within its limits, and must keep serving other clients.
 package hostile

@@ -1,5 +1,4 @@
-// Package interop holds tests that run clients which other people wrote
-// (paho, mosquitto's programs, MQTT.js) against a broker process, over every
-// kind of listener, and real applications around a broker that restarts. What works
-// only between this project's own encoder and decoder shows here.
+// Package interop runs third-party clients (Paho, mosquitto's programs and MQTT.js) against a broker
+// process, over every kind of listener, and runs real applications across broker restarts. It finds
+// mistakes that our own encoder and decoder share.
 package interop

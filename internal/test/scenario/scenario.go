@@ -1,7 +1,6 @@
-// Package scenario runs the guide's proof against running brokers: messages of
-// QoS 2 into a shared subscription with consumers on every node, published by
-// real clients on every node, each payload counted. The demo and the
-// end-to-end tests share it, so that both prove the same thing.
+// Package scenario checks exactly-once delivery on a running cluster. Real clients publish QoS 2
+// messages on every node to a shared subscription with consumers on every node, and each payload is
+// counted. The demo and the end-to-end tests both use it.
 package scenario
 
 import (
