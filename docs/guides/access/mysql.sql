@@ -1,4 +1,4 @@
--- Users and their rights for vmq_diversity.auth_mysql2, see docs/guides/access.md.
+-- Users and their permissions for vmq_diversity.auth_mysql2, see docs/guides/access.md.
 --   sudo mariadb -e 'CREATE DATABASE vernemq_db'
 --   sudo mariadb vernemq_db < mysql.sql
 
@@ -12,7 +12,7 @@ CREATE TABLE vmq_auth_acl (
     PRIMARY KEY (mountpoint, client_id, username)
 );
 
--- Each client of the user meter writes below its own client id and reads its own commands.
+-- Each client of the user meter can publish under its own client ID and read its own commands.
 INSERT INTO vmq_auth_acl (username, password, publish_acl, subscribe_acl) VALUES (
     'meter', SHA2('sesame', 256),
     '[{"pattern": "meters/%c/#", "max_qos": 1}]',

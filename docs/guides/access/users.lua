@@ -1,4 +1,4 @@
--- Lets in the users below and gives each of them rights of its own.
+-- Authenticates the users below and gives each of them their own permissions.
 --
 --   plugins.vmq_diversity = on
 --   vmq_diversity.users.file = /etc/mqadmin/users.lua
@@ -17,7 +17,7 @@ local users = {
   },
 }
 
-num_states = 4 -- so many clients log in at once
+num_states = 4 -- the number of logins that can run at once
 
 local function login(reg)
   local user = users[reg.username]
@@ -27,7 +27,7 @@ local function login(reg)
   return true
 end
 
--- Whoever has logged in is decided about by the rights above, without a call of these.
+-- The cached permissions decide for clients that have logged in, so this hook sees only other clients.
 local function refuse() return false end
 
 hooks = {

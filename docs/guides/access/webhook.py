@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""An endpoint for the broker's webhooks: who may connect, publish and subscribe.
+"""An example webhook service that authorizes connections, publishes and subscriptions.
 
     python3 webhook.py [port]
 
@@ -16,14 +16,14 @@ In the broker's configuration file, one pair of lines for each hook:
     vmq_webhooks.subscribe.hook = auth_on_subscribe
     vmq_webhooks.subscribe.endpoint = http://127.0.0.1:8080
 
-and the same three with names of their own and _m5 after the hook, for clients of MQTT 5.
+For MQTT 5 clients, add the same three hooks again under other names, with _m5 appended to each hook.
 """
 import hmac
 import json
 import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-USERS = {"anna": "secret", "ben": "geheim"}  # a real one looks into a database
+USERS = {"anna": "secret", "ben": "geheim"}  # a real service would query a database
 
 
 def may_connect(request):
@@ -32,7 +32,7 @@ def may_connect(request):
 
 
 def may_use(request, topic):
-    """Each user has the topics below the own name: anna has anna/#."""
+    """Each user may use the topics under their own name. For example, anna may use anna/#."""
     return request["username"] in USERS and topic.startswith(request["username"] + "/")
 
 

@@ -18,8 +18,8 @@ import (
 const repository = "../../.."
 
 // block is a code block of a tutorial. The comment before it says what to do with it: "run: WHERE"
-// or "file: WHERE, PATH", optionally followed by "; stdin: TEXT" or "; prints: TEXT". In a "text"
-// block, each line "$ COMMAND" is followed by the command's output.
+// or "file: WHERE, PATH", optionally followed by "; stdin: TEXT", "; password: TEXT" or "; prints: TEXT".
+// In a "text" block, each line "$ COMMAND" is followed by the command's output.
 type block struct {
 	line     int
 	language string
@@ -37,7 +37,7 @@ func readTutorial(t *testing.T, page string) []block {
 	if err != nil {
 		t.Fatal(err)
 	}
-	comment := regexp.MustCompile(`^<!-- (run|file): ([^;]*?)(?:; (stdin|prints): (.*?))? -->$`)
+	comment := regexp.MustCompile(`^<!-- (run|file): ([^;]*?)(?:; (stdin|password|prints): (.*?))? -->$`)
 	var out []block
 	var next block
 	inside := false
@@ -216,6 +216,9 @@ func (r *reader) run(t *testing.T, h *host, b block, command string) {
 	if target, ok := strings.CutPrefix(command, "make "); ok {
 		must(t, "make -C "+repository+" -n "+target) // the targets have their own tests
 		return
+	}
+	if password := b.options["password"]; password != "" { // the test has no terminal for the prompt
+		command = "echo " + password + " | " + command + " --password-stdin"
 	}
 	if stdin := b.options["stdin"]; stdin != "" {
 		command = "{ " + command + "; } <<'EOF'\n" + stdin + "\nEOF"

@@ -92,7 +92,7 @@ func (c *checker) checkPage(p *page) (problems []string) {
 		case s.language == "" && s.text != "" && !slices.Contains(foreign, s.text):
 			report(s, c.checkSpan(s.text))
 			report(s, c.checkName(s.text))
-		case s.language == "```sh" || isPrompt:
+		case s.language == "```sh" || s.language == "```bash" || isPrompt:
 			report(s, c.checkLine(strings.TrimSpace(command)))
 			report(s, c.checkMake(command))
 		case s.language == "```ini":
