@@ -34,7 +34,7 @@ test-short: ## Run the unit tests and a few simulation seeds; needs no root and 
 	CGO_ENABLED=0 $(GO) test -short -vet=off -ldflags=-w ./internal/test/simulation -run '^TestBasicWorkload$$' -basic-seeds 3
 
 race: ## Run the tests with the race detector; RACE=./internal/engine/queue selects packages
-	$(GO) test -race -tags pebblegozstd -vet=off $(RACE_FLAGS) $(or $(RACE),./...)
+	CGO_ENABLED=1 $(GO) test -race -tags pebblegozstd -vet=off $(RACE_FLAGS) $(or $(RACE),./...)
 
 lint: ## Run the linters, including go vet
 	lint=$(LINT) && for m in $(MODULES); do (cd $$m && "$$lint" run) || exit 1; done
