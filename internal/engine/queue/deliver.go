@@ -90,7 +90,7 @@ func (q *Queue) deliverStored(d *Delivery, now int64, done func(error)) {
 			b.Dequeue(q.id, 0) // changes nothing, but done then waits for the first copy, which may not be on disk yet
 			return done
 		}
-		return q.awaitEnqueued(e, d.Redispatched, done)
+		return q.awaitEnqueued(e, done)
 	})
 	q.reportDelivery(a, qos, err, d)
 	if !onDisk {
@@ -216,7 +216,7 @@ func (q *Queue) placeEntry(e *entry) {
 
 // awaitEnqueued returns the callback for the batch that stores e. If the packet identifier of e is not in
 // the batch, it may be on its way to disk in a later one, which then decides when e may be sent.
-func (q *Queue) awaitEnqueued(e *entry, redispatched bool, done func(error)) func(error) {
+func (q *Queue) awaitEnqueued(e *entry, done func(error)) func(error) {
 	identified := e.pid != 0
 	return func(err error) {
 		q.mu.Lock()
@@ -224,7 +224,7 @@ func (q *Queue) awaitEnqueued(e *entry, redispatched bool, done func(error)) fun
 		if err == nil {
 			e.ready = e.ready || identified
 		} else {
-			q.revertEnqueue(e, redispatched)
+			q.revertEnqueue(e)
 		}
 		q.mu.Unlock()
 		a.wake()
@@ -233,10 +233,10 @@ func (q *Queue) awaitEnqueued(e *entry, redispatched bool, done func(error)) fun
 }
 
 // revertEnqueue removes a message from the queue that the store has refused. q.mu is held.
-func (q *Queue) revertEnqueue(e *entry, redispatched bool) {
+func (q *Queue) revertEnqueue(e *entry) {
 	q.m.storeErrors.Inc()
 	q.deleteStored(e.seq)
-	q.revokeDelivery(e, redispatched)
+	q.revokeDelivery(e)
 	switch {
 	case e.pid != 0 && e.state < entrySent:
 		q.inflight.removeEntry(e)

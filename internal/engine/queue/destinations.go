@@ -92,17 +92,20 @@ func (l *destinationLists) messagesOf(destination string) (ids []message.ID) {
 	return ids
 }
 
-// sessionsOf returns the sessions that received a message by their own subscriptions.
-func (l *destinationLists) sessionsOf(id message.ID) (list []message.SessionID) {
+// listDestinations returns the sessions that received a message by their own subscriptions, and the shared groups
+// that received it.
+func (l *destinationLists) listDestinations(id message.ID) (sessions []message.SessionID, groups []groupKey) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for name := range l.lists[id] {
-		key, own := strings.CutPrefix(name, destinationSession)
-		if sid, err := message.ParseKey(key); own && err == nil {
-			list = append(list, sid)
+		if key, isGroup := strings.CutPrefix(name, destinationGroup); isGroup {
+			group, filter, _ := strings.Cut(key, "\x00")
+			groups = append(groups, groupKey{group, filter})
+		} else if sid, err := message.ParseKey(strings.TrimPrefix(name, destinationSession)); err == nil {
+			sessions = append(sessions, sid)
 		}
 	}
-	return list
+	return sessions, groups
 }
 
 // closeList deletes the list of a message, and its entries on disk with b, the batch that
@@ -156,7 +159,7 @@ func (q *Queue) recordDelivery(d *Delivery, b *msgstore.Batch) {
 			if b != nil {
 				b.PutDestination(d.Message.ID, to)
 			}
-			if !d.Redispatched {
+			if d.Group != "" && !d.Redispatched { // a key would refuse the message if another member gave it back
 				return
 			}
 		}
@@ -168,7 +171,7 @@ func (q *Queue) recordDelivery(d *Delivery, b *msgstore.Batch) {
 
 // revokeDelivery reverts recordDelivery after the store refused the batch. The batch may
 // still be on disk, so the record is deleted there, too. q.mu is held.
-func (q *Queue) revokeDelivery(e *entry, redispatched bool) {
+func (q *Queue) revokeDelivery(e *entry) {
 	if e.msg.QoS < 2 {
 		return
 	}
@@ -176,9 +179,6 @@ func (q *Queue) revokeDelivery(e *entry, redispatched bool) {
 	if open, _ := q.m.destinations.findDestination(id, to); open {
 		q.m.destinations.removeDestination(id, to)
 		q.pendingCorrections = append(q.pendingCorrections, func(b *msgstore.Batch) { b.DeleteDestination(id, to) })
-		if !redispatched {
-			return
-		}
 	}
 	q.writeKeyLater(q.transfer.Revoke(transfer.KeyOf(id, e.group, e.filter)))
 }
@@ -188,9 +188,19 @@ func (q *Queue) revokeDelivery(e *entry, redispatched bool) {
 // here after that: if a session moves, its new owner may deliver to this node by way of a
 // spool. Later batches, such as the one that deletes the list, are on disk later.
 func (m *Manager) rememberDelivered(id message.ID) {
-	for _, sid := range m.destinations.sessionsOf(id) {
+	sessions, groups := m.destinations.listDestinations(id)
+	for _, g := range groups { // the list does not say which member got the message
+		m.recordRedispatch(id, g.group, g.filter)
+	}
+	for _, sid := range sessions {
 		q := m.findQueue(sid)
-		if q == nil || !q.stored {
+		if q == nil {
+			continue
+		}
+		if !q.stored {
+			q.mu.Lock()
+			q.writeKey(nil, q.transfer.Receive(transfer.KeyOf(id, "", ""), m.transferEnv()))
+			q.mu.Unlock()
 			continue
 		}
 		q.commit(func(b *msgstore.Batch) func(error) {

@@ -269,3 +269,27 @@ func TestMessageComesBackAfterItsRelease(t *testing.T) {
 		r.stop()
 	}
 }
+
+// The session of a publisher moves before PUBREL, which ends the destination list of its message. When the publisher
+// repeats the message on its new node, this node must still know who has received it.
+func TestDestinationsOutliveTheMoveOfThePublisher(t *testing.T) {
+	r := newRig(t, true)
+	defer r.stop()
+	publisher, _ := r.attach(unlimited())
+	id, _ := r.receive(publisher, 7)
+	cleanID := message.SessionID{ClientID: "clean"}
+	clean, err := r.m.Open(OpenRequest{ID: cleanID, Clean: true, Options: unlimited()})
+	r.must(err)
+	m := &message.Message{ID: id, Topic: "t", QoS: 2}
+	clean.Deliver(Delivery{Message: m, QoS: 2}, r.must)
+	clean.Deliver(Delivery{Message: m, QoS: 2, Group: "g", Filter: "t"}, r.must)
+	if !r.m.DeleteDrained(sid, func() bool { return true }) {
+		t.Fatal("the queue of the publisher was not deleted")
+	}
+	if !r.m.HasReceived(cleanID, id) {
+		t.Error("the clean session would get the message again")
+	}
+	if !r.m.HasGroupReceived(id, "g", "t", nil, false) {
+		t.Error("another member of the group would get the message")
+	}
+}

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -41,9 +42,9 @@ const partBytes = 2 << 20
 // under the queue's lock and reports whether the session still belongs to that owner. If
 // this node owns the session again, the queue stays as it is (ErrNotOwner).
 func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confirmed uint64, limit int, isTheirs func() bool) (Part, error) {
-	q := m.Get(id)
+	q, err := m.findForHandOver(id)
 	if q == nil {
-		return Part{}, ErrNoSession
+		return Part{}, cmp.Or(err, ErrNoSession)
 	}
 	if !q.stored {
 		return Part{Next: confirmed}, nil // the messages of a clean session are not handed over
@@ -61,6 +62,7 @@ func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confir
 	q.transfer.Drain()
 	a := q.detachConsumer()
 	q.stopTimers()
+	next := q.transfer.NextSeq()
 	q.mu.Unlock()
 	a.close(packet.SessionTakenOver)
 	keys, err := q.deleteConfirmed(ctx, confirmed, isTheirs)
@@ -68,10 +70,27 @@ func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confir
 		return Part{}, err
 	}
 	h, err := q.readPart(confirmed, limit)
+	if err == nil && len(h.Entries) == 0 {
+		q.forgetUnstored(next)
+	}
 	if confirmed == 0 || !h.More && h.Next != confirmed {
 		h.DedupKeys = keys
 	}
 	return h, err
+}
+
+// forgetUnstored empties the memory of a draining queue whose disk is empty, unless a message has arrived since next
+// was its next sequence number. What is left there was refused by the store, and would keep the queue from being deleted.
+func (q *Queue) forgetUnstored(next uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.transfer.Stage() != transfer.Draining || q.transfer.NextSeq() != next {
+		return
+	}
+	for _, e := range q.inflight.entries() {
+		q.inflight.removeEntry(e)
+	}
+	q.backlog.onDisk = 0
 }
 
 // readPart reads the next part.
@@ -160,9 +179,9 @@ func (m *Manager) DeleteMoved(id message.SessionID, isTheirs func() bool) bool {
 // DeleteDrained deletes the queue of a session whose messages the new owner has fetched. It returns false if
 // messages have arrived since, for example repeated publishes.
 func (m *Manager) DeleteDrained(id message.SessionID, isTheirs func() bool) bool {
-	q := m.Get(id)
+	q, err := m.findForHandOver(id)
 	if q == nil {
-		return true
+		return err == nil
 	}
 	remaining, cause := false, endMoved
 	if !q.stored { // its messages were not fetched and are lost

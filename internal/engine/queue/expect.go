@@ -1,14 +1,11 @@
 package queue
 
 import (
-	"context"
-	"errors"
 	"maps"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -19,6 +16,8 @@ type expectedSession struct {
 	// formerQueue has the messages of the session's previous stay on this node. They become
 	// part of the queue that Open returns.
 	formerQueue *Queue
+	// isReload: the session has not moved; see reloadQueue.
+	isReload bool
 }
 
 type waitingDelivery struct {
@@ -30,17 +29,20 @@ type waitingDelivery struct {
 // follow. Messages delivered before Open wait for it, in order. Expect does not block, so
 // that metadata can be applied. The number of waiting messages is bounded by the publishers,
 // whose acknowledgements wait as well; QoS 0 is dropped, unless upgrade_outgoing_qos makes more of it.
-func (m *Manager) Expect(id message.SessionID) {
+func (m *Manager) Expect(id message.SessionID) { m.expect(id, false) }
+
+func (m *Manager) expect(id message.SessionID, isReload bool) {
 	s := m.shardOf(id)
 	s.Lock()
 	defer s.Unlock()
-	if s.expected[id] != nil {
+	if e := s.expected[id]; e != nil {
+		e.isReload = e.isReload && isReload
 		return
 	}
 	if s.expected == nil {
 		s.expected = map[message.SessionID]*expectedSession{}
 	}
-	s.expected[id] = &expectedSession{formerQueue: s.queues[id]}
+	s.expected[id] = &expectedSession{formerQueue: s.queues[id], isReload: isReload}
 	delete(s.queues, id)
 	m.removals.Add(1)
 }
@@ -135,44 +137,6 @@ func (m *Manager) refuseDelivery(id message.SessionID, d *Delivery) error {
 		m.cfg.Losses.Add(loss.Loss{Reason: loss.SessionEnded, Client: id, Topic: d.Message.Topic})
 	}
 	return ErrNoSession
-}
-
-// closeFormerQueue closes the queue that an expected session had on this node and returns
-// the numbers of its messages and of those that it has dropped. The messages stay on disk for the queue that Open makes. Inbound
-// packet identifiers are deleted: the client has used other nodes since.
-func (m *Manager) closeFormerQueue(id message.SessionID) (messages int, dropped uint64, err error) {
-	s := m.shardOf(id)
-	s.Lock()
-	var q *Queue
-	if e := s.expected[id]; e != nil {
-		q, e.formerQueue = e.formerQueue, nil
-	}
-	s.Unlock()
-	if q == nil {
-		return 0, 0, nil
-	}
-	err = q.shared.Load().closeConnections(packet.SessionTakenOver)
-	if q.stored {
-		_, failed := q.deleteInbound()
-		err = errors.Join(err, failed)
-	}
-	q.saveChanges()
-	a, first := q.close()
-	if !first {
-		<-q.unregistered.Done() // another goroutine closes it; its writes precede those of the next queue
-		return 0, 0, err
-	}
-	// Messages being enqueued have their sequence numbers and must be on disk before the
-	// next queue reads where to continue.
-	if q.stored {
-		err = errors.Join(err, q.flush(context.Background()))
-		q.mu.Lock()
-		messages, dropped = q.countMessages(), q.drops.total()
-		q.mu.Unlock()
-	}
-	q.unregistered.Close()
-	a.close(packet.SessionTakenOver)
-	return messages, dropped, err
 }
 
 // registerQueue enters q into the table, after the deliveries that waited for it. It returns

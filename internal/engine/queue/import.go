@@ -15,6 +15,8 @@ type ImportPart = transfer.Pull
 // Import stores a part that HandOverPart returned on another node, and waits until it is on disk. The progress
 // of the pull is in the same batch, so a part that is imported again is recognised and skipped. Until
 // EndImport, imported messages are sent before those that are delivered on this node.
+//
+// If the store fails, the session is expected afterwards, and the caller has to open its queue again.
 func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, pull ImportPart) error {
 	q := m.Get(id)
 	if q == nil {
@@ -26,9 +28,16 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, p
 	if imported, err := m.ImportProgress(id, pull); err != nil || imported > pull.From {
 		return err
 	}
-	err := q.commitAndWait(ctx, func(b *msgstore.Batch) error { return q.importPart(b, part, pull) })
-	if err == nil {
+	var refused error // by importPart, which has changed nothing then
+	err := q.commitAndWait(context.WithoutCancel(ctx), func(b *msgstore.Batch) error {
+		refused = q.importPart(b, part, pull)
+		return refused
+	})
+	switch {
+	case err == nil:
 		q.wakeConsumer()
+	case refused == nil:
+		m.reloadQueue(id)
 	}
 	return err
 }

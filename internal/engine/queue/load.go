@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -104,6 +105,7 @@ func (q *Queue) readPage(a *Attachment) bool {
 	}
 	if err != nil {
 		q.m.logCommit(fmt.Errorf("reading a queue: %w", err))
+		time.AfterFunc(saveRetryPause, a.wake) // nothing else may wake the connection
 		return false
 	}
 	q.mu.Lock()

@@ -6,11 +6,9 @@ import (
 	"hash/maphash"
 	"log/slog"
 	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-	"unique"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -75,6 +73,7 @@ type Manager struct {
 	cfg       Config
 	pageSize  int           // bounds the messages that a durable queue has in memory behind the window
 	dedupTime time.Duration // see DedupLimits.Messages
+	started   time.Time
 	log       *slog.Logger
 	counters
 
@@ -110,7 +109,7 @@ type Manager struct {
 // New returns a Manager with the durable sessions of the store. Their queues are read when
 // they are needed. Start begins their timers.
 func New(cfg Config) (*Manager, error) {
-	m := &Manager{cfg: cfg, pageSize: defaultPageSize, dedupTime: defaultDedupTime, seed: maphash.MakeSeed(), wills: map[message.SessionID]*Will{}}
+	m := &Manager{cfg: cfg, pageSize: defaultPageSize, dedupTime: defaultDedupTime, started: time.Now(), seed: maphash.MakeSeed(), wills: map[message.SessionID]*Will{}}
 	m.log = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	m.cfg.Dedup.Messages = cmp.Or(cfg.Dedup.Messages, defaultDedupMessages)
 	m.cfg.Dedup.Nodes = cmp.Or(cfg.Dedup.Nodes, defaultDedupNodes)
@@ -141,20 +140,7 @@ func (m *Manager) restore() error {
 			branches = append(branches, r.ID)
 			return true
 		}
-		q := m.newQueue(OpenRequest{
-			ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, UpperHalf: r.UpperHalf,
-			Options: m.cfg.Defaults(),
-		})
-		q.absence.since, q.absence.reason = time.Now(), brokerEnded
-		q.transfer.Restart()
-		if r.OfflineSince != 0 {
-			q.absence.since, q.absence.reason = time.UnixMilli(r.OfflineSince), unique.Make(r.OfflineReason).Value()
-		}
-		q.absence.hasDefaultExpiry = r.HasDefaultExpiry
-		q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
-		q.subs.inGroups, q.subs.inRecord = r.InGroups || slices.ContainsFunc(r.Subscriptions, isInGroup), r.Subscriptions
-		q.groups.unread = q.subs.inGroups
-		m.shardOf(r.ID).queues[r.ID] = q
+		m.shardOf(r.ID).queues[r.ID] = m.newStoredQueue(r)
 		m.setup.Inc()
 		m.initialized.Inc()
 		return true

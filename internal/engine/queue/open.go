@@ -31,18 +31,25 @@ func (q *Queue) applyRequest(r OpenRequest) {
 // session is on disk when Open returns. Its connection, if still attached, is closed with 0x8E.
 // Attach or SetOfflineSince has to follow.
 func (m *Manager) Open(r OpenRequest) (*Queue, error) {
-	messages, dropped := 0, uint64(0) // on disk from a previous stay on this node, and until then
 	if r.Clean {
 		m.CancelExpect(r.ID) // waiting deliveries were for the session that ends here
-	} else {
-		if r.Returning { // a replaced view of the metadata does not announce it
-			m.Expect(r.ID)
-		}
-		var err error
-		if messages, dropped, err = m.closeFormerQueue(r.ID); err != nil {
-			return nil, fmt.Errorf("opening the queue of %s: %w", r.ID, err)
-		}
+		return m.openQueue(r, replacement{})
 	}
+	if r.Returning { // a replaced view of the metadata does not announce it
+		m.Expect(r.ID)
+	}
+	replaced, err := m.closeFormerQueue(r.ID)
+	if err != nil {
+		m.endReplacement(replaced, false)
+		return nil, fmt.Errorf("opening the queue of %s: %w", r.ID, err)
+	}
+	q, err := m.openQueue(r, replaced)
+	m.endReplacement(replaced, err == nil)
+	return q, err
+}
+
+// openQueue is Open for a session whose former queue, if any, is closed.
+func (m *Manager) openQueue(r OpenRequest, replaced replacement) (*Queue, error) {
 	for {
 		q := m.Get(r.ID)
 		if q != nil {
@@ -64,9 +71,9 @@ func (m *Manager) Open(r OpenRequest) (*Queue, error) {
 			return q, nil
 		}
 		q = m.newQueue(r)
-		q.drops.beforeMove = dropped
+		q.drops.beforeMove = replaced.dropped
 		if q.stored {
-			q.backlog.onDisk, q.groups.unread = messages, messages > 0
+			q.backlog.onDisk, q.groups.unread = replaced.messages, replaced.messages > 0
 		}
 		if err := q.createRecord(); err != nil {
 			return nil, err

@@ -1,6 +1,10 @@
 package queue
 
 import (
+	"slices"
+	"time"
+	"unique"
+
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -30,4 +34,22 @@ func (q *Queue) sessionRecord() *message.SessionRecord {
 	r.Dropped = q.drops.total()
 	q.drops.saved = r.Dropped
 	return r
+}
+
+// newStoredQueue returns the offline queue of a record. It reads its messages when they are needed.
+func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
+	q := m.newQueue(OpenRequest{
+		ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, UpperHalf: r.UpperHalf,
+		Options: m.cfg.Defaults(),
+	})
+	q.absence.since, q.absence.reason = time.Now(), brokerEnded
+	q.transfer.Restart()
+	if r.OfflineSince != 0 {
+		q.absence.since, q.absence.reason = time.UnixMilli(r.OfflineSince), unique.Make(r.OfflineReason).Value()
+	}
+	q.absence.hasDefaultExpiry = r.HasDefaultExpiry
+	q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
+	q.subs.inGroups, q.subs.inRecord = r.InGroups || slices.ContainsFunc(r.Subscriptions, isInGroup), r.Subscriptions
+	q.groups.unread = q.subs.inGroups
+	return q
 }

@@ -16,6 +16,8 @@ type shard struct {
 	sync.RWMutex
 	queues   map[message.SessionID]*Queue
 	expected map[message.SessionID]*expectedSession
+	// replacing counts, for each session, the calls that have taken its queue out of the table to open a new one.
+	replacing map[message.SessionID]int
 }
 
 func (m *Manager) shardOf(id message.SessionID) *shard {

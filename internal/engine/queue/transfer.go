@@ -16,7 +16,8 @@ type DedupLimits = transfer.Limits
 
 // transferEnv returns the time and the limits for a transition.
 func (m *Manager) transferEnv() transfer.Env {
-	return transfer.Env{Limits: m.cfg.Dedup, Now: time.Now().Unix(), ProtectFor: int64(m.dedupTime / time.Second)}
+	now := m.started.Unix() + int64(time.Since(m.started)/time.Second) // a step of the wall clock must not end the protection of keys
+	return transfer.Env{Limits: m.cfg.Dedup, Now: now, ProtectFor: int64(m.dedupTime / time.Second)}
 }
 
 // writeKey adds w to b. b is nil for a message that is not stored. q.mu is held.
@@ -54,9 +55,14 @@ func (q *Queue) checkDuplicate(d *Delivery) bool {
 	if _, has := q.m.destinations.findDestination(d.Message.ID, q.destinationOf(d.Group, d.Filter)); has && !d.Redispatched {
 		return true
 	}
-	verdict := q.transfer.Check(transfer.KeyOf(d.Message.ID, d.Group, d.Filter), q.m.cfg.Dedup)
-	if verdict == transfer.TooOld {
+	key := transfer.KeyOf(d.Message.ID, d.Group, d.Filter)
+	verdict := q.transfer.Check(key, q.m.cfg.Dedup)
+	switch verdict {
+	case transfer.TooOld:
 		q.m.dedupForgotten.Inc()
+	case transfer.Duplicate:
+		q.transfer.Repeat(key, q.m.transferEnv())
+	case transfer.New:
 	}
 	return verdict == transfer.Duplicate
 }

@@ -27,6 +27,10 @@ func (s *State) Check(k Key, limits Limits) Verdict {
 	return New
 }
 
+// Repeat is the event that a delivery was a Duplicate. Its publisher is still repeating the message, so the key
+// stays protected.
+func (s *State) Repeat(k Key, env Env) { s.keys.protect(k, env.protectUntil()) }
+
 // HasReceived reports whether the session is known to have received the message, on any node.
 func (s *State) HasReceived(k Key) bool { return s.keys.Has(k) }
 

@@ -195,6 +195,8 @@ func (s *State) mergeKeys(p Part, env Env, r *Imported) {
 		}
 		if at := s.keys.locate(k); at == unknown || at == elsewhere && k.Mark&markElsewhere == 0 {
 			r.addKey(s.keys.put(k, protectUntil, env))
+		} else {
+			s.keys.protect(k, protectUntil) // the key of an imported message has no protection of its own
 		}
 	}
 }

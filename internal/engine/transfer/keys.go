@@ -128,8 +128,9 @@ func (ks *Keys) put(k Key, protectUntil uint32, env Env) KeyWrite {
 	if r == nil {
 		r = &ring{origin: k.Origin, incarnation: k.Incarnation}
 		if len(ks.rings) >= env.Nodes {
-			w.Evict, w.Evicted = true, ks.rings[0].key(0)
-			ks.rings = slices.Delete(ks.rings, 0, 1)
+			i := ks.chooseEvicted(k.Origin)
+			w.Evict, w.Evicted = true, ks.rings[i].key(0)
+			ks.rings = slices.Delete(ks.rings, i, i+1)
 		}
 		ks.rings = append(ks.rings, r)
 	}
@@ -140,6 +141,27 @@ func (ks *Keys) put(k Key, protectUntil uint32, env Env) KeyWrite {
 	r.setSlot(slot, k.Mark, protectUntil)
 	w.Slot = uint16(slot)
 	return w
+}
+
+// chooseEvicted returns the ring that makes room for a new one of origin: that of the process which has been
+// restarted most often since. Among equals it is the first.
+func (ks *Keys) chooseEvicted(origin message.NodeID) (chosen int) {
+	most := 0
+	for i, r := range ks.rings {
+		later := 0
+		if r.origin == origin {
+			later++
+		}
+		for _, other := range ks.rings {
+			if other.origin == r.origin && other.incarnation > r.incarnation {
+				later++
+			}
+		}
+		if later > most {
+			chosen, most = i, later
+		}
+	}
+	return chosen
 }
 
 func (ks *Keys) remove(k Key) KeyWrite {
@@ -170,6 +192,13 @@ func (ks *Keys) restore(slot uint16, k Key) {
 		r.nextSlot = int(slot) + 1
 	}
 	r.setSlot(int(slot), k.Mark, untilImported)
+}
+
+// protect keeps k, which must be in the set, at least until a time.
+func (ks *Keys) protect(k Key, until uint32) {
+	r := ks.findRing(k)
+	slot := r.findSlot(k.Mark &^ markElsewhere)
+	r.protectUntil[slot] = max(r.protectUntil[slot], until)
 }
 
 // limitProtection ends the protection of all keys at the time latest, or earlier.
