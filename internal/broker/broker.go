@@ -220,7 +220,7 @@ func (b *Broker) openData() (err error) {
 		}
 	})
 	b.measureDisk()
-	return nil
+	return b.id.skipSpooledIncarnations(b.store)
 }
 
 // measureDisk registers a metric for the use of the message store's disk, if the system provides

@@ -74,3 +74,6 @@ func (e *refusedError) Error() string { return e.text }
 
 // Unwrap returns the reason.
 func (e *refusedError) Unwrap() error { return e.reason }
+
+// ErrNotSpooled means that the spool for an unreachable node was full, or that its disk failed.
+var ErrNotSpooled = errors.New("the message could not be spooled")

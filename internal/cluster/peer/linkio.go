@@ -196,6 +196,9 @@ func (l *link) resendSpooled(seq uint64) {
 	l.resendRefused(f.toQueued())
 }
 
+// resendPause is the time for which a refused frame waits while the buffer or the spool has no room for it.
+const resendPause = 200 * time.Millisecond
+
 // resendRefused sends a refused frame again whose sender was told that it was accepted: the link
 // broke before the refusal, and the frame was spooled. Spooled obliges the member to store the
 // message.
@@ -205,7 +208,11 @@ func (l *link) resendRefused(e queuedFrame) {
 	}
 	e.owned = false // the spool may still read the message
 	e.reply = replyFunc(func(_ Code, err error) {
-		if err != nil {
+		switch {
+		case err == nil:
+		case errors.Is(err, ErrBufferFull), errors.Is(err, ErrNotSpooled):
+			time.AfterFunc(resendPause, func() { l.resendRefused(e) })
+		default:
 			l.p.counters.refused.Inc()
 			l.p.log.Error("a message for a session on another node is lost", slog.String("node", l.name()), slog.String("error", err.Error()))
 		}

@@ -64,7 +64,7 @@ const (
 func (p *Port) startLink(m Member) *link {
 	// A sequence begins with the incarnation, so that it grows from one process to the next. 2^40
 	// frames last 12 days at a million per second.
-	p.firstSeq = max(p.firstSeq, uint64(p.id.Incarnation)<<40+1)
+	p.firstSeq = max(p.firstSeq, uint64(p.id.Incarnation)<<incarnationShift+1)
 	l := newLink(p, m, p.firstSeq)
 	l.label = metrics.Label{Name: "peer", Value: m.Name}
 	l.ackTimes = p.cfg.Metrics.Histogram(ackTime, "From a write on the link to a node until the node had taken what was in it; one write at a time is watched.", metrics.Latencies(), l.label)
@@ -134,3 +134,9 @@ func (p *Port) resolveTarget(target string) (string, message.NodeID) {
 	}
 	return target, 0
 }
+
+// incarnationShift is the position of the sender's incarnation in the sequence number of a frame.
+const incarnationShift = 40
+
+// IncarnationOf returns the incarnation of the process that assigned a sequence number.
+func IncarnationOf(seq uint64) uint32 { return uint32(seq >> incarnationShift) }

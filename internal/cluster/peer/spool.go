@@ -40,7 +40,7 @@ func (l *link) onSpooled(e queuedFrame, err error) {
 	l.spoolPending--
 	l.mu.Unlock()
 	if err != nil {
-		err = fmt.Errorf("spooling for node %s: %w", l.node, err)
+		err = fmt.Errorf("%w for node %s: %w", ErrNotSpooled, l.node, err)
 	}
 	e.reply.Answer(CodeAccepted, err, wake.Waker{})
 	l.writer.wake(wake.Waker{})

@@ -41,8 +41,10 @@ type Spool struct {
 // backlog is how much waits for one node.
 type backlog struct {
 	bytes int64
-	steps []step // oldest first; their bytes make the sum
-	told  int    // the share of the limit that the log has spoken of, in percent
+	steps []step // oldest first; with the running appends, their bytes make the sum
+	// truncated is the highest sequence that Truncate has got.
+	truncated uint64
+	told      int // the share of the limit that the log has spoken of, in percent
 }
 
 // step is the size of the frames that were appended up to a sequence.
@@ -71,8 +73,10 @@ const logPrefix = "spool/"
 func logName(node message.NodeID) string { return logPrefix + node.String() }
 
 // Nodes lists the nodes for which frames are on disk.
-func (s *Spool) Nodes() ([]message.NodeID, error) {
-	names, err := s.Store.Logs()
+func (s *Spool) Nodes() ([]message.NodeID, error) { return listNodes(s.Store) }
+
+func listNodes(store *msgstore.Store) ([]message.NodeID, error) {
+	names, err := store.Logs()
 	var nodes []message.NodeID
 	for _, name := range names {
 		id, isSpool := strings.CutPrefix(name, logPrefix)
@@ -81,6 +85,19 @@ func (s *Spool) Nodes() ([]message.NodeID, error) {
 		}
 	}
 	return nodes, err
+}
+
+// LastIncarnation returns the highest incarnation that has spooled a frame in a store, or 0.
+func LastIncarnation(store *msgstore.Store) (last uint32, err error) {
+	nodes, err := listNodes(store)
+	for _, node := range nodes {
+		_, next, err := store.LogBounds(logName(node))
+		if err != nil {
+			return 0, err
+		}
+		last = max(last, peer.IncarnationOf(next))
+	}
+	return last, err
 }
 
 func (s *Spool) size() (sum int64) {
@@ -118,8 +135,8 @@ func (s *Spool) of(node message.NodeID) *backlog {
 	return b
 }
 
-// take makes room for n bytes, if the limit has it.
-func (s *Spool) take(node message.NodeID, seq uint64, n int64) bool {
+// reserve makes room for an append of n bytes, if the limit has it. endAppend has to follow.
+func (s *Spool) reserve(node message.NodeID, n int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.of(node)
@@ -127,14 +144,23 @@ func (s *Spool) take(node message.NodeID, seq uint64, n int64) bool {
 		return false
 	}
 	b.bytes += n
-	if last := len(b.steps) - 1; last >= 0 && b.steps[last].bytes < stepBytes {
-		b.steps[last].upTo = seq
-		b.steps[last].bytes += n
-	} else {
-		b.steps = append(b.steps, step{seq, n})
-	}
 	s.logUse(node, b)
 	return true
+}
+
+// endAppend keeps the reserved bytes until their frame is truncated, or frees them if it was not stored.
+func (s *Spool) endAppend(node message.NodeID, seq uint64, n int64, isStored bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch b := s.of(node); {
+	case !isStored || seq <= b.truncated:
+		b.bytes -= n
+	case len(b.steps) > 0 && b.steps[len(b.steps)-1].bytes < stepBytes:
+		last := &b.steps[len(b.steps)-1]
+		last.upTo, last.bytes = seq, last.bytes+n
+	default:
+		b.steps = append(b.steps, step{seq, n})
+	}
 }
 
 // free subtracts n bytes that were appended with a sequence.
@@ -168,7 +194,7 @@ var errFull = errors.New("the spool for the node is full (cluster_spool_max_byte
 
 // Append implements peer.Spool.
 func (s *Spool) Append(node message.NodeID, seq uint64, frame []byte, done func(error)) {
-	if !s.take(node, seq, int64(len(frame))) {
+	if !s.reserve(node, int64(len(frame))) {
 		if s.Drops() {
 			s.dropped.Inc()
 			s.lose(seq, frame)
@@ -179,7 +205,10 @@ func (s *Spool) Append(node message.NodeID, seq uint64, frame []byte, done func(
 		done(errFull)
 		return
 	}
-	s.write(node, seq, frame, done)
+	s.write(node, seq, frame, func(err error) {
+		s.endAppend(node, seq, int64(len(frame)), err == nil)
+		done(err)
+	})
 }
 
 // lose reports a dropped message, once for each session that its frame names. The number of clean sessions on the
@@ -237,6 +266,7 @@ func (s *Spool) Read(node message.NodeID, from uint64, limit int) ([]peer.Spoole
 func (s *Spool) Truncate(node message.NodeID, upTo uint64) error {
 	s.mu.Lock()
 	b := s.of(node)
+	b.truncated = max(b.truncated, upTo)
 	for len(b.steps) > 0 && b.steps[0].upTo <= upTo {
 		b.bytes -= b.steps[0].bytes
 		b.steps = b.steps[1:]
