@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -43,13 +44,22 @@ func (r *Router) sendViaFormerOwners(id message.SessionID, d queue.Delivery, don
 	}
 	d.Waker = wake.Waker{} // the answer comes after the end of the round
 	r.cfg.Links.Send(to, f, func(code peer.Code, err error) {
-		if err != nil || code != peer.CodeAccepted { // for example, the node was removed: a duplicate is better than a loss
+		switch {
+		case err == nil && code == peer.CodeAccepted:
+			done(nil)
+		case mayAnswerLater(code, err):
+			done(errNotStored)
+		default: // for example, the node was removed: a duplicate is better than a loss
 			r.cfg.Queues.Deliver(id, d, done)
-			return
 		}
-		done(nil)
 	})
 	return true
+}
+
+// mayAnswerLater reports whether a former owner has failed to check a message for a reason that can pass, such as
+// an error of its disk. The message is then refused, because delivering it unchecked could deliver it twice.
+func mayAnswerLater(code peer.Code, err error) bool {
+	return err == nil && code == peer.CodeError || errors.Is(err, peer.ErrBufferFull) || errors.Is(err, peer.ErrNotSpooled)
 }
 
 // listFormerOwners lists the other nodes that are sources of a session, each once, the most recent

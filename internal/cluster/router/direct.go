@@ -80,11 +80,14 @@ func (r *Router) deliverDirect(from peer.Identity, f peer.Direct, w wake.Waker, 
 		if next, ok := r.nextFormerOwner(s, &f); ok {
 			f.Spooled = false
 			r.cfg.Links.Send(next, &f, func(code peer.Code, err error) {
-				if err != nil || code != peer.CodeAccepted {
+				switch {
+				case err == nil && code == peer.CodeAccepted:
+					done(code)
+				case mayAnswerLater(code, err):
+					done(peer.CodeError)
+				default:
 					r.enqueueDirect(f, nil, wake.Waker{}, done)
-					return
 				}
-				done(code)
 			})
 			return
 		}

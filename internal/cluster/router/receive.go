@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
@@ -64,6 +63,9 @@ func (r *Router) receivePublish(ctx context.Context, from string, f *peer.Publis
 		s, _ = r.findDestinations(recent, f.Message, key)
 		hits, missing = selectRecipients(s.hits, f.Recipients)
 	}
+	if f.Spooled {
+		hits = slices.DeleteFunc(slices.Clone(hits), func(h hit) bool { return r.isCleanSessionAfter(h, f.Applied) })
+	}
 	p := r.newPending()
 	// A frame that is not addressed does not say whether it was spooled.
 	p.reply, p.from, p.mustStore = done, from, f.Spooled || !f.Addressed && f.Message.QoS > 0
@@ -77,6 +79,16 @@ func (r *Router) receivePublish(ctx context.Context, from string, f *peer.Publis
 	p.finishDestination(nil)
 }
 
+// isCleanSessionAfter reports whether h is a clean session that began after a message was matched at index. A spooled
+// frame may have arrived before, and then the previous session of the same client has got the message.
+func (r *Router) isCleanSessionAfter(h hit, index uint64) bool {
+	if h.sub.session() != nil {
+		return false
+	}
+	s, ok := r.cfg.Metadata.Session(h.id)
+	return ok && s.Epoch.Index > index
+}
+
 // selectRecipients returns the hits of clean sessions and of recipients, and the recipients without a hit. hits has
 // the order of sortHits, and is not changed.
 func selectRecipients(hits []hit, recipients []peer.Recipient) (selected []hit, missing []peer.Recipient) {
@@ -86,7 +98,11 @@ func selectRecipients(hits []hit, recipients []peer.Recipient) (selected []hit, 
 		if s == nil {
 			return false
 		}
-		at, isNamed := slices.BinarySearchFunc(recipients, h.id.ClientID, func(to peer.Recipient, id string) int { return strings.Compare(to.ClientID, id) })
+		at := max(next-1, 0) // both lists are sorted, and a session may have several hits
+		for at < len(recipients) && recipients[at].ClientID < h.id.ClientID {
+			at++
+		}
+		isNamed := at < len(recipients) && recipients[at].ClientID == h.id.ClientID
 		if !isNamed || hasBegunAfter(s, recipients[at]) {
 			return true
 		}

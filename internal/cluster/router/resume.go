@@ -1,6 +1,7 @@
 package router
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
@@ -19,13 +20,18 @@ func (d *dispatch) start(w wake.Waker) {
 	case d.mode == modeResume && d.router.groupHas(d.message.Mountpoint, d.message.ID, d.key, false):
 		d.pending.finishDestination(nil)
 	default:
-		d.queryNodes(d.router.listMemberNodes(d.group))
+		d.queryNodes(d.listNodesToAsk())
 	}
 }
 
-// listMemberNodes lists the other nodes that own members of g or are sources of them.
-func (r *Router) listMemberNodes(g *group) (list []message.NodeID) {
-	for _, m := range g.listMembers() {
+// listNodesToAsk lists the other nodes that own members of the group or are sources of them. It includes the node on
+// which a resumed message was first published, because members leave the records of local messages there.
+func (d *dispatch) listNodesToAsk() (list []message.NodeID) {
+	r := d.router
+	if origin := d.message.ID.Origin; d.mode == modeResume && slices.Contains(r.cfg.Links.Linked(), origin) {
+		list = append(list, origin)
+	}
+	for _, m := range d.group.listMembers() {
 		list = append(list, m.owner())
 		if s, ok := r.cfg.Metadata.Session(m.session); ok {
 			for _, src := range s.Sources {
@@ -48,6 +54,10 @@ func (d *dispatch) queryNodes(nodes []message.NodeID) {
 	d.router.cfg.Links.Send(nodes[0], query, func(code peer.Code, err error) {
 		if err == nil && code == peer.CodeAccepted {
 			d.pending.finishDestination(nil)
+			return
+		}
+		if errors.Is(err, peer.ErrBufferFull) { // the node can be asked in a moment
+			d.pending.finishDestination(err)
 			return
 		}
 		if err != nil {

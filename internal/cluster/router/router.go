@@ -281,8 +281,7 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
 	key := matchKey{purpose: forAll}
-	// With a quorum the index of a frame is enough for QoS 0, which saves the list. It does not show moves without one.
-	if r.addresses.Load() && (m.QoS > 0 || !r.quorum.Load()) {
+	if r.addresses.Load() {
 		key.purpose = forAllAddressed
 	}
 	s, index := r.findDestinations(recent, m, key)
