@@ -24,6 +24,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
@@ -167,13 +169,15 @@ type Cluster struct {
 	receiver       *handover.Receiver // fetches the queues of sessions that move here
 	sender         *handover.Sender   // hands over those of sessions that have moved
 	ending         handover.EndingSessions
-	unrecordedEnds atomic.Int64  // connections whose end is being recorded in the metadata
-	staleSpools    sync.Map      // nodes whose spool here may hold messages for durable sessions that have ended
-	rerouting      sync.Map      // nodes for which rerouteSpool runs
-	reconcileMu    sync.Mutex    // held by reconcile
-	takeovers      sync.Map      // tokens of wills, to whether their sessions were resumed; see onWillTakenOver
-	willReconcile  atomic.Bool   // see reconcileLater
-	reconciled     chan struct{} // closed once this start is announced and reconcile has run
+	unrecordedEnds atomic.Int64        // connections whose end is being recorded in the metadata
+	staleSpools    sync.Map            // nodes whose spool here may hold messages for durable sessions that have ended
+	rerouting      sync.Map            // nodes for which rerouteSpool runs
+	reconciling    *semaphore.Weighted // held by reconcile
+	takeovers      sync.Map            // tokens of wills, to whether their sessions were resumed; see onWillTakenOver
+	willReconcile  atomic.Bool         // see reconcileLater
+	// hasUnreadSessions: the last reconcile could not read or register all sessions on the disk.
+	hasUnreadSessions atomic.Bool
+	reconciled        chan struct{} // closed once this start is announced and reconcile has run
 
 	// Members.
 	membershipMu sync.Mutex  // held during a join or leave
@@ -190,7 +194,7 @@ type Cluster struct {
 // New returns a Cluster; Run starts it.
 func New(cfg Config) *Cluster {
 	c := &Cluster{
-		cfg: cfg, log: cfg.Logger, started: time.Now(), reconciled: make(chan struct{}),
+		cfg: cfg, log: cfg.Logger, started: time.Now(), reconciled: make(chan struct{}), reconciling: semaphore.NewWeighted(1),
 		links:     links{states: map[message.NodeID]linkState{}},
 		separated: separatedState{nodes: map[message.NodeID]separatedNode{}, dueAt: map[message.NodeID]time.Time{}, answeredAt: map[message.NodeID]time.Time{}},
 	}

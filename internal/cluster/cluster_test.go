@@ -601,10 +601,40 @@ func TestReconcileAfterReadError(t *testing.T) {
 	if a.reconcile(); a.queues.len(id) != 2 {
 		t.Fatal("a read error deleted the queue")
 	}
+	if _, err := a.Join(t.Context(), "b@127.0.0.1:1", nil); err == nil || !strings.Contains(err.Error(), "read all sessions") {
+		t.Errorf("joining without the session: %v", err)
+	}
 	setStore(nil)
 	await(t, "the session is registered again", func() error {
 		if _, ok := a.meta.Session(id); !ok {
 			return errors.New("it is not")
+		}
+		return nil
+	})
+}
+
+// A node has a session of its former cluster that it could not read before it joined. The owner must learn of it.
+func TestStoredSessionBecomesASource(t *testing.T) {
+	a, b := start(t, "a@127.0.0.1", cookie), start(t, "b@127.0.0.1", cookie)
+	if _, err := b.Join(t.Context(), "a@"+a.cfg.Address, func(pb.JoinPhase, string) {}); err != nil {
+		t.Fatal(err)
+	}
+	id := message.SessionID{ClientID: "wiped"}
+	if _, err := a.meta.Register(t.Context(), meta.RegisterRequest{ID: id, Durable: true, Expiry: 600}, meta.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.meta.Sync(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	b.queues.mu.Lock()
+	b.queues.records[id] = &message.SessionRecord{ID: id, Epoch: message.Epoch{Cluster: a.meta.Cluster() + 1, Index: 7}, Expiry: 600}
+	b.queues.mu.Unlock()
+	a.queues.add(id, 0)
+	b.queues.add(id, 2)
+	b.reconcile()
+	await(t, "the owner has fetched the messages", func() error {
+		if n := a.queues.len(id); n != 2 {
+			return fmt.Errorf("it has %d", n)
 		}
 		return nil
 	})

@@ -44,6 +44,9 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkSessionsRead(); err != nil {
+		return nil, err
+	}
 	progress(pb.JoinPhase_JOIN_PHASE_CONNECT, "connecting to "+address)
 	conn, remote, err := c.discover(ctx, name, address)
 	if err != nil {
@@ -79,6 +82,16 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 	return findDropped(former, c.cfg.Meta.View()), err
 }
 
+// checkSessionsRead refuses a join while sessions on this node's disk are missing from the metadata. The cluster would
+// acknowledge messages without storing them for those sessions.
+func (c *Cluster) checkSessionsRead() error {
+	if !c.hasUnreadSessions.Load() {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING,
+		c.cfg.Name+" has not yet been able to read all sessions on its disk; see its log, and repeat the command")
+}
+
 // voteTimeout limits awaitFullMember.
 const voteTimeout = 5 * time.Second
 
@@ -92,6 +105,11 @@ func (c *Cluster) awaitFullMember(ctx context.Context) {
 		isUnlinked := func(m *state.Member) bool { return m.ID != c.cfg.Self && m.Up && !c.cfg.Port.IsUp(m.ID) }
 		return (slices.Contains(voters, c.cfg.Self) || len(voters) >= meta.MaxVoters) && !slices.ContainsFunc(c.cfg.Meta.Members(), isUnlinked)
 	})
+	// A member that has not heard of the new voter refuses to vote for it, so the cluster would not survive the loss
+	// of its leader yet. Every member that applies a later command has heard of it.
+	if index, err := c.cfg.Meta.NodeUp(ctx, c.cfg.Self, c.cfg.Meta.Incarnation()); err == nil {
+		_ = c.cfg.Meta.WaitVisible(ctx, index) // the join has succeeded in any case
+	}
 }
 
 // discover connects to the discovery node and returns its identity.

@@ -3,13 +3,11 @@ package cluster
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
 
@@ -31,9 +29,8 @@ func (c *Cluster) locateMembers() {
 			addresses = append(addresses, a)
 		}
 	}
-	isUnreachable := func(m *state.Member) bool { return m.ID != c.cfg.Self && !c.cfg.Port.IsUp(m.ID) }
 	for pause := firstLocatePause; len(addresses) > 0 && cadence.Sleep(c.ctx, pause); {
-		if !slices.ContainsFunc(c.cfg.Meta.Members(), isUnreachable) {
+		if c.reachesAllMembers() {
 			pause = firstLocatePause
 			continue
 		}

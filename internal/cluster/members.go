@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -211,4 +212,13 @@ func (c *Cluster) declareDown(m *state.Member, since time.Time) {
 	}
 	c.counters.downs.Inc()
 	c.log.Warn("node is down; its clean sessions are gone and its durable ones are offline", "node", m.Name, "since", since)
+}
+
+// reachesAllMembers reports whether the links to all other members are up.
+func (c *Cluster) reachesAllMembers() bool {
+	return !slices.ContainsFunc(c.cfg.Meta.Members(), c.isUnreachable)
+}
+
+func (c *Cluster) isUnreachable(m *state.Member) bool {
+	return m.ID != c.cfg.Self && !c.cfg.Port.IsUp(m.ID)
 }

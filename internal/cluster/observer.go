@@ -95,7 +95,11 @@ func (c *Cluster) deleteSession(s *state.Session) {
 	}
 	c.receiver.Cancel(s.ID)
 	deleted := func(e message.Epoch) bool { return e.Compare(s.Epoch, c.cfg.Meta.Cluster()) <= 0 }
-	c.cfg.Sessions.Disconnect(s.ID, session.DisconnectOptions{Reason: administrative, Only: deleted})
+	o := session.DisconnectOptions{Reason: administrative, Only: deleted}
+	if self, ok := c.cfg.Meta.Member(c.cfg.Self); ok && !s.Durable && (!self.Up || self.Incarnation > s.Incarnation) {
+		o = unregisteredOptions(deleted) // the cluster has declared this node down
+	}
+	c.cfg.Sessions.Disconnect(s.ID, o)
 	c.cfg.Queues.DeleteIf(s.ID, deleted)
 }
 
@@ -115,8 +119,10 @@ func (c *Cluster) deleteMovedQueue(s *state.Session) {
 func (c *Cluster) reconcile() {
 	// Runs must not overlap: one run registers sessions again, and another would take them for
 	// sessions of this cluster that have ended.
-	c.reconcileMu.Lock()
-	defer c.reconcileMu.Unlock()
+	if c.reconciling.Acquire(c.ctx, 1) != nil {
+		return
+	}
+	defer c.reconciling.Release(1)
 	if st := c.cfg.Meta.Status(); !st.Quorum || st.Provisional || st.Merging {
 		return // Reset or the end of the merge calls again, with the complete registry
 	}
@@ -134,6 +140,7 @@ func (c *Cluster) reconcile() {
 		failed = cmp.Or(c.resolveStored(id), failed)
 	}
 	c.receiver.FetchAll()
+	c.hasUnreadSessions.Store(failed != nil)
 	if failed != nil && c.ctx.Err() == nil {
 		c.log.Error("sessions on this node's disk could not be compared with the cluster; they are kept, and compared again", "error", failed)
 		c.reconcileLater()
@@ -175,16 +182,19 @@ func (c *Cluster) resolveStored(id message.SessionID) error {
 	if elsewhere && (now.Owner == c.cfg.Self || now.HasSource(c.cfg.Self)) {
 		return nil
 	}
-	if rec.Epoch.Cluster == c.cfg.Meta.Cluster() {
+	if rec.Epoch.Cluster == c.cfg.Meta.Cluster() || elsewhere && !now.Durable {
 		c.log.Info("a session that ended or moved while this node was down is deleted here", "client", id.String())
 		c.cfg.Queues.Delete(id)
 		return nil
 	}
-	if elsewhere {
-		return nil // the join will add this node as a source, and the owner will pull
-	}
 	ctx, cancel := context.WithTimeout(c.ctx, time.Minute)
 	defer cancel()
+	if elsewhere {
+		if err := c.cfg.Meta.ImportStored(ctx, rec); err != nil {
+			return fmt.Errorf("offering the messages of %s to its node: %w", id, err)
+		}
+		return nil
+	}
 	epoch, err := c.registerOffline(ctx, rec, meta.Options{WithoutQuorum: true})
 	if !epoch.IsZero() {
 		c.cfg.Sessions.SetEpoch(id, epoch)

@@ -165,16 +165,19 @@ func (c *Cluster) awaitEmpty(ctx context.Context, limit time.Duration) error {
 		}
 	}
 	if !cadence.Await(ctx, electionPoll, func() bool { return c.cfg.Queues.CountRedispatching() == 0 }) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, "what members of shared groups have left on "+c.cfg.Name+" is not all with other members yet, which cannot be reached or have no room; repeat the command")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE,
+			c.cfg.Name+" still has messages for shared groups whose other members are unreachable or have full queues; repeat the command")
 	}
-	return nil
+	return c.awaitSpoolsSent(ctx)
 }
 
 // awaitFetched waits until the owner of a session has fetched its messages from this node.
 func (c *Cluster) awaitFetched(ctx context.Context, s *state.Session) error {
 	isFetched := func() bool {
 		now, ok := c.cfg.Meta.Session(s.ID)
-		return !ok || !now.HasSource(c.cfg.Self) || c.countMessages(s.ID) == 0
+		// An empty queue is not enough, because messages may be on their way here. The spool of a member that is
+		// down does no harm: it sends them to the new owner when this node is gone.
+		return !ok || !now.HasSource(c.cfg.Self) || c.countMessages(s.ID) == 0 && !c.reachesAllMembers()
 	}
 	if isFetched() {
 		return nil

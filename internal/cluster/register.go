@@ -65,11 +65,21 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		c.OnConnectionEnded(ctx, end)
 		return session.Registration{}, sessionError(err)
 	}
+	var onResetSeen func()
+	if opened.ReportAsNew {
+		onResetSeen = func() { c.confirmReset(r.ID, reg.Epoch) }
+	}
 	return session.Registration{
-		Present: reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, PreviousIncomplete: opened.PreviousIncomplete, ReportAsNew: opened.ReportAsNew,
+		OnResetSeen: onResetSeen,
+		Present:     reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, PreviousIncomplete: opened.PreviousIncomplete, ReportAsNew: opened.ReportAsNew,
 		OtherUser: reg.Present && reg.User == nil, SubscriptionsRemoved: reg.SubscriptionsRemoved,
 		HandoverWait: (*session.HandoverWait)(opened.Wait),
 	}, nil
+}
+
+// confirmReset records in the background that a client has received session present = 0.
+func (c *Cluster) confirmReset(id message.SessionID, epoch message.Epoch) {
+	c.wg.Go(func() { _ = c.cfg.Meta.ConfirmReset(c.ctx, id, epoch) }) // after an error the next CONNACK repeats the reset
 }
 
 // CheckQuorum replaces Register for a client that shares a connected session: it returns session.ErrNotReady if the

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -177,6 +179,51 @@ func (c *Cluster) deliverSpooled(gone message.NodeID, page []peer.Spooled) ([]re
 		c.cfg.Router.Reroute(gone, f, !wasMember, func(rest peer.Frame) { outcomes <- rerouted{s.Seq, f, rest} })
 	}
 	return collect(c.ctx, outcomes, len(page))
+}
+
+// awaitSpoolsSent waits until no message is spooled on this node, which is about to leave with its disk.
+func (c *Cluster) awaitSpoolsSent(ctx context.Context) error {
+	var node message.NodeID
+	var err error
+	if cadence.Await(ctx, electionPoll, func() bool { node, err = c.findSpooled(); return node == 0 && err == nil }) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("reading the spools of %s: %w", c.cfg.Name, err)
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf(
+		"%s still has messages for %s; start that node or remove it from the cluster, and repeat the command", c.cfg.Name, c.nameOf(node)))
+}
+
+// findSpooled returns a member for which a message is spooled, or 0.
+func (c *Cluster) findSpooled() (message.NodeID, error) {
+	nodes, err := c.cfg.Spool.Nodes()
+	for _, node := range nodes {
+		if _, wasMember := c.cfg.Meta.View().Origin(node); !wasMember {
+			continue // the frames of a former cluster may wait for ever
+		}
+		if has, err := c.hasSpooledMessage(node); has || err != nil {
+			return node, err
+		}
+	}
+	return 0, err
+}
+
+// hasSpooledMessage reports whether the spool for a node has other frames than marks.
+func (c *Cluster) hasSpooledMessage(node message.NodeID) (bool, error) {
+	for from := uint64(0); ; {
+		page, err := c.cfg.Spool.Read(node, from, reroutePage)
+		if err != nil || len(page) == 0 {
+			return false, err
+		}
+		for _, s := range page {
+			f, err := peer.DecodeSpooled(s)
+			if _, isMark := f.(*peer.Mark); err == nil && !isMark {
+				return true, nil
+			}
+		}
+		from = page[len(page)-1].Seq + 1
+	}
 }
 
 // collect receives n values, unless ctx ends before.

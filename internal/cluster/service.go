@@ -105,6 +105,9 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 	if !c.awaitLeader(waiting) {
 		return errNoLeader
 	}
+	if err := c.checkSessionsRead(); err != nil {
+		return err
+	}
 	if level := c.cfg.Meta.View().Level(); m.GetLevel() < level {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("%s runs version %s, which does not know everything that this cluster's metadata may hold; upgrade it first", m.GetName(), m.GetVersion()))
 	}

@@ -205,7 +205,10 @@ func (c *Cluster) isWillFinished(id message.SessionID, w *queue.Will, err error)
 // orphan is an orphaned will that the leader has decoded.
 type orphan struct {
 	will    queue.Will
-	retryAt time.Time // after a failed publication
+	foundAt time.Time
+	retryAt time.Time // after a failure
+	// isPublished: only the deletion of the copy is left to do.
+	isPublished bool
 }
 
 // publishOrphans publishes the wills of failed nodes while this node is the leader.
@@ -231,7 +234,7 @@ func (c *Cluster) publishOrphans() {
 					continue
 				}
 				w.Token = stored.GetToken()
-				o = &orphan{will: w}
+				o = &orphan{will: w, foundAt: time.Now()}
 			}
 			if next[stored.GetToken()] = o; c.isDue(id, o) {
 				g.Go(func() error { c.publishOrphan(id, o); return nil })
@@ -249,7 +252,9 @@ func (c *Cluster) isDue(id message.SessionID, o *orphan) bool {
 		return now.After(o.retryAt)
 	}
 	delay := min(o.will.Delay, time.Duration(s.Expiry)*time.Second)
-	return now.After(o.retryAt) && !s.IsConnected() && now.Sub(time.UnixMilli(s.OfflineSince)) >= delay
+	// OfflineSince is from the clock of another node, which may be ahead.
+	offline := max(now.Sub(time.UnixMilli(s.OfflineSince)), now.Sub(o.foundAt))
+	return now.After(o.retryAt) && !s.IsConnected() && offline >= delay
 }
 
 // orphanRetry is the pause after the publication of an orphaned will has failed.
@@ -260,13 +265,17 @@ func (c *Cluster) publishOrphan(id message.SessionID, o *orphan) {
 	if c.findCopy(id, &o.will) == nil || !c.cfg.Meta.Status().Leads {
 		return
 	}
-	published := make(chan error, 1)
-	c.cfg.PublishWill(id, o.will, func(err error) { published <- err })
-	select {
-	case err := <-published:
-		if !c.isWillFinished(id, &o.will, err) || c.cfg.Meta.DropWill(c.ctx, id, o.will.Token) != nil {
-			o.retryAt = time.Now().Add(orphanRetry)
+	if !o.isPublished {
+		published := make(chan error, 1)
+		c.cfg.PublishWill(id, o.will, func(err error) { published <- err })
+		select {
+		case err := <-published:
+			o.isPublished = c.isWillFinished(id, &o.will, err)
+		case <-c.ctx.Done():
+			return
 		}
-	case <-c.ctx.Done():
+	}
+	if !o.isPublished || c.cfg.Meta.DropWill(c.ctx, id, o.will.Token) != nil {
+		o.retryAt = time.Now().Add(orphanRetry)
 	}
 }

@@ -42,6 +42,9 @@ func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Regi
 	default:
 		err = r.deliverWithheld(o.ID, nil) // a former process may have ended before it did
 	}
+	if err == nil && reg.ResetPending && !result.ReportAsNew {
+		result.ReportAsNew, err = true, r.repeatReset(ctx, result.Queue, reg)
+	}
 	if err != nil && result.Queue != nil { // no client attaches
 		result.Queue.SetOfflineSince(time.Now())
 		r.cfg.Queues.EndImport(o.ID)
@@ -95,9 +98,14 @@ func (r *Receiver) BeginRegistration(id message.SessionID) (end func()) {
 			delete(r.registrations, id)
 		}
 		r.mu.Unlock()
-		if r.cfg.Queues.IsExpected(id) {
-			r.cfg.Schedule(func() { r.openExpected(id) })
-		}
+		r.openIfExpected(id)
+	}
+}
+
+// openIfExpected opens the queue of a session in the background if messages would otherwise wait for it.
+func (r *Receiver) openIfExpected(id message.SessionID) {
+	if r.cfg.Queues.IsExpected(id) {
+		r.cfg.Schedule(func() { r.openExpected(id) })
 	}
 }
 

@@ -27,15 +27,32 @@ func (r *Receiver) choosePacketIDs(ctx context.Context, q *queue.Queue, reg stat
 	}
 	upper := !reg.UpperHalf
 	forget = isUsed(upper)
-	_, err = r.cfg.Metadata.SetHalf(ctx, id, reg.Epoch, upper, forget)
+	return forget, r.setHalf(ctx, q, reg.Epoch, upper, forget)
+}
+
+// repeatReset resets the messages in flight again, because the client may have missed the CONNACK of the last reset.
+// It would then still hold packet identifiers that this node considers free, and drop new messages that use them.
+func (r *Receiver) repeatReset(ctx context.Context, q *queue.Queue, reg state.Registration) error {
+	upper := reg.UpperHalf
+	if s, ok := r.cfg.Metadata.Session(q.ID()); ok {
+		upper = s.UpperHalf // choosePacketIDs may have changed it
+	}
+	return r.setHalf(ctx, q, reg.Epoch, upper, true)
+}
+
+// setHalf records the half of the packet identifiers, and with forget resets the messages in flight.
+func (r *Receiver) setHalf(ctx context.Context, q *queue.Queue, epoch message.Epoch, upper, forget bool) error {
+	id := q.ID()
+	_, err := r.cfg.Metadata.SetHalf(ctx, id, epoch, upper, forget)
 	if err == nil && forget {
 		r.forgotten.Inc()
-		r.cfg.Logger.Warn("a client is told that it has no session, so that it forgets what nodes that cannot be asked had in flight; its subscriptions and messages are kept", "client", id.String())
+		r.cfg.Logger.Warn("the client gets session present = 0, because two former nodes could not be asked for its messages in flight; "+
+			"its subscriptions and messages are kept", "client", id.String())
 		err = q.ResetInFlight()
 	}
 	if err != nil {
-		return false, fmt.Errorf("changing the packet identifiers of %s: %w", id, err)
+		return fmt.Errorf("changing the packet identifiers of %s: %w", id, err)
 	}
 	q.SetUpperHalf(upper)
-	return forget, nil
+	return nil
 }

@@ -58,6 +58,7 @@ func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.So
 			importPart.SendAsNew = now.HasForgotten(stay)
 		}
 		if err := r.cfg.Queues.Import(ctx, s.ID, a.part, importPart); err != nil {
+			r.openIfExpected(s.ID)
 			return sending, err
 		}
 		r.moved.Add(len(a.part.Entries))

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -113,10 +114,16 @@ func (s *Sender) awaitRegistration(ctx context.Context, epoch uint64) error {
 	return s.cfg.Metadata.WaitApplied(ctx, epoch)
 }
 
+// replacePause is the time between two looks at a queue that this node was opening when its session moved on.
+const replacePause = 10 * time.Millisecond
+
 // takePart deletes the messages that the owner has confirmed and returns the next part, an empty one if
 // this node has no queue.
 func (s *Sender) takePart(ctx context.Context, req *clusterpb.PullRequest, isTheirs func() bool) (queue.Part, error) {
 	part, err := s.cfg.Queues.HandOverPart(ctx, sessionID(req), req.GetConfirmed(), int(req.GetLimit()), isTheirs)
+	for errors.Is(err, queue.ErrReplacing) && isTheirs() && cadence.Sleep(ctx, replacePause) {
+		part, err = s.cfg.Queues.HandOverPart(ctx, sessionID(req), req.GetConfirmed(), int(req.GetLimit()), isTheirs)
+	}
 	switch {
 	case !errors.Is(err, queue.ErrNoSession):
 		return part, err

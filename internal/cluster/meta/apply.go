@@ -186,14 +186,21 @@ func (s *Store) updateOwnMember(v *state.View) {
 	s.enqueue(&metapb.PutMember{Member: state.MemberToPB(&n)}, Options{})
 }
 
-// answerOp delivers the result of an op. If the caller of a registration has given up, the registration
-// is ended again; otherwise the registry would have an owner without a connection.
+// answerOp delivers the result of an op.
 func (s *Store) answerOp(o *op, r state.Result) {
 	s.proposer.mu.Lock()
 	awaited := s.proposer.finish(o, r)
 	s.proposer.mu.Unlock()
+	if !awaited && !o.journalled {
+		s.endAbandoned(o, r)
+	}
+}
+
+// endAbandoned ends a registration whose caller has given up. Otherwise the registry would have an owner without a
+// connection. Other operations stay in effect.
+func (s *Store) endAbandoned(o *op, r state.Result) {
 	reg := o.cmd.GetRegister()
-	if awaited || o.journalled || reg == nil || r.Err != nil {
+	if reg == nil || r.Err != nil {
 		return
 	}
 	if w := reg.GetWill(); w != nil && s.KeepsWills() { // a client without CONNACK has no will
@@ -241,5 +248,7 @@ func (s *Store) journalPending() {
 		s.cfg.Observer.Apply(index, events)
 	}
 	s.counters.overlayCommands.Add(len(ops))
-	s.proposer.answerJournalled(ops, results)
+	for _, i := range s.proposer.answerJournalled(ops, results) {
+		s.endAbandoned(ops[i], results[i])
+	}
 }

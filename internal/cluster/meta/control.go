@@ -164,8 +164,10 @@ func (l *leadership) addMember(ctx context.Context, m *state.Member) (*metapb.Co
 			return nil, fmt.Errorf("%s: %w", m.Address, ErrAddressTaken)
 		}
 	}
-	l.addMu.Lock()
-	defer l.addMu.Unlock()
+	if err := l.adding.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer l.adding.Release(1)
 	if sv, known := l.node.server(m.ID); !known || sv.Address != raft.ServerAddress(m.Address) {
 		if err := l.node.setServer(raft.ServerID(m.ID.String()), raft.ServerAddress(m.Address), known && sv.Suffrage == raft.Voter); err != nil {
 			return nil, fmt.Errorf("adding member %s: %w", m.ID, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
@@ -52,9 +53,9 @@ type leadership struct {
 	batcher *batcher
 	ctx     context.Context
 
-	// addMu is held while a member is added, or gets another address: Raft has it before the record of
+	// adding is held while a member is added, or gets another address: Raft has it before the record of
 	// the member.
-	addMu sync.Mutex
+	adding *semaphore.Weighted
 
 	mu       sync.Mutex // guards the fields up to formerContacts
 	progress map[message.NodeID]*memberProgress
@@ -75,7 +76,7 @@ func (s *Store) runLeader(ctx context.Context, n *node) error {
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	l := &leadership{store: s, node: n, ctx: ctx, progress: map[message.NodeID]*memberProgress{}, formerContacts: map[message.NodeID]time.Time{}}
-	l.batcher = newBatcher(n)
+	l.batcher, l.adding = newBatcher(n), semaphore.NewWeighted(1)
 	l.updateMembers()
 	for _, pr := range l.progress {
 		pr.inherited = true
@@ -143,7 +144,7 @@ func (l *leadership) updateMembers() {
 		}
 	}
 	l.mu.Unlock()
-	if l.addMu.TryLock() {
+	if l.adding.TryAcquire(1) {
 		if l.demoteSilentVoter(servers) {
 			servers = l.node.servers()
 		}
@@ -153,7 +154,7 @@ func (l *leadership) updateMembers() {
 				voters++
 			}
 		}
-		l.addMu.Unlock()
+		l.adding.Release(1)
 	}
 	l.mu.Lock()
 	l.caughtUpIndex = l.store.indexes.raftApplied.load()

@@ -101,6 +101,16 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 	return out, s.removeFile(joinFile)
 }
 
+// ImportStored adds a session of a former cluster that Merge did not have, because its record could not be read in time.
+// The cluster has the session already, so this node becomes one of its sources.
+func (s *Store) ImportStored(ctx context.Context, r *message.SessionRecord) error {
+	e := &state.Session{ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, OfflineSince: max(r.OfflineSince, 1)}
+	if _, err := s.importSession(ctx, e, r.Subscriptions, nil); !errors.Is(err, state.ErrSuperseded) {
+		return err
+	}
+	return nil
+}
+
 // importSession imports one session into the cluster, with as many subscriptions as one command can
 // have, and then subscribes to the missing rest. It returns the epoch in the cluster.
 func (s *Store) importSession(ctx context.Context, e *state.Session, subs []message.Subscription, will *state.Will) (message.Epoch, error) {

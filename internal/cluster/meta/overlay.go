@@ -61,15 +61,19 @@ func (p *proposer) unjournalledOps(seen uint64) []*op {
 	return out
 }
 
-// answerJournalled delivers the results of ops that were journalled and applied to localState.
-func (p *proposer) answerJournalled(ops []*op, results []state.Result) {
+// answerJournalled delivers the results of ops that were journalled and applied to localState. It returns the
+// positions of those that no caller awaited.
+func (p *proposer) answerJournalled(ops []*op, results []state.Result) (abandoned []int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, o := range ops {
 		o.journalled = true
 		p.journalledCount++
-		p.finish(o, results[i])
+		if !p.finish(o, results[i]) {
+			abandoned = append(abandoned, i)
+		}
 	}
+	return abandoned
 }
 
 // prependJournalled puts the ops of a journal in front of the queue.

@@ -258,6 +258,14 @@ func (s *Store) SetHalf(ctx context.Context, id message.SessionID, e message.Epo
 	}, Options{WithoutQuorum: true})
 }
 
+// ConfirmReset records that the client of a registration has received the CONNACK that SetHalf announced.
+func (s *Store) ConfirmReset(ctx context.Context, id message.SessionID, e message.Epoch) error {
+	_, err := s.propose(ctx, &metapb.SetHalf{
+		Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: state.EpochToPB(e), Confirmed: true,
+	}, Options{WithoutQuorum: true})
+	return err
+}
+
 // RecordUser records the user who was authorised for the subscriptions of a session, unless u is nil,
 // and whether some were removed. It returns ErrOldMember while a member has a version without this
 // record.

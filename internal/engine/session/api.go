@@ -146,7 +146,9 @@ type Registration struct {
 	PreviousIncomplete bool
 	// ReportAsNew: CONNACK has session present = 0, so that the client discards its messages in
 	// flight. The session itself continues.
-	ReportAsNew  bool
+	ReportAsNew bool
+	// OnResetSeen, unless nil, has to be called when the client sends its first packet after that CONNACK.
+	OnResetSeen  func()
 	HandoverWait *HandoverWait // nil if the session has not moved
 	OtherUser    bool          // the subscriptions were authorized for another or an unknown user
 	// SubscriptionsRemoved: subscriptions were removed, and the queue may still have messages for them.

@@ -75,6 +75,7 @@ type sessionData struct {
 	mode               queue.DeliverMode // unless Exclusive, several connections may share the session
 	durable            bool
 	previousIncomplete bool                          // see Registration.PreviousIncomplete
+	onResetSeen        func()                        // see Registration.OnResetSeen; nil once it was called
 	expiry             uint32                        // session expiry interval in seconds
 	startedAt          int64                         // Unix nanoseconds
 	epoch              atomic.Pointer[message.Epoch] // of the registration; SetEpoch changes it
@@ -181,6 +182,10 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 		}
 		if t := c.m.tracer.Load(); t != nil {
 			c.traceReceived(*t, p)
+		}
+		if c.onResetSeen != nil {
+			c.onResetSeen()
+			c.onResetSeen = nil
 		}
 		ok := c.hasToWait(p) && c.deferPacket(p, b[size:size+n]) || c.handlePacket(p)
 		size += n

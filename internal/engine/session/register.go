@@ -96,6 +96,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	})
 	if err == nil {
 		c.previousIncomplete, c.handoverWait = registration.PreviousIncomplete, registration.HandoverWait
+		c.onResetSeen = registration.OnResetSeen
 		c.m.addRegistered(c, registration.Epoch)
 	}
 	return registration, err

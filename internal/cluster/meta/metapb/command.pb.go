@@ -2187,7 +2187,9 @@ type SetHalf struct {
 	Epoch      *Epoch                 `protobuf:"bytes,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Upper      bool                   `protobuf:"varint,4,opt,name=upper,proto3" json:"upper,omitempty"`
 	// Since level 6: the client was told to forget what its sources had in flight.
-	Forgotten     bool `protobuf:"varint,5,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
+	Forgotten bool `protobuf:"varint,5,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
+	// At the level of resets: the client has received the CONNACK that told it so.
+	Confirmed     bool `protobuf:"varint,6,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2253,6 +2255,13 @@ func (x *SetHalf) GetUpper() bool {
 func (x *SetHalf) GetForgotten() bool {
 	if x != nil {
 		return x.Forgotten
+	}
+	return false
+}
+
+func (x *SetHalf) GetConfirmed() bool {
+	if x != nil {
+		return x.Confirmed
 	}
 	return false
 }
@@ -3624,6 +3633,8 @@ type Session struct {
 	Narrowed bool  `protobuf:"varint,22,opt,name=narrowed,proto3" json:"narrowed,omitempty"`
 	// Since level 11: the last registration was answered without a quorum.
 	WithoutQuorum bool `protobuf:"varint,30,opt,name=without_quorum,json=withoutQuorum,proto3" json:"without_quorum,omitempty"`
+	// At the level of resets: the client may not have received the CONNACK that belongs to `forgotten`.
+	ResetPending  bool `protobuf:"varint,31,opt,name=reset_pending,json=resetPending,proto3" json:"reset_pending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3819,6 +3830,13 @@ func (x *Session) GetWithoutQuorum() bool {
 	return false
 }
 
+func (x *Session) GetResetPending() bool {
+	if x != nil {
+		return x.ResetPending
+	}
+	return false
+}
+
 var File_command_proto protoreflect.FileDescriptor
 
 const file_command_proto_rawDesc = "" +
@@ -4004,7 +4022,7 @@ const file_command_proto_rawDesc = "" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
 	"mountpoint\x12\x16\n" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12,\n" +
-	"\x06source\x18\x03 \x01(\v2\x14.mqadmin.meta.SourceR\x06source\"\xa0\x01\n" +
+	"\x06source\x18\x03 \x01(\v2\x14.mqadmin.meta.SourceR\x06source\"\xbe\x01\n" +
 	"\aSetHalf\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -4012,7 +4030,8 @@ const file_command_proto_rawDesc = "" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12)\n" +
 	"\x05epoch\x18\x03 \x01(\v2\x13.mqadmin.meta.EpochR\x05epoch\x12\x14\n" +
 	"\x05upper\x18\x04 \x01(\bR\x05upper\x12\x1c\n" +
-	"\tforgotten\x18\x05 \x01(\bR\tforgotten\"\xb1\x01\n" +
+	"\tforgotten\x18\x05 \x01(\bR\tforgotten\x12\x1c\n" +
+	"\tconfirmed\x18\x06 \x01(\bR\tconfirmed\"\xb1\x01\n" +
 	"\bNoteUser\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -4113,7 +4132,7 @@ const file_command_proto_rawDesc = "" +
 	"\aexpires\x18\x04 \x01(\x03R\aexpires\x12\x18\n" +
 	"\acreated\x18\x05 \x01(\x03R\acreated\x12\x1d\n" +
 	"\n" +
-	"created_by\x18\x06 \x01(\tR\tcreatedBy\"\xe3\x05\n" +
+	"created_by\x18\x06 \x01(\tR\tcreatedBy\"\x88\x06\n" +
 	"\aSession\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -4142,7 +4161,8 @@ const file_command_proto_rawDesc = "" +
 	"\aabsence\x18\x14 \x01(\x0e2\x15.mqadmin.meta.AbsenceR\aabsence\x12&\n" +
 	"\x04user\x18\x15 \x01(\v2\x12.mqadmin.meta.UserR\x04user\x12\x1a\n" +
 	"\bnarrowed\x18\x16 \x01(\bR\bnarrowed\x12%\n" +
-	"\x0ewithout_quorum\x18\x1e \x01(\bR\rwithoutQuorum*M\n" +
+	"\x0ewithout_quorum\x18\x1e \x01(\bR\rwithoutQuorum\x12#\n" +
+	"\rreset_pending\x18\x1f \x01(\bR\fresetPending*M\n" +
 	"\aAbsence\x12\x17\n" +
 	"\x13ABSENCE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rABSENCE_ENDED\x10\x01\x12\x16\n" +

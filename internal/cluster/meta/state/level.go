@@ -25,8 +25,10 @@ const (
 	LevelWills
 	// LevelAccounts: the metadata has MQTT users and ACL rules.
 	LevelAccounts
+	// levelResets: a session records whether its client has received a CONNACK that reset its messages in flight.
+	levelResets
 	// Level is the highest level that this version knows.
-	Level = LevelAccounts
+	Level = levelResets
 )
 
 // LevelOf returns the level that a command belongs to.
@@ -40,6 +42,10 @@ func LevelOf(c *metapb.Command) uint32 {
 		return LevelWills
 	case *metapb.Command_Provision:
 		return LevelAccounts
+	case *metapb.Command_SetHalf:
+		if c.GetSetHalf().GetConfirmed() {
+			return levelResets
+		}
 	case *metapb.Command_NoteUser:
 		return levelUser
 	}

@@ -43,6 +43,7 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	switch {
 	case old != nil && old.Durable && !r.GetCleanStart():
 		n.Present, n.UpperHalf, n.Forgotten, n.Sources, n.CleanStartStamp = true, old.UpperHalf, old.Forgotten, old.Sources, old.CleanStartStamp
+		n.ResetPending = old.ResetPending
 		s.inheritUser(n, old, r)
 		if old.Owner == n.Owner {
 			n.Since = old.Since
@@ -212,13 +213,16 @@ func (s *State) setHalf(r *metapb.SetHalf) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	if cur.UpperHalf == r.GetUpper() && !r.GetForgotten() {
-		return Result{}
-	}
 	n := *cur
-	n.UpperHalf = r.GetUpper()
-	if r.GetForgotten() {
-		n.Forgotten = s.index
+	switch {
+	case r.GetConfirmed():
+		n.ResetPending = false
+	case r.GetForgotten():
+		n.UpperHalf, n.Forgotten, n.ResetPending = r.GetUpper(), s.index, s.level >= levelResets
+	case cur.UpperHalf != r.GetUpper():
+		n.UpperHalf = r.GetUpper()
+	default:
+		return Result{}
 	}
 	s.putSession(cur, &n)
 	return Result{}
@@ -232,6 +236,7 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 	if s.level < levelUser { // some member would not store these fields
 		in.User, in.SubscriptionsRemoved = nil, false
 	}
+	in.ResetPending = in.ResetPending && s.level >= levelResets
 	in.WithoutQuorum = false // the import is a registration with a quorum
 	cur, _ := s.sessions.Get(in.ID.Key())
 	if cur != nil && cur.Stamp == in.Stamp && cur.Owner == message.NodeID(c.GetOrigin()) {

@@ -90,6 +90,9 @@ type Session struct {
 	// Forgotten is the index up to which messages in flight are lost to the client: it was answered
 	// without a present session.
 	Forgotten uint64
+	// ResetPending: the client may not have received that answer, so the next CONNACK has to repeat it. It is false
+	// below levelResets.
+	ResetPending bool
 
 	// Durable sessions outlive their connection by Expiry seconds.
 	Durable bool
