@@ -18,7 +18,14 @@ const (
 	allowCleanSession   allowance = "lost for a clean session during a fault"
 	allowCleanMember    allowance = "lost with a clean member of a group on the publisher's node"
 	allowPublisherMoved allowance = "QoS 2 twice: the publisher repeated it after its session had moved during a fault"
-	allowRefused        allowance = "QoS 2 twice: the publisher repeated a message that a full spool had refused after other subscribers got it"
+	allowRefused        allowance = "QoS 2 twice: the message was refused, because a destination could not store it"
+	allowNewSession     allowance = "QoS 2 twice: a new clean session got a message that its publisher repeated"
+	allowTooOld         allowance = "QoS 2 twice: the session no longer remembered the message (max_remembered_messages)"
+	allowWillUnshared   allowance = "a will that was registered without a majority was lost with the metadata of its node"
+	allowBothSides      allowance = "QoS 2 twice: the subscriber changed sides during a netsplit, and had been told to forget its messages in flight"
+	allowRerouted       allowance = "QoS 2 twice: the message was in flight when its node was removed or wiped"
+	allowStoredAgain    allowance = "out of order: a disk failed, and the message had to be stored again"
+	allowWillWiped      allowance = "a will that was not published yet was deleted with the metadata"
 	allowForgotten      allowance = "QoS 2 twice: the subscriber was told to forget its messages in flight"
 	allowReset          allowance = "session present = 0 after two former nodes could not be asked"
 	allowLatePart       allowance = "out of order: the session moved while a node did not answer in time"
@@ -26,9 +33,9 @@ const (
 	allowRepeated       allowance = "out of order: the publisher repeated a message that had not been acknowledged"
 	allowRetainedWiped  allowance = "a retained message was lost with the metadata"
 	allowRetainedClock  allowance = "without a majority, the clocks of the nodes decided which retained message is the later one"
-	allowWillDisconnect allowance = "a will was published because a fault kept DISCONNECT from the cluster"
+	allowWillDisconnect allowance = "a will was published because a fault kept DISCONNECT, or the refusal of CONNECT, from the cluster"
 	allowWillSplit      allowance = "a node that served without a majority published the will of a client that had returned elsewhere"
-	allowWillRepeated   allowance = "a will was published twice because its node failed while publishing it"
+	allowWillRepeated   allowance = "a will was published twice because its node failed or stopped while publishing it"
 )
 
 // allow counts an allowance if its condition holds, and returns the condition.
@@ -79,28 +86,81 @@ func (k *checker) hasPublisherMoved(p *publisher, m *simulation.Sending) bool {
 	return m.Repeated && k.isDisturbed(m.Began, m.Again.Add(time.Second)) && p.hasMoved(k.w.timeline.calmBefore(m.Began), m.Again)
 }
 
+// mayRefuse reports whether a destination may have been unable to store a message during an interval.
+func (k *checker) mayRefuse(from, to time.Time) bool {
+	isSmall := k.w.plan.settings["cluster_spool_max_bytes"] != "" || k.w.plan.settings["outgoing_clustering_buffer_size"] != ""
+	return isSmall || k.hasDiskFault(from, to)
+}
+
+// dedupTime is how long a session remembers more messages than max_remembered_messages.
+const dedupTime = 30 * time.Second
+
+// storeBackoff is the longest pause after which a message store tries its disk again.
+const storeBackoff = 16 * time.Second
+
+func (k *checker) hasDiskFault(from, to time.Time) bool {
+	return k.w.timeline.has(from.Add(-storeBackoff), to, func(s span) bool { return s.is(faultBadDisk, faultDiskFull) })
+}
+
+// wasInFlightAtRemoval reports whether a node lost its identity between two times, and a message that was published at
+// the first may have been unanswered then. Its frame goes to the new owner, which lacks the record of the first delivery.
+func (k *checker) wasInFlightAtRemoval(published, arrived time.Time) bool {
+	return k.w.timeline.has(published, arrived, func(s span) bool { return k.endsIdentity(s) && k.wasUnsettledAt(published, s) })
+}
+
+// endsIdentity reports whether the nodes of a span may cease to be members without handing their sessions over. A leave
+// does that if its node cannot be reached.
+func (k *checker) endsIdentity(s span) bool {
+	if s.is(actionLeave) {
+		return k.w.plan.isHasty() || k.w.timeline.has(s.from, s.to, func(o span) bool { return !o.isAction() })
+	}
+	return s.is(actionRemoveDead, actionReplaceDead, actionRecover, actionRecoverEmpty, actionWipeOne, actionWipeAll)
+}
+
+// wasUnsettledAt reports whether something that happened at a time may have been incomplete when a span began.
+func (k *checker) wasUnsettledAt(at time.Time, s span) bool {
+	return at.After(s.from.Add(-willMargin)) || !k.w.timeline.isCalm(at, s.from.Add(-time.Nanosecond))
+}
+
+// hasChangedSides reports whether a session with a reset in its past moved during a netsplit between two copies of a
+// message. The sides cannot tell afterwards whether the reset came before the first copy.
+func (k *checker) hasChangedSides(s *subscriber, first, last simulation.Received) bool {
+	return k.w.plan.isSet("allow_register_during_netsplit", "on") && s.Resets() > 0 &&
+		k.isDisturbed(first.At, first.At) && s.hasMoved(first.At, last.At)
+}
+
+func hasOneCopyPerConnection(copies []simulation.Received) bool {
+	return len(slices.CompactFunc(slices.Clone(copies), func(a, b simulation.Received) bool { return a.Connection == b.Connection })) == len(copies)
+}
+
 func (k *checker) excuseDuplicate(d delivery) bool {
 	first, last := d.copies[0], d.copies[len(d.copies)-1]
 	return d.QoS == 2 && (k.allow(allowPublisherMoved, k.hasPublisherMoved(d.from, d.Sending)) ||
-		k.allow(allowRefused, d.Repeated && k.w.plan.settings["cluster_spool_max_bytes"] != "") ||
+		k.allow(allowRefused, (d.Repeated || !d.Kept) && d.from.Version == 5 && k.mayRefuse(d.Began, last.At)) ||
+		k.allow(allowNewSession, d.Repeated && !d.to[0].Durable && hasOneCopyPerConnection(d.copies)) ||
+		k.allow(allowTooOld, k.w.plan.isSet("max_remembered_messages", "1") && last.At.Sub(d.Began) > dedupTime) ||
+		k.allow(allowBothSides, k.hasChangedSides(d.to[0], first, last)) ||
+		k.allow(allowRerouted, k.wasInFlightAtRemoval(d.Began, last.At)) ||
 		k.allow(allowForgotten, first.Resets != last.Resets || len(d.to) > 1 && max(first.Resets, last.Resets) > 0))
 }
 
-// excuseResets compares the times that a client found no session with the log of the brokers.
-func (k *checker) excuseResets(s *subscriber) bool {
-	announced := 0
-	for _, e := range k.w.c.History.Events() {
-		if strings.Contains(e.Text, "is told that it has no session") && slices.Contains(strings.Fields(e.Text), "client="+s.ID) {
-			announced++
-		}
-	}
-	return k.allow(allowReset, s.Resets() <= announced && k.isDisturbed(time.Time{}, time.Now()))
+// excuseUnreleased is asked about the copies of a message for which the subscriber has no PUBREL.
+func (k *checker) excuseUnreleased(copies []simulation.Received) bool {
+	return k.allow(allowRerouted, len(copies) > 1 && k.wasInFlightAtRemoval(copies[0].At, copies[len(copies)-1].At))
+}
+
+// excuseResets is asked about a client that found no session. The brokers leave repeated lines out of their logs, so
+// one announcement covers all clients. A session that is really gone shows as lost messages.
+func (k *checker) excuseResets() bool {
+	isAnnounced := slices.ContainsFunc(k.w.c.History.Events(), func(e simulation.Event) bool { return strings.Contains(e.Text, "gets session present = 0") })
+	return k.allow(allowReset, isAnnounced && k.isDisturbed(time.Time{}, time.Now()))
 }
 
 // excuseDisorder is asked about a message that arrived after one that was published later.
 func (k *checker) excuseDisorder(d, later delivery) bool {
 	arrived := d.copies[0].At
 	return k.allow(allowRepeated, d.Repeated && d.Again.After(later.Began)) ||
+		k.allow(allowStoredAgain, k.hasDiskFault(d.Began, arrived)) ||
 		k.allow(allowTwoPaths, d.from.hasMoved(d.Began, later.copies[0].At) && (d.QoS == 0 || k.isDisturbed(d.Began, arrived))) ||
 		k.allow(allowLatePart, k.isDisturbed(d.Began, arrived) && d.to[0].hasMoved(k.w.timeline.calmBefore(d.Began).Add(-time.Second), arrived))
 }
@@ -126,8 +186,7 @@ func (k *checker) excuseWillAfterDisconnect(d *device) bool {
 }
 
 func (k *checker) excuseWillAfterReturn(d *device) bool {
-	separated := k.w.timeline.has(d.began, time.Now(), span.separates)
-	return k.allow(allowWillSplit, k.w.plan.servesAlone() && separated) ||
+	return k.allow(allowWillSplit, k.w.plan.servesAlone() && k.isDisturbed(d.began, d.returned.Add(willMargin))) ||
 		k.allow(allowRetainedClock, k.w.plan.servesAlone() && k.w.plan.count(faultClockStep) > 0)
 }
 
@@ -135,10 +194,18 @@ func (k *checker) excuseWillAfterReturn(d *device) bool {
 func (k *checker) excuseWillLost(d *device) bool {
 	onLostDisk := k.w.timeline.has(d.began, time.Now(), func(s span) bool { return s.losesDisks() && s.affects(d.first) })
 	dropped := k.w.plan.limitsQueues() && k.countDropped(k.watchers()) > 0 || k.hasLostDisk()
-	return k.allow(allowLostDisk, onLostDisk && k.hasLostMetadata(d.began)) || k.allow(allowRetainedWiped, dropped && k.hasLostMetadata(d.ended))
+	wiped := k.w.timeline.has(d.began, time.Now(), func(s span) bool {
+		return s.is(actionWipeAll) && d.began.Before(s.to) && k.wasUnsettledAt(d.ended.Add(d.delay), s)
+	})
+	unshared := k.w.plan.servesAlone() && k.w.timeline.has(d.began, time.Now(), func(s span) bool {
+		return k.endsIdentity(s) && s.affects(d.first) && k.wasUnsettledAt(d.began, s)
+	})
+	return k.allow(allowLimit, d.online != nil && k.w.plan.limitsQueues() && k.countDropped(k.watchers()) > 0) ||
+		k.allow(allowWillUnshared, unshared) || k.allow(allowWillWiped, wiped) || k.allow(allowLostDisk, onLostDisk && k.hasLostMetadata(d.began)) ||
+		k.allow(allowRetainedWiped, dropped && k.hasLostMetadata(d.ended))
 }
 
 func (k *checker) excuseWillTwice(d *device, copies []simulation.Received) bool {
-	failed := k.w.timeline.has(d.ended, copies[len(copies)-1].At, func(s span) bool { return s.crashes() || s.separates() || s.is(faultBadDisk) })
+	failed := k.w.timeline.has(d.ended, copies[len(copies)-1].At, func(s span) bool { return !s.is(faultTear, faultClockStep, actionJoin) })
 	return k.allow(allowForgotten, copies[0].Resets != copies[len(copies)-1].Resets) || k.allow(allowWillRepeated, failed)
 }

@@ -194,10 +194,24 @@ func (k *checker) countDropped(to []*subscriber) (n int) {
 	}
 	n = k.losses[simulation.Lost{Reason: "spool_full"}] // the sender does not know the receivers
 	if to[0].group != "" {
-		n += k.losses[simulation.Lost{Reason: "no_member"}]
+		n += k.losses[simulation.Lost{Reason: "no_member"}] + k.countGroupsFull()
 	}
 	for _, s := range to {
 		n += k.losses[simulation.Lost{Client: s.ID, Reason: "queue_full"}]
+	}
+	return n
+}
+
+// countGroupsFull returns the losses as queue_full that name no client: all members of a group were full.
+func (k *checker) countGroupsFull() (n int) {
+	for lost, count := range k.losses {
+		switch {
+		case lost.Reason != "queue_full":
+		case lost.Client == "": // the total
+			n += count
+		default:
+			n -= count
+		}
 	}
 	return n
 }
@@ -248,7 +262,7 @@ func (k *checker) checkSessions() {
 		if n := s.Stale(); n > 0 {
 			k.report(kindOwner, "", []string{s.ID}, "%s still has %d former connections", s.ID, n)
 		}
-		if s.Resets() > 0 && !k.excuseResets(s) {
+		if s.Resets() > 0 && !k.excuseResets() {
 			k.report(kindSession, "the session is gone", []string{s.ID}, "the session of %s was missing %d times", s.ID, s.Resets())
 		}
 	}
@@ -267,7 +281,8 @@ func (k *checker) checkLeftovers() {
 		return true
 	})
 	for _, s := range k.w.subs {
-		if open := s.Unreleased(); len(open) > 0 && !k.hasLostDisk() {
+		open := slices.DeleteFunc(s.Unreleased(), func(payload string) bool { return k.excuseUnreleased(k.received[s][payload]) })
+		if len(open) > 0 && !k.hasLostDisk() {
 			k.report(kindLeftover, open[0], []string{s.ID}, "%s has no PUBREL for %v", s.ID, open)
 		}
 	}

@@ -196,6 +196,7 @@ func TestIdentifiersOfLostOwners(t *testing.T) {
 			if n := metric(c, "cluster_sessions_forgotten"); n != 1 {
 				c.T.Errorf("counted %d", n)
 			}
+			subscribe(c, sub, "other", 0) // shows that the client has received its CONNACK
 			sub.AckOnly = 0
 			n := c.Nodes[2]
 			if moves {

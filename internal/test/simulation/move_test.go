@@ -158,3 +158,22 @@ func TestResumeUntilDisconnect(t *testing.T) {
 		expect(c, sub, "m")
 	})
 }
+
+// A client that may have missed session present = 0 still holds its old packet identifiers, so it is told again.
+func TestResetIsRepeatedUntilTheClientAnswers(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 1, Nodes: 5}, func(c *simulation.Cluster) {
+		leader, followers := splitRoles(c)
+		sub := leaveSession(c, "sub", followers[0])
+		followers[0].Kill()
+		mustResume(c, sub, followers[1])
+		followers[1].Kill()
+		for _, n := range []*simulation.Node{leader, followers[2]} {
+			if present, err := sub.Connect(n); present || err != nil {
+				t.Fatalf("on %s: present %v, %v", n.Name, present, err)
+			}
+		}
+		subscribe(c, sub, "u", 0)
+		time.Sleep(time.Second)
+		mustResume(c, sub, leader)
+	})
+}

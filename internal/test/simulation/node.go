@@ -63,10 +63,14 @@ func (n *Node) port() string {
 
 // dialAsClient opens a connection to the node's MQTT listener.
 func (n *Node) dialAsClient(ctx context.Context) (*Conn, error) {
-	if n.shutOut.Load() {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: ErrRefused}
+	if !n.shutOut.Load() {
+		conn, err := n.c.Net.dial(ctx, n.c.clients, n.address())
+		if err != nil || !n.shutOut.Load() { // a partition may have delayed the connection for long
+			return conn, err
+		}
+		conn.Close()
 	}
-	return n.c.Net.dial(ctx, n.c.clients, n.address())
+	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: ErrRefused}
 }
 
 // config is that of a broker without a configuration file, on loopback: it

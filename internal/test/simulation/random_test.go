@@ -74,7 +74,7 @@ func runSeeds(t *testing.T, count uint64, draw func(seed uint64) plan) {
 
 // stallLimit is the real time after which a seed counts as hung. Virtual time stands still in a deadlock
 // or a busy loop, so no timeout of the simulation would end it.
-const stallLimit = 10 * time.Minute
+const stallLimit = 3 * time.Minute
 
 // runPlan runs and checks one workload. It returns nil if the cluster could not be formed.
 func runPlan(t *testing.T, p plan) (k *checker) {

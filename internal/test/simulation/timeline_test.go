@@ -39,11 +39,6 @@ func (s span) separates() bool {
 	return s.is(faultIsolate, faultCutLink, faultSplit, faultPause, faultSlow, faultDiskFull)
 }
 
-// crashes reports whether its nodes end without notice.
-func (s span) crashes() bool {
-	return s.is(faultKill, faultPowerOff, faultBlackout, actionRemoveDead, actionReplaceDead, actionRecover, actionRecoverEmpty)
-}
-
 // losesDisks reports whether its nodes return with empty disks.
 func (s span) losesDisks() bool { return s.is(actionReplaceDead, actionRecoverEmpty) }
 

@@ -141,7 +141,7 @@ func (k *checker) checkWill(d *device) {
 	}
 	_, refused := errors.AsType[*simulation.RefusedError](d.err)
 	switch {
-	case refused && published:
+	case refused && published && !k.excuseWillAfterDisconnect(d):
 		report(kindWillUnwanted, "was refused, but its will was published")
 	case d.err != nil: // without a CONNACK the device does not know whether it was accepted
 	case published && d.fate == deviceDisconnects && !k.excuseWillAfterDisconnect(d):

@@ -1,0 +1,52 @@
+package simulation_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// storeRecovery is longer than a message store needs to reopen, plus the pauses of a transfer.
+const storeRecovery = 3 * time.Minute
+
+// The new owner cannot store the messages that it has fetched. It must not take them for duplicates the next time.
+func TestFailedImportIsRepeated(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		leader, followers := splitRoles(c)
+		former, owner := followers[0], followers[1]
+		sub := leaveSession(c, "sub", former)
+		sent := publishSeries(c, leader, 5, 0)
+		former.Stop()
+		mustResume(c, sub, owner)
+		time.Sleep(time.Second)
+		owner.FailStore(0, 100)
+		mustStart(c, former)
+		time.Sleep(10 * time.Second)
+		owner.FailStore(0, 0)
+		time.Sleep(storeRecovery)
+		mustResume(c, sub, owner)
+		expectOnly(c, sub, sent...)
+	})
+}
+
+// A session returns to a node that still has its messages, but cannot write. The node must not forget them.
+func TestFailedOpenKeepsTheFormerQueue(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		leader, followers := splitRoles(c)
+		broken := followers[0]
+		sub := leaveSession(c, "sub", broken)
+		sent := publishSeries(c, leader, 5, 0)
+		broken.FailStore(0, 100)
+		mustResume(c, sub, leader)
+		if _, err := sub.Connect(broken); err == nil {
+			t.Fatal("a node that cannot write has accepted a durable session")
+		}
+		if _, err := sub.Connect(leader); err != nil {
+			t.Fatal(err)
+		}
+		broken.FailStore(0, 0)
+		time.Sleep(storeRecovery)
+		expectOnly(c, sub, sent...)
+	})
+}
