@@ -48,11 +48,13 @@ func (v lossService) ShowLosses(ctx context.Context, req *pb.ShowLossesRequest) 
 	byKey := req.GetBy() == pb.LossKey_LOSS_KEY_CLIENT || req.GetBy() == pb.LossKey_LOSS_KEY_TOPIC
 	switch {
 	case since <= 0 || since > loss.MaxSince:
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the period must be between 1m and 24h, because losses are kept for one day", "argument", "since")
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+			"the period must be between 1m and 24h, because losses are kept for one day", "argument", "since")
 	case pb.LossKey_name[int32(req.GetBy())] == "":
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "losses can only be grouped by reason, client, topic or node", "argument", "by")
 	case byKey && req.GetClientId() != "":
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the losses of one client can only be grouped by reason or node", "argument", "client-id")
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+			"the losses of one client can only be grouped by reason or node", "argument", "client-id")
 	}
 	sum := lossSum{rows: map[lossID]*pb.Loss{}, response: &pb.ShowLossesResponse{}}
 	if req.GetLocalOnly() { // members want all rows

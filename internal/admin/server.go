@@ -154,10 +154,12 @@ func New(cfg Config) (*Server, error) {
 		waited:  cfg.Registry.Counter("admin_calls_waited", "Admin API calls that had to wait because admin.max_concurrent_calls was reached."),
 		crowded: cfg.Registry.Counter("admin_connections_waited", "Admin API connections that had to wait because admin.max_connections was reached."),
 		unkept:  cfg.Registry.Counter("audit_failed", "Admin API calls that could not be written to the audit log."),
-		summed:  cfg.Registry.Counter("audit_refusals_summed", "Refused admin API calls that share one summary entry in the audit log, because their caller was refused too often within a minute."),
-		calls:   cfg.Registry.Counter("admin_calls", "Admin API calls."),
-		failed:  cfg.Registry.Counter("admin_calls_failed", "Admin API calls that failed."),
-		refused: cfg.Registry.Counter("admin_calls_refused", "Admin API calls that were refused because the caller was not authenticated or lacked the required role."),
+		summed: cfg.Registry.Counter("audit_refusals_summed",
+			"Refused admin API calls that share one summary entry in the audit log, because their caller was refused too often within a minute."),
+		calls:  cfg.Registry.Counter("admin_calls", "Admin API calls."),
+		failed: cfg.Registry.Counter("admin_calls_failed", "Admin API calls that failed."),
+		refused: cfg.Registry.Counter("admin_calls_refused",
+			"Admin API calls that were refused because the caller was not authenticated or lacked the required role."),
 	}
 	s.overLimit = cfg.Registry.Counter("admin_calls_over_limit",
 		"Admin API calls that were refused because they exceeded admin.max_streams, admin.max_regexp_size, admin.max_list_entries, "+

@@ -88,9 +88,15 @@ func charts(byName map[string][]line) []chart {
 	return []chart{
 		{ID: "messages", Title: "Messages", Unit: "/s", IsWide: true, Lines: []line{total("in", "mqtt_publish_received"), total("out", "mqtt_publish_sent")}},
 		{ID: "online", Title: "Clients", Lines: []line{total("connected", "total_active_connections")}},
-		{ID: "connects", Title: "Connection attempts", Unit: "/s", Lines: []line{total("attempts", "mqtt_connect_received"), total("refused", "mqtt_connack_refused")}},
+		{
+			ID: "connects", Title: "Connection attempts", Unit: "/s",
+			Lines: []line{total("attempts", "mqtt_connect_received"), total("refused", "mqtt_connack_refused")},
+		},
 		{ID: "waiting", Title: "Waiting messages", Lines: []line{total("in queues", "queue_message_waiting")}},
-		{ID: "dropped", Title: "Dropped messages", Unit: "/s", Lines: []line{total("queue full", "queue_message_drop"), total("expired or session ended", "queue_message_expired", "queue_message_unhandled")}},
+		{
+			ID: "dropped", Title: "Dropped messages", Unit: "/s",
+			Lines: []line{total("queue full", "queue_message_drop"), total("expired or session ended", "queue_message_expired", "queue_message_unhandled")},
+		},
 	}
 }
 

@@ -27,9 +27,15 @@ type alarm struct{ metric, text, help, command string }
 
 func alarms() []alarm {
 	return []alarm{
-		{"message_store_unavailable", "cannot write messages to its disk", "Messages that must be stored are refused. Free up disk space, or check the disk for errors.", ""},
+		{
+			"message_store_unavailable", "cannot write messages to its disk",
+			"Messages that must be stored are refused. Free up disk space, or check the disk for errors.", "",
+		},
 		{"listener_tls_error", "cannot load its new certificates and still uses the previous ones", "The log shows which file is affected.", "mqadmin tls show"},
-		{"auth_file_error", "cannot read its password or ACL file", "The previous version of the file stays in effect. The log shows which line is invalid.", "mqadmin log show"},
+		{
+			"auth_file_error", "cannot read its password or ACL file",
+			"The previous version of the file stays in effect. The log shows which line is invalid.", "mqadmin log show",
+		},
 	}
 }
 
@@ -79,18 +85,28 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 				Command: "mqadmin cluster leave node=" + shellWord(m.GetNode()),
 			})
 		case m.GetDiverged():
-			out = append(out, problem{IsBad: true, Text: m.GetNode() + " continued without the other nodes, and its data has diverged", Help: "docs/guides/clustering.md explains how to rejoin it."})
+			out = append(out, problem{
+				IsBad: true, Text: m.GetNode() + " continued without the other nodes, and its data has diverged",
+				Help: "docs/guides/clustering.md explains how to rejoin it.",
+			})
 		case m.GetCordoned():
 			out = append(out, problem{
 				Text: m.GetNode() + " accepts no new connections because it is about to leave the cluster", Help: "To cancel the leave:",
 				Command: "mqadmin cluster leave node=" + shellWord(m.GetNode()) + " --cancel",
 			})
 		case m.Ready != nil && !m.GetReady():
-			out = append(out, problem{IsBad: true, Text: m.GetNode() + " is not accepting clients yet", Help: "It is catching up with the other nodes, or cannot reach a majority of them."})
+			out = append(out, problem{
+				IsBad: true, Text: m.GetNode() + " is not accepting clients yet",
+				Help: "It is catching up with the other nodes, or cannot reach a majority of them.",
+			})
 		}
 	}
 	for _, p := range view.GetParted() {
-		out = append(out, problem{Text: p.GetNode() + " was removed in a forced recovery", Help: "It must join the cluster again. Run this on that node:", Command: "mqadmin cluster join discovery-node=" + shellWord(cmp.Or(p.GetDiscoveryNode(), view.GetNode()))})
+		out = append(out, problem{
+			Text:    p.GetNode() + " was removed in a forced recovery",
+			Help:    "It must join the cluster again. Run this on that node:",
+			Command: "mqadmin cluster join discovery-node=" + shellWord(cmp.Or(p.GetDiscoveryNode(), view.GetNode())),
+		})
 	}
 	return out
 }
@@ -126,8 +142,14 @@ func (s state) problems(node string) []problem {
 		})
 	}
 	for _, e := range []struct{ metric, text, help, link, label string }{
-		{"mqtt_connack_refused", "refused %s in the last ten minutes", "The event list shows the reason for each one.", Path + "events?kind=refused", "Refused clients"},
-		{"queue_message_drop", "dropped %s in the last ten minutes because queues were full", "Some clients read too slowly.", Path + "losses?by=client", "Affected clients"},
+		{
+			"mqtt_connack_refused", "refused %s in the last ten minutes",
+			"The event list shows the reason for each one.", Path + "events?kind=refused", "Refused clients",
+		},
+		{
+			"queue_message_drop", "dropped %s in the last ten minutes because queues were full",
+			"Some clients read too slowly.", Path + "losses?by=client", "Affected clients",
+		},
 	} {
 		noun := "message"
 		if e.metric == "mqtt_connack_refused" {

@@ -104,8 +104,11 @@ func TestSearchOfConnections(t *testing.T) {
 	}
 	eq, re := filter(pb.Filter_OPERATOR_EQUAL), filter(pb.Filter_OPERATOR_MATCH)
 	for want, filters := range map[bool][]*pb.Filter{
-		true:  {eq("user", "ann"), re("peer_host", "^10"), eq("peer_port", "7")},
-		false: {eq("user", ""), re("user", ".*"), {Field: "user", Operator: pb.Filter_OPERATOR_NOT_EQUAL, Value: "ann"}, eq("is_online", "true"), re("client_id", "a")},
+		true: {eq("user", "ann"), re("peer_host", "^10"), eq("peer_port", "7")},
+		false: {
+			eq("user", ""), re("user", ".*"), {Field: "user", Operator: pb.Filter_OPERATOR_NOT_EQUAL, Value: "ann"},
+			eq("is_online", "true"), re("client_id", "a"),
+		},
 	} {
 		for _, f := range filters {
 			q, err := newSessionQuery(t.Context(), Limits{MaxRegexpSize: 100}, &pb.ShowSessionsRequest{Filters: []*pb.Filter{f}})

@@ -166,7 +166,8 @@ func parseJSON(query url.Values, body []byte) (*Publication, error) {
 	}
 	var b publishBody
 	if err := json.Unmarshal(body, &b); err != nil {
-		return nil, fmt.Errorf("the body is not a JSON object with topic and payload: %w; to send a raw payload, put the topic in the URL or in the Topic header", err)
+		return nil, fmt.Errorf("the body is not a JSON object with topic and payload: %w; "+
+			"to send a raw payload, put the topic in the URL or in the Topic header", err)
 	}
 	if b.Topic == nil {
 		return nil, errors.New("topic is missing")

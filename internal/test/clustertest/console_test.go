@@ -134,11 +134,11 @@ func TestConsole(t *testing.T) {
 	nodes[1].Kill()
 	await(t, func() error {
 		b.Open("", "#problems")
-		if text := browser.Value[string](b, `document.querySelector('#problems').textContent`); !strings.Contains(text, nodes[1].Name+" has been away") {
+		if text := browser.Value[string](b, `document.querySelector('#problems').textContent`); !strings.Contains(text, nodes[1].Name+" has been down") {
 			return fmt.Errorf("the problems are %q", text)
 		}
 		return nil
 	})
-	b.Picture("overview-away", "")
+	b.Picture("overview-down", "")
 	b.Do("logging out", browser.Click(`//button[.='Log out']`), browser.WaitVisible("#key"))
 }
