@@ -21,6 +21,7 @@ const (
 	optionClean           = 0x08
 	optionSpooled         = 0x10
 	optionRepeated        = 0x20
+	optionRelayed         = 0x40 // older versions ignore it
 )
 
 // optionIf returns option if isSet, and 0 otherwise.
@@ -125,7 +126,7 @@ func (f *Direct) appendTarget(b []byte) []byte {
 	b = appendString(b, f.Session.Mountpoint)
 	b = appendString(b, f.Session.ClientID)
 	b = append(b, f.QoS&optionQoS|optionIf(f.RefuseIfOffline, optionRefuseIfOffline)|optionIf(f.Clean, optionClean)|
-		optionIf(f.Spooled, optionSpooled)|optionIf(f.Repeated, optionRepeated))
+		optionIf(f.Spooled, optionSpooled)|optionIf(f.Repeated, optionRepeated)|optionIf(f.Relayed, optionRelayed))
 	b = appendString(b, f.Group)
 	b = appendString(b, f.Filter)
 	b = binary.AppendUvarint(b, uint64(len(f.SubscriptionIDs)))
@@ -235,6 +236,7 @@ func (d *frameDecoder) decodeDirect(r *fieldReader) (_ Frame, err error) {
 	options := byte(r.uvarint())
 	f.QoS, f.RefuseIfOffline = options&optionQoS, options&optionRefuseIfOffline != 0
 	f.Clean, f.Spooled, f.Repeated = options&optionClean != 0, options&optionSpooled != 0, options&optionRepeated != 0
+	f.Relayed = options&optionRelayed != 0
 	f.Group, f.Filter = r.string(), r.string()
 	if n := r.count(); n > 0 {
 		f.SubscriptionIDs = make([]uint32, n)

@@ -72,6 +72,9 @@ type Direct struct {
 	Spooled bool
 	// Waker is set for the receiver, as in Publish.
 	Waker wake.Waker
+	// Relayed says that the answer to another frame waits for the answer to this one. The receiver then does not hold
+	// it back behind earlier frames, which may in turn be waiting for that other frame.
+	Relayed bool
 }
 
 // Mark reports how far the stream of a node has come: all frames behind it were matched at Index or later. It

@@ -179,7 +179,7 @@ func (in *inboundLink) deliverFrame(at *receivedFrame, typ byte, b []byte) {
 	case *Publish:
 		f.Waker, at.isAwaited = in.round.Waker(), f.Message.QoS > 0
 	case *Direct:
-		f.Waker, at.isAwaited = in.round.Waker(), f.Message.QoS > 0
+		f.Waker, at.isAwaited, at.isRelayed = in.round.Waker(), f.Message.QoS > 0, f.Relayed
 	}
 	in.p.receiver.Receive(in.p.ctx, in.conn.peer, frame, at.answerFunc)
 }

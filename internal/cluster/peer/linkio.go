@@ -105,7 +105,7 @@ func (l *link) readAnswers(s *linkConn) error {
 			if err := decodeNumbers(b, &n, &v); err != nil {
 				return err
 			}
-			if reply := l.takeRefused(n); reply != nil {
+			if reply := l.takeRefused(n, Code(v)); reply != nil {
 				reply.Answer(Code(v), nil, l.readRound.Waker())
 			}
 		case typePing:
@@ -156,7 +156,7 @@ func (l *link) removeAcked(seq uint64, replies []Reply) ([]Reply, error) {
 // takeRefused returns the reply of a refused frame, at most once. The frame stays in the buffer
 // until it is acknowledged. For a frame whose sender was already told that it was accepted, the
 // reply sends the frame again.
-func (l *link) takeRefused(n uint64) Reply {
+func (l *link) takeRefused(n uint64, code Code) Reply {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range l.cursor {
@@ -165,6 +165,9 @@ func (l *link) takeRefused(n uint64) Reply {
 			e.reply = nil
 			return reply
 		}
+	}
+	if code == CodeAccepted { // a relayed frame, for which the spool has answered meanwhile
+		return nil
 	}
 	if e, ok := l.unconfirmed[n]; ok {
 		delete(l.unconfirmed, n)

@@ -32,7 +32,7 @@ type sender struct {
 	// pending has the frames above ackedSeq.
 	pending    fifo.Queue[*receivedFrame]
 	unanswered int // bytes of pending frames without an answer
-	// refusals are the answers other than CodeAccepted that the node has not confirmed.
+	// refusals are those that the node has not confirmed.
 	refusals     []refusal
 	isAwaited    bool           // the node waits for one of the answers that were not yet written
 	unackedBytes int            // received since answers were last written
@@ -45,11 +45,12 @@ type receivedFrame struct {
 	seq        uint64
 	size       int
 	isAwaited  bool // the node waits for the answer
+	isRelayed  bool // see Direct.Relayed
 	answered   bool
 	answerFunc func(Code) // the method answer, as a value that is reused
 }
 
-// refusal is the answer to a frame that was not accepted.
+// refusal is an answer that does not wait for the acknowledgement: a frame was not accepted, or was relayed.
 type refusal struct {
 	seq  uint64
 	code Code
@@ -105,7 +106,7 @@ func (s *sender) addFrame(seq uint64, size int) (at *receivedFrame, isWindowFull
 		s.last.answerFunc = s.last.answer
 	}
 	at = s.last
-	at.seq, at.size, at.answered = seq, size, false
+	at.seq, at.size, at.answered, at.isRelayed = seq, size, false, false
 	s.pending.Push(at)
 	s.unanswered += size
 	s.unackedBytes += size
@@ -126,7 +127,7 @@ func (at *receivedFrame) answer(code Code) {
 		latch.Signal(s.windowFreed)
 	}
 	s.unanswered -= at.size
-	hasAnswers := code != CodeAccepted
+	hasAnswers := code != CodeAccepted || at.isRelayed && s.pending.Front() != at
 	if hasAnswers {
 		s.refusals, s.isAwaited = append(s.refusals, refusal{at.seq, code}), true
 	}

@@ -28,7 +28,7 @@ func (r *Router) sendViaFormerOwners(id message.SessionID, d queue.Delivery, don
 		return false
 	}
 	to, f := s.Owner, &peer.Direct{
-		Applied: s.Since, Repeated: true, Message: d.Message, Session: id, QoS: d.QoS, SubscriptionIDs: d.SubscriptionIDs,
+		Applied: s.Since, Repeated: true, Relayed: true, Message: d.Message, Session: id, QoS: d.QoS, SubscriptionIDs: d.SubscriptionIDs,
 	}
 	if s.Owner == r.cfg.Self {
 		former := listFormerOwners(s)

@@ -78,7 +78,7 @@ func (r *Router) deliverDirect(from peer.Identity, f peer.Direct, w wake.Waker, 
 		return
 	default:
 		if next, ok := r.nextFormerOwner(s, &f); ok {
-			f.Spooled = false
+			f.Spooled, f.Relayed = false, true
 			r.cfg.Links.Send(next, &f, func(code peer.Code, err error) {
 				switch {
 				case err == nil && code == peer.CodeAccepted:
@@ -164,7 +164,7 @@ func (r *Router) forwardToOwner(f peer.Direct, remote *copies.Remote, done func(
 		return
 	}
 	f.Applied = max(f.Applied, r.cfg.Metadata.Applied(), s.Since)
-	f.RefuseIfOffline = f.RefuseIfOffline && !f.Spooled
+	f.RefuseIfOffline, f.Relayed = f.RefuseIfOffline && !f.Spooled, true
 	r.cfg.Links.Send(s.Owner, &f, func(code peer.Code, err error) {
 		if err != nil {
 			r.counters.remoteFailed.Inc()

@@ -261,6 +261,7 @@ func (d *dispatch) newFrame() peer.Direct {
 		Applied: d.router.cfg.Metadata.Applied(), Message: d.message, Session: m.session,
 		QoS: m.sub.qos, SubscriptionIDs: m.ids, Group: d.key.name, Filter: d.key.filter,
 		RefuseIfOffline: isOnline, Clean: isOnline && !m.durable, Spooled: !isOnline && d.mode.isResumed(),
+		Relayed: d.mode == modeRedispatch,
 	}
 }
 
