@@ -270,6 +270,7 @@ func (b *Broker) openQueues() (err error) {
 		Redispatch: func(ended message.SessionID, d queue.Delivery, stored bool, done func(error)) {
 			b.router.Redispatch(ended, d, stored, done)
 		},
+		NewID: func() message.ID { return b.nextIDs(1) },
 		HasOnlineMember: func(but message.SessionID, group, filter string) bool {
 			return b.router.HasOnlineMember(but, group, filter)
 		},

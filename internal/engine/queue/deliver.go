@@ -237,6 +237,7 @@ func (q *Queue) revertEnqueue(e *entry) {
 	q.m.storeErrors.Inc()
 	q.deleteStored(e.seq)
 	q.revokeDelivery(e)
+	q.hasUnsavedKeys = true
 	switch {
 	case e.pid != 0 && e.state < entrySent:
 		q.inflight.removeEntry(e)

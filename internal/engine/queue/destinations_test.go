@@ -221,8 +221,8 @@ func TestGroupHasRedispatched(t *testing.T) {
 	online.Store(true)
 	detachOffline(a)
 	<-o.all
-	if !has(false) || has(true) {
-		t.Error("the member has passed it on: the group has it, and who was given it by a member may give it back")
+	if !has(false) || !has(true) {
+		t.Error("the member has passed it on under a new id, and the group does not know the old one")
 	}
 }
 

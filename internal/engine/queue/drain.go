@@ -150,11 +150,28 @@ func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func(
 			if q.transfer.HasUnconfirmed() {
 				q.saveUnconfirmed(b)
 			}
+			q.rewriteUnsavedKeys(b)
 		}
 		keys = q.transfer.ExportKeys(q.m.destinations.messagesOf(destinationSession + q.id.Key()))
 		return err
 	})
+	if err != nil {
+		q.mu.Lock()
+		q.hasUnsavedKeys = true
+		q.mu.Unlock()
+	}
 	return keys, err
+}
+
+// rewriteUnsavedKeys adds all dedup keys to b if those on disk may be out of date. q.mu is held.
+func (q *Queue) rewriteUnsavedKeys(b *msgstore.Batch) {
+	if !q.hasUnsavedKeys {
+		return
+	}
+	q.hasUnsavedKeys = false
+	for _, w := range q.transfer.RewriteKeys() {
+		q.writeKey(b, w)
+	}
 }
 
 // forgetHandedOver removes a message that the new owner has stored from memory and counts.

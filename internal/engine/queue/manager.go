@@ -45,6 +45,8 @@ type Config struct {
 	OnStored        func(id message.SessionID, m *message.Message, qos byte)
 	Redispatch      func(ended message.SessionID, d Delivery, stored bool, done func(error))
 	HasOnlineMember func(but message.SessionID, group, filter string) bool
+	// NewID returns an unused message id. It is needed if HasOnlineMember is set.
+	NewID func() message.ID
 	// Defaults are the options of sessions that have not connected since the
 	// start; nil means no limits.
 	Defaults func() Options

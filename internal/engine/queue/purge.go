@@ -154,9 +154,6 @@ func (q *Queue) onTaken(taken []Stored, err error) {
 	for _, s := range taken {
 		q.backlog.addStored(s.Seq)
 		q.groups.addWaiting(s.Entry.Group, s.Entry.Filter)
-		if s.Entry.QoS == 2 && !s.Message.ID.IsZero() {
-			q.writeKeyLater(q.transfer.Reinstate(transfer.KeyOfStored(s), q.m.transferEnv()))
-		}
 	}
 }
 

@@ -93,6 +93,8 @@ type Queue struct {
 	// pendingCorrections are added first. They restore records that differ from memory, for example
 	// after a refused batch.
 	pendingCorrections []func(*msgstore.Batch)
+	// hasUnsavedKeys says that the store has refused a batch with dedup keys.
+	hasUnsavedKeys bool
 }
 
 // Consumer is the connection that a queue delivers to. Neither method may

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -91,7 +92,8 @@ func (r *rig) start() {
 		r.registry = metrics.New()
 	}
 	cfg := Config{
-		Metrics: r.registry, OnDropped: r.dropped, Defaults: r.defaults, Redispatch: r.redispatch, HasOnlineMember: r.online, Dedup: r.memory, PublishWill: r.publishWill,
+		Metrics: r.registry, OnDropped: r.dropped, Defaults: r.defaults, Redispatch: r.redispatch, HasOnlineMember: r.online,
+		NewID: func() message.ID { return message.ID{Origin: 99, Sequence: renewedIDs.Add(1)} }, Dedup: r.memory, PublishWill: r.publishWill,
 	}
 	if r.fs != nil {
 		s, err := msgstore.Open(msgstore.Config{Dir: "s", FS: r.fs, MinFreeBytes: -1})
@@ -404,3 +406,6 @@ func TestWillFormat(t *testing.T) {
 		}
 	}
 }
+
+// renewedIDs counts the ids that queues have given to redispatched messages.
+var renewedIDs atomic.Uint64

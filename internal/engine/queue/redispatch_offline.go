@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -119,6 +118,14 @@ func (m *Manager) redispatchFrom(q *Queue) {
 	}
 }
 
+// renewID returns a copy of a message with a new id. The message may come back to the member that gives it up, and
+// the former nodes of that member would take it for a duplicate under its old id.
+func (m *Manager) renewID(old *message.Message) *message.Message {
+	renewed := *old
+	renewed.ID = m.cfg.NewID()
+	return &renewed
+}
+
 // moveGroupMessages moves the messages for which another member is online to a redispatch queue, page by
 // page, until a connection attaches.
 func (q *Queue) moveGroupMessages() {
@@ -155,11 +162,12 @@ func (q *Queue) moveGroupMessages() {
 			b.PutSession(&message.SessionRecord{ID: target})
 			last = b
 		}
-		b.Enqueue(target, s.Seq, s.Message, resetDelivery(s.Entry))
-		if s.Entry.QoS == 2 { // the session may get the message again if it is the only member left
-			q.writeKeyLater(q.transfer.Revoke(transfer.KeyOfStored(s)))
-			q.m.recordRedispatch(s.Message.ID, s.Entry.Group, s.Entry.Filter)
+		m := s.Message
+		if s.Entry.QoS == 2 {
+			q.m.recordRedispatch(m.ID, s.Entry.Group, s.Entry.Filter)
+			m = q.m.renewID(m)
 		}
+		b.Enqueue(target, s.Seq, m, resetDelivery(s.Entry))
 	})
 	if last != nil {
 		err = errors.Join(err, q.flush(context.Background()))

@@ -40,9 +40,6 @@ func (s *State) Receive(k Key, env Env) KeyWrite { return s.keys.Add(k, env) }
 // Revoke is the event that a message has left the queue without reaching the client, so the session may receive it again.
 func (s *State) Revoke(k Key) KeyWrite { return s.keys.remove(k) }
 
-// Reinstate undoes Revoke: the message could not be removed from the queue after all.
-func (s *State) Reinstate(k Key, env Env) KeyWrite { return s.keys.put(k, 0, env) }
-
 // RecordRouted is the event that a message, which the session received from a publisher on this node, is about to be
 // routed again. The message may have moved to another node with the queue, so that node may still hand it over.
 func (s *State) RecordRouted(k Key, env Env) KeyWrite {

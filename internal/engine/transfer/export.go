@@ -17,6 +17,17 @@ func (s *State) ExportKeys(routed []message.ID) []Key {
 	return keys
 }
 
+// RewriteKeys returns a write for every slot. After the store has refused key writes, a slot on disk may still say
+// that a message is here which has been handed over since. If the session returned, the message would be dropped.
+func (s *State) RewriteKeys() (writes []KeyWrite) {
+	for _, r := range s.keys.rings {
+		for slot, mark := range r.marks {
+			writes = append(writes, KeyWrite{Put: true, Slot: uint16(slot), Key: r.key(mark)})
+		}
+	}
+	return writes
+}
+
 // HandOver is the event that the new owner has stored m, so this node deletes it. wasWithheld says that
 // the message was withheld here, in which case the result of EncodeUnconfirmed has changed.
 func (s *State) HandOver(m msgstore.Stored, env Env) (w KeyWrite, wasWithheld bool) {

@@ -174,6 +174,7 @@ func (ks *Keys) remove(k Key) KeyWrite {
 		return KeyWrite{}
 	}
 	r.marks[slot], r.protectUntil[slot] = 0, 0
+	r.cleared = append(r.cleared, uint16(slot))
 	delete(r.slots, k.Mark)
 	return KeyWrite{Put: true, Slot: uint16(slot), Key: r.key(0)}
 }

@@ -18,6 +18,8 @@ type ring struct {
 	highest      uint64
 	// slots is an index of marks. It is built when a long ring is searched for the first time.
 	slots map[uint64]uint16
+	// cleared are slots whose keys were revoked. A failing disk revokes many, which must not displace the others.
+	cleared []uint16
 }
 
 const (
@@ -59,6 +61,12 @@ func (r *ring) mayHaveForgotten(mark uint64, limit int) bool {
 
 // chooseSlot returns the slot for a new key: one whose protection has ended, or a new one at the end.
 func (r *ring) chooseSlot(limit int, now int64) int {
+	for len(r.cleared) > 0 {
+		slot := r.cleared[len(r.cleared)-1]
+		if r.cleared = r.cleared[:len(r.cleared)-1]; r.marks[slot] == 0 {
+			return int(slot)
+		}
+	}
 	n := len(r.marks)
 	if n < limit {
 		return n

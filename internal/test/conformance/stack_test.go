@@ -167,8 +167,14 @@ func (s *stack) openStores() {
 
 func (s *stack) openEngine() {
 	log := slog.New(slog.DiscardHandler)
+	var seq atomic.Uint64
+	incarnation := s.starts
+	nextIDs := func(n int) message.ID {
+		return message.ID{Origin: self, Incarnation: incarnation, Sequence: seq.Add(uint64(n)) - uint64(n) + 1}
+	}
 	var err error
 	s.queues, err = queue.New(queue.Config{
+		NewID: func() message.ID { return nextIDs(1) },
 		Store: s.store, Metrics: s.registry, Logger: log,
 		OnExpired: func(id message.SessionID, e message.Epoch) { s.cluster.OnSessionExpired(id, e) },
 		Redispatch: func(id message.SessionID, d queue.Delivery, stored bool, done func(error)) {
@@ -184,14 +190,10 @@ func (s *stack) openEngine() {
 		Self: self, Queues: s.queues, Links: s.port, Metadata: s.meta, Subscriptions: s.meta, Routes: s.meta, Retained: s.meta, Settings: func() *router.Settings { return &router.Settings{} }, Metrics: s.registry, Logger: log,
 		SeparateOverlapping: s.separate,
 	})
-	var seq atomic.Uint64
-	incarnation := s.starts
 	s.sessions = session.New(session.Config{
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { s.cluster.WithdrawWill(id, w) },
 		Settings:     func() *session.Settings { return &s.settings }, Queues: s.queues, Router: s.router, Registrar: registrar{s},
-		NextIDs: func(n int) message.ID {
-			return message.ID{Origin: self, Incarnation: incarnation, Sequence: seq.Add(uint64(n)) - uint64(n) + 1}
-		},
+		NextIDs: nextIDs,
 		OnPanic: func(v any, stack []byte) { s.t.Errorf("a connection panicked: %v\n%s", v, stack) },
 		Metrics: s.registry, Logger: log,
 	})
