@@ -220,6 +220,9 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 	before := c.cfg.Port.Identity()
 	undo := context.WithoutCancel(ctx)
 	if err := c.cfg.Meta.PrepareJoin(ctx); err != nil {
+		if !errors.Is(err, meta.ErrJoining) && c.cfg.Meta.Status().Joining {
+			c.wg.Go(c.retryAbort)
+		}
 		return fmt.Errorf("setting this node's metadata aside: %w", err)
 	}
 	admitted := false
@@ -237,6 +240,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		}
 		c.cfg.Port.SetIdentity(before)
 		if e := c.cfg.Meta.AbortJoin(undo); e != nil {
+			c.wg.Go(c.retryAbort)
 			err = errors.Join(err, fmt.Errorf("taking this node's former metadata back: %w", e))
 		}
 		c.refreshMembers()
@@ -259,6 +263,21 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 	}
 	progress(pb.JoinPhase_JOIN_PHASE_PROMOTE, "caught up")
 	return nil
+}
+
+// retryAbort restores the metadata from before a failed join, if the disk did not allow that at once. The node has
+// no metadata until then.
+func (c *Cluster) retryAbort() {
+	for isDone := false; !isDone && cadence.Sleep(c.ctx, time.Second); {
+		if !c.membershipMu.TryLock() {
+			continue
+		}
+		err := c.cfg.Meta.AbortJoin(c.ctx)
+		if isDone = err == nil || errors.Is(err, meta.ErrNotJoining); err == nil {
+			c.refreshMembers()
+		}
+		c.membershipMu.Unlock()
+	}
 }
 
 // mergeFormerState adds the former sessions and retained messages of this node to the joined
