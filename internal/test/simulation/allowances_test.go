@@ -23,6 +23,7 @@ const (
 	allowTooOld         allowance = "QoS 2 twice: the session no longer remembered the message (max_remembered_messages)"
 	allowWillUnshared   allowance = "a will that was registered without a majority was lost with the metadata of its node"
 	allowBothSides      allowance = "QoS 2 twice: the subscriber changed sides during a netsplit, and had been told to forget its messages in flight"
+	allowMovedOnBadDisk allowance = "QoS 2 twice: a disk failed, and the session moved while the message was sent again"
 	allowRerouted       allowance = "QoS 2 twice: the message was in flight when its node was removed or wiped"
 	allowStoredAgain    allowance = "out of order: a disk failed, and the message had to be stored again"
 	allowWillWiped      allowance = "a will that was not published yet was deleted with the metadata"
@@ -34,6 +35,7 @@ const (
 	allowRetainedWiped  allowance = "a retained message was lost with the metadata"
 	allowRetainedClock  allowance = "without a majority, the clocks of the nodes decided which retained message is the later one"
 	allowWillDisconnect allowance = "a will was published because a fault kept DISCONNECT, or the refusal of CONNECT, from the cluster"
+	allowWillRecovered  allowance = "a will was published because the metadata had lost the return of its client"
 	allowWillSplit      allowance = "a node that served without a majority published the will of a client that had returned elsewhere"
 	allowWillRepeated   allowance = "a will was published twice because its node failed or stopped while publishing it"
 )
@@ -139,9 +141,10 @@ func (k *checker) excuseDuplicate(d delivery) bool {
 		k.allow(allowRefused, (d.Repeated || !d.Kept) && d.from.Version == 5 && k.mayRefuse(d.Began, last.At)) ||
 		k.allow(allowNewSession, d.Repeated && !d.to[0].Durable && hasOneCopyPerConnection(d.copies)) ||
 		k.allow(allowTooOld, k.w.plan.isSet("max_remembered_messages", "1") && last.At.Sub(d.Began) > dedupTime) ||
+		k.allow(allowMovedOnBadDisk, k.hasDiskFault(d.Began, first.At) && d.to[0].hasMoved(d.Began, last.At)) ||
 		k.allow(allowBothSides, k.hasChangedSides(d.to[0], first, last)) ||
 		k.allow(allowRerouted, k.wasInFlightAtRemoval(d.Began, last.At)) ||
-		k.allow(allowForgotten, first.Resets != last.Resets || len(d.to) > 1 && max(first.Resets, last.Resets) > 0))
+		k.allow(allowForgotten, first.Resets != last.Resets || len(d.to) > 1 && k.hasAnnouncedReset()))
 }
 
 // excuseUnreleased is asked about the copies of a message for which the subscriber has no PUBREL.
@@ -152,8 +155,11 @@ func (k *checker) excuseUnreleased(copies []simulation.Received) bool {
 // excuseResets is asked about a client that found no session. The brokers leave repeated lines out of their logs, so
 // one announcement covers all clients. A session that is really gone shows as lost messages.
 func (k *checker) excuseResets() bool {
-	isAnnounced := slices.ContainsFunc(k.w.c.History.Events(), func(e simulation.Event) bool { return strings.Contains(e.Text, "gets session present = 0") })
-	return k.allow(allowReset, isAnnounced && k.isDisturbed(time.Time{}, time.Now()))
+	return k.allow(allowReset, k.hasAnnouncedReset() && k.isDisturbed(time.Time{}, time.Now()))
+}
+
+func (k *checker) hasAnnouncedReset() bool {
+	return slices.ContainsFunc(k.w.c.History.Events(), func(e simulation.Event) bool { return strings.Contains(e.Text, "gets session present = 0") })
 }
 
 // excuseDisorder is asked about a message that arrived after one that was published later.
@@ -186,7 +192,8 @@ func (k *checker) excuseWillAfterDisconnect(d *device) bool {
 }
 
 func (k *checker) excuseWillAfterReturn(d *device) bool {
-	return k.allow(allowWillSplit, k.w.plan.servesAlone() && k.isDisturbed(d.began, d.returned.Add(willMargin))) ||
+	return k.allow(allowWillRecovered, k.hasLostMetadata(d.returned)) ||
+		k.allow(allowWillSplit, k.w.plan.servesAlone() && k.isDisturbed(d.began, d.returned.Add(willMargin))) ||
 		k.allow(allowRetainedClock, k.w.plan.servesAlone() && k.w.plan.count(faultClockStep) > 0)
 }
 
