@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"fmt"
 	"math"
 	"os"
 	"slices"
@@ -179,20 +178,5 @@ func storeCache(c *config.Config) int64 {
 	if c.IsSet("leveldb.maximum_memory") {
 		return max(c.Bytes("leveldb.maximum_memory"), smallest)
 	}
-	return max(systemMemory()/8/100*int64(c.Int("leveldb.maximum_memory.percent")), smallest)
-}
-
-// systemMemory returns the machine's memory in bytes, 4 GiB if the system does not provide it.
-func systemMemory() int64 {
-	const unknown = 4 << 30
-	f, err := os.Open("/proc/meminfo")
-	if err != nil {
-		return unknown
-	}
-	defer f.Close()
-	var kib int64
-	if _, err := fmt.Fscanf(f, "MemTotal: %d kB", &kib); err != nil {
-		return unknown
-	}
-	return kib << 10
+	return max(readMemoryLimit(os.DirFS("/"))/8/100*int64(c.Int("leveldb.maximum_memory.percent")), smallest)
 }

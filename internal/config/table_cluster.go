@@ -168,7 +168,7 @@ func storeSettings() []Setting {
 		},
 		{
 			Key: "leveldb.maximum_memory.percent", Type: TypePercent, Min: 1, Max: 100, Default: "70",
-			Doc: "The size of the message store's cache, as a percentage of one eighth of the machine's memory. " +
+			Doc: "The size of the message store's cache, as a percentage of one eighth of the machine's memory, or of the container's memory limit. " +
 				"In VerneMQ it is a percentage of the whole memory.",
 		},
 		{
