@@ -95,6 +95,8 @@ type Router interface {
 	handover.Streams
 	// RemoveClean removes the routes of a clean session that has ended.
 	RemoveClean(id message.SessionID)
+	// AwaitRetained waits until the retained messages that any reachable member has routed are committed.
+	AwaitRetained(ctx context.Context)
 	// AnnounceAgain announces the routes of this node again.
 	AnnounceAgain()
 	// DiscardSpooled deletes the messages spooled for a node up to index whose sessions have ended, and returns

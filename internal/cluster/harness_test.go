@@ -337,6 +337,7 @@ func (s *fakeRouter) Receive(_ context.Context, from peer.Identity, f peer.Frame
 }
 
 func (s *fakeRouter) RemoveClean(message.SessionID) {}
+func (s *fakeRouter) AwaitRetained(context.Context) {}
 func (s *fakeRouter) AnnounceAgain()                {}
 
 func (s *fakeRouter) DiscardSpooled(message.NodeID, uint64) int { return 0 }

@@ -36,6 +36,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if r.Imported {
 		user = message.ImportUser()
 	}
+	hadWill := c.hasWillElsewhere(r.ID)
 	reg, err := c.cfg.Meta.Register(ctx, meta.RegisterRequest{
 		ID: r.ID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry, EpochOnDisk: r.Will != nil, User: user,
 		Will: c.replicateWill(r.Will),
@@ -64,6 +65,9 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		c.WithdrawWill(r.ID, r.Will)
 		c.OnConnectionEnded(ctx, end)
 		return session.Registration{}, sessionError(err)
+	}
+	if hadWill { // a retained "offline" that is on its way must not replace what the client publishes next
+		c.cfg.Router.AwaitRetained(ctx)
 	}
 	var onResetSeen func()
 	if opened.ReportAsNew {

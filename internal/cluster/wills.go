@@ -63,6 +63,12 @@ func (c *Cluster) findCopy(id message.SessionID, w *queue.Will) *state.Will {
 	return nil
 }
 
+// hasWillElsewhere reports whether another node may be about to publish a will of the session.
+func (c *Cluster) hasWillElsewhere(id message.SessionID) bool {
+	w, ok := c.cfg.Meta.Will(id)
+	return ok && (w.GetOrphaned() || message.NodeID(w.GetNode()) != c.cfg.Self)
+}
+
 // WithdrawWill deletes the copy of a will that must not be published, or has been. It does not block.
 func (c *Cluster) WithdrawWill(id message.SessionID, w *queue.Will) {
 	if w == nil || c.findCopy(id, w) == nil {

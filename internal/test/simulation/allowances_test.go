@@ -24,6 +24,7 @@ const (
 	allowWillUnshared   allowance = "a will that was registered without a majority was lost with the metadata of its node"
 	allowBothSides      allowance = "QoS 2 twice: the subscriber changed sides during a netsplit, and had been told to forget its messages in flight"
 	allowMovedOnBadDisk allowance = "QoS 2 twice: a disk failed, and the session moved while the message was sent again"
+	allowOvertaken      allowance = "QoS 2 twice: the publisher moved and repeated a message whose first copy had not reached the group yet"
 	allowRerouted       allowance = "QoS 2 twice: the message was in flight when its node was removed or wiped"
 	allowStoredAgain    allowance = "out of order: a disk failed, and the message had to be stored again"
 	allowWillWiped      allowance = "a will that was not published yet was deleted with the metadata"
@@ -142,6 +143,7 @@ func (k *checker) excuseDuplicate(d delivery) bool {
 		k.allow(allowNewSession, d.Repeated && !d.to[0].Durable && hasOneCopyPerConnection(d.copies)) ||
 		k.allow(allowTooOld, k.w.plan.isSet("max_remembered_messages", "1") && last.At.Sub(d.Began) > dedupTime) ||
 		k.allow(allowMovedOnBadDisk, k.hasDiskFault(d.Began, first.At) && d.to[0].hasMoved(d.Began, last.At)) ||
+		k.allow(allowOvertaken, len(d.to) > 1 && d.Repeated && d.from.hasMoved(d.Began, d.Again) && d.Again.Before(first.At)) ||
 		k.allow(allowBothSides, k.hasChangedSides(d.to[0], first, last)) ||
 		k.allow(allowRerouted, k.wasInFlightAtRemoval(d.Began, last.At)) ||
 		k.allow(allowForgotten, first.Resets != last.Resets || len(d.to) > 1 && k.hasAnnouncedReset()))

@@ -85,7 +85,11 @@ func New(t *testing.T, o Options) *Cluster {
 		return c
 	}
 	for _, n := range c.Nodes[1:o.Nodes] {
-		if err := n.Join(c.Nodes[0]); err != nil {
+		err := n.Join(c.Nodes[0])
+		if err != nil { // a lost packet can outlast a short handshake timeout
+			err = n.Join(c.Nodes[0])
+		}
+		if err != nil {
 			t.Fatalf("joining %s: %v\n%s", n.Name, err, c.History.About(200))
 		}
 	}
