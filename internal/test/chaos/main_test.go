@@ -14,7 +14,7 @@ var (
 	kills      = flag.Int("kills", 3, "how often the broker is killed")
 	runs       = flag.Int("runs", 2, "how often each fault is injected into a cluster")
 	subscribes = flag.Int("subscribes", 150, "SUBSCRIBEs of each kind that are followed by a PUBLISH on another node")
-	write      = flag.String("write", "", "write the tables of docs/reliability.md, for this version")
+	write      = flag.Bool("write", false, "write the tables of docs/reliability.md")
 	labRuns    = flag.Int("lab-runs", 0, "how often each network fault is injected, and the rolling upgrade is made, in network namespaces")
 	oldBin     = flag.String("old-bin", "", "directory with the programs of the former release; without it they are built from git")
 	seed       = flag.Uint64("seed", 0, "of the random moments; 0 draws one")

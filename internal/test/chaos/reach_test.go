@@ -30,7 +30,7 @@ func filters() []struct{ name, filter, topic string } {
 type reached struct{ subscribed, missed int }
 
 func reachTable(results map[string]reached) table {
-	b := table{name: "reach", columns: []string{"filter, cluster", "subscribed and published to", "missed"}}
+	b := table{name: "reach", columns: []string{"filter, cluster", "attempts", "missed"}}
 	for _, load := range []string{"idle", "under load"} {
 		for _, f := range filters() {
 			name := f.name + ", " + load

@@ -60,7 +60,7 @@ func (b table) cut(doc string) (before, middle, after string, err error) {
 func (b table) write(t *testing.T) {
 	t.Helper()
 	t.Log(b.text("")) // for the reader of the log
-	if *write == "" || t.Failed() {
+	if !*write || t.Failed() {
 		return
 	}
 	doc, err := os.ReadFile(document)
@@ -71,7 +71,7 @@ func (b table) write(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%s: %v", document, err)
 	}
-	about := fmt.Sprintf("%s, %s/%s, %d cores, version %s.", time.Now().UTC().Format(time.DateOnly), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), *write)
+	about := fmt.Sprintf("%s, %s/%s, %d cores.", time.Now().UTC().Format(time.DateOnly), runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
 	begin, end := b.marks()
 	if err := os.WriteFile(document, []byte(before+begin+b.text(about)+end+after), 0o644); err != nil {
 		t.Fatal(err)

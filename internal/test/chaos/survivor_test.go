@@ -19,9 +19,9 @@ type loss struct {
 
 func losses() []loss {
 	return []loss{
-		{"its disk is lost, a fresh node takes its place", replaced},
-		{"it comes back after all", returned},
-		{"both went on, each without the other", diverged},
+		{"the removed node's disk is lost, and a new node replaces it", replaced},
+		{"the removed node returns", returned},
+		{"each node is recovered without the other", diverged},
 	}
 }
 
@@ -242,7 +242,7 @@ func diverged(ctx context.Context, p *pair) outcome {
 
 // lossTable has a row for each way to lose a node.
 func lossTable(results map[string]outcome) table {
-	b := table{name: "losses", columns: []string{"one of two is given up", "runs", "nodes killed", "sent", "acked", "lost", "slowest recovery"}}
+	b := table{name: "losses", columns: []string{"situation", "runs", "nodes killed", "sent", "acked", "lost", "slowest recovery"}}
 	for _, l := range losses() {
 		o := results[l.name]
 		b.rows = append(b.rows, []string{
