@@ -187,7 +187,7 @@ func (b *broker) Leave(_ context.Context, r *pb.LeaveClusterRequest, progress fu
 
 func (b *broker) PlanRecovery(_ context.Context, node string) (*pb.PlanRecoveryResponse, error) {
 	if node == "alive@h" {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NOTHING_TO_FORCE, node+" runs and can be reached", "node", node)
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NOTHING_TO_FORCE, node+" is running and reachable", "node", node)
 	}
 	return &pb.PlanRecoveryResponse{
 		Lost: []*pb.LostMember{

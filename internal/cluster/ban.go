@@ -28,7 +28,7 @@ type Bans struct {
 func (b *Bans) Add(ctx context.Context, n ban.Ban) (replaced bool, err error) {
 	limit, bans := b.Max(), b.Meta.View().Bans()
 	if len(bans) >= limit && !slices.ContainsFunc(bans, func(o *ban.Ban) bool { return o.Target == n.Target }) {
-		return false, apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED, fmt.Sprintf("there are %d bans, as many as max_bans allows", limit), "limit", "max_bans")
+		return false, apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED, fmt.Sprintf("the cluster already has %d bans, the limit set by max_bans", limit), "limit", "max_bans")
 	}
 	if replaced, err = b.Meta.PutBan(ctx, &n); err != nil {
 		return false, banError(err)
@@ -61,7 +61,7 @@ func (b *Bans) List() (out []ban.Ban) {
 
 func banError(err error) error {
 	if errors.Is(err, state.ErrOldMember) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, "not every member knows bans: bring those of an older version up to date first")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, "some members run an older version that does not support bans; upgrade them first")
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func (b *Bans) RemoveExpired(ctx context.Context, now time.Time) error {
 		}
 		existed, err := b.Meta.DropBan(ctx, e.Target, now.UnixMilli())
 		if errs = append(errs, err); err == nil && existed {
-			b.Events.Add(banEvent(event.BanEnded, e, "its time is over"))
+			b.Events.Add(banEvent(event.BanEnded, e, "the ban expired"))
 		}
 	}
 	return errors.Join(errs...)

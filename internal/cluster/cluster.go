@@ -1,20 +1,20 @@
-// Package cluster makes several brokers one: it gives every session one owner, adds and removes
-// members, and reports lost nodes to the metadata store. Package handover moves the queues of sessions
-// to their owners, the router has the subscriptions, and nodes agree in the metadata store.
+// Package cluster combines several brokers into one cluster. It gives every session one owner, adds and removes
+// members, and reports unreachable nodes to the metadata store. Package handover moves the queues of sessions
+// to their owners, package router holds the subscriptions, and package meta replicates the shared state.
 //
-// Each node has one Cluster. Its methods are in the files of their subjects:
+// Each node has one Cluster. Its methods are grouped into files by subject:
 //
-//	sessions     register.go, expire.go     a client connects, disconnects, or stays away
-//	             observer.go                the metadata has changed, or this node has started: connections and
-//	                                        queues follow
+//	sessions     register.go, expire.go     a client connects, disconnects, or its session expires
+//	             observer.go                updates connections and queues when the metadata changes
+//	                                        or this node starts
 //	             wills.go                   which node publishes a will
 //	members      join.go, leave.go, seek.go
 //	             members.go                 links, and members that are down
 //	             locate.go                  members with new addresses
 //	             reassign.go, reroute.go    sessions and messages of a node that leaves
 //	recovery     recover.go, separated.go   a cluster without a majority, and the return of the lost nodes
-//	netsplits    lease.go                   PUBLISHes wait while this node may lack subscriptions
-//	calls        service.go                 from other nodes
+//	netsplits    lease.go                   PUBLISHes wait while this node may be missing subscriptions
+//	calls        service.go                 gRPC calls from other nodes
 package cluster
 
 import (
@@ -203,8 +203,8 @@ func New(cfg Config) *Cluster {
 	c.seeking.Store(cfg.Seeking)
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.initHandover()
-	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Times that this node, as leader, declared another one down.")
-	c.counters.ended = cfg.Metrics.Counter("cluster_spool_ended", "Messages for a node that cannot be reached that were removed because the sessions that they were for have ended.")
+	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as leader, declared another node down.")
+	c.counters.ended = cfg.Metrics.Counter("cluster_spool_ended", "Messages spooled for an unreachable node that were deleted because their sessions had ended.")
 	return c
 }
 
@@ -258,7 +258,7 @@ func (c *Cluster) announceStart() {
 		if err == nil {
 			break
 		}
-		c.log.Warn("this start could not be announced to the cluster; trying again", "error", err)
+		c.log.Warn("could not announce the start of this node to the cluster; retrying", "error", err)
 		cadence.Sleep(c.ctx, time.Second)
 	}
 	c.cfg.Router.AnnounceAgain()
@@ -269,7 +269,7 @@ func (c *Cluster) announceStart() {
 	c.wg.Go(c.rerouteLeftovers)
 	if c.cfg.Meta.PendingMerge() != nil {
 		if err := c.mergeFormerState(c.ctx); err != nil && c.ctx.Err() == nil {
-			c.log.Error("the join that was interrupted could not be finished", "error", err)
+			c.log.Error("could not finish an interrupted join", "error", err)
 		}
 	}
 }

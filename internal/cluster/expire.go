@@ -69,7 +69,7 @@ func (c *Cluster) removeExpired() {
 		c.removeExpiredSessions(v, now, &g)
 		g.Go(func() error { return c.cfg.RemoveExpired(c.ctx, now) })
 		if err := g.Wait(); err != nil && c.ctx.Err() == nil {
-			c.log.Warn("what has expired could not all be removed from the cluster; trying again", "error", err)
+			c.log.Warn("could not delete all expired sessions and retained messages from the cluster; retrying", "error", err)
 		}
 	}
 }

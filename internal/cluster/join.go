@@ -55,7 +55,7 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 	defer conn.Close()
 	progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("reached %s of cluster %s", remote.Name, remote.Cluster))
 	if c.hasMoved(remote) { // the handshake has exchanged the new addresses
-		progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("%s is a member already; it was found at its new address %s", remote.Name, remote.Address))
+		progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("%s is already a member; it was found at its new address %s", remote.Name, remote.Address))
 		return nil, nil
 	}
 	other, err := c.checkJoin(ctx, conn, remote)
@@ -89,7 +89,7 @@ func (c *Cluster) checkSessionsRead() error {
 		return nil
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING,
-		c.cfg.Name+" has not yet been able to read all sessions on its disk; see its log, and repeat the command")
+		c.cfg.Name+" has not yet been able to read all sessions from its disk; check its log, then repeat the command")
 }
 
 // voteTimeout limits awaitFullMember.
@@ -122,7 +122,7 @@ func (c *Cluster) discover(ctx context.Context, name, address string) (conn *grp
 	case err == nil:
 		return conn, remote, nil
 	case errors.Is(err, peer.ErrSelf):
-		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, fmt.Sprintf("%s is this node itself (%s, cluster port %s); name another node, as in discovery-node=VerneMQ@192.168.100.124", name, c.cfg.Name, c.cfg.Address))
+		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, fmt.Sprintf("%s is this node itself (%s, cluster port %s); specify another node, for example discovery-node=VerneMQ@192.168.100.124", name, c.cfg.Name, c.cfg.Address))
 	case errors.Is(err, peer.ErrDuplicate):
 		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, fmt.Sprintf("%s: %v", name, err))
 	case errors.Is(err, peer.ErrCookie), errors.Is(err, peer.ErrVersion), errors.Is(err, peer.ErrCertificate):
@@ -140,14 +140,14 @@ func (c *Cluster) checkJoin(ctx context.Context, conn *grpc.ClientConn, remote p
 	client := clusterpb.NewClusterServiceClient(conn)
 	other, err := client.Describe(ctx, &clusterpb.DescribeRequest{})
 	if err != nil {
-		return nil, fmt.Errorf("asking %s for its cluster: %w", remote.Name, fromStatus(remote.Name, err))
+		return nil, fmt.Errorf("requesting cluster information from %s: %w", remote.Name, fromStatus(remote.Name, err))
 	}
 	members := c.cfg.Meta.Members()
 	if err := c.checkGeneration(ctx, client, remote, other); err != nil {
 		return nil, err
 	}
 	if len(members) > 1 && !c.cfg.Meta.IsGivenUp() {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_MEMBERS, fmt.Sprintf("%s already has other members (%s); a node joins with `cluster join` only while it is alone, so let it leave them first: mqadmin cluster leave node=%s -k",
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_MEMBERS, fmt.Sprintf("%s already has other members (%s); only a standalone node can run `cluster join`, so leave the current cluster first: mqadmin cluster leave node=%s -k",
 			c.cfg.Name, memberNames(members, c.cfg.Self), c.cfg.Name))
 	}
 	err = c.checkMembers(ctx, other)
@@ -192,11 +192,11 @@ func (c *Cluster) dialMember(ctx context.Context, m *clusterpb.Member) (*grpc.Cl
 		return conn, nil
 	case err == nil:
 		conn.Close()
-		err = fmt.Errorf("%s answers there", remote.Name)
+		err = fmt.Errorf("%s answers at that address", remote.Name)
 	case errors.Is(err, peer.ErrSelf):
-		err = errors.New("this node itself answers there")
+		err = errors.New("this node itself answers at that address")
 	}
-	return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("%s announces the address %s, where %s does not reach it (%s); set listener.vmq.clustering of %s, or cluster.announced_address behind NAT or in a container, to an address that all nodes can reach, restart it, and join again",
+	return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("%s announces the address %s, but %s cannot reach it there (%s); set listener.vmq.clustering of %s (behind NAT or in a container, cluster.announced_address) to an address that all nodes can reach, restart that node, and join again",
 		m.GetName(), m.GetAddress(), c.cfg.Name, dialCause(err), m.GetName()))
 }
 
@@ -241,7 +241,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		c.cfg.Port.SetIdentity(before)
 		if e := c.cfg.Meta.AbortJoin(undo); e != nil {
 			c.wg.Go(c.retryAbort)
-			err = errors.Join(err, fmt.Errorf("taking this node's former metadata back: %w", e))
+			err = errors.Join(err, fmt.Errorf("restoring this node's previous metadata: %w", e))
 		}
 		c.refreshMembers()
 	}()
@@ -288,7 +288,7 @@ func (c *Cluster) mergeFormerState(ctx context.Context) error {
 	}
 	res, err := c.cfg.Meta.Merge(ctx)
 	if err != nil {
-		return fmt.Errorf("this node is a member now, but its former sessions are not merged yet; that goes on at its next start: %w", err)
+		return fmt.Errorf("this node has joined, but its existing sessions are not merged into the cluster yet; the merge continues at its next start: %w", err)
 	}
 	for id, epoch := range res.Registered {
 		c.cfg.Sessions.SetEpoch(id, epoch)

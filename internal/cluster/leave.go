@@ -118,7 +118,7 @@ func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r
 	waiting, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	if !c.awaitLeader(waiting) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s cannot be reached, and without it the cluster has no majority that could remove it: start it again or, if it is gone for good, go on without it: mqadmin cluster leave node=%s --accept-risk=quorum-loss", target.Name, target.Name))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s cannot be reached, and without it the cluster lacks the majority needed to remove it. Start it again or, if it is permanently lost, force its removal: mqadmin cluster leave node=%s --accept-risk=quorum-loss", target.Name, target.Name))
 	}
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: target.Name + " cannot be reached; removing it"})
 	if err := c.changeMembers(waiting, func() error { return c.endConnectionsOf(ctx, target.ID) }); err != nil {
@@ -143,7 +143,7 @@ func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r
 // reportLostQueues is RecordLostQueues for a removal, whose operator gets a line, too.
 func (c *Cluster) reportLostQueues(m *state.Member, progress func(*pb.LeaveProgress)) {
 	if n := c.RecordLostQueues(m.ID, m.Name); n > 0 {
-		text := fmt.Sprintf("messages that were queued on %s are lost unless its disk comes back; sessions affected: %d", m.Name, n)
+		text := fmt.Sprintf("messages that were queued on %s are lost unless its disk is recovered; sessions affected: %d", m.Name, n)
 		progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: text})
 	}
 }
@@ -215,14 +215,14 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 	if r.GetKillSessions() && !c.cfg.Meta.Status().Quorum {
 		return errNoLeader
 	}
-	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_CORDON, Text: "taking no new connections"})
+	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_CORDON, Text: "refusing new connections"})
 	if !c.cordoned.Swap(true) {
 		defer func() { // otherwise the node would refuse clients for good
 			if err == nil || c.ctx.Err() != nil {
 				return
 			}
 			if e := c.resumeService(); e != nil {
-				c.log.Error("the leave has failed, and this node takes no connections", "error", e)
+				c.log.Error("the leave failed, and this node could not resume accepting connections", "error", e)
 				err = fmt.Errorf("%w; %w", err, e)
 			}
 		}()
@@ -244,7 +244,7 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 	if err := c.awaitEmpty(ctx, timeout); err != nil {
 		return err
 	}
-	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: "leaving the membership"})
+	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: "removing the node from the cluster"})
 	waiting, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	if err := c.changeMembers(waiting, func() error { return c.cfg.Meta.RemoveMember(ctx, c.cfg.Self) }); err != nil {
@@ -256,7 +256,7 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 }
 
 func (c *Cluster) changeRunningError() error {
-	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "a join or leave is already under way on "+c.cfg.Name+"; wait for its end")
+	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "a join or leave is already in progress on "+c.cfg.Name+"; wait for it to finish")
 }
 
 // closeConnections closes all connections of this node, with the other members as server
@@ -275,7 +275,7 @@ func (c *Cluster) closeConnections(ctx context.Context, interval, timeout time.D
 		select {
 		case err := <-done:
 			if online := report(); err != nil || online > 0 {
-				return apierror.New(pb.ErrorReason_ERROR_REASON_SESSIONS_ONLINE, fmt.Sprintf("%d sessions are still online after %v; repeat the command, with a longer --timeout if need be", online, timeout))
+				return apierror.New(pb.ErrorReason_ERROR_REASON_SESSIONS_ONLINE, fmt.Sprintf("%d sessions are still online after %v; repeat the command, with a longer --timeout if necessary", online, timeout))
 			}
 			c.AwaitRecordedEnds(ctx) // other members cannot take over a session before the end of its connection is recorded
 			return nil
@@ -306,11 +306,11 @@ func (c *Cluster) cancelLeave(ctx context.Context, target *state.Member) error {
 		return c.resumeService()
 	}
 	if !c.cfg.Port.IsUp(target.ID) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, target.Name+" cannot be reached; it takes connections as soon as it is started")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, target.Name+" cannot be reached; it will accept connections as soon as it is started")
 	}
 	_, err := c.clientOf(target.ID).Resume(ctx, &clusterpb.ResumeRequest{})
 	if status.Code(err) == codes.Unimplemented {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, target.Name+" runs an older version, which takes connections again only after a restart: broker restart")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, target.Name+" runs an older version, which must be restarted to accept connections again: broker restart")
 	}
 	return fromStatus(target.Name, err)
 }
@@ -318,12 +318,12 @@ func (c *Cluster) cancelLeave(ctx context.Context, target *state.Member) error {
 // resumeService accepts connections again, after a cancelled or failed leave.
 func (c *Cluster) resumeService() error {
 	if c.cfg.Meta.IsGivenUp() {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_DIVERGED, "the cluster went on without "+c.cfg.Name+", which takes clients once it has joined again: mqadmin cluster show")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_DIVERGED, "the cluster went on without "+c.cfg.Name+", which refuses clients until it joins again; see mqadmin cluster show")
 	}
 	if err := c.cfg.Listeners.Resume(); err != nil {
 		return fmt.Errorf("%s cannot open its listeners again: %w", c.cfg.Name, err)
 	}
 	c.cordoned.Store(false)
-	c.log.Info("taking connections again")
+	c.log.Info("accepting connections again")
 	return nil
 }

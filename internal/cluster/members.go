@@ -137,7 +137,7 @@ const maxClosing = 256
 
 // unregisteredOptions closes connections whose registration the cluster has ended because it could not reach this node.
 func unregisteredOptions(only func(message.Epoch) bool) session.DisconnectOptions {
-	return session.DisconnectOptions{Reason: packet.ImplementationSpecificError, Text: "this node was cut off from its cluster; connect again", Only: only}
+	return session.DisconnectOptions{Reason: packet.ImplementationSpecificError, Text: "this node was cut off from its cluster; please reconnect", Only: only}
 }
 
 // onlineSessions returns the sessions with a connection to this node.
@@ -206,12 +206,12 @@ func (c *Cluster) declareDown(m *state.Member, since time.Time) {
 	defer cancel()
 	if _, err := c.cfg.Meta.NodeDown(ctx, m.ID, m.Incarnation); err != nil {
 		if c.ctx.Err() == nil {
-			c.log.Warn("a node that cannot be reached could not be declared down", "node", m.Name, "error", err)
+			c.log.Warn("could not declare an unreachable node down", "node", m.Name, "error", err)
 		}
 		return
 	}
 	c.counters.downs.Inc()
-	c.log.Warn("node is down; its clean sessions are gone and its durable ones are offline", "node", m.Name, "since", since)
+	c.log.Warn("node is down; its clean sessions have ended and its durable sessions are offline", "node", m.Name, "since", since)
 }
 
 // reachesAllMembers reports whether the links to all other members are up.

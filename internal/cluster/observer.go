@@ -58,7 +58,7 @@ func (c *Cluster) Quorum(ok bool) {
 	} else {
 		c.quorumSince.Store(0)
 		c.lease.behind.Store(true)
-		c.log.Warn("no leader with a majority is in reach; what the allow_..._during_netsplit settings permit goes on here")
+		c.log.Warn("cannot reach a leader with a majority; this node continues only the operations that the allow_..._during_netsplit settings permit")
 	}
 }
 
@@ -142,7 +142,7 @@ func (c *Cluster) reconcile() {
 	c.receiver.FetchAll()
 	c.hasUnreadSessions.Store(failed != nil)
 	if failed != nil && c.ctx.Err() == nil {
-		c.log.Error("sessions on this node's disk could not be compared with the cluster; they are kept, and compared again", "error", failed)
+		c.log.Error("could not compare the sessions on this node's disk with the cluster metadata; keeping them and retrying", "error", failed)
 		c.reconcileLater()
 	}
 }
@@ -183,7 +183,7 @@ func (c *Cluster) resolveStored(id message.SessionID) error {
 		return nil
 	}
 	if rec.Epoch.Cluster == c.cfg.Meta.Cluster() || elsewhere && !now.Durable {
-		c.log.Info("a session that ended or moved while this node was down is deleted here", "client", id.String())
+		c.log.Info("deleting the local copy of a session that ended or moved while this node was down", "client", id.String())
 		c.cfg.Queues.Delete(id)
 		return nil
 	}
@@ -191,7 +191,7 @@ func (c *Cluster) resolveStored(id message.SessionID) error {
 	defer cancel()
 	if elsewhere {
 		if err := c.cfg.Meta.ImportStored(ctx, rec); err != nil {
-			return fmt.Errorf("offering the messages of %s to its node: %w", id, err)
+			return fmt.Errorf("offering the messages of %s to the node that owns the session: %w", id, err)
 		}
 		return nil
 	}

@@ -111,7 +111,7 @@ func (c *Cluster) takeOverUnowned() {
 	}
 	defer c.membershipMu.Unlock()
 	if err := c.reassignSessions(c.ctx, c.unownedSessions(), emptyMoves, time.Minute, func(*pb.LeaveProgress) {}); err != nil && c.ctx.Err() == nil {
-		c.log.Warn("some sessions of a removed node have no new owner yet; trying again in a minute", "error", err)
+		c.log.Warn("some sessions of a removed node have no new owner yet; retrying in a minute", "error", err)
 	}
 }
 
@@ -184,7 +184,7 @@ func (c *Cluster) awaitFetched(ctx context.Context, s *state.Session) error {
 	}
 	_, _ = c.moveTo(ctx, s.Owner, s.ID) // the transfer on the owner may be waiting for a retry
 	if !cadence.Await(ctx, electionPoll, isFetched) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("%s has not fetched the messages of %s that are still here; bring it up, or remove it from the cluster first, and repeat the command", c.nameOf(s.Owner), s.ID))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("%s has not fetched the messages of %s that are still on this node; start that node or remove it from the cluster, then repeat the command", c.nameOf(s.Owner), s.ID))
 	}
 	return nil
 }

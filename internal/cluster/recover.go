@@ -65,10 +65,10 @@ func (c *Cluster) findLost(ctx context.Context, name string) (gone, remaining []
 	}
 	up, later := c.probeMembers(ctx, members)
 	if later != "" {
-		return nil, nil, notNeeded("%s has gone on already without members that are gone, and this node is about to follow: see mqadmin cluster show", later)
+		return nil, nil, notNeeded("%s has already recovered the cluster without the lost members, and this node is about to follow; see mqadmin cluster show", later)
 	}
 	if up[target.ID] {
-		return nil, nil, notNeeded("%s runs and can be reached, so nothing has to be forced; to take it out of the cluster: mqadmin cluster leave node=%s -k", target.Name, target.Name)
+		return nil, nil, notNeeded("%s is running and reachable, so there is no need to force its removal; to remove it: mqadmin cluster leave node=%s -k", target.Name, target.Name)
 	}
 	st := c.cfg.Meta.Status()
 	majority := c.hasMajority(st.Voters, func(id message.NodeID) bool { return up[id] })
@@ -76,7 +76,7 @@ func (c *Cluster) findLost(ctx context.Context, name string) (gone, remaining []
 		cadence.Sleep(ctx, electionPoll/10)
 	}
 	if st.Quorum || majority {
-		return nil, nil, notNeeded("a majority of the members can be reached and can agree on the removal, so nothing has to be forced: mqadmin cluster leave node=%s -k", target.Name)
+		return nil, nil, notNeeded("a majority of the members is reachable and can agree on the removal, so there is no need to force it: mqadmin cluster leave node=%s -k", target.Name)
 	}
 	for _, m := range members {
 		if up[m.ID] {
@@ -148,7 +148,7 @@ func (c *Cluster) startRecovery(ctx context.Context, r *pb.LeaveClusterRequest, 
 	}
 	stream, err := c.clientOf(first).Recover(ctx, &clusterpb.RecoverRequest{Node: r.GetNode(), IntervalMs: milliseconds(r.GetSummaryInterval())})
 	if err != nil {
-		return fmt.Errorf("asking %s to go on: %w", c.nameOf(first), err)
+		return fmt.Errorf("asking %s to recover the cluster: %w", c.nameOf(first), err)
 	}
 	return relayProgress(c.nameOf(first), stream, progress)
 }
@@ -162,13 +162,13 @@ func (c *Cluster) findMostRecent(ctx context.Context, members []*state.Member) (
 		}
 		r, err := c.askStanding(ctx, c.clientOf(m.ID))
 		if status.Code(err) == codes.Unimplemented {
-			return 0, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, m.Name+" runs a version that cannot go on without a majority; upgrade it first")
+			return 0, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, m.Name+" runs a version that cannot recover a cluster without a majority; upgrade it first")
 		}
 		if err != nil {
-			return 0, fmt.Errorf("asking %s how far its metadata is: %w", m.Name, fromStatus(m.Name, err))
+			return 0, fmt.Errorf("asking %s for the position of its metadata log: %w", m.Name, fromStatus(m.Name, err))
 		}
 		if r.GetStanding() != clusterpb.Standing_STANDING_SAME {
-			return 0, notNeeded("%s has gone on already, and this node is about to follow: see mqadmin cluster show", m.Name)
+			return 0, notNeeded("%s has already recovered the cluster, and this node is about to follow; see mqadmin cluster show", m.Name)
 		}
 		theirs := meta.Position{Term: r.GetLast().GetTerm(), Index: r.GetLast().GetIndex()}
 		if n := theirs.Compare(end); n > 0 || n == 0 && m.ID < best {
@@ -205,14 +205,14 @@ func (c *Cluster) recoverHere(ctx context.Context, name string, interval time.Du
 	for _, m := range gone {
 		names, ids = append(names, m.Name), append(ids, m.ID)
 	}
-	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: fmt.Sprintf("%s cannot be reached; going on without", strings.Join(names, ", "))})
+	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: fmt.Sprintf("%s cannot be reached; recovering the cluster with the remaining members", strings.Join(names, ", "))})
 	// A recovery has to finish even if the caller disconnects.
 	ctx = context.WithoutCancel(ctx)
 	limited, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	g, err := c.cfg.Meta.Recover(limited, ids)
 	if err != nil {
-		return fmt.Errorf("going on without a majority: %w", err)
+		return fmt.Errorf("recovering the cluster without a majority: %w", err)
 	}
 	c.log.Warn("the cluster was recovered without a majority of its members", "generation", g.Number, "members", memberNames(c.cfg.Meta.Members(), 0))
 	c.refreshMembers()

@@ -136,7 +136,7 @@ func (c *Cluster) OnConnectionEnded(_ context.Context, e session.ConnectionEnd) 
 		_, err := c.cfg.Meta.EndRegistration(c.ctx, meta.EndRegistrationRequest{ID: e.ID, Epoch: e.Epoch, Durable: kept, Expiry: e.Expiry, At: e.At})
 		onRecorded(errors.Is(err, state.ErrStaleEpoch))
 		if err != nil && !isSessionGone(err) && c.ctx.Err() == nil {
-			c.log.Warn("the end of a connection could not be noted in the cluster", "client", e.ID.String(), "error", err)
+			c.log.Warn("could not record the end of a connection in the cluster metadata", "client", e.ID.String(), "error", err)
 		}
 	})
 }
@@ -219,7 +219,7 @@ func (c *Cluster) Disconnect(ctx context.Context, r *pb.DisconnectSessionRequest
 func (c *Cluster) disconnectOn(ctx context.Context, owner message.NodeID, id message.SessionID) (*pb.DisconnectSessionResponse, error) {
 	if name := c.nameOf(owner); !c.cfg.Port.IsUp(owner) {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
-			fmt.Sprintf("%s, which has the session of %s, cannot be reached", name, id), "client_id", id.ClientID, "node", name)
+			fmt.Sprintf("%s, which owns the session of %s, cannot be reached", name, id), "client_id", id.ClientID, "node", name)
 	}
 	return pb.NewSessionServiceClient(memberConn{c.cfg.Port, owner}).DisconnectSession(ctx,
 		&pb.DisconnectSessionRequest{ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true})

@@ -66,7 +66,7 @@ func (c *Cluster) rerouteSpool(gone message.NodeID) {
 		case pass == reroutePass{} && wasEmpty: // the second look finds frames that the closing link was still spooling
 			return
 		case pass.delivered > 0, pass.waiting > 0 && (isFirst || pass.waiting != last.waiting):
-			c.log.Info("spooled messages for a former member go to the present owners of their sessions",
+			c.log.Info("sending spooled messages for a former member to the current owners of their sessions",
 				"node", gone.String(), "delivered", pass.delivered, "waiting", pass.waiting)
 		}
 		if wasEmpty = err == nil && pass.waiting == 0; err == nil {
@@ -88,7 +88,7 @@ type reroutePass struct{ delivered, waiting int }
 // checkReroutable returns an error if the metadata does not say yet where the sessions of a former member are.
 func (c *Cluster) checkReroutable(gone message.NodeID) error {
 	if st := c.cfg.Meta.Status(); !st.Quorum || st.Provisional || st.Merging {
-		return errors.New("the metadata of this node is not confirmed")
+		return errors.New("a leader has not confirmed that this node's metadata is current")
 	}
 	if _, isMember := c.cfg.Meta.Member(gone); isMember {
 		return errors.New("the node is a member again")

@@ -51,7 +51,7 @@ func (c *Cluster) Seek(ctx context.Context, found func() error, waiting func(rea
 			return err
 		}
 		if text := err.Error(); text != lastReason {
-			c.log.Warn("this node waits for its cluster and takes no clients yet", "seeds", strings.Join(c.cfg.Seeds, ", "), "reason", text)
+			c.log.Warn("this node waits for its cluster and does not accept clients yet", "seeds", strings.Join(c.cfg.Seeds, ", "), "reason", text)
 			waiting(text)
 			lastReason = text
 		}
@@ -82,19 +82,19 @@ func (c *Cluster) seekOnce(ctx context.Context, found func() error) error {
 	}
 	for _, s := range answers {
 		if s.err != nil {
-			return fmt.Errorf("none of the seeds that answer has a cluster, and %s does not answer: %w", s.address, s.err)
+			return fmt.Errorf("none of the reachable seeds belongs to a cluster, and %s does not answer: %w", s.address, s.err)
 		}
 	}
 	if len(answers) == 0 {
-		return errors.New("DNS knows none of the seeds")
+		return errors.New("none of the seed names resolves in DNS")
 	}
 	first := slices.MinFunc(answers, func(a, b seedAnswer) int {
 		return cmp.Or(strings.Compare(a.name, b.name), cmp.Compare(a.node, b.node))
 	})
 	if first.node != c.cfg.Self {
-		return fmt.Errorf("%s begins the cluster", first.name)
+		return fmt.Errorf("waiting for %s to create the cluster", first.name)
 	}
-	c.log.Info("no seed has a cluster yet; this node begins it")
+	c.log.Info("no seed belongs to a cluster yet; this node creates the cluster")
 	return c.endSearch(found)
 }
 
@@ -161,9 +161,9 @@ func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error 
 		return nil
 	}
 	if m.ID == c.cfg.Self || m.Up || c.cfg.Port.IsUp(m.ID) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running, or was a moment ago; if it is another machine, set another nodename", m.Name))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running, or was running a moment ago; if that is another machine, set a different nodename", m.Name))
 	}
-	c.log.Warn("a node has come back without its disk and takes the place of the former one", "node", m.Name, "former", m.ID, "new", by.Node)
+	c.log.Warn("a node has returned without its data and replaces the previous member of the same name", "node", m.Name, "former", m.ID, "new", by.Node)
 	r := &pb.LeaveClusterRequest{SummaryInterval: durationpb.New(time.Second), Timeout: durationpb.New(admitWait)}
 	return c.removeUnreachable(ctx, m, r, func(*pb.LeaveProgress) {})
 }

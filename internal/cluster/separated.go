@@ -206,13 +206,13 @@ func (c *Cluster) applyStanding(remote peer.Identity, r *clusterpb.RecognizeResp
 	case r.GetStanding() == clusterpb.Standing_STANDING_BEHIND:
 		// The cluster was recovered with this node as a member. Its leader accepts this node, and sends the
 		// missing metadata, once this node has the same generation.
-		c.log.Warn("the cluster was recovered; this node follows", "generation", theirs.Number, "node", remote.Name)
+		c.log.Warn("the cluster was recovered; this node adopts the new generation", "generation", theirs.Number, "node", remote.Name)
 		id := c.cfg.Port.Identity()
 		id.Generation = theirs
 		c.cfg.Port.SetIdentity(id)
 	case r.GetStanding() == clusterpb.Standing_STANDING_STRANGER && !c.cfg.Meta.View().HasFormerGeneration(theirs):
 		if c.separated.add(remote, pb.PartingKind_PARTING_KIND_DIVERGED) {
-			c.log.Warn("a former member went on by itself as well; neither is part of the other's cluster until one joins it", "node", remote.Name, "generation", remote.Generation.Number)
+			c.log.Warn("a former member was also recovered on its own; the two clusters stay separate until one joins the other", "node", remote.Name, "generation", remote.Generation.Number)
 		}
 	}
 }
@@ -229,10 +229,10 @@ func (c *Cluster) endService(by peer.Identity, r *clusterpb.RecognizeResponse) {
 		return
 	}
 	if err := c.cfg.Meta.GiveUp(); err != nil {
-		c.log.Error("this node cannot note that its cluster went on without it", "error", err)
+		c.log.Error("could not record that the cluster was recovered without this node", "error", err)
 		return
 	}
-	c.log.Error("the cluster went on without this node, which serves nobody until it joins again",
+	c.log.Error("the cluster went on without this node, which refuses clients until it joins again",
 		"generation", r.GetGeneration(), "join", "mqadmin cluster join discovery-node="+discoveryName(by.Name, by.Address))
 	c.refuseClients()
 }
@@ -274,7 +274,7 @@ func (s *service) Recognize(ctx context.Context, req *clusterpb.RecognizeRequest
 	default:
 		resp.Standing = clusterpb.Standing_STANDING_GIVEN_UP
 		if c.separated.add(remote, pb.PartingKind_PARTING_KIND_GIVEN_UP) {
-			c.log.Info("a node that was given up is back; its messages for sessions here are fetched", "node", remote.Name)
+			c.log.Info("a node that was removed by a forced recovery has returned; fetching its messages for sessions on this node", "node", remote.Name)
 			c.cfg.Port.AllowCalls(peer.Member{ID: remote.Node, Name: remote.Name, Address: remote.Address})
 			c.addTask(func() { c.receiver.FetchFrom(remote.Node) })
 		}
@@ -292,13 +292,13 @@ func (c *Cluster) checkGeneration(ctx context.Context, client clusterpb.ClusterS
 	case message.ClusterID(other.GetCluster()) != cluster:
 		return nil
 	case theirs == own:
-		return apierror.New(pb.ErrorReason_ERROR_REASON_ALREADY_MEMBER, fmt.Sprintf("%s and %s are members of the same cluster already", c.cfg.Name, remote.Name))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_ALREADY_MEMBER, fmt.Sprintf("%s and %s are already members of the same cluster", c.cfg.Name, remote.Name))
 	case v.HasFormerGeneration(theirs):
-		return apierror.New(pb.ErrorReason_ERROR_REASON_DIVERGED, fmt.Sprintf("this cluster went on without %s; run the join there: mqadmin cluster join discovery-node=%s", remote.Name, discoveryName(c.cfg.Name, c.cfg.Address)))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_DIVERGED, fmt.Sprintf("this cluster went on without %s; run the join on that node: mqadmin cluster join discovery-node=%s", remote.Name, discoveryName(c.cfg.Name, c.cfg.Address)))
 	}
 	r, err := c.askStanding(ctx, client)
 	if err != nil {
-		return fmt.Errorf("asking %s how this node stands to its cluster: %w", remote.Name, fromStatus(remote.Name, err))
+		return fmt.Errorf("asking %s for this node's status in its cluster: %w", remote.Name, fromStatus(remote.Name, err))
 	}
 	c.applyStanding(remote, r)
 	return nil

@@ -109,7 +109,7 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 		return err
 	}
 	if level := c.cfg.Meta.View().Level(); m.GetLevel() < level {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("%s runs version %s, which does not know everything that this cluster's metadata may hold; upgrade it first", m.GetName(), m.GetVersion()))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("%s runs version %s, which does not support everything that this cluster's metadata may contain; upgrade it first", m.GetName(), m.GetVersion()))
 	}
 	if old, ok := c.cfg.Meta.Member(message.NodeID(m.GetId())); ok && old.Name != m.GetName() && !old.Joining {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf(
@@ -160,7 +160,7 @@ func (s *service) Pull(ctx context.Context, req *clusterpb.PullRequest) (*cluste
 	if s.c.cfg.Meta.IsGivenUp() { // only the cluster that was recovered without this node may have the queue
 		remote, own := caller(ctx), s.c.cfg.Port.Identity()
 		if remote.Cluster != own.Cluster || remote.Generation.Number <= own.Generation.Number {
-			return nil, status.Errorf(codes.PermissionDenied, "%s is not of the cluster that went on without this node", remote.Name)
+			return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of the cluster that was recovered without this node", remote.Name)
 		}
 		return s.c.sender.HandOverGivenUp(ctx, req, s.c.cfg.Meta.IsGivenUp)
 	}
@@ -169,7 +169,7 @@ func (s *service) Pull(ctx context.Context, req *clusterpb.PullRequest) (*cluste
 		return nil, err
 	}
 	if !s.c.canApply(ctx, req.GetEpoch()) {
-		return nil, status.Errorf(codes.Unavailable, "%s has no contact with the leader, and does not know that the session has moved", s.c.cfg.Name)
+		return nil, status.Errorf(codes.Unavailable, "%s cannot reach the leader and has not learned that the session moved", s.c.cfg.Name)
 	}
 	return s.c.sender.HandOver(ctx, remote.Node, req)
 }

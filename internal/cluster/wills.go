@@ -234,7 +234,7 @@ func (c *Cluster) publishOrphans() {
 			if o == nil {
 				w, err := queue.DecodeWill(stored.GetData())
 				if err != nil {
-					c.log.Error("a will cannot be read and is lost", "client", id.String(), "error", err)
+					c.log.Error("a will message is unreadable and is lost", "client", id.String(), "error", err)
 					c.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: id})
 					c.WithdrawWill(id, &queue.Will{Token: stored.GetToken()})
 					continue

@@ -1,4 +1,4 @@
-// Package account has the table of the MQTT users and ACL rules that a cluster stores in its metadata.
+// Package account holds the table of MQTT users and ACL rules that a cluster stores in its metadata.
 package account
 
 import (

@@ -1,5 +1,5 @@
-// Package apierror has the error with a reason of the admin API. The reason reaches the caller of the
-// API over any number of nodes, as google.rpc.ErrorInfo.
+// Package apierror defines the admin API's error type, which carries a machine-readable reason. The reason is
+// sent as google.rpc.ErrorInfo, so it reaches the caller even when other nodes forward the call.
 package apierror
 
 import (

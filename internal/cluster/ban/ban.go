@@ -1,5 +1,5 @@
-// Package ban says which clients may not connect: by their id, their user or their
-// address.
+// Package ban decides which clients may not connect. A ban matches a client id, a user name or an
+// IP address.
 package ban
 
 import (
@@ -68,11 +68,11 @@ func Range(s string) (string, error) {
 	}
 	p, err := netip.ParsePrefix(s)
 	if err != nil {
-		return "", fmt.Errorf("%q is no address, such as 192.0.2.7, and no range, such as 192.0.2.0/24", s)
+		return "", fmt.Errorf("%q is not an IP address (such as 192.0.2.7) or an address range (such as 192.0.2.0/24)", s)
 	}
 	if a := p.Addr(); a.Is4In6() { // ::ffff:192.0.2.0/120
 		if p.Bits() < 96 {
-			return "", fmt.Errorf("%q has addresses of IPv4 and IPv6: name two ranges", s)
+			return "", fmt.Errorf("%q covers both IPv4 and IPv6 addresses; use a separate range for each", s)
 		}
 		p = netip.PrefixFrom(a.Unmap(), p.Bits()-96)
 	}

@@ -1,12 +1,12 @@
-// Package handover moves the messages of a session to the node that owns the session, so that none
-// is lost and none of QoS 2 is delivered twice.
+// Package handover moves the messages of a session to the node that owns the session, so that no
+// message is lost and no QoS 2 message is delivered twice.
 //
 // A session has one owner at a time. The nodes that owned it before, and may still have messages
 // for it, are its sources. The owner runs a Receiver, which fetches the messages; each source runs a
-// Sender, which deletes a message only after the owner has stored it. DESIGN.md has a picture of the states of
-// both.
+// Sender, which deletes a message only after the owner has stored it. DESIGN.md has state diagrams for
+// both sides.
 //
-// Which node owns a session is decided by package cluster, in the metadata.
+// Package cluster decides which node owns a session, and records that in the metadata.
 package handover
 
 import (

@@ -181,7 +181,7 @@ func (r *Receiver) openExpected(id message.SessionID) {
 		return
 	}
 	if err := r.openOffline(s); err != nil {
-		r.cfg.Logger.Error("the queue of a session that has moved here could not be opened; trying again", "client", id.String(), "error", err)
+		r.cfg.Logger.Error("could not open the queue of a session that moved to this node; retrying", "client", id.String(), "error", err)
 		r.cfg.Go(func() { // messages wait for the queue, and their frames are not answered
 			if cadence.Pause(r.ctx, reopenPause) {
 				r.cfg.Schedule(func() { r.openExpected(id) })

@@ -36,12 +36,12 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 		cfg: cfg, ctx: ctx,
 		registrations: map[message.SessionID]int{}, opening: map[message.SessionID]bool{},
 		transfers: map[message.SessionID]*transfer{},
-		moved:     cfg.Metrics.Counter("cluster_messages_moved", "Queued messages taken over from other nodes."),
-		failures:  cfg.Metrics.Counter("cluster_move_errors", "Attempts to take over a queue that failed; they are repeated."),
-		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Clients told that they have no session, though it goes on, as two former nodes of it could not be asked what they had in flight."),
+		moved:     cfg.Metrics.Counter("cluster_messages_moved", "Queued messages that this node fetched from other nodes when their sessions moved here."),
+		failures:  cfg.Metrics.Counter("cluster_move_errors", "Failed attempts to fetch the queue of a session from another node. Failed attempts are retried."),
+		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Clients that got session present = 0 although their session still exists, because two previous owners could not be asked for its in-flight messages."),
 	}
 	r.opened = sync.NewCond(&r.mu)
-	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions of this node of which a part may still be on a former node that does not answer, or has to wait for another one.", r.countIncomplete)
+	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions on this node that may still have messages on a previous owner, because that node does not answer or is waiting for another node.", r.countIncomplete)
 	return r
 }
 

@@ -33,7 +33,7 @@ func sessionID(req *clusterpb.PullRequest) message.SessionID {
 func (s *Sender) HandOver(ctx context.Context, owner message.NodeID, req *clusterpb.PullRequest) (*clusterpb.PullResponse, error) {
 	id := sessionID(req)
 	if err := s.awaitRegistration(ctx, req.GetEpoch()); err != nil {
-		return nil, status.Errorf(codes.Unavailable, "the session's move is not known here yet: %v", err)
+		return nil, status.Errorf(codes.Unavailable, "this node has not yet learned that the session moved: %v", err)
 	}
 	session, ok := s.cfg.Metadata.Session(id)
 	if !ok || session.Owner != owner {

@@ -60,7 +60,7 @@ const waitTime = "cluster_handover_wait_microseconds"
 func peerLabel(member string) metrics.Label { return metrics.Label{Name: "peer", Value: member} }
 
 func (r *Receiver) waitTimes(member string) *metrics.Histogram {
-	return r.cfg.Metrics.Histogram(waitTime, "Clients that connected here, from the request to a former node of their session until they had its messages or did not wait any longer.",
+	return r.cfg.Metrics.Histogram(waitTime, "Time that a connecting client waited for its queue, from the request to a previous owner of its session until the messages arrived or the wait was abandoned.",
 		metrics.Latencies(), peerLabel(member))
 }
 

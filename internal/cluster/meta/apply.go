@@ -164,7 +164,7 @@ func (s *Store) readCommittedIfCurrent() {
 		s.cfg.Observer.Reset(v.Index(), v)
 	}
 	if err := s.journal.clear(); err != nil {
-		s.log.Warn("the overlay journal keeps what the cluster has already", "error", err)
+		s.log.Warn("could not remove committed changes from the overlay journal", "error", err)
 	}
 	s.indexes.applied.reset(v.Index())
 	s.updateOwnMember(v)
@@ -229,7 +229,7 @@ func (s *Store) journalPending() {
 	}
 	if err := s.journal.append(commands); err != nil { // the commands wait, as they would for a quorum
 		s.loop.journalRetryAt = time.Now().Add(retryJournal)
-		s.log.Warn("changes without quorum wait for the disk", "error", err)
+		s.log.Warn("could not write changes made without a quorum to disk; they wait until the write succeeds", "error", err)
 		return
 	}
 	s.mu.Lock()

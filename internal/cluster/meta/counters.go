@@ -15,16 +15,16 @@ type counters struct {
 type latencies struct{ propose, commit, apply, fsync, commands *metrics.Histogram }
 
 func (c *counters) register(m *metrics.Registry) {
-	c.overlayCommands = m.Counter("metadata_overlay_commands", "Metadata commands answered without quorum.")
-	c.tombstonesForgotten = m.Counter("metadata_tombstones_forgotten", "Deletions forgotten before a member that is away has heard of them, because there were metadata.max_tombstones.")
+	c.overlayCommands = m.Counter("metadata_overlay_commands", "Metadata commands that this node accepted without a quorum.")
+	c.tombstonesForgotten = m.Counter("metadata_tombstones_forgotten", "Records of deletions (tombstones) that were discarded at the limit metadata.max_tombstones, before an unreachable member had received them.")
 	c.overlayRefusals = m.Counter("metadata_overlay_full", "Metadata commands refused because the overlay journal was full.")
 	c.latency = latencies{
-		propose:  m.Histogram("metadata_put_microseconds", "Commands of this node, from being handed in until they were applied here.", metrics.Decades()),
-		commit:   m.Histogram("raft_commit_microseconds", "Log entries of this node as leader, from being handed to Raft until they were committed and applied here.", metrics.Latencies()),
-		apply:    m.Histogram("raft_apply_microseconds", "Log entries applied here, routing tables and everything else that follows them included.", metrics.Latencies()),
-		fsync:    m.Histogram("raft_fsync_microseconds", "Writes of the metadata log until they were on disk.", metrics.Latencies()),
-		commands: m.Histogram("raft_entry_commands", "Commands in one log entry of this node as leader.", metrics.Sizes()),
+		propose:  m.Histogram("metadata_put_microseconds", "Time from submitting a metadata command on this node until this node applied it.", metrics.Decades()),
+		commit:   m.Histogram("raft_commit_microseconds", "Time from passing a log entry to Raft on this node, as leader, until the entry was committed and applied here.", metrics.Latencies()),
+		apply:    m.Histogram("raft_apply_microseconds", "Time to apply a Raft log entry on this node, including the updates of routing tables and other derived state.", metrics.Latencies()),
+		fsync:    m.Histogram("raft_fsync_microseconds", "Time to write to the metadata log and sync it to disk.", metrics.Latencies()),
+		commands: m.Histogram("raft_entry_commands", "Number of commands per Raft log entry that this node wrote as leader.", metrics.Sizes()),
 	}
-	m.CounterFunc("netsplit_detected", "Times that this node lost the quorum.", func() int64 { return int64(c.netsplitsDetected.Value()) })
-	m.CounterFunc("netsplit_resolved", "Times that this node found the quorum again.", func() int64 { return int64(c.netsplitsResolved.Value()) })
+	m.CounterFunc("netsplit_detected", "Number of times that this node lost the quorum.", func() int64 { return int64(c.netsplitsDetected.Value()) })
+	m.CounterFunc("netsplit_resolved", "Number of times that this node regained the quorum.", func() int64 { return int64(c.netsplitsResolved.Value()) })
 }

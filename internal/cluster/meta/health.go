@@ -12,8 +12,8 @@ const stalledAfter = time.Minute
 
 // Results of StallError.
 var (
-	errLoopHangs  = errors.New("metadata store: its run loop hangs")
-	errNoProgress = errors.New("metadata store: it cannot commit, and nothing outside of this process keeps it from that")
+	errLoopHangs  = errors.New("metadata store: the run loop is stuck")
+	errNoProgress = errors.New("metadata store: cannot commit changes, and no cause outside this process explains it")
 )
 
 // stallWatch has the times that StallError compares, as returned by monotonic.

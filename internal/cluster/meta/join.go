@@ -25,7 +25,7 @@ func (s *Store) path(name string) string { return filepath.Join(s.cfg.Dir, name)
 // writeJoinPhase writes the join file durably.
 func (s *Store) writeJoinPhase(phase string) error {
 	if err := atomicfile.Replace(s.cfg.Disk.FS(), s.path(joinFile), []byte(phase)); err != nil {
-		return fmt.Errorf("noting the join: %w", err)
+		return fmt.Errorf("recording the join: %w", err)
 	}
 	return nil
 }
@@ -40,7 +40,7 @@ func (s *Store) resumeJoin() error {
 		return fmt.Errorf("recovering a join: %w", err)
 	}
 	if string(b) != joinCommitted {
-		s.log.Warn("a join was not completed, going back to the former metadata")
+		s.log.Warn("a join was not completed; restoring the previous metadata")
 		return s.restorePreJoinDir()
 	}
 	dir := s.path(preJoinDir)
@@ -48,7 +48,7 @@ func (s *Store) resumeJoin() error {
 		return s.removeFile(joinFile) // merged already
 	}
 	if s.preJoinState, err = readDirectory(s.cfg.Disk, dir, s.log.With("part", "former")); err != nil {
-		return fmt.Errorf("reading the former metadata: %w", err)
+		return fmt.Errorf("reading the previous metadata: %w", err)
 	}
 	return s.clearGivenUp()
 }
@@ -57,10 +57,10 @@ func (s *Store) resumeJoin() error {
 func (s *Store) restorePreJoinDir() error {
 	if fs := s.cfg.Disk.FS(); atomicfile.Exists(fs, s.path(preJoinDir)) {
 		if err := fs.RemoveAll(s.path(raftDir)); err != nil {
-			return fmt.Errorf("going back to the former metadata: %w", err)
+			return fmt.Errorf("restoring the previous metadata: %w", err)
 		}
 		if err := fs.Rename(s.path(preJoinDir), s.path(raftDir)); err != nil {
-			return fmt.Errorf("going back to the former metadata: %w", err)
+			return fmt.Errorf("restoring the previous metadata: %w", err)
 		}
 	}
 	return s.removeFile(joinFile)
@@ -114,7 +114,7 @@ func (s *Store) prepareJoin() error {
 	s.applyMu.Unlock()
 	err := s.restartNode(func() error { return s.cfg.Disk.FS().Rename(s.path(raftDir), s.path(preJoinDir)) })
 	if err != nil {
-		return errors.Join(fmt.Errorf("putting the former metadata aside: %w", err), s.abortJoin())
+		return errors.Join(fmt.Errorf("setting the previous metadata aside: %w", err), s.abortJoin())
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func (s *Store) restartNode(change func() error) error {
 	s.mu.Unlock()
 	if old != nil { // nil after a restart that has failed
 		if err := old.close(); err != nil {
-			s.log.Warn("stopping raft", "error", err)
+			s.log.Warn("could not stop Raft", "error", err)
 		}
 	}
 	if err := change(); err != nil {

@@ -144,7 +144,7 @@ func (j *journal) rewrite(content []byte) error {
 		j.file, err = j.fs.OpenReadWrite(j.path, vfs.WriteCategoryUnspecified)
 	}
 	if err != nil {
-		return fmt.Errorf("cutting overlay journal: %w", err)
+		return fmt.Errorf("truncating overlay journal: %w", err)
 	}
 	return nil
 }

@@ -183,7 +183,7 @@ func (l *leadership) demoteSilentVoter(servers []server) (demoted bool) {
 		return false
 	}
 	if err := l.node.awaitFuture(l.node.raft.DemoteVoter(silent.ID, 0, barrierLimit)); err != nil {
-		l.store.log.Warn("a silent voter could not be replaced", "member", silent.node, "error", err)
+		l.store.log.Warn("could not replace an unresponsive voter", "member", silent.node, "error", err)
 		return false
 	}
 	l.node.raft.Barrier(0) // see updateServer
@@ -221,19 +221,19 @@ func (l *leadership) updateServer(sv server, members *state.View, mayVote bool) 
 	case isSilent && sv.Suffrage != raft.Voter && (!isMember || m.Joining):
 		l.store.log.Warn("a join was not completed, removing the node", "node", id, "address", sv.Address)
 		if _, err := l.removeMember(l.ctx, id); err != nil && !errors.Is(err, state.ErrNoMember) {
-			l.store.log.Warn("removing a node whose join was not completed", "node", id, "error", err)
+			l.store.log.Warn("could not remove a node whose join was not completed", "node", id, "error", err)
 		}
 		return false
 	case !promote && addr == sv.Address:
 		return false
 	}
 	if err := l.node.setServer(sv.ID, addr, promote || sv.Suffrage == raft.Voter); err != nil {
-		l.store.log.Warn("changing a member in raft", "member", id, "voter", promote, "error", err)
+		l.store.log.Warn("could not change a member in the Raft configuration", "member", id, "voter", promote, "error", err)
 		return false
 	}
 	l.node.raft.Barrier(0) // Raft takes no snapshot while the last applied entry is a configuration
 	if promote {
-		l.store.log.Info("member votes from now on", "member", id)
+		l.store.log.Info("member promoted to voter", "member", id)
 	}
 	return promote
 }

@@ -19,7 +19,7 @@ const MaxRetainedSize = maxCommand - 4<<10
 // checkSize refuses a command whose encoding is too large for the log and the transport.
 func checkSize(n int) error {
 	if n > maxCommand {
-		return fmt.Errorf("%d bytes, at most %d are possible: %w", n, maxCommand, ErrTooLarge)
+		return fmt.Errorf("size %d exceeds the limit of %d bytes: %w", n, maxCommand, ErrTooLarge)
 	}
 	return nil
 }
@@ -57,6 +57,6 @@ func (s *Store) removeExcessSubs(ctx context.Context, id message.SessionID, e me
 		return
 	}
 	if _, _, err := s.Unsubscribe(ctx, id, cur.Epoch, filters, o); err != nil {
-		s.log.Debug("removing the subscriptions of a session that ends", "client", id.String(), "error", err)
+		s.log.Debug("could not remove the subscriptions of a session that is ending", "client", id.String(), "error", err)
 	}
 }

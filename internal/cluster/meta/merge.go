@@ -82,7 +82,7 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 		g.Go(func() error {
 			_, err := s.propose(gctx, &metapb.ImportRetained{Message: m.AppendBinary(nil)}, Options{})
 			if errors.Is(err, ErrTooLarge) { // a former version accepted it
-				s.log.Error("a retained message cannot be brought into the cluster", "topic", m.Topic, "error", err)
+				s.log.Error("could not merge a retained message into the cluster", "topic", m.Topic, "error", err)
 				return nil
 			}
 			return err
@@ -90,10 +90,10 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 		return gctx.Err() == nil
 	})
 	if err := g.Wait(); err != nil {
-		return out, fmt.Errorf("merging the former metadata: %w", err)
+		return out, fmt.Errorf("merging the previous metadata: %w", err)
 	}
 	if err := s.cfg.Disk.FS().RemoveAll(s.path(preJoinDir)); err != nil {
-		return out, fmt.Errorf("forgetting the former metadata: %w", err)
+		return out, fmt.Errorf("deleting the previous metadata: %w", err)
 	}
 	s.mu.Lock()
 	s.preJoinState = nil

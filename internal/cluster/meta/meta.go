@@ -1,20 +1,20 @@
 // Package meta replicates the metadata of a cluster with Raft: members, the owners of sessions,
 // subscriptions, routes and retained messages. Every node reads its own copy, without a network
-// round trip. Where the operator allows it, a node without a quorum can go on changing its copy.
+// round trip. Where the operator allows it, a node without a quorum can continue to change its copy.
 //
-// Each node has one Store. Its methods are in the files of their subjects:
+// Each node has one Store. Its methods are grouped into files by subject:
 //
 //	changes      propose.go, operator.go    a method for each command; it returns when this node has applied the command
-//	reads        status.go                  from the copy of this node
+//	reads        status.go                  read this node's copy
 //	waiting      WaitApplied, WaitVisible   until this node, or every member, has applied a change
 //	members      control.go                 the leader adds and removes them
-//	joining      join.go, merge.go          this node leaves its cluster of one for another cluster
-//	recovery     recover.go                 a cluster goes on without a lost majority
+//	joining      join.go, merge.go          this node leaves its single-node cluster and joins another one
+//	recovery     recover.go                 the remaining members continue after a majority is lost
 //
 // A goroutine for each Store, the run loop (run.go), keeps one session with the current leader:
 // runLeader if this node leads, runFollower otherwise. The session carries the commands of this node to
-// the leader. Raft brings them back to every member, in one order, and applyEntry applies them.
-// Package state has the effects of the commands; DESIGN.md has the reasons.
+// the leader. Raft replicates them to every member in the same order, and applyEntry applies them.
+// Package state defines the effect of each command. DESIGN.md explains the design.
 package meta
 
 import (

@@ -92,7 +92,7 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 	if n.bootstrapped = !had && bootstrap; n.bootstrapped {
 		one := raft.Configuration{Servers: []raft.Server{{ID: n.id, Address: raft.ServerAddress(s.cfg.Address)}}}
 		if err = raft.BootstrapCluster(conf, cache, n.log, n.snaps, n.trans, one); err != nil {
-			return nil, fmt.Errorf("making a cluster of one: %w", err)
+			return nil, fmt.Errorf("creating a single-node cluster: %w", err)
 		}
 	}
 	if n.raft, err = raft.NewRaft(conf, n, cache, n.log, n.snaps, n.trans); err != nil {

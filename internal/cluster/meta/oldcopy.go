@@ -79,7 +79,7 @@ func (n *node) checkHistory(req *raft.AppendEntriesRequest) error {
 		if isSameTerm && !bytes.Equal(own.Data, theirs.Data) || !isSameTerm && isApplied {
 			return fmt.Errorf("%w at index %d, because members were restored from copies of different ages. "+
 				"Start this node again. If the error repeats, remove the node from the cluster, delete the directory meta in its data_dir, "+
-				"start it and let it join; its queues are kept",
+				"start it and join it to the cluster again; its queues are kept",
 				ErrOtherHistory, theirs.Index)
 		}
 	}

@@ -38,7 +38,7 @@ func (s *Store) Resign(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, memberLease)
 	defer cancel()
 	if err := s.lease.returned.wait(ctx, s.ctx.Done(), 1); err != nil {
-		return fmt.Errorf("no leader has taken the lease back; the others wait for its end: %w", err)
+		return fmt.Errorf("no leader confirmed the release of this node's lease, so the other members wait until it expires: %w", err)
 	}
 	return nil
 }
@@ -99,10 +99,10 @@ func (s *Store) yieldLeadership() {
 		for _, m := range next {
 			err := n.trans.TimeoutNow(m.id, m.address, &raft.TimeoutNowRequest{RPCHeader: m.lastAccepted.RPCHeader}, new(raft.TimeoutNowResponse))
 			if err == nil {
-				s.log.Warn("another member is to lead: this one cannot write its log", "member", string(m.id), "error", cause)
+				s.log.Warn("this node cannot write its Raft log; asking another member to become leader", "member", string(m.id), "error", cause)
 				return
 			}
-			s.log.Info("a member cannot be asked to lead", "member", string(m.id), "error", err)
+			s.log.Info("could not ask a member to become leader", "member", string(m.id), "error", err)
 		}
 	})
 }

@@ -159,7 +159,7 @@ func (s *Store) startSnapshot() {
 func (s *Store) replaceFenced() {
 	st := s.committed()
 	o, _ := st.Origin(s.self())
-	s.log.Warn("this incarnation was declared dead, taking a new one")
+	s.log.Warn("the cluster declared this node down; continuing with a new incarnation number")
 	s.reincarnate(o, state.Level, false)
 	if _, ok := st.Member(s.self()); ok {
 		s.enqueue(&metapb.NodeUp{Node: uint64(s.self())}, Options{WithoutQuorum: true})

@@ -84,7 +84,7 @@ func (s *Store) watchLeader(now time.Time) message.NodeID {
 		}
 	}
 	if err := s.node.setTimeout(timeout); err != nil {
-		s.log.Warn("changing the timeout of raft", "timeout", timeout, "error", err)
+		s.log.Warn("could not change the Raft timeout", "timeout", timeout, "error", err)
 	}
 	if s.isSurvivor(voters) {
 		return 0

@@ -186,7 +186,7 @@ func (s *Store) Close() error {
 	ctx, cancel := context.WithTimeout(s.ctx, time.Second)
 	defer cancel()
 	if err := s.TransferLeadership(ctx); err != nil {
-		s.log.Warn("leadership was not handed over", "error", err)
+		s.log.Warn("could not transfer leadership to another member", "error", err)
 	}
 	s.writeFinalSnapshot()
 	s.cancel()
@@ -204,7 +204,7 @@ func (s *Store) writeFinalSnapshot() {
 	}
 	n.closing.Store(true)
 	if err := n.raft.Snapshot().Error(); err != nil {
-		s.log.Info("no metadata snapshot at the stop", "error", err)
+		s.log.Info("could not write a metadata snapshot during shutdown", "error", err)
 	}
 }
 

@@ -29,7 +29,7 @@ func (l *leadership) planTrims() {
 		surplus += s.cfg.MaxTombstones / 10 // more than needed, so that it does not happen at each call
 		last = st.IndexOfOldestTombstones(surplus)
 		s.counters.tombstonesForgotten.Add(surplus)
-		s.log.Warn("a member has been away for so long that deletions are forgotten; what it did without the others before may undo them", "forgotten", surplus)
+		s.log.Warn("a member has been unreachable for so long that records of deletions were discarded; changes that it made earlier without a quorum may undo those deletions", "forgotten", surplus)
 	}
 	l.trimQueue = st.TrimSteps(last)
 	l.proposeNextTrim()

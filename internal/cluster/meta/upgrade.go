@@ -10,7 +10,7 @@ import (
 // checkLevel refuses a state with a higher level than this version knows.
 func (s *Store) checkLevel(st *state.State) error {
 	if st.Level() > s.cfg.level {
-		return fmt.Errorf("metadata of level %d, this version knows %d: %w", st.Level(), s.cfg.level, state.ErrUnknownCommand)
+		return fmt.Errorf("the metadata has feature level %d, but this version supports only levels up to %d: %w", st.Level(), s.cfg.level, state.ErrUnknownCommand)
 	}
 	return nil
 }

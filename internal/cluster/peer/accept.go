@@ -49,7 +49,7 @@ func (p *Port) acceptFrom(ctx context.Context, ln net.Listener) error {
 			return fmt.Errorf("accepting on the cluster port %s: %w", ln.Addr(), err)
 		default:
 			failures++
-			p.log.Warn("cluster port cannot accept", slog.String("error", err.Error()))
+			p.log.Warn("could not accept a connection on the cluster port", slog.String("error", err.Error()))
 			cadence.Sleep(ctx, 100*time.Millisecond)
 		}
 	}
@@ -98,7 +98,7 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 	var cause error
 	if st == statusOK {
 		if address, found := p.findOriginal(h); found {
-			st, cause = statusDuplicate, fmt.Errorf("it has the id of the member that runs at %s; its data directory is a copy", address)
+			st, cause = statusDuplicate, fmt.Errorf("the connecting node has the same id as the member running at %s; its data directory is a copy", address)
 		}
 	}
 	p.noteGeneration(h.id.Node, Kind(h.kind), st)

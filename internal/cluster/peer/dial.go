@@ -62,7 +62,7 @@ func (p *Port) dialAs(ctx context.Context, own hello, address string) (*conn, er
 	if p.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
-	return nil, errors.New("this node's cluster or incarnation changed meanwhile")
+	return nil, errors.New("this node's cluster or incarnation changed during the handshake")
 }
 
 // wsaRefused is the error of Windows for a refused connection; no other system uses its number.
@@ -120,19 +120,19 @@ func checkAcceptor(own, h hello) status {
 }
 
 // notPeerHint is the remedy if the service at the address is not a cluster port.
-const notPeerHint = "check host and port (44053 unless configured otherwise)"
+const notPeerHint = "check the host and port (the default port is 44053)"
 
 // explainTLSError returns the error for operators after a failed TLS handshake.
 func explainTLSError(err error) error {
 	switch {
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return newRefusal(ErrNotPeer, "something else than a cluster port answers: "+notPeerHint)
+		return newRefusal(ErrNotPeer, "the service at this address is not a cluster port: "+notPeerHint)
 	case errors.Is(err, ErrCertificate):
-		return newRefusal(ErrCertificate, "its certificate is not of our CA (%v): check listener.vmqs.* on both nodes", err)
+		return newRefusal(ErrCertificate, "the other node's certificate is not signed by the configured CA (%v): check listener.vmqs.* on both nodes", err)
 	case isRemoteAlert(err):
-		return newRefusal(ErrCertificate, "it refused TLS (%v): configure listener.vmqs.* on both nodes or on none", err)
+		return newRefusal(ErrCertificate, "the other node refused TLS (%v): configure listener.vmqs.* on both nodes or on neither", err)
 	case isHangUp(err):
-		return newRefusal(ErrNotPeer, "it hung up before TLS was set up: something else than a cluster port, or one that is too busy; "+notPeerHint)
+		return newRefusal(ErrNotPeer, "the connection was closed before TLS was set up: the service at this address is not a cluster port, or it is too busy; "+notPeerHint)
 	}
 	return err
 }
@@ -142,13 +142,13 @@ func explainTLSError(err error) error {
 func explainAnswerError(err error) error {
 	switch {
 	case isRemoteAlert(err):
-		return newRefusal(ErrCertificate, "it refused our certificate (%v): check listener.vmqs.* on both nodes", err)
+		return newRefusal(ErrCertificate, "the other node refused this node's certificate (%v): check listener.vmqs.* on both nodes", err)
 	case errors.Is(err, ErrCookie):
-		return newRefusal(ErrCookie, "its proof of distributed_cookie is wrong: it is not a node of this cluster, or somebody stands in between")
+		return newRefusal(ErrCookie, "the other side sent a wrong proof of distributed_cookie: it is not a node of this cluster, or the connection is being intercepted")
 	case isHangUp(err):
-		return newRefusal(ErrCookie, "it hung up when we proved distributed_cookie: set the same distributed_cookie on both nodes and restart the one that was wrong")
+		return newRefusal(ErrCookie, "the other node closed the connection during the distributed_cookie check: set the same distributed_cookie on both nodes and restart the node that you changed")
 	case errors.Is(err, ErrProtocol):
-		return newRefusal(ErrNotPeer, "something else than a cluster port answers: "+notPeerHint)
+		return newRefusal(ErrNotPeer, "the service at this address is not a cluster port: "+notPeerHint)
 	}
-	return fmt.Errorf("waiting for its proof: %w", err)
+	return fmt.Errorf("waiting for the other node to authenticate: %w", err)
 }

@@ -60,4 +60,4 @@ func (p *Port) CheckNotCopy(ctx context.Context, address string) error {
 
 // duplicateAdvice ends the errors for a copied data directory.
 const duplicateAdvice = "one of the two data directories is a copy, as on a cloned machine. On the copy, delete the content of data_dir, " +
-	"set a nodename of its own, start the broker and let it join the cluster"
+	"set a unique nodename, start the broker and join it to the cluster"

@@ -26,7 +26,7 @@ var (
 	// directory was wiped.
 	ErrWrongNode = errors.New("another node answers at the address")
 	// ErrSelf: the address is that of this node.
-	ErrSelf = errors.New("address is this node's own")
+	ErrSelf = errors.New("the address belongs to this node")
 	// ErrDuplicate: another running process has the id of this node, because a data directory was copied.
 	ErrDuplicate = errors.New("another running node has the id of this node")
 	// ErrNotPeer: the service at the address is not a cluster port.

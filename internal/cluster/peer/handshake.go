@@ -142,7 +142,7 @@ func (s handshake) readHello(r io.Reader, label string, former []byte) (hello, [
 	}
 	p, proof := head[:preambleSize], head[preambleSize:]
 	if !bytes.Equal(p[:len(magic)], []byte(magic)) {
-		return hello{}, nil, fmt.Errorf("handshake does not begin as one: %w", ErrProtocol)
+		return hello{}, nil, fmt.Errorf("invalid start of handshake: %w", ErrProtocol)
 	}
 	n := int(binary.BigEndian.Uint16(p[offBody:]))
 	if n > maxBody {

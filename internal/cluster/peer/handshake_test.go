@@ -66,7 +66,7 @@ func TestRefusals(t *testing.T) {
 		{name: "wiped disk", kind: KindRaft, target: 3, want: ErrWrongNode, reason: "node", says: []string{"0000000000000003", "0000000000000002"}},
 		{
 			name: "itself", kind: KindGRPC, any: true, change: func(c *testConfig) { c.Identity.Node = 2 }, want: ErrSelf, reason: "self",
-			after: func(one, two *Port) { one.start, one.id.Address = two.start, two.id.Address }, says: []string{"name another node"},
+			after: func(one, two *Port) { one.start, one.id.Address = two.start, two.id.Address }, says: []string{"specify another node"},
 		},
 		{name: "its copy", kind: KindGRPC, any: true, change: func(c *testConfig) { c.Identity.Node = 2 }, want: ErrDuplicate, reason: "self", says: []string{"cloned"}},
 		{name: "kind", kind: 99, want: ErrProtocol, reason: "kind"},

@@ -132,7 +132,7 @@ func (l *link) updateAddress(address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if address != "" && address != l.address {
-		l.p.log.Info("a member has moved", "node", l.member.Name, "from", l.address, "to", address)
+		l.p.log.Info("a member has a new address", "node", l.member.Name, "from", l.address, "to", address)
 		l.address = address
 		latch.Signal(l.retryNow)
 	}

@@ -123,7 +123,7 @@ func (l *link) removeAcked(seq uint64, replies []Reply) ([]Reply, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if seq > l.sentSeq {
-		return replies, fmt.Errorf("acknowledgement of %d, sent were %d: %w", seq, l.sentSeq, ErrProtocol)
+		return replies, fmt.Errorf("acknowledgement of frame %d, but the last frame sent was %d: %w", seq, l.sentSeq, ErrProtocol)
 	}
 	if seq <= l.ackedSeq {
 		return replies, nil
@@ -193,7 +193,7 @@ func (l *link) resendSpooled(seq uint64) {
 	}
 	if err != nil {
 		l.p.counters.refused.Inc()
-		l.p.log.Error("a message that another node has refused cannot be read again", slog.String("node", l.name()), slog.String("error", err.Error()))
+		l.p.log.Error("could not reread a message that another node refused", slog.String("node", l.name()), slog.String("error", err.Error()))
 		return
 	}
 	l.resendRefused(f.toQueued())

@@ -67,9 +67,9 @@ func (p *Port) startLink(m Member) *link {
 	p.firstSeq = max(p.firstSeq, uint64(p.id.Incarnation)<<incarnationShift+1)
 	l := newLink(p, m, p.firstSeq)
 	l.label = metrics.Label{Name: "peer", Value: m.Name}
-	l.ackTimes = p.cfg.Metrics.Histogram(ackTime, "From a write on the link to a node until the node had taken what was in it; one write at a time is watched.", metrics.Latencies(), l.label)
-	p.cfg.Metrics.Gauge(lastAckTime, "From the last watched write on the link to a node until the node had taken what was in it; 0 before the first.", l.lastAckMicros.Load, l.label)
-	p.cfg.Metrics.Gauge(bufferedBytes, "Bytes of frames that wait in memory for a node, sent or not.", l.buffered, l.label)
+	l.ackTimes = p.cfg.Metrics.Histogram(ackTime, "Time from a write on the link to another node until that node acknowledged it. One write at a time is sampled.", metrics.Latencies(), l.label)
+	p.cfg.Metrics.Gauge(lastAckTime, "Time from the last sampled write on the link to another node until that node acknowledged it; 0 before the first sample.", l.lastAckMicros.Load, l.label)
+	p.cfg.Metrics.Gauge(bufferedBytes, "Bytes of frames buffered in memory for another node, whether already sent or not.", l.buffered, l.label)
 	p.wg.Go(l.run)
 	return l
 }

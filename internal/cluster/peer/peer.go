@@ -1,12 +1,12 @@
-// Package peer is the cluster port: one TCP port for all traffic between nodes. Every connection
+// Package peer implements the cluster port: one TCP port for all traffic between nodes. Every connection
 // begins with TLS 1.3 and a mutual proof of distributed_cookie that is bound to the TLS session,
-// so that no decoder reads a byte of an unauthenticated node. The port carries streams for Raft,
+// so that no data from an unauthenticated node is ever decoded. The port carries streams for Raft,
 // gRPC calls, and message links, which transfer publishes in order, acknowledged, and without
 // duplicates across reconnects.
 //
-// Each node has one Port (port.go), which knows the other members by SetMembers:
+// Each node has one Port (port.go), which learns the other members from SetMembers:
 //
-//	connections    handshake.go, dial.go, accept.go    Run accepts them; the proof comes first
+//	connections    handshake.go, dial.go, accept.go    Run accepts and authenticates them
 //	messages       link.go, inbound.go                 Send and Forward on one node, Receiver on the other
 //	calls          grpc.go                             Conn reaches a member, DialAddress any node with the cookie
 //	Raft           stream.go                           StreamLayer

@@ -69,7 +69,7 @@ func New(c Config) (*Port, error) {
 		return nil, err
 	}
 	if c.Secret.IsShort() {
-		c.Logger.Warn("distributed_cookie is short: whoever reaches the cluster port might guess it; use 16 bytes or more")
+		c.Logger.Warn("distributed_cookie is short: anyone who can reach the cluster port might guess it; use 16 bytes or more")
 	}
 	p := &Port{
 		cfg: c, log: c.Logger, server: server, client: client, versions: supportedVersions(),
@@ -78,9 +78,9 @@ func New(c Config) (*Port, error) {
 			received:   c.Metrics.Counter("cluster_bytes_received", "Bytes received on the message links between nodes."),
 			sent:       c.Metrics.Counter("cluster_bytes_sent", "Bytes sent on the message links between nodes."),
 			dropped:    c.Metrics.Counter("cluster_bytes_dropped", "Bytes dropped because the buffer of a link was full."),
-			refused:    c.Metrics.Counter("cluster_spool_refused", "Spooled frames that the node did not accept when it was back."),
-			spoolTimes: c.Metrics.Histogram("cluster_spool_append_microseconds", "Frames for a node that cannot be reached, until they were on disk.", metrics.Latencies()),
-			writeSizes: c.Metrics.Histogram("cluster_link_write_bytes", "Bytes of one write on a link; the more, the more messages share it.", metrics.Sizes()),
+			refused:    c.Metrics.Counter("cluster_spool_refused", "Spooled frames that the destination node refused when it became reachable again."),
+			spoolTimes: c.Metrics.Histogram("cluster_spool_append_microseconds", "Time to write a frame for an unreachable node to the spool on disk.", metrics.Latencies()),
+			writeSizes: c.Metrics.Histogram("cluster_link_write_bytes", "Bytes per write on a link between nodes. Larger values mean that more messages share one write.", metrics.Sizes()),
 		},
 		start: rand.Uint64(), id: c.Identity, receiverReady: make(chan struct{}),
 		senders: map[message.NodeID]*sender{}, conns: map[*conn]struct{}{},

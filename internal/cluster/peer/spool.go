@@ -72,7 +72,7 @@ func (l *link) encodeSpooled(b []byte, from uint64, idle bool) (_ []byte, wait b
 		l.spoolNext = s.Seq + 1
 		l.spoolMax = max(l.spoolMax, s.Seq)
 		if b, err = appendSpooled(b, s); err != nil {
-			l.p.log.Error("frame in a spool is unreadable and skipped", slog.String("error", err.Error()))
+			l.p.log.Error("skipping an unreadable frame in a spool", slog.String("error", err.Error()))
 			continue
 		}
 		l.recordWritten(s.Seq)

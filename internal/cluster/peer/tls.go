@@ -19,7 +19,7 @@ import (
 func newSelfSigned() (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("making a key: %w", err)
+		return tls.Certificate{}, fmt.Errorf("generating a key: %w", err)
 	}
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1),
@@ -29,7 +29,7 @@ func newSelfSigned() (tls.Certificate, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("making a certificate: %w", err)
+		return tls.Certificate{}, fmt.Errorf("generating a certificate: %w", err)
 	}
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
 }
@@ -49,7 +49,7 @@ func tlsConfigs(c *TLS) (server, client *tls.Config, err error) {
 		return server, client, nil
 	}
 	if c.Certificate == nil || c.CA == nil {
-		return nil, nil, errors.New("cluster port: a certificate needs a CA, and the other way round")
+		return nil, nil, errors.New("cluster port: a certificate and a CA must be configured together")
 	}
 	server.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.Certificate() }
 	server.ClientAuth = tls.RequireAnyClientCert // VerifyConnection checks it, against the current CA

@@ -305,7 +305,7 @@ func (d *dispatch) followMember() bool {
 }
 
 // errNotStored: the owner of a durable session failed to store a message for it.
-var errNotStored = errors.New("the node of the session could not store the message")
+var errNotStored = errors.New("the node that owns the session could not store the message")
 
 // onRemoteAnswer handles the answer of another node. If the link failed before the answer, the
 // message for a durable member is in the spool; of a message for a clean member this node keeps a

@@ -123,7 +123,7 @@ func (r *Router) answerFrame(from string, reply func(peer.Code), err error) {
 		return // this node stops: without an answer the sender keeps the frame
 	}
 	if err != nil {
-		r.cfg.Logger.Warn("a message of another node could not be stored", "from", from, "error", err)
+		r.cfg.Logger.Warn("could not store a message from another node", "from", from, "error", err)
 		reply(peer.CodeError)
 		return
 	}

@@ -1,16 +1,16 @@
 // Package router sends an accepted PUBLISH to all its destinations: the queues of this node, every
 // other node with a matching subscription, one member of each matching shared group, and the
-// retained message of its topic. No other package has both the subscriptions and the owners of the
+// retained message of its topic. No other package knows both the subscriptions and the owners of the
 // sessions.
 //
-// Publish and Receive are the two ways in: for messages of clients, and for frames of other nodes. A
-// message of a client passes these functions:
+// Publish and Receive are the entry points, for messages from clients and for frames from other nodes. A
+// message from a client passes through these functions:
 //
 //	match                match.go       finds its destinations in the tables, which Apply keeps up to date
 //	deliverToSessions                   queues of this node
 //	forwardToNodes                      one frame for each other node, which names its durable sessions
 //	dispatchToGroups     dispatch.go    one member of each shared group
-//	storeRetained        retain.go      the metadata
+//	storeRetained        retain.go      stores it in the metadata
 //	pending              pending.go     calls done when all destinations have answered
 package router
 
@@ -214,20 +214,20 @@ func (r *Router) startTask(fn func()) bool {
 
 func (r *Router) registerMetrics(m *metrics.Registry) {
 	r.counters = counters{
-		matchesLocal:      m.Counter("router_matches_local", "Subscriptions of this node that a message matched."),
+		matchesLocal:      m.Counter("router_matches_local", "Matches of messages with subscriptions on this node."),
 		matchesRemote:     m.Counter("router_matches_remote", "Messages forwarded to other nodes."),
-		sharedNoMember:    m.Counter("router_shared_no_member", "Messages for a shared group that had no member to take them."),
-		sharedRedispatch:  m.Counter("router_shared_redispatched", "Messages for a shared group that the first chosen member did not take."),
-		sharedLost:        m.Counter("router_shared_lost", "QoS 2 messages that another node may have written to a clean member of a shared group before it ended."),
-		sharedFull:        m.Counter("router_shared_copies_full", "Times that a clean member on another node was passed over because the copies kept for that node were at outgoing_clustering_buffer_size."),
-		retainTooLarge:    m.Counter("retain_message_too_large", "Messages that were not retained because a limit was reached. MQTT 5 clients are told at QoS 1 and 2 when it is max_retained_message_size; all others are routed."),
+		sharedNoMember:    m.Counter("router_shared_no_member", "Messages for a shared group in which no member was available to receive them."),
+		sharedRedispatch:  m.Counter("router_shared_redispatched", "Messages for a shared group that the first chosen member did not accept."),
+		sharedLost:        m.Counter("router_shared_lost", "QoS 2 messages for a shared group that may be lost: the node of the chosen clean-session member went down, and may already have sent them to the client."),
+		sharedFull:        m.Counter("router_shared_copies_full", "Number of times that a clean-session member of a shared group on another node was skipped because the message copies kept for that node had reached outgoing_clustering_buffer_size."),
+		retainTooLarge:    m.Counter("retain_message_too_large", "Messages that were not retained because a limit was reached. If the limit is max_retained_message_size, MQTT 5 clients get an error at QoS 1 and 2; all other such messages are still routed."),
 		retainUnavailable: m.Counter("retain_unavailable", "Messages routed but not retained because the cluster had no quorum."),
-		retried:           m.Counter("router_deliveries_retried", "Times that a spooled message from another node could not be stored and was tried again."),
-		remoteFailed:      m.Counter("router_remote_failed", "Messages that another node with a matching subscription did not take."),
+		retried:           m.Counter("router_deliveries_retried", "Number of retries to store a spooled message from another node."),
+		remoteFailed:      m.Counter("router_remote_failed", "Messages that another node with a matching subscription did not accept."),
 	}
 	m.Gauge("router_subscriptions", "Subscriptions in the routing tables of this node.", func() int64 { return r.tables.countEntries() })
 	m.Gauge("router_memory", "Approximate bytes of the routing tables.", func() int64 { return r.tables.countEntries() * bytesPerEntry })
-	m.Gauge("router_shared_copies", "Messages that clean members of shared groups on other nodes have not acknowledged; this node keeps copies.", r.copies.Count)
+	m.Gauge("router_shared_copies", "Copies that this node keeps of messages that clean-session members of shared groups on other nodes have not yet acknowledged.", r.copies.Count)
 	m.Gauge("retain_messages", "Retained messages.", r.tables.countRetained)
 	m.Gauge("retain_memory", "Bytes of retained messages.", r.tables.retainedBytes.Load)
 }

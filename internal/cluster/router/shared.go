@@ -136,7 +136,7 @@ func (r *Router) redispatchUntilStored(o undelivered, done func(error)) {
 			return
 		}
 		if !errors.Is(err, queue.ErrFull) {
-			r.cfg.Logger.Warn("a message of a shared group cannot be given to another member now; trying again", "group", o.key.name, "filter", o.key.filter, "error", err)
+			r.cfg.Logger.Warn("could not redispatch a message to another member of its shared group; retrying", "group", o.key.name, "filter", o.key.filter, "error", err)
 		}
 		r.wg.Go(func() {
 			if !cadence.Sleep(r.ctx, redispatchRetry) {

@@ -1,5 +1,5 @@
-// Package spool keeps the messages for nodes that cannot be reached in the message store, up to a
-// limit for each node.
+// Package spool stores messages for unreachable nodes in the message store, up to a size
+// limit per node.
 package spool
 
 import (
@@ -61,10 +61,10 @@ func New(c Config) *Spool {
 	m := c.Metrics
 	s := &Spool{
 		Config: c, by: map[message.NodeID]*backlog{},
-		dropped: m.Counter("cluster_spool_dropped", "Messages for a node that cannot be reached that were dropped because its spool was full (cluster_spool_full = drop)."),
-		refused: m.Counter("cluster_spool_full", "Messages for a node that cannot be reached whose publishers got no acknowledgement because its spool was full."),
+		dropped: m.Counter("cluster_spool_dropped", "Messages for an unreachable node that were dropped because its spool was full (cluster_spool_full = drop)."),
+		refused: m.Counter("cluster_spool_full", "Messages for an unreachable node that were not acknowledged to their publishers because its spool was full."),
 	}
-	m.Gauge("cluster_spool_bytes", "Bytes of messages that wait on disk for nodes that cannot be reached.", s.size)
+	m.Gauge("cluster_spool_bytes", "Bytes of messages spooled on disk for unreachable nodes.", s.size)
 	return s
 }
 
@@ -130,7 +130,7 @@ func (s *Spool) of(node message.NodeID) *backlog {
 		b.steps = []step{{next - 1, b.bytes}}
 	}
 	if err != nil {
-		s.Logger.Warn("how much waits for a node is not known", "node", node.String(), "error", err)
+		s.Logger.Warn("could not determine the size of the spool for a node", "node", node.String(), "error", err)
 	}
 	return b
 }

@@ -42,7 +42,7 @@ func DecodeEntry(b []byte) ([]*metapb.Command, error) {
 	for b = b[1:]; len(b) > 0; { // a metapb.Batch, without a copy of each command
 		num, typ, n := protowire.ConsumeTag(b)
 		if n < 0 || num != batchCommands || typ != protowire.BytesType {
-			return nil, fmt.Errorf("decoding log entry behind command %d: %w", len(out), ErrUnknownCommand)
+			return nil, fmt.Errorf("decoding log entry after command %d: %w", len(out), ErrUnknownCommand)
 		}
 		raw, m := protowire.ConsumeBytes(b[n:])
 		if m < 0 {

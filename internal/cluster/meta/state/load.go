@@ -99,7 +99,7 @@ func (l *loader) loadSubscription(p *metapb.SubscriptionRecord) error {
 		return fmt.Errorf("subscription of %s without route: %w", id, errSnapshot)
 	}
 	if _, twice := l.subs.set(owner.key, stampedSub{sub, Stamp{Time: p.GetStamp(), Node: message.NodeID(p.GetStampNode())}}); twice {
-		return fmt.Errorf("subscription of %s stands twice: %w", id, errSnapshot)
+		return fmt.Errorf("duplicate subscription of %s: %w", id, errSnapshot)
 	}
 	return nil
 }

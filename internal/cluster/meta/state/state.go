@@ -1,9 +1,9 @@
 // Package state is the state machine of the replicated metadata: members, registrations of sessions,
 // subscriptions, routes, shared groups, retained messages, users, ACL rules, bans, API keys and settings. State is a
 // pure function of the commands applied to it, so every member that applies the same log has the same
-// state. View is the part that is read.
+// state. View is the part that other packages read.
 //
-// Apply makes a change: admit recognises repeated commands, and applyOp calls the method of the
+// Apply executes one command: admit detects duplicate commands, and applyOp calls the method of the
 // command, which is in the file of its subject (session.go, subs.go, member.go, …). That method replaces
 // values in the trees of the View and emits events for the observers.
 //

@@ -1,7 +1,7 @@
-// Package copies saves the messages of clean members of shared groups when their node dies. Such a member
-// has its queue only in memory, so a node that sends it a message on another node keeps a copy until the
-// client has the message, and sends the copy to another member if that node fails. MQTT does not ask for
-// this; the broker's promise does, that no acknowledged message is lost with one node.
+// Package copies protects the messages of shared group members with clean sessions against the failure of their node.
+// Such a member's queue is only in memory. A node that sends a message to a member on another node therefore keeps
+// a copy until the client has received it, and sends the copy to another member if that node fails. MQTT does not
+// require this, but the broker promises that the failure of one node loses no acknowledged message.
 //
 // A QoS 2 message must not go to another member once it may have been sent to the client [MQTT-4.8.2-5].
 // So the member's node asks for permission before it sends the message. The nodes exchange Notes:
@@ -66,8 +66,8 @@ type Kept struct {
 
 // Errors of Keep.
 var (
-	ErrFull     = errors.New("the copies kept for the node are at their limit")
-	ErrNodeDown = errors.New("the node is down, and its clean sessions are gone")
+	ErrFull     = errors.New("the message copies kept for the node have reached their size limit")
+	ErrNodeDown = errors.New("the node is down, and its clean sessions have ended")
 )
 
 // New returns an empty table.
