@@ -173,6 +173,7 @@ func (c *Cluster) separatedCandidates() (out []peer.Member) {
 func (c *Cluster) queryStanding(m peer.Member) {
 	ctx, cancel := context.WithTimeout(c.ctx, separatedTimeout)
 	defer cancel()
+	asked := c.cfg.Port.Identity().Generation
 	conn, remote, err := c.cfg.Port.DialAddress(ctx, m.Address)
 	if err != nil {
 		return
@@ -189,7 +190,9 @@ func (c *Cluster) queryStanding(m peer.Member) {
 		return
 	}
 	c.separated.recordAnswer(m.ID)
-	c.applyStanding(remote, resp)
+	if c.cfg.Port.Identity().Generation == asked { // otherwise this node has joined meanwhile, and the answer is out of date
+		c.applyStanding(remote, resp)
+	}
 }
 
 func (c *Cluster) askStanding(ctx context.Context, client clusterpb.ClusterServiceClient) (*clusterpb.RecognizeResponse, error) {
