@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -22,17 +21,22 @@ type deferredPackets struct {
 	// hasOthers: not all packets have been SUBSCRIBE or UNSUBSCRIBE. Only the reader uses it.
 	hasOthers bool
 
-	packetsMu sync.Mutex     // held by the goroutine that handles packets; guards the fields below
-	closed    bool           // done is closed or will be at once
-	data      []byte         // the encoded packets
-	pubrels   map[uint16]int // number of QoS 2 PUBLISHes in data by packet identifier; a PUBREL must stay behind them
+	packetsLock chan struct{}  // held by the goroutine that handles packets; guards the fields below
+	closed      bool           // done is closed or will be at once
+	data        []byte         // the encoded packets
+	pubrels     map[uint16]int // number of QoS 2 PUBLISHes in data by packet identifier; a PUBREL must stay behind them
 }
+
+// lock takes packetsLock. It is a channel because its holder may wait for the disk, and the virtual time of tests
+// stands still while a goroutine waits for a mutex.
+func (d *deferredPackets) lock()   { d.packetsLock <- struct{}{} }
+func (d *deferredPackets) unlock() { <-d.packetsLock }
 
 // lockPackets begins a round of the reader, when the goroutine for deferred packets does not handle any.
 func (c *conn) lockPackets() {
 	if d := c.deferred; d != nil {
-		if d.packetsMu.Lock(); d.closed {
-			d.packetsMu.Unlock()
+		if d.lock(); d.closed {
+			d.unlock()
 			c.deferred = nil
 		}
 	}
@@ -43,7 +47,7 @@ func (c *conn) unlockPackets() {
 	c.round.Flush()
 	c.releaseBatch()
 	if c.deferred != nil {
-		c.deferred.packetsMu.Unlock()
+		c.deferred.unlock()
 	}
 }
 
@@ -71,7 +75,7 @@ func (c *conn) deferPacket(p packet.Packet, raw []byte) bool {
 	if d := c.deferred; d != nil {
 		if _, isLast := p.(*packet.Disconnect); isLast || len(d.data) > 0 && len(d.data)+len(raw) > maxDeferred {
 			c.round.Yield()
-			d.packetsMu.Unlock()
+			d.unlock()
 			c.awaitDeferred()
 			if c.closed.Load() || !c.hasToWait(p) {
 				return c.closed.Load()
@@ -79,8 +83,8 @@ func (c *conn) deferPacket(p packet.Packet, raw []byte) bool {
 		}
 	}
 	if c.deferred == nil {
-		d, dec := &deferredPackets{}, c.dec.Clone()
-		d.packetsMu.Lock() // until the reader's round ends
+		d, dec := &deferredPackets{packetsLock: make(chan struct{}, 1)}, c.dec.Clone()
+		d.lock() // until the reader's round ends
 		c.deferred = d
 		c.spawn(func() { c.handleDeferred(d, &dec) })
 	}
@@ -138,8 +142,8 @@ func (c *conn) handleDeferred(d *deferredPackets, dec *packet.Decoder) {
 // SUBSCRIBEs, which share one command of the cluster; the caller applies them without the lock. Without any, a
 // PUBLISH is held. finished: no packet is left, or the connection has ended.
 func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []packet.Packet, finished bool) {
-	d.packetsMu.Lock()
-	defer d.packetsMu.Unlock()
+	d.lock()
+	defer d.unlock()
 	defer func() {
 		if d.closed = finished; finished {
 			d.data = nil // d stays until the next packet
