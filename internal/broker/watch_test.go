@@ -3,6 +3,7 @@ package broker
 import (
 	"crypto/sha256"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -53,7 +54,11 @@ func TestFilesAreReadWhenTheyChange(t *testing.T) {
 	if r := c.publish("b"); r.Failed() {
 		t.Errorf("a broken ACL is in force: %s", r)
 	}
-	if err := b.plugins.all()[1].Reload(); err == nil || !strings.Contains(err.Error(), acl+":2: ") {
+	var errs []error
+	for _, p := range b.plugins.all() {
+		errs = append(errs, p.Reload())
+	}
+	if err := errors.Join(errs...); err == nil || !strings.Contains(err.Error(), acl+":2: ") {
 		t.Errorf("which line is broken: %v", err)
 	}
 	writeFile(t, acl, "topic b\n")

@@ -138,11 +138,12 @@ func hasOneCopyPerConnection(copies []simulation.Received) bool {
 
 func (k *checker) excuseDuplicate(d delivery) bool {
 	first, last := d.copies[0], d.copies[len(d.copies)-1]
+	hasMoved := func(s *subscriber) bool { return s.hasMoved(d.Began, last.At) }
 	return d.QoS == 2 && (k.allow(allowPublisherMoved, k.hasPublisherMoved(d.from, d.Sending)) ||
 		k.allow(allowRefused, (d.Repeated || !d.Kept) && d.from.Version == 5 && k.mayRefuse(d.Began, last.At)) ||
 		k.allow(allowNewSession, d.Repeated && !d.to[0].Durable && hasOneCopyPerConnection(d.copies)) ||
 		k.allow(allowTooOld, k.w.plan.isSet("max_remembered_messages", "1") && last.At.Sub(d.Began) > dedupTime) ||
-		k.allow(allowMovedOnBadDisk, k.hasDiskFault(d.Began, first.At) && d.to[0].hasMoved(d.Began, last.At)) ||
+		k.allow(allowMovedOnBadDisk, k.hasDiskFault(d.Began, first.At) && slices.ContainsFunc(d.to, hasMoved)) ||
 		k.allow(allowOvertaken, len(d.to) > 1 && d.Repeated && d.from.hasMoved(d.Began, d.Again) && d.Again.Before(first.At)) ||
 		k.allow(allowBothSides, k.hasChangedSides(d.to[0], first, last)) ||
 		k.allow(allowRerouted, k.wasInFlightAtRemoval(d.Began, last.At)) ||
@@ -178,7 +179,8 @@ func (k *checker) excuseDisorder(d, later delivery) bool {
 func (k *checker) hasLostMetadata(at time.Time) bool {
 	return k.w.timeline.has(at, time.Now(), func(s span) bool {
 		recent := !k.w.timeline.isCalm(at, s.from.Add(-time.Nanosecond)) || at.After(s.from.Add(-time.Second))
-		return s.is(actionWipeAll) && at.Before(s.to) || recent && (s.is(actionRecover, actionWipeOne) || s.losesDisks())
+		return s.is(actionWipeAll) && at.Before(s.to) || recent && (s.is(actionRecover, actionWipeOne) || s.losesDisks()) ||
+			recent && k.w.plan.servesAlone() && k.endsIdentity(s)
 	})
 }
 
