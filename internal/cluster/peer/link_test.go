@@ -436,3 +436,26 @@ func TestNewIncarnationInPlace(t *testing.T) {
 		}
 	})
 }
+
+// The publisher of a spooled frame has its acknowledgement, so the frame stays on disk while it is sent again.
+func TestRefusedFrameStaysInTheSpool(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f, spool := newFabric(), &memSpool{t: t}
+		one, in := pair(t, f, func(c *testConfig) { c.Spool = spool })
+		in.mu.Lock()
+		in.answer = func(_ Frame, done func(Code)) {
+			f.cut(false) // before the answer is out
+			done(CodeError)
+		}
+		in.mu.Unlock()
+		one.Send(2, publish("a", 1), newOutcomes().of("a"))
+		synctest.Wait()
+		in.mu.Lock()
+		in.answer = func(Frame, func(Code)) {}
+		in.mu.Unlock()
+		pass(time.Second)
+		if page, err := spool.Read(2, 0, 10); len(in.frames) != 2 || len(page) != 1 || err != nil {
+			t.Errorf("%d frames were sent, and the spool has %d: %v", len(in.frames), len(page), err)
+		}
+	})
+}

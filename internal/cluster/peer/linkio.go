@@ -220,7 +220,14 @@ func (l *link) resendRefused(e queuedFrame) {
 			l.p.log.Error("a message for a session on another node is lost", slog.String("node", l.name()), slog.String("error", err.Error()))
 		}
 	})
-	l.send(e, wake.Waker{})
+	l.mu.Lock()
+	l.resumeSpooling() // the acknowledgement is about to delete the only copy on disk
+	err := l.enqueue(e)
+	l.mu.Unlock()
+	if err != nil {
+		e.reply.Answer(0, err, wake.Waker{})
+	}
+	l.writer.wake(wake.Waker{})
 }
 
 // isAckOverdue reports whether frames await an acknowledgement and AckTimeout has passed without

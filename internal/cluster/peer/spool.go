@@ -13,6 +13,23 @@ func (l *link) isSpooling() bool {
 	return l.p.cfg.Spool != nil && (l.state == linkDown || l.state == linkDraining)
 }
 
+// resumeSpooling makes the next frames go through the spool of a connected link. It cannot while the buffer has
+// frames that may move to the spool, because the spool takes frames only in their order. mu is held.
+func (l *link) resumeSpooling() {
+	if l.p.cfg.Spool == nil || l.isSpooling() {
+		return
+	}
+	for i := range l.buffer.Len() {
+		if e := l.buffer.At(i); e.msg.QoS > 0 && e.reply != nil {
+			return
+		}
+	}
+	if l.state == linkLive {
+		l.spoolNext = l.nextSeq
+	}
+	l.state = linkDraining
+}
+
 // spoolFrame appends a frame to the spool, after all earlier ones and without mu, which is held.
 func (l *link) spoolFrame(e queuedFrame) {
 	l.spoolMax = max(l.spoolMax, e.seq)
@@ -103,8 +120,12 @@ func (l *link) truncateSpool(upTo uint64) {
 	if !due {
 		return
 	}
-	l.readRound.Yield() // the store may be slow
-	if err := l.p.cfg.Spool.Truncate(l.node, upTo); err != nil {
-		l.p.log.Error("spool cannot be truncated", slog.String("node", l.node.String()), slog.String("error", err.Error()))
-	}
+	l.spooling.Add(func() { // behind the append of a frame that is sent again
+		if l.ctx.Err() != nil {
+			return
+		}
+		if err := l.p.cfg.Spool.Truncate(l.node, upTo); err != nil {
+			l.p.log.Error("spool cannot be truncated", slog.String("node", l.node.String()), slog.String("error", err.Error()))
+		}
+	})
 }
