@@ -70,7 +70,7 @@ func (r *Router) receivePublish(ctx context.Context, from string, f *peer.Publis
 	// A frame that is not addressed does not say whether it was spooled.
 	p.reply, p.from, p.mustStore = done, from, f.Spooled || !f.Addressed && f.Message.QoS > 0
 	r.deliverToSessions(hits, &recent.delivery, f.Message, arrival{
-		isForwarded: true, isRepeated: f.Repeated, isOwned: len(missing) == 0 && s.isOwned(f.Message, f.Waker), waker: f.Waker,
+		mayComeAgain: true, isRepeated: f.Repeated, isOwned: len(missing) == 0 && s.isOwned(f.Message, f.Waker), waker: f.Waker,
 	}, p)
 	for _, to := range missing {
 		p.addDestination()

@@ -285,7 +285,9 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 		key.purpose = forAllAddressed
 	}
 	s, index := r.findDestinations(recent, m, key)
-	r.deliverToSessions(s.hits, &recent.delivery, m, arrival{isRepeated: o.Resumed, isOwned: s.isOwned(m, o.Waker), waker: o.Waker}, p)
+	r.deliverToSessions(s.hits, &recent.delivery, m, arrival{
+		mayComeAgain: o.MayResume, isRepeated: o.Resumed, isOwned: s.isOwned(m, o.Waker), waker: o.Waker,
+	}, p)
 	r.forwardToNodes(s, m, index, o, p)
 	r.dispatchToGroups(s, m, o, p)
 }
@@ -303,11 +305,11 @@ func setDelivery(d *queue.Delivery, m *message.Message, sub *subOptions, ids []u
 
 // arrival describes how a message has reached this node.
 type arrival struct {
-	// A queue may have received the message already if another node has forwarded it, because that node may send it
-	// again, and if it is repeated: its publisher has sent it again.
-	isForwarded, isRepeated bool
-	isOwned                 bool // see scratch.isOwned
-	waker                   wake.Waker
+	// mayComeAgain: the same message may arrive more than once, because another node has forwarded it or it is a will.
+	// isRepeated: its publisher has sent it again.
+	mayComeAgain, isRepeated bool
+	isOwned                  bool // see scratch.isOwned
+	waker                    wake.Waker
 }
 
 // deliverToSessions delivers m to sessions of this node. d is empty memory for the deliveries.
@@ -318,7 +320,7 @@ func (r *Router) deliverToSessions(hits []hit, d *queue.Delivery, m *message.Mes
 	r.counters.matchesLocal.Add(len(hits))
 	p.addMatched(len(hits))
 	d.Waker = a.waker
-	d.MayRepeat = a.isRepeated || a.isForwarded && !r.cfg.SeparateOverlapping // a queue would take separate copies for duplicates
+	d.MayRepeat = a.isRepeated || a.mayComeAgain && !r.cfg.SeparateOverlapping // a queue would take separate copies for duplicates
 	for i := range hits {
 		h := &hits[i]
 		s := h.sub.session()

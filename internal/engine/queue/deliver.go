@@ -3,6 +3,7 @@ package queue
 import (
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -125,6 +126,9 @@ func (q *Queue) receiveMessage(d *Delivery, now int64, b *msgstore.Batch) (e *en
 		d.DeletePrevious(b)
 	}
 	q.recordDelivery(d, b)
+	if d.MayRepeat && d.QoS == 2 && e.msg.QoS == 2 && d.Group == "" && !e.msg.ID.IsZero() {
+		q.transfer.RecordEarly(transfer.KeyOf(e.msg.ID, "", ""), e.seq)
+	}
 	return e, false, nil
 }
 

@@ -65,6 +65,10 @@ func (q *Queue) importPart(b *msgstore.Batch, part Part, pull ImportPart) error 
 		q.deleteStored(seq)
 		q.backlog.layoutVersion++
 	}
+	for _, seq := range result.DeleteWaiting {
+		q.deleteStored(seq)
+		q.backlog.uncountStored()
+	}
 	for _, at := range result.Enqueue {
 		s := part.Entries[at.Index]
 		if pull.SendAsNew {

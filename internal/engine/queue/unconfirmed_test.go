@@ -444,3 +444,27 @@ func TestRedispatchWhileConfirmed(t *testing.T) {
 		t.Errorf("the session has %d of them as well, %v", n, err)
 	}
 }
+
+// A node repeats a message to the new owner before the keys of the source have arrived there.
+func TestRepetitionDuringTheImport(t *testing.T) {
+	for _, wasDelivered := range []bool{false, true} {
+		first, second := newRig(t, true), newRig(t, true)
+		id := message.ID{Origin: 7, Incarnation: 1, Sequence: 5}
+		a, c := first.attach(unlimited())
+		first.foreign(id, Delivery{})
+		want := 1
+		if wasDelivered {
+			first.drain(a, c, 1)
+			want = 0
+		}
+		second.open(unlimited(), true)
+		second.foreign(id, Delivery{})
+		second.all(first, 1)
+		second.certain()
+		if info, _ := second.m.Info(sid); info.Pending+info.Inflight != want {
+			t.Errorf("delivered before %v: %d messages wait and %d are in flight, want %d in all", wasDelivered, info.Pending, info.Inflight, want)
+		}
+		first.stop()
+		second.stop()
+	}
+}

@@ -72,6 +72,8 @@ type PublishOptions struct {
 	// Resumed: routing of the message was interrupted, so destinations may already have its id
 	// (queue.Delivery.MayRepeat).
 	Resumed bool
+	// MayResume: the message may be published again with Resumed, and its publisher keeps no list of its destinations.
+	MayResume bool
 	// MustRetain refuses a message that is too large to be retained with ErrRetainTooLarge. Without it
 	// the message is routed and not retained.
 	MustRetain bool

@@ -288,7 +288,7 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 	if !isRepeated {
 		m.cfg.Notifier.WillPublished(id, &msg)
 	}
-	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Resumed: isRepeated}
+	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Resumed: isRepeated, MayResume: true}
 	m.cfg.Router.Publish(&msg, o, func(r PublishResult) { done(r.Err) })
 }
 

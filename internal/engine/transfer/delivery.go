@@ -37,8 +37,23 @@ func (s *State) HasReceived(k Key) bool { return s.keys.Has(k) }
 // Receive is the event that the queue has accepted a message that may be repeated.
 func (s *State) Receive(k Key, env Env) KeyWrite { return s.keys.Add(k, env) }
 
+// RecordEarly follows Receive for a stored message. During an import, the keys of the sources may not be here yet, so
+// Import has to check the message against them.
+func (s *State) RecordEarly(k Key, seq uint64) {
+	if s.stage != Importing {
+		return
+	}
+	if s.early == nil {
+		s.early = map[Key]uint64{}
+	}
+	s.early[k] = seq
+}
+
 // Revoke is the event that a message has left the queue without reaching the client, so the session may receive it again.
-func (s *State) Revoke(k Key) KeyWrite { return s.keys.remove(k) }
+func (s *State) Revoke(k Key) KeyWrite {
+	delete(s.early, k)
+	return s.keys.remove(k)
+}
 
 // RecordRouted is the event that a message, which the session received from a publisher on this node, is about to be
 // routed again. The message may have moved to another node with the queue, so that node may still hand it over.

@@ -26,6 +26,8 @@ type Part struct {
 type Imported struct {
 	// Delete are the sequence numbers of withheld messages that the source has, or has delivered, too.
 	Delete []uint64
+	// DeleteWaiting is Delete for messages that were delivered to this queue during the import.
+	DeleteWaiting []uint64
 	// Enqueue lists the messages of the part that are not duplicates.
 	Enqueue []Placement
 	Keys    []KeyWrite
@@ -69,6 +71,7 @@ func (s *State) Import(p Part, env Env) (r Imported, ok bool) {
 		return r, false
 	}
 	s.dropWithheldDuplicates(p, env, &r)
+	s.dropEarlyDuplicates(p, env, &r)
 	s.placeMessages(p, env, &r)
 	s.mergeKeys(p, env, &r)
 	r.SaveUnconfirmed = len(s.unconfirmed) > 0
@@ -95,6 +98,22 @@ func (s *State) dropWithheldDuplicates(p Part, env Env, r *Imported) {
 			r.addKey(s.moveElsewhere(m, env))
 			delete(s.imported, k)
 			s.removeWithheld(m.Seq)
+		}
+	}
+}
+
+// dropEarlyDuplicates deletes the messages that another node has repeated during the import, and that the source has
+// or has delivered. No client has seen these copies, because none is attached yet.
+func (s *State) dropEarlyDuplicates(p Part, env Env, r *Imported) {
+	if s.stage != Importing || len(s.early) == 0 {
+		return
+	}
+	atSource := p.keysAtSource()
+	for k, seq := range s.early {
+		if atSource[k] {
+			r.DeleteWaiting = append(r.DeleteWaiting, seq)
+			r.addKey(s.keys.put(markedElsewhere(k), 0, env))
+			delete(s.early, k)
 		}
 	}
 }

@@ -25,6 +25,8 @@ type State struct {
 	imported map[Key]struct{}
 	// unconfirmed lists the imported messages that their source may still send to another owner.
 	unconfirmed []*unconfirmedImport
+	// early has the sequence numbers of the messages that were delivered during this import and may be repetitions.
+	early map[Key]uint64
 }
 
 // Env is what a transition needs to know about the node.
@@ -59,7 +61,7 @@ func (s *State) Stage() Stage { return s.stage }
 // Open is the event that the session has been registered on this node. importing says that former owners
 // still hold messages for it.
 func (s *State) Open(importing bool) {
-	s.stage = Settled
+	s.stage, s.early = Settled, nil
 	if importing {
 		s.stage = Importing
 	}
@@ -71,14 +73,14 @@ func (s *State) Restart() { s.hadConnection = true }
 
 // Attach is the event that the client has connected. It ends the import: parts that arrive later are
 // placed behind all other messages.
-func (s *State) Attach() { s.stage, s.hadConnection = Settled, true }
+func (s *State) Attach() { s.stage, s.hadConnection, s.early = Settled, true, nil }
 
 // EndImport is the event that this node no longer waits for former owners, while the client is offline.
 func (s *State) EndImport() {
 	if s.stage == Importing {
-		s.stage = Settled
+		s.stage, s.early = Settled, nil
 	}
 }
 
 // Drain is the event that the new owner has asked for a part of the queue.
-func (s *State) Drain() { s.stage = Draining }
+func (s *State) Drain() { s.stage, s.early = Draining, nil }
