@@ -116,7 +116,7 @@ func TestConsoleOfManySessions(t *testing.T) {
 		path, want string
 		every      time.Duration // in which the script asks again; 0: it does not
 	}{
-		{"", "1 of 1 member", 5 * time.Second},
+		{"", "1 of 1 node", 5 * time.Second},
 		{"clients", "device-000001", 10 * time.Second},
 		{"clients?q=" + last, last, 0},
 		{"clients?q=nobody", "No clients match this filter", 0},

@@ -36,7 +36,7 @@ const (
 	allowRetainedWiped  allowance = "a retained message was lost with the metadata"
 	allowRetainedClock  allowance = "without a majority, the clocks of the nodes decided which retained message is the later one"
 	allowWillDisconnect allowance = "a will was published because a fault kept DISCONNECT, or the refusal of CONNECT, from the cluster"
-	allowWillRecovered  allowance = "a will was published because the metadata had lost the return of its client"
+	allowWillRecovered  allowance = "a will was lost or published wrongly, because the metadata had lost a registration"
 	allowWillSplit      allowance = "a node that served without a majority published the will of a client that had returned elsewhere"
 	allowWillRepeated   allowance = "a will was published twice because its node failed or stopped while publishing it"
 )
@@ -151,8 +151,12 @@ func (k *checker) excuseDuplicate(d delivery) bool {
 }
 
 // excuseUnreleased is asked about the copies of a message for which the subscriber has no PUBREL.
-func (k *checker) excuseUnreleased(copies []simulation.Received) bool {
-	return k.allow(allowRerouted, len(copies) > 1 && k.wasInFlightAtRemoval(copies[0].At, copies[len(copies)-1].At))
+func (k *checker) excuseUnreleased(s *subscriber, copies []simulation.Received) bool {
+	if len(copies) < 2 {
+		return false
+	}
+	first, last := copies[0], copies[len(copies)-1]
+	return k.allow(allowRerouted, k.wasInFlightAtRemoval(first.At, last.At)) || k.allow(allowBothSides, k.hasChangedSides(s, first, last))
 }
 
 // excuseResets is asked about a client that found no session. The brokers leave repeated lines out of their logs, so
@@ -212,6 +216,7 @@ func (k *checker) excuseWillLost(d *device) bool {
 		return k.endsIdentity(s) && s.affects(d.first) && k.wasUnsettledAt(d.began, s)
 	})
 	return k.allow(allowLimit, d.online != nil && k.w.plan.limitsQueues() && k.countDropped(k.watchers()) > 0) ||
+		k.allow(allowWillRecovered, k.w.plan.count(actionRecover, actionRecoverEmpty) > 0 && k.hasLostMetadata(d.began)) ||
 		k.allow(allowWillUnshared, unshared) || k.allow(allowWillWiped, wiped) || k.allow(allowLostDisk, onLostDisk && k.hasLostMetadata(d.began)) ||
 		k.allow(allowRetainedWiped, dropped && k.hasLostMetadata(d.ended))
 }
