@@ -19,6 +19,19 @@ func withoutNodes(nodes ...message.NodeID) func(message.NodeID, message.Epoch) b
 	return func(n message.NodeID, _ message.Epoch) bool { return slices.Contains(nodes, n) }
 }
 
+// importWithheld imports three QoS 2 messages from source, which has not confirmed that it deleted them.
+func (r *rig) importWithheld(source *rig) {
+	r.t.Helper()
+	source.open(unlimited(), false)
+	for range 3 {
+		_, err := source.deliver(2)
+		source.must(err)
+	}
+	r.open(unlimited(), true)
+	r.pull(source, 1, 0)
+	r.m.EndImport(sid)
+}
+
 // certain confirms all sources: none will hand over its messages again.
 func (r *rig) certain() {
 	r.t.Helper()
@@ -160,14 +173,7 @@ func TestSourceGivesItItself(t *testing.T) {
 func TestSourceAnswersLate(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		source, r := newRig(t, true), newRig(t, true)
-		source.open(unlimited(), false)
-		for range 3 {
-			_, err := source.deliver(2)
-			source.must(err)
-		}
-		r.open(unlimited(), true)
-		r.pull(source, 1, 0)
-		r.m.EndImport(sid)
+		r.importWithheld(source)
 		if restart {
 			r.restart()
 		}
@@ -248,14 +254,7 @@ func TestCertainIsRefused(t *testing.T) {
 	source, r := newRig(t, true), newRig(t, true)
 	defer source.stop()
 	defer r.stop()
-	source.open(unlimited(), false)
-	for range 3 {
-		_, err := source.deliver(2)
-		source.must(err)
-	}
-	r.open(unlimited(), true)
-	r.pull(source, 1, 0)
-	r.m.EndImport(sid)
+	r.importWithheld(source)
 	a, c := r.attach(unlimited())
 	if out := a.Pull(nil, 9); len(out) > 0 {
 		t.Fatalf("sent %v", out)
@@ -355,14 +354,7 @@ func TestWithheldOverTheLimit(t *testing.T) {
 	source, r := newRig(t, true), newRig(t, true)
 	defer source.stop()
 	defer r.stop()
-	source.open(unlimited(), false)
-	for range 3 {
-		_, err := source.deliver(2)
-		source.must(err)
-	}
-	r.open(unlimited(), true)
-	r.pull(source, 1, 0)
-	r.m.EndImport(sid)
+	r.importWithheld(source)
 	for r.seq = 3; r.seq < 7; {
 		_, err := r.deliver(1)
 		r.must(err)
