@@ -31,8 +31,10 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer,
 		Settings: settings,
 		Users:    provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
-		Listeners: adapter.Listeners{Manager: b.listeners, Configure: b.configureListener, OnChange: b.refreshWatch, ClusterPorts: b.clusterListeners(),
-			Log: b.log.Logger},
+		Listeners: adapter.Listeners{
+			Manager: b.listeners, Configure: b.configureListener, OnChange: b.refreshWatch, ClusterPorts: b.clusterListeners(),
+			Log: b.log.Logger,
+		},
 		Plugins:      adapter.Plugins{All: b.pluginStates, Turn: b.switchPlugin},
 		Webhooks:     adapter.Webhooks{Find: func() *webhooks.Plugin { return findRunning[*webhooks.Plugin](b) }},
 		Scripts:      adapter.Scripts{Find: func() *lua.Engine { return findRunning[*lua.Engine](b) }},

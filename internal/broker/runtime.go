@@ -36,32 +36,58 @@ func runtimeMetrics() []runtimeMetric {
 	)
 	return []runtimeMetric{
 		{metrics.KindCounter, "system_gc_count", "Completed garbage collections.", []string{"/gc/cycles/total:gc-cycles"}, nil, 1},
-		{metrics.KindCounter, "system_words_reclaimed_by_gc", "Memory freed by the garbage collector, in 8-byte words.", []string{"/gc/heap/frees:bytes"},
-			nil, wordSize},
-		{metrics.KindGauge, "system_process_count", "Number of goroutines, the Go counterpart of Erlang processes.",
-			[]string{"/sched/goroutines:goroutines"}, nil, 1},
+		{
+			metrics.KindCounter, "system_words_reclaimed_by_gc", "Memory freed by the garbage collector, in 8-byte words.",
+			[]string{"/gc/heap/frees:bytes"},
+			nil, wordSize,
+		},
+		{
+			metrics.KindGauge, "system_process_count", "Number of goroutines, the Go counterpart of Erlang processes.",
+			[]string{"/sched/goroutines:goroutines"},
+			nil, 1,
+		},
 		{metrics.KindGauge, "system_run_queue", "Goroutines that are waiting for a CPU.", []string{"/sched/goroutines/runnable:goroutines"}, nil, 1},
-		{metrics.KindGauge, "vm_memory_total", "Memory that the broker has obtained from the operating system, in bytes.", []string{total},
-			[]string{released}, 1},
-		{metrics.KindGauge, "vm_memory_processes", "Memory used for the heap and stacks, including garbage and unused space, in bytes.", []string{objects,
-			unused, stacks, threads}, nil, 1},
-		{metrics.KindGauge, "vm_memory_processes_used", "Memory used for heap objects (including garbage) and stacks, in bytes.", []string{objects, stacks,
-			threads}, nil, 1},
+		{
+			metrics.KindGauge, "vm_memory_total", "Memory that the broker has obtained from the operating system, in bytes.",
+			[]string{total},
+			[]string{released},
+			1,
+		},
+		{metrics.KindGauge, "vm_memory_processes", "Memory used for the heap and stacks, including garbage and unused space, in bytes.", []string{
+			objects,
+			unused, stacks, threads,
+		}, nil, 1},
+		{metrics.KindGauge, "vm_memory_processes_used", "Memory used for heap objects (including garbage) and stacks, in bytes.", []string{
+			objects, stacks,
+			threads,
+		}, nil, 1},
 		{metrics.KindGauge, "vm_memory_system", "Memory other than the heap and stacks in use: " +
 			"free memory that the Go runtime keeps, and its own data, in bytes.", []string{total}, []string{released, objects, unused, stacks, threads}, 1},
 
-		{metrics.KindGauge, "go_gc_heap_live_bytes", "Heap memory that was in use at the last garbage collection, in bytes.",
-			[]string{"/gc/heap/live:bytes"}, nil, 1},
-		{metrics.KindGauge, "go_gc_heap_goal_bytes", "Target heap size for the end of the next garbage collection, in bytes.",
-			[]string{"/gc/heap/goal:bytes"}, nil, 1},
+		{
+			metrics.KindGauge, "go_gc_heap_live_bytes", "Heap memory that was in use at the last garbage collection, in bytes.",
+			[]string{"/gc/heap/live:bytes"},
+			nil, 1,
+		},
+		{
+			metrics.KindGauge, "go_gc_heap_goal_bytes", "Target heap size for the end of the next garbage collection, in bytes.",
+			[]string{"/gc/heap/goal:bytes"},
+			nil, 1,
+		},
 		{metrics.KindGauge, "go_gc_heap_objects_objects", "Objects in the heap, garbage included.", []string{"/gc/heap/objects:objects"}, nil, 1},
 		{metrics.KindCounter, "go_gc_heap_allocs_bytes", "Bytes allocated on the heap since startup.", []string{"/gc/heap/allocs:bytes"}, nil, 1},
 		{metrics.KindGauge, "go_memory_classes_heap_objects_bytes", "Bytes of objects in the heap, garbage included.", []string{objects}, nil, 1},
-		{metrics.KindGauge, "go_memory_classes_heap_released_bytes", "Heap memory that was returned to the operating system, in bytes.", []string{released},
-			nil, 1},
+		{
+			metrics.KindGauge, "go_memory_classes_heap_released_bytes", "Heap memory that was returned to the operating system, in bytes.",
+			[]string{released},
+			nil, 1,
+		},
 		{metrics.KindGauge, "go_memory_classes_heap_stacks_bytes", "Bytes of goroutine stacks.", []string{stacks}, nil, 1},
-		{metrics.KindGauge, "go_sched_gomaxprocs_threads", "Number of CPUs that the broker may use at the same time (GOMAXPROCS).",
-			[]string{"/sched/gomaxprocs:threads"}, nil, 1},
+		{
+			metrics.KindGauge, "go_sched_gomaxprocs_threads", "Number of CPUs that the broker may use at the same time (GOMAXPROCS).",
+			[]string{"/sched/gomaxprocs:threads"},
+			nil, 1,
+		},
 		{metrics.KindGauge, "go_sched_threads_total_threads", "Operating system threads of the process.", []string{"/sched/threads/total:threads"}, nil, 1},
 	}
 }

@@ -106,7 +106,8 @@ func TestSearchOfConnections(t *testing.T) {
 	for want, filters := range map[bool][]*pb.Filter{
 		true: {eq("user", "ann"), re("peer_host", "^10"), eq("peer_port", "7")},
 		false: {
-			eq("user", ""), re("user", ".*"), {Field: "user", Operator: pb.Filter_OPERATOR_NOT_EQUAL, Value: "ann"},
+			eq("user", ""), re("user", ".*"),
+			{Field: "user", Operator: pb.Filter_OPERATOR_NOT_EQUAL, Value: "ann"},
 			eq("is_online", "true"), re("client_id", "a"),
 		},
 	} {

@@ -123,8 +123,10 @@ func Check(s Settings, readFile func(string) ([]byte, error)) error {
 // compile reads the files and prepares the settings. Beside an error r has the usable part. warning
 // names weak secrets.
 func compile(s Settings, readFile func(string) ([]byte, error)) (r *rules, warning string, err error) {
-	options := []jwtlib.ParserOption{jwtlib.WithLeeway(s.Leeway), jwtlib.WithIssuedAt(), jwtlib.WithJSONNumber(), jwtlib.WithPaddingAllowed(),
-		jwtlib.WithStrictDecoding()}
+	options := []jwtlib.ParserOption{
+		jwtlib.WithLeeway(s.Leeway), jwtlib.WithIssuedAt(), jwtlib.WithJSONNumber(), jwtlib.WithPaddingAllowed(),
+		jwtlib.WithStrictDecoding(),
+	}
 	if s.RequireExpiry {
 		options = append(options, jwtlib.WithExpirationRequired())
 	}
