@@ -119,6 +119,11 @@ func sessionSettings() []Setting {
 			Key: "max_last_will_delay", Type: TypePeriod, Words: []string{"client"}, Default: "client", Runtime: true, Connect: true,
 			Doc: "The maximum will delay for MQTT 5 clients. With the value client, the broker uses the delay that the client requests.",
 		},
+	}, flowControlSettings()...)
+}
+
+func flowControlSettings() []Setting {
+	return append([]Setting{
 		{
 			Key: "max_inflight_messages", Type: TypeInt, Min: 0, Max: 65535, Default: "20", Runtime: true, Connect: true,
 			Doc: "The maximum number of unacknowledged QoS 1 and 2 messages sent to an MQTT 3 client. " +
@@ -216,6 +221,11 @@ func sessionSettings() []Setting {
 			Doc: "The number of topic levels by which `mqadmin losses show --by topic` groups lost messages. " +
 				"For example, with 2, plant/7/temperature and plant/7/pressure are both counted under plant/7/#.",
 		},
+	}, protocolSettings()...)
+}
+
+func protocolSettings() []Setting {
+	return append([]Setting{
 		{
 			Key: "max_message_size", Aliases: []string{"message_size_limit"}, Type: TypeBytes, Default: "0", Runtime: true, Connect: true,
 			Doc: "The maximum size of a packet from a client (its remaining length), in bytes. 0 means the protocol's limit of 268435455. " +

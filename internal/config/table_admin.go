@@ -64,7 +64,7 @@ func authSettings() []Setting {
 }
 
 func adminSettings() []Setting {
-	return []Setting{
+	return append([]Setting{
 		{
 			Key: "admin.socket", Type: TypeFile, Default: "<run>/admin.sock",
 			Doc: "The Unix socket through which mqadmin connects to the broker. root and the broker's own user have the admin role on it.",
@@ -125,6 +125,11 @@ func adminSettings() []Setting {
 			Doc: "The maximum number of addresses that are tracked for admin.max_failed_logins. When there are more, the older half is forgotten.",
 		},
 		{Key: "max_api_keys", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "1000", Doc: "The maximum number of API keys."},
+	}, httpSettings()...)
+}
+
+func httpSettings() []Setting {
+	return []Setting{
 		{
 			Key: "http_modules", Type: TypeList, Default: "[vmq_metrics_http,vmq_http_mgmt_api,vmq_status_http,vmq_health_http,vmq_http_v2_api]",
 			Doc: "The modules that HTTP listeners serve, unless a listener has its own list. vmq_http_pub, rest_api and console are served only if " +

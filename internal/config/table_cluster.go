@@ -1,7 +1,7 @@
 package config
 
 func clusterSettings() []Setting {
-	return []Setting{
+	return append([]Setting{
 		{
 			Key: "distributed_cookie", Secret: true,
 			Doc: "The shared secret with which the nodes of a cluster authenticate each other. It is required unless the cluster port is on loopback. " +
@@ -87,6 +87,11 @@ func clusterSettings() []Setting {
 			Doc: "The maximum size of the spool, the disk buffer for one unreachable node. auto means a quarter of the disk space that was free at startup.",
 		},
 		{Key: "max_joining_time", Type: TypeDuration, Default: "60s", Doc: "How long `cluster join` waits for the new node to catch up with the cluster."},
+	}, metadataSettings()...)
+}
+
+func metadataSettings() []Setting {
+	return []Setting{
 		{
 			Key: "metadata.max_pending_commands", Type: TypeInt, Min: 1, Max: atLeast, Default: "65536",
 			Doc: "The maximum number of changes that are waiting to be written to the metadata log. Further operations are refused as not ready.",
