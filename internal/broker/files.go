@@ -61,7 +61,8 @@ func (f openFiles) warnIfTooLow(cfg *config.Config, log *logging.Logger) {
 	switch {
 	case f.limit == 0:
 	case configured > f.clients:
-		log.Warn("max_connections exceeds what the open file limit allows, so clients will be refused earlier; raise the limit (ulimit -n, LimitNOFILE=)",
+		log.Warn("max_connections exceeds what the open file limit allows, so clients will be refused before max_connections "+
+			"is reached; raise the limit (ulimit -n, LimitNOFILE=)",
 			slog.Int("max_connections", configured), slog.Int("clients", f.clients), slog.Int("open_files", f.limit))
 	case endless:
 		log.Info("the open file limit determines the maximum number of clients", slog.Int("clients", f.clients), slog.Int("open_files", f.limit))

@@ -61,8 +61,8 @@ func runtimeMetrics() []runtimeMetric {
 			objects, stacks,
 			threads,
 		}, nil, 1},
-		{metrics.KindGauge, "vm_memory_system", "Memory other than the heap and stacks in use: " +
-			"free memory that the Go runtime keeps, and its own data, in bytes.", []string{total}, []string{released, objects, unused, stacks, threads}, 1},
+		{metrics.KindGauge, "vm_memory_system", "Memory that the Go runtime keeps free or uses for its own data, in bytes. " +
+			"It excludes the heap and stacks in use.", []string{total}, []string{released, objects, unused, stacks, threads}, 1},
 
 		{
 			metrics.KindGauge, "go_gc_heap_live_bytes", "Heap memory that was in use at the last garbage collection, in bytes.",

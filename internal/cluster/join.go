@@ -235,7 +235,8 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		defer cancel()
 		if admitted {
 			if _, e := client.Withdraw(undo, &clusterpb.WithdrawRequest{Node: uint64(c.cfg.Self)}); e != nil {
-				c.log.Warn("the cluster still counts this node as a member; remove it there with `mqadmin cluster leave`", "node", c.cfg.Name, "error", e)
+				c.log.Warn("the cluster still counts this node as a member; to remove this node, run this on another member: "+
+					"`mqadmin cluster leave`", "node", c.cfg.Name, "error", e)
 			}
 		}
 		c.cfg.Port.SetIdentity(before)

@@ -118,7 +118,9 @@ func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r
 	waiting, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	if !c.awaitLeader(waiting) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s cannot be reached, and without it the cluster lacks the majority needed to remove it. Start it again or, if it is permanently lost, force its removal: mqadmin cluster leave node=%s --accept-risk=quorum-loss", target.Name, target.Name))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s cannot be reached, and the remaining nodes lack the "+
+			"majority needed to remove a member. Start that node again or, if it is permanently lost, force its removal: mqadmin "+
+			"cluster leave node=%s --accept-risk=quorum-loss", target.Name, target.Name))
 	}
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: target.Name + " cannot be reached; removing it"})
 	if err := c.changeMembers(waiting, func() error { return c.endConnectionsOf(ctx, target.ID) }); err != nil {

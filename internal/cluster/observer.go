@@ -58,7 +58,7 @@ func (c *Cluster) Quorum(ok bool) {
 	} else {
 		c.quorumSince.Store(0)
 		c.lease.behind.Store(true)
-		c.log.Warn("cannot reach a leader with a majority; this node continues only the operations that the allow_..._during_netsplit settings permit")
+		c.log.Warn("cannot reach a leader with a majority; this node allows only the operations that the allow_..._during_netsplit settings permit")
 	}
 }
 
@@ -142,7 +142,7 @@ func (c *Cluster) reconcile() {
 	c.receiver.FetchAll()
 	c.hasUnreadSessions.Store(failed != nil)
 	if failed != nil && c.ctx.Err() == nil {
-		c.log.Error("could not compare the sessions on this node's disk with the cluster metadata; keeping them and retrying", "error", failed)
+		c.log.Error("could not compare the sessions on this node's disk with the cluster metadata; keeping the sessions and retrying", "error", failed)
 		c.reconcileLater()
 	}
 }

@@ -65,7 +65,8 @@ func (c *Cluster) findLost(ctx context.Context, name string) (gone, remaining []
 	}
 	up, later := c.probeMembers(ctx, members)
 	if later != "" {
-		return nil, nil, notNeeded("%s has already recovered the cluster without the lost members, and this node is about to follow; see mqadmin cluster show", later)
+		return nil, nil, notNeeded("%s has already recovered the cluster without the lost members, and this node is about to "+
+			"adopt that recovery; see mqadmin cluster show", later)
 	}
 	if up[target.ID] {
 		return nil, nil, notNeeded("%s is running and reachable, so there is no need to force its removal; to remove it: mqadmin cluster leave node=%s -k", target.Name, target.Name)
@@ -168,7 +169,7 @@ func (c *Cluster) findMostRecent(ctx context.Context, members []*state.Member) (
 			return 0, fmt.Errorf("asking %s for the position of its metadata log: %w", m.Name, fromStatus(m.Name, err))
 		}
 		if r.GetStanding() != clusterpb.Standing_STANDING_SAME {
-			return 0, notNeeded("%s has already recovered the cluster, and this node is about to follow; see mqadmin cluster show", m.Name)
+			return 0, notNeeded("%s has already recovered the cluster, and this node is about to adopt that recovery; see mqadmin cluster show", m.Name)
 		}
 		theirs := meta.Position{Term: r.GetLast().GetTerm(), Index: r.GetLast().GetIndex()}
 		if n := theirs.Compare(end); n > 0 || n == 0 && m.ID < best {

@@ -215,7 +215,8 @@ func (c *Cluster) applyStanding(remote peer.Identity, r *clusterpb.RecognizeResp
 		c.cfg.Port.SetIdentity(id)
 	case r.GetStanding() == clusterpb.Standing_STANDING_STRANGER && !c.cfg.Meta.View().HasFormerGeneration(theirs):
 		if c.separated.add(remote, pb.PartingKind_PARTING_KIND_DIVERGED) {
-			c.log.Warn("a former member was also recovered on its own; the two clusters stay separate until one joins the other", "node", remote.Name, "generation", remote.Generation.Number)
+			c.log.Warn("a former member went through its own forced recovery and now forms a second cluster; the two clusters "+
+				"stay separate until one joins the other", "node", remote.Name, "generation", remote.Generation.Number)
 		}
 	}
 }

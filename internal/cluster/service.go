@@ -117,9 +117,12 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 	}
 	if old := c.findSameName(m.GetName(), message.NodeID(m.GetId())); old != nil {
 		if old.Up && (old.ID == c.cfg.Self || c.cfg.Port.IsUp(old.ID)) {
-			return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running; set another nodename and restart", old.Name))
+			return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running; set another nodename on the "+
+				"joining node and restart that node", old.Name))
 		}
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a former member named %s is still in the cluster (its disk was wiped or it is another machine); remove it first on a running member: mqadmin cluster leave node=%s", old.Name, old.Name))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("the cluster already has a member named %s that is not "+
+			"running. This node is not that member: either the disk was wiped, or this is another machine. To remove the old "+
+			"member, run this on a running member: mqadmin cluster leave node=%s", old.Name, old.Name))
 	}
 	conn, err := c.dialMember(ctx, m)
 	if err == nil {

@@ -41,9 +41,10 @@ func nodeSettings() []Setting {
 		},
 		{
 			Key: "data_dir", Aliases: []string{"platform_data_dir", "setup.data_dir"}, Type: TypeDir, Default: "<data>",
-			Doc: "The directory for all data that must survive a restart. The default is ./data without a configuration file and /var/lib/mqadmin with " +
-				"one. If the configuration file is DIR/etc/vernemq.conf, DIR/data exists and /var/lib/mqadmin has no data, the default is " +
-				"DIR/data/mqadmin. Other settings can refer to this directory as <data>.",
+			Doc: "The directory for all data that must survive a restart. Without a configuration file, the default is ./data. " +
+				"With one, the default is /var/lib/mqadmin. There is one exception, for a configuration file at DIR/etc/vernemq.conf: " +
+				"if DIR/data exists and /var/lib/mqadmin has no data, the default is DIR/data/mqadmin. Other settings can refer to this " +
+				"directory as <data>.",
 		},
 		{
 			Key: "run_dir", Type: TypeDir, Default: "<run>",
@@ -63,8 +64,9 @@ func nodeSettings() []Setting {
 		{
 			Key: containerKey, Type: TypeDir,
 			Doc: "The directory in which VerneMQ's container image keeps its files. The configuration file of the mqadmin image sets it to /vernemq. " +
-				"If something is mounted there, or if a DOCKER_VERNEMQ_ variable other than a user is set, the broker derives its node name, listeners, " +
-				"files and cluster from the container, as VerneMQ's image does. An empty value disables this.",
+				"Like VerneMQ's image, the broker can derive its node name, listeners, files and cluster from the container. It " +
+				"does so if something is mounted in this directory, or if a DOCKER_VERNEMQ_ variable is set that does not define a " +
+				"user. An empty value disables this behavior.",
 		},
 		{
 			Key: "shutdown_timeout", Type: TypeDuration, Unit: Seconds, Default: "30s",
@@ -112,7 +114,7 @@ func sessionSettings() []Setting {
 		{
 			Key: "persistent_client_expiration", Type: TypePeriod, Words: []string{"never"}, Default: "never", Runtime: true, Connect: true,
 			Doc: "Delete a durable session after its client has been offline for this long. MQTT 5 clients set their own session expiry instead. " +
-				"If you set or shorten this value, sessions that are already offline are deleted at the latest this long after the change. " +
+				"If you set or shorten this value, sessions that are already offline are deleted no later than the time of the change plus the new value. " +
 				"A longer value applies from a client's next connection.",
 		},
 		{
@@ -132,8 +134,8 @@ func flowControlSettings() []Setting {
 		{
 			Key: "max_inflight_bytes", Type: TypeBytes, Default: "0", Runtime: true, Connect: true,
 			Doc: "The maximum total size of the unacknowledged QoS 1 and 2 messages sent to a client of any MQTT version. " +
-				"Further messages wait, which is counted in queue_window_full_bytes. With 0, only the limit on the number of messages and " +
-				"max_online_bytes apply. A single message is always allowed.",
+				"Further messages wait, which is counted in queue_window_full_bytes. With 0, only max_online_bytes and the limit on " +
+				"the number of messages apply. One message can always be in flight, even if it exceeds this size.",
 		},
 		{
 			Key: "receive_max_client", Type: TypeInt, Min: 1, Max: 65535, Default: "65535", Runtime: true, Connect: true,
@@ -164,8 +166,8 @@ func flowControlSettings() []Setting {
 		{
 			Key: "max_online_bytes", Type: TypeBytes, Default: "64MB", Runtime: true, Connect: true,
 			Doc: "The maximum size of the messages that are held in memory for one connected client, in flight or queued; 0 means no limit. " +
-				"Above this limit, QoS 1 and 2 messages of a durable session wait on disk, and all other messages are dropped and counted in " +
-				"queue_message_drop_bytes. A single message is always allowed.",
+				"Above this limit, QoS 1 and 2 messages of a durable session wait on disk, and all other messages are dropped and " +
+				"counted in queue_message_drop_bytes. One message is always accepted, even if it exceeds this size.",
 		},
 		{
 			Key: "max_offline_bytes", Type: TypeBytes, Default: "0", Runtime: true, Connect: true,
@@ -179,8 +181,8 @@ func flowControlSettings() []Setting {
 		{
 			Key: "max_remembered_nodes", Type: TypeInt, Min: 1, Max: atLeast, Default: "8",
 			Doc: "A session detects duplicate QoS 2 messages by remembering what it has received from each node. " +
-				"This setting is the number of nodes that it tracks; a restarted node counts as a new one. " +
-				"Set it to at least the number of nodes in the cluster.",
+				"This setting is the number of nodes that a session tracks; a restarted node counts as a new one. " +
+				"The value should be at least the number of nodes in the cluster.",
 		},
 		{
 			Key: "max_remembered_messages", Type: TypeInt, Min: 1, Max: 65535, Default: "256",
@@ -282,7 +284,7 @@ func protocolSettings() []Setting {
 			Words: []string{"prefer_local", "random", "local_only", "prefer_online_before_local", "by_topic"}, Default: "prefer_local", Runtime: true,
 			Doc: "Which subscriber of a shared subscription receives a message. prefer_local chooses one on this node if possible. random chooses any. " +
 				"local_only chooses only among those on this node. prefer_online_before_local prefers a connected subscriber to a local one. " +
-				"by_topic always chooses the same subscriber for a topic (like hash_topic in EMQX), which keeps each topic's messages in order as long " +
+				"by_topic always chooses the same subscriber for a topic, like hash_topic in EMQX. This keeps each topic's messages in order as long " +
 				"as no subscriber joins, leaves or has a full queue.",
 		},
 		{

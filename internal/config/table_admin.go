@@ -93,8 +93,8 @@ func adminSettings() []Setting {
 		{
 			Key: "admin.max_regexp_size", Type: TypeInt, Min: 1, Max: 1 << 24, Default: "100000",
 			Doc: "The maximum total size of the regular expressions in the filters of one request. " +
-				"The size of an expression is its length with all repetitions expanded. A character class or range outside ASCII counts as 1000, or as " +
-				"10,000 in an expression that ignores case with (?i).",
+				"The size of an expression is its length with all repetitions expanded. A character class or range outside ASCII " +
+				"adds 1000 to the size, or 10,000 if the expression ignores case with (?i).",
 		},
 		{
 			Key: "admin.max_list_entries", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "2000",
@@ -104,12 +104,13 @@ func adminSettings() []Setting {
 		{
 			Key: "admin.max_viewer_message_size", Type: TypeBytes, Default: "24MB",
 			Doc: "The largest queued message that the broker reads from disk for a viewer; 0 means no limit. Listing a message takes up to three times " +
-				"its size in memory, even if the payload is not shown. A list that reaches a larger message is refused.",
+				"its size in memory, even if the payload is not shown. A request is refused if the broker would have to read a larger message to answer it.",
 		},
 		{
 			Key: "admin.max_viewer_bytes", Type: TypeBytes, Default: "8MB",
-			Doc: "A memory limit for callers with the viewer role; 0 means no limit. It is the maximum size of a payload in a list, and of the rows that " +
-				"one call holds in memory to sort or merge them. A list as a whole may be larger.",
+			Doc: "A memory limit for callers with the viewer role; 0 means no limit. The limit applies to each payload in a " +
+				"list. It also applies to the total size of the rows that one call holds in memory for sorting or merging. The complete " +
+				"response may be larger.",
 		},
 		{
 			Key: "admin.max_connections", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "1000",
@@ -202,8 +203,9 @@ func metricSettings() []Setting {
 		{
 			Key: "systree_interval", Type: TypeDuration, Form: "0, or at least 100 ms, as a number of milliseconds or a duration such as 90s",
 			check: checkPause, Default: "20000", Runtime: true, Needs: "systree_enabled",
-			Doc: "How often the $SYS topics are published; 0 disables them. The first round is published one second after startup. " +
-				"A round is skipped if the previous one is still being delivered, which is counted in systree_rounds_skipped.",
+			Doc: "How often the $SYS topics are published; 0 disables them. The first update is published one second after " +
+				"startup. An update is skipped if the previous one is still being delivered, which is counted in " +
+				"systree_rounds_skipped.",
 		},
 		{
 			Key: "systree_mountpoint", Runtime: true, Needs: "systree_enabled",

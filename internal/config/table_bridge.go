@@ -72,7 +72,8 @@ func bridgeOptions(bridgeType string) []Setting {
 		{
 			Key: ".max_inflight_messages", Type: TypeInt, Min: 0, Max: 32767, Default: "0",
 			Doc: "The maximum number of QoS 1 and 2 messages in flight to the remote broker. With 0, the bridge uses 20 for MQTT 3, and the remote " +
-				"broker's Receive Maximum (at most 1000) for MQTT 5. It halves this automatic value if a rule sends QoS 2.",
+				"broker's Receive Maximum (at most 1000) for MQTT 5. The bridge halves this automatic value if one of its rules " +
+				"forwards messages with QoS 2.",
 		},
 		{
 			Key: ".max_message_rate", Type: TypeInt, Min: 0, Max: atLeast, Default: "0",
@@ -86,7 +87,8 @@ func bridgeOptions(bridgeType string) []Setting {
 		{
 			Key: ".max_attempts", Type: TypeInt, Min: 3, Max: 1000, Default: "5",
 			Doc: "The number of attempts after which the bridge drops a message, if the remote broker accepts other messages but not this one. " +
-				"The number is doubled if the remote broker reports an exceeded quota. Nothing is dropped while it accepts no messages at all.",
+				"The number is doubled if the remote broker reports an exceeded quota. Nothing is dropped while the remote broker " +
+				"accepts no messages at all.",
 		},
 		{
 			Key: ".pubrel_queue_ratio", Type: TypePercent, Min: 0, Max: 100, Default: "0", Status: NoEffect, Reason: stored,

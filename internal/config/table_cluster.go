@@ -31,7 +31,8 @@ func clusterSettings() []Setting {
 		{
 			Key: "cluster.seeds", Form: "names or addresses, separated by commas, each as host, host:port or name@host", check: checkSeeds,
 			Doc: "The nodes that this node contacts at its first start to find its cluster, so that `cluster join` is not needed. " +
-				"Use the same list on every node, including the node itself. If none of the nodes is in a cluster yet, they form one as soon as all of " +
+				"List all nodes, including this one, and use the same list on every node. If none of the nodes is in a cluster yet, " +
+				"they form one as soon as all of " +
 				"them are running; until then this node accepts no clients. A node that restarts with an empty disk takes its former place in the " +
 				"cluster. Each entry must resolve to a single node. An entry that ends in ? is skipped while its name is not in DNS.",
 		},
@@ -43,7 +44,7 @@ func clusterSettings() []Setting {
 			Key: "metadata.leader_timeout", Type: TypeDuration, Min: 200, Max: 60_000, Default: "1500",
 			Doc: "How long the metadata leader may be silent before the other nodes elect a new one. " +
 				"A leader also steps down if it does not hear from a majority for this long. Time during which this node's own process was paused is not " +
-				"counted. Raise it on machines with long pauses, and use the same value on all nodes.",
+				"counted. Raise this setting on machines with long pauses, and use the same value on all nodes.",
 		},
 		{
 			Key: "remote_enqueue_timeout", Type: TypeDuration, Words: []string{infinity}, Default: "5000", Runtime: true,
@@ -103,7 +104,8 @@ func metadataSettings() []Setting {
 		{
 			Key: "metadata.max_tombstones", Type: TypeInt, Min: 1, Max: atLeast, Default: "1000000",
 			Doc: "The maximum number of deletions, including ended sessions, that the cluster remembers while a node is unreachable. " +
-				"Above this limit the oldest are forgotten, and older changes that the unreachable node made on its own may then undo them.",
+				"Above this limit the oldest deletions are forgotten. A deleted entry may then reappear if the unreachable node " +
+				"changed that entry before the deletion.",
 		},
 		{
 			Key: "metadata.log_store", Type: TypeEnum, Words: []string{"raft-wal", "bbolt"}, Default: "raft-wal", Status: NoEffect,
@@ -113,7 +115,7 @@ func metadataSettings() []Setting {
 		{
 			Key: "metadata.snapshot_min_bytes", Type: TypeBytes, Default: "16MB",
 			Doc: "A node takes a snapshot when the metadata log has grown by this size, or by half the size of the last snapshot if that is more. " +
-				"The nodes take their snapshots one after another, but a node stops waiting for its turn at twice this growth.",
+				"The nodes take their snapshots one after another, but a node stops waiting for its turn once the log has grown by twice that amount.",
 		},
 		{
 			Key: "metadata_plugin", Type: TypeEnum, Words: []string{"vmq_plumtree", "vmq_swc"}, Default: "vmq_swc", Status: NoEffect,
@@ -150,8 +152,9 @@ func storeSettings() []Setting {
 	return append([]Setting{
 		{
 			Key: "message_store.sync", Type: TypeEnum, Words: []string{"always", "interval", "never"}, Default: "always",
-			Doc: "When messages are flushed to disk (fsync). always flushes before a message is acknowledged, interval flushes periodically, and never " +
-				"leaves it to the operating system. Only always preserves acknowledged messages if the whole machine fails, rather than just the process.",
+			Doc: "When messages are flushed to disk (fsync). With `always`, a message is flushed before it is acknowledged. With " +
+				"`interval`, messages are flushed periodically. With `never`, the operating system decides when to flush. If the whole " +
+				"machine fails, and not just the process, only `always` preserves all acknowledged messages.",
 		},
 		{
 			Key: "message_store.sync_interval", Type: TypeDuration, Default: "1s",
@@ -173,8 +176,8 @@ func storeSettings() []Setting {
 		},
 		{
 			Key: "leveldb.maximum_memory.percent", Type: TypePercent, Min: 1, Max: 100, Default: "70",
-			Doc: "The size of the message store's cache, as a percentage of one eighth of the machine's memory, or of the container's memory limit. " +
-				"In VerneMQ it is a percentage of the whole memory.",
+			Doc: "The size of the message store's cache, as a percentage. 100 means one eighth of the machine's memory, or one " +
+				"eighth of the container's memory limit. In VerneMQ, 100 means the whole memory.",
 		},
 		{
 			Key: "leveldb.maximum_memory", Type: TypeBytes,

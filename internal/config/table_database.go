@@ -105,7 +105,8 @@ func databaseSettings() []Setting {
 		},
 		{
 			Key: "vmq_diversity.max_rights_age", Type: TypeDuration, Words: []string{"infinity"}, Default: "infinity",
-			Doc: "How long the permissions of a connected client are cached. Older permissions are reloaded when the client publishes or subscribes. " +
+			Doc: "How long the permissions of a connected client are cached. After this time, the permissions are reloaded when " +
+				"the client publishes or subscribes. " +
 				"With infinity, a change in the database applies only when the client reconnects, or after session reauthorize.",
 		},
 		{

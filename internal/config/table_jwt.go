@@ -57,8 +57,8 @@ func jwtSettings() []Setting {
 		},
 		{
 			Key: "token_type", Form: list,
-			Doc: "The accepted token types (header typ), such as at+jwt. By default, all types are accepted except those that end in +jwt and are not " +
-				"at+jwt, because they mark tokens issued for other purposes.",
+			Doc: "The accepted token types (header typ), such as at+jwt. By default, the broker accepts at+jwt and every type " +
+				"that does not end in +jwt. The other +jwt types mark tokens that were issued for other purposes.",
 		},
 		{
 			Key: "leeway", Type: TypeDuration, Unit: Seconds, Min: 0, Max: maxPause, Default: "30s",

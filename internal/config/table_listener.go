@@ -110,7 +110,7 @@ func listenerOptions() []option {
 		}, allTypes, all},
 		{Setting{
 			Key: "max_connection_refusals", Type: TypeInt, Min: 0, Max: 65536, Default: "64",
-			Doc: "how many connections over max_connections a listener sends a refusal to at the same time. " +
+			Doc: "the maximum number of refusals that a listener sends at the same time when max_connections is exceeded. " +
 				"Further connections are closed without a response and counted in listener_refusals_unanswered.",
 		}, allTypes, global},
 		{Setting{

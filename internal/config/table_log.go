@@ -12,8 +12,8 @@ func logSettings() []Setting {
 	out := []Setting{
 		{
 			Key: "log.console", Type: TypeEnum, Words: []string{off, "file", "console", "both"}, Default: "file",
-			Doc: "The destination of the main log: off disables it, file writes to log.console.file, console writes to standard output, and both writes " +
-				"to both. `broker console` always writes to standard output as well.",
+			Doc: "The destination of the main log: `file` selects log.console.file, `console` selects standard output, and " +
+				"`both` selects the two together. `off` disables the log. `broker console` always writes to standard output as well.",
 		},
 		{Key: "log.console.level", Type: TypeEnum, Words: levels, Default: "info", Runtime: true, Doc: "The minimum severity of messages in the main log."},
 		{Key: "log.console.file", Type: TypeFile, Default: "<log>/console.log", Doc: "The file of the main log."},
@@ -48,11 +48,12 @@ func logSettings() []Setting {
 		{
 			Key: "log.clients.limit", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
 			Doc: "The maximum number of log lines about clients per minute, so that a flood of clients cannot fill the disk; 0 means no limit. " +
-				"The limit applies once to connects and disconnects, and once to all other lines about clients. The number of suppressed lines is logged.",
+				"Lines about connects and disconnects are counted separately from all other lines about clients, and each group has " +
+				"this limit. The number of suppressed lines is logged.",
 		},
 		{
 			Key: "log.level", Type: TypeEnum, Words: append([]string{"all"}, levels...), Default: "all",
-			Doc: "The minimum severity for all logs. It takes precedence over a lower level of an individual log.",
+			Doc: "The minimum severity for all logs. If an individual log has a lower level, this level applies instead.",
 		},
 		{
 			Key: "log.template", Type: TypeEnum, Words: []string{"simple", "extended"}, Default: "extended", Status: NoEffect,

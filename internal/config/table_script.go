@@ -36,7 +36,7 @@ func scriptSettings() []Setting {
 		{
 			Key: "vmq_diversity.max_state_memory", Type: TypeBytes, Default: "256MB", Runtime: true,
 			Doc: "The approximate memory limit for one Lua state. A call that exceeds it is aborted. " +
-				"The same limit applies to each table of the kv module, and a quarter of it to an HTTP response.",
+				"The same limit applies to each table of the kv module. An HTTP response may use a quarter of the limit.",
 		},
 		{Key: "vmq_diversity.clique_lead_line", Status: NoEffect, Reason: "mqadmin has a help page for each command", Doc: "Line in the usage of vmq-admin."},
 		{

@@ -73,7 +73,8 @@ func webhookSettings() []Setting {
 		{
 			Key: "max_failures", Type: TypeInt, Min: 0, Max: atLeast, Default: "5", Runtime: true,
 			Doc: "The number of consecutive connection failures or timeouts after which an endpoint is considered down. " +
-				"It is then tried only once per retry_interval, and clients that need it are refused immediately instead of after response_timeout. " +
+				"The broker then tries the endpoint only once per retry_interval. Clients that need the endpoint are refused " +
+				"immediately, instead of after response_timeout. " +
 				"With 0, the endpoint is always called.",
 		},
 		{
@@ -82,7 +83,8 @@ func webhookSettings() []Setting {
 		},
 		{
 			Key: "outage_timeout", Type: TypeDuration, Default: "8000", Runtime: true,
-			Doc: "How long the publishes and subscriptions of connected clients wait for an endpoint that is down before they are refused. " +
+			Doc: "How long the broker holds the PUBLISH and SUBSCRIBE requests of connected clients while an endpoint is down. " +
+				"After this time, the requests are refused. " +
 				"The time is counted from the endpoint's first failure. This keeps clients connected while an endpoint restarts.",
 		},
 		{

@@ -29,7 +29,7 @@ type ShowActivityRequest struct {
 	Period *durationpb.Duration `protobuf:"bytes,1,opt,name=period,proto3" json:"period,omitempty"`
 	// Maximum number of rows in each list, at most 100; 0 means 10.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	// If true, the node does not ask the other nodes. Nodes set it when they call each other.
+	// If true, the node does not ask the other nodes. Nodes set this field when they call each other.
 	LocalOnly     bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -444,7 +444,8 @@ type QueueLength struct {
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	// Number of waiting messages.
 	Waiting int64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Whether the client is connected. If it is, it consumes messages more slowly than they arrive.
+	// Whether the client is connected. A long queue of a connected client means that the client
+	// consumes messages more slowly than they arrive.
 	IsOnline      bool `protobuf:"varint,5,opt,name=is_online,json=isOnline,proto3" json:"is_online,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -26,12 +26,12 @@ const (
 // ShowAuditRequest selects entries.
 type ShowAuditRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Maximum number of entries, of which the latest are returned; 0 means 100.
+	// Maximum number of entries; 0 means 100. If more entries match, the latest are returned.
 	Limit uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Selects entries from this time on; absent for all.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	// Selects entries whose caller contains this text. For a call from another node, the original
-	// caller also counts.
+	// Selects entries whose caller contains this text. If another node forwarded the call, the
+	// original caller is searched too.
 	Caller string `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`
 	// Selects entries whose method contains this text.
 	Method string `protobuf:"bytes,4,opt,name=method,proto3" json:"method,omitempty"`

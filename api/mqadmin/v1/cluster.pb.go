@@ -586,8 +586,8 @@ type Member struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, such as VerneMQ@192.168.100.123.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Whether the node is running: the node that handles the call is connected to it and got a
-	// response within one second.
+	// Whether this member is running. A member counts as running if it is connected to the node that
+	// handles the call and responds within one second.
 	Running bool `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
 	// Raft role of the node.
 	Role MemberRole `protobuf:"varint,3,opt,name=role,proto3,enum=mqadmin.v1.MemberRole" json:"role,omitempty"`
@@ -601,7 +601,7 @@ type Member struct {
 	Address string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
 	// Identity of the node's data directory, 16 hexadecimal digits.
 	NodeId string `protobuf:"bytes,8,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Since when the node has been running, or has been down.
+	// When the node came up or, if it is not running, when it went down.
 	Since *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
 	// Whether the node refuses new connections because it is about to leave the cluster.
 	Cordoned bool `protobuf:"varint,10,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
@@ -1467,9 +1467,9 @@ type LostMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// When the node that handles the call last heard from it; absent if unknown.
+	// When the node that handles the call last heard from the unreachable node; absent if unknown.
 	LastContact *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"`
-	// Number of durable sessions that may have queued messages on its disk.
+	// Number of durable sessions that may have queued messages on the disk of the unreachable node.
 	Sessions      int64 `protobuf:"varint,3,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

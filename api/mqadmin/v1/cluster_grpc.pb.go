@@ -47,10 +47,10 @@ type ClusterServiceClient interface {
 	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	JoinCluster(ctx context.Context, in *JoinClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[JoinClusterResponse], error)
 	// LeaveCluster takes a node out of service. Without kill_sessions, the node only stops accepting
-	// connections and remains a member. With kill_sessions, its clients are sent to other nodes, its
-	// queues are moved, and it is removed. An unreachable node is removed, and its durable sessions
-	// are assigned to the other nodes. If the node is the only member, kill_sessions stops it and
-	// keeps its data. The last message contains the result.
+	// connections and remains a member. With kill_sessions, the node sends its clients to other
+	// nodes, moves its queues, and is removed from the cluster. An unreachable node is removed, and
+	// its durable sessions are assigned to the other nodes. If the node is the only member,
+	// kill_sessions stops it and keeps its data. The last message contains the result.
 	//
 	// If RISK_QUORUM_LOSS is accepted, the reachable nodes continue without all unreachable nodes,
 	// even though they are not a majority. PlanRecovery shows the consequences in advance.
@@ -155,10 +155,10 @@ type ClusterServiceServer interface {
 	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	JoinCluster(*JoinClusterRequest, grpc.ServerStreamingServer[JoinClusterResponse]) error
 	// LeaveCluster takes a node out of service. Without kill_sessions, the node only stops accepting
-	// connections and remains a member. With kill_sessions, its clients are sent to other nodes, its
-	// queues are moved, and it is removed. An unreachable node is removed, and its durable sessions
-	// are assigned to the other nodes. If the node is the only member, kill_sessions stops it and
-	// keeps its data. The last message contains the result.
+	// connections and remains a member. With kill_sessions, the node sends its clients to other
+	// nodes, moves its queues, and is removed from the cluster. An unreachable node is removed, and
+	// its durable sessions are assigned to the other nodes. If the node is the only member,
+	// kill_sessions stops it and keeps its data. The last message contains the result.
 	//
 	// If RISK_QUORUM_LOSS is accepted, the reachable nodes continue without all unreachable nodes,
 	// even though they are not a majority. PlanRecovery shows the consequences in advance.

@@ -144,7 +144,8 @@ const (
 	ErrorReason_ERROR_REASON_USER_EXISTS ErrorReason = 100
 	// The cluster has no such user: name. NOT_FOUND.
 	ErrorReason_ERROR_REASON_USER_UNKNOWN ErrorReason = 101
-	// An uploaded file has a mistake, and nothing was changed: line. INVALID_ARGUMENT.
+	// An uploaded file contains an error, and nothing was changed. Metadata: line. Status:
+	// INVALID_ARGUMENT.
 	ErrorReason_ERROR_REASON_INVALID_FILE ErrorReason = 102
 )
 

@@ -140,8 +140,8 @@ type WatchEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If true, the stream continues with new events.
 	Follow bool `protobuf:"varint,1,opt,name=follow,proto3" json:"follow,omitempty"`
-	// Maximum number of past events, of which the latest are sent; absent for all that the nodes have
-	// kept.
+	// Maximum number of past events to send. If there are more, the latest are sent. If the field is
+	// absent, the nodes send all events that they have kept.
 	Limit *uint32 `protobuf:"varint,2,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
 	// Selects events of these types; empty for all types.
 	Types []EventType `protobuf:"varint,3,rep,packed,name=types,proto3,enum=mqadmin.v1.EventType" json:"types,omitempty"`
@@ -155,7 +155,7 @@ type WatchEventsRequest struct {
 	Node string `protobuf:"bytes,7,opt,name=node,proto3" json:"node,omitempty"`
 	// Selects events from this time on.
 	Since *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`
-	// If true, the node does not ask the other nodes. Nodes set it when they call each other.
+	// If true, the node does not ask the other nodes. Nodes set this field when they call each other.
 	LocalOnly     bool `protobuf:"varint,9,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

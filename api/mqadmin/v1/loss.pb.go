@@ -89,16 +89,17 @@ type ShowLossesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The dimension to group by. The response has one row for each value.
 	By LossKey `protobuf:"varint,1,opt,name=by,proto3,enum=mqadmin.v1.LossKey" json:"by,omitempty"`
-	// How far to look back, at most one day; one hour if absent. Up to one hour it is rounded up to
-	// whole minutes, and above that to quarters of an hour.
+	// How far to look back, at most one day; one hour if absent. A period of up to one hour is
+	// rounded up to whole minutes. A longer period is rounded up to a multiple of 15 minutes.
 	Since *durationpb.Duration `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	// Maximum number of rows, of which the largest are returned; 0 means 100.
+	// Maximum number of rows; 0 means 100. If there are more, the rows with the most losses are
+	// returned.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Selects the losses of this client. by must then be LOSS_KEY_REASON or LOSS_KEY_NODE.
+	// Selects the losses of this client. The field `by` must then be LOSS_KEY_REASON or LOSS_KEY_NODE.
 	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// Mountpoint; empty for the default mountpoint.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// If true, the node does not ask the other nodes. Nodes set it when they call each other.
+	// If true, the node does not ask the other nodes. Nodes set this field when they call each other.
 	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -283,7 +284,7 @@ type LostDisk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Number of durable sessions that may have had messages on its disk.
+	// Number of durable sessions that may have had messages on the lost disk.
 	Sessions uint64 `protobuf:"varint,2,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	// When the loss was recorded.
 	Time          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
@@ -359,8 +360,9 @@ type Loss struct {
 	Messages uint64 `protobuf:"varint,6,opt,name=messages,proto3" json:"messages,omitempty"`
 	// The same messages, grouped by reason, largest count first.
 	Reasons []*LossReason `protobuf:"bytes,7,rep,name=reasons,proto3" json:"reasons,omitempty"`
-	// True if some earlier losses of this client or topic may be counted in others instead. That
-	// happens when too many clients or topics have losses to track each one.
+	// True if some earlier losses of this client or topic may be counted in the field `others`
+	// instead. That happens when so many clients or topics have losses that the broker cannot track
+	// each one.
 	Partial bool `protobuf:"varint,8,opt,name=partial,proto3" json:"partial,omitempty"`
 	// When the last of these messages was lost, to the minute.
 	Last          *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=last,proto3" json:"last,omitempty"`

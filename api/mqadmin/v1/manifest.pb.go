@@ -176,7 +176,8 @@ type ApplyManifestResponse struct {
 	Report *ChangeReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
 	// The entries that would change. Only a dry run lists them.
 	Differences []*Difference `protobuf:"bytes,2,rep,name=differences,proto3" json:"differences,omitempty"`
-	// The number of entries that were kept, and that prune would have deleted.
+	// The number of entries that the manifest does not list and that were kept because prune was not
+	// set.
 	Unlisted      uint32 `protobuf:"varint,3,opt,name=unlisted,proto3" json:"unlisted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -242,7 +243,7 @@ type Difference struct {
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The name of the entry, for people.
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	// The values that change, for people. It contains no hash and no secret.
+	// Human-readable description of the values that change. It contains no hashes or secrets.
 	Detail        string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

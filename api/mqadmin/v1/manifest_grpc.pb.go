@@ -28,8 +28,8 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // ManifestService exports and applies manifests. A manifest is a YAML file with the
-// users, ACL rules, bans, API keys and cluster-wide settings of a cluster. Both calls
-// fail with NO_QUORUM without a majority.
+// users, ACL rules, bans, API keys and cluster-wide settings of a cluster. Both calls fail with
+// NO_QUORUM if the node cannot reach a majority of the cluster.
 type ManifestServiceClient interface {
 	// ExportManifest returns the manifest of the cluster. It contains the hashes of
 	// passwords and API keys. With more than about 25,000 users the response exceeds the
@@ -37,7 +37,7 @@ type ManifestServiceClient interface {
 	//
 	// Status codes: UNAVAILABLE (NO_QUORUM).
 	ExportManifest(ctx context.Context, in *ExportManifestRequest, opts ...grpc.CallOption) (*ExportManifestResponse, error)
-	// ApplyManifest makes the cluster match a manifest, with all changes or none. A dry
+	// ApplyManifest makes the cluster match a manifest. Either all changes are applied or none. A dry
 	// run lists the differences. Send the file in parts of less than 1 MiB, and the
 	// options in the first message.
 	//
@@ -82,8 +82,8 @@ type ManifestService_ApplyManifestClient = grpc.ClientStreamingClient[ApplyManif
 // for forward compatibility.
 //
 // ManifestService exports and applies manifests. A manifest is a YAML file with the
-// users, ACL rules, bans, API keys and cluster-wide settings of a cluster. Both calls
-// fail with NO_QUORUM without a majority.
+// users, ACL rules, bans, API keys and cluster-wide settings of a cluster. Both calls fail with
+// NO_QUORUM if the node cannot reach a majority of the cluster.
 type ManifestServiceServer interface {
 	// ExportManifest returns the manifest of the cluster. It contains the hashes of
 	// passwords and API keys. With more than about 25,000 users the response exceeds the
@@ -91,7 +91,7 @@ type ManifestServiceServer interface {
 	//
 	// Status codes: UNAVAILABLE (NO_QUORUM).
 	ExportManifest(context.Context, *ExportManifestRequest) (*ExportManifestResponse, error)
-	// ApplyManifest makes the cluster match a manifest, with all changes or none. A dry
+	// ApplyManifest makes the cluster match a manifest. Either all changes are applied or none. A dry
 	// run lists the differences. Send the file in parts of less than 1 MiB, and the
 	// options in the first message.
 	//

@@ -123,8 +123,9 @@ var (
 
 // Extension fields to descriptorpb.FieldOptions.
 var (
-	// Marks a field of a row that mqadmin can show and filter by. The value is the field's text in
-	// the command's help. {a|b} in the text lists the values for shell completion.
+	// Marks a field of a row that mqadmin can show and filter by. The value of the option describes
+	// the field in the command's help. If the description contains {a|b}, shell completion offers the
+	// values a and b.
 	//
 	// optional string column = 50203;
 	E_Column = &file_mqadmin_v1_options_proto_extTypes[2]

@@ -34,7 +34,7 @@ type PluginServiceClient interface {
 	//
 	// Status codes: none specific to this call.
 	ShowPlugins(ctx context.Context, in *ShowPluginsRequest, opts ...grpc.CallOption) (*ShowPluginsResponse, error)
-	// EnablePlugin enables a plugin until the broker restarts. It is called after the plugins that
+	// EnablePlugin enables a plugin until the broker restarts. The plugin is called after those that
 	// are already enabled.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (PLUGIN_UNKNOWN).
@@ -94,7 +94,7 @@ type PluginServiceServer interface {
 	//
 	// Status codes: none specific to this call.
 	ShowPlugins(context.Context, *ShowPluginsRequest) (*ShowPluginsResponse, error)
-	// EnablePlugin enables a plugin until the broker restarts. It is called after the plugins that
+	// EnablePlugin enables a plugin until the broker restarts. The plugin is called after those that
 	// are already enabled.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (PLUGIN_UNKNOWN).

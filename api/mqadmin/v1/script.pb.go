@@ -64,7 +64,7 @@ type ScriptHook struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, such as auth_on_register.
 	Hook string `protobuf:"bytes,1,opt,name=hook,proto3" json:"hook,omitempty"`
-	// Mean duration of the last 100 calls at most, including the wait for a free Lua state.
+	// Mean duration of the most recent calls (up to 100), including the wait for a free Lua state.
 	Mean          *durationpb.Duration `protobuf:"bytes,2,opt,name=mean,proto3" json:"mean,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -106,11 +106,12 @@ type ShowSessionsRequest struct {
 	// must be the same as for that page.
 	PageToken string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// If true, the search stops when the page is full. ShowSessionsSummary.total then only indicates
-	// whether more rows exist: if they do, it is greater than the sum of shown and before.
+	// whether more rows exist. More rows exist if `total` is greater than the sum of the fields
+	// `shown` and `before`.
 	PageOnly bool `protobuf:"varint,8,opt,name=page_only,json=pageOnly,proto3" json:"page_only,omitempty"`
 	// Selects sessions with a subscription that matches this topic, by a lookup in the routing table.
-	// The fields topic and qos then show only the matching subscriptions. A topic filter selects the
-	// subscriptions that match all of its topics.
+	// The fields topic and qos then show only the matching subscriptions. If the value is a topic
+	// filter, a subscription is selected only if it matches every topic that the filter matches.
 	Receives      string `protobuf:"bytes,9,opt,name=receives,proto3" json:"receives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -374,7 +375,8 @@ type SessionRow struct {
 	SessionPid *string `protobuf:"bytes,6,opt,name=session_pid,json=sessionPid,proto3,oneof" json:"session_pid,omitempty"`
 	// Whether the session has no connection.
 	IsOffline *bool `protobuf:"varint,7,opt,name=is_offline,json=isOffline,proto3,oneof" json:"is_offline,omitempty"`
-	// Whether the session is not offline. It is also true while the session moves between nodes.
+	// True if the client is connected, and also while the session moves between nodes. False if the
+	// session is offline.
 	IsOnline *bool `protobuf:"varint,8,opt,name=is_online,json=isOnline,proto3,oneof" json:"is_online,omitempty"`
 	// online, offline, wait_for_offline or drain.
 	Statename *string `protobuf:"bytes,9,opt,name=statename,proto3,oneof" json:"statename,omitempty"`
@@ -424,8 +426,8 @@ type SessionRow struct {
 	// Payload of the message.
 	Payload []byte `protobuf:"bytes,31,opt,name=payload,proto3,oneof" json:"payload,omitempty"`
 	// Comma-separated nodes that previously had the session and may still have part of its queue.
-	// Absent if the queue is complete. A running node stays in the list while another node that may
-	// have messages for it is down.
+	// Absent if the queue is complete. A listed node is not necessarily down: it may be waiting for
+	// part of the queue from another node that is down.
 	MissingNodes *string `protobuf:"bytes,32,opt,name=missing_nodes,json=missingNodes,proto3,oneof" json:"missing_nodes,omitempty"`
 	// When the last connection ended, in Unix milliseconds. Absent while the client is connected.
 	OfflineSince *int64 `protobuf:"varint,33,opt,name=offline_since,json=offlineSince,proto3,oneof" json:"offline_since,omitempty"`
@@ -433,7 +435,7 @@ type SessionRow struct {
 	// if the reason is unknown.
 	OfflineReason *string `protobuf:"bytes,34,opt,name=offline_reason,json=offlineReason,proto3,oneof" json:"offline_reason,omitempty"`
 	// Number of messages dropped because of queue limits since the session began. After a crash of
-	// the node, up to half of them may be missing from the count.
+	// the node, up to half of the dropped messages may be missing from the count.
 	DroppedMessages *int64 `protobuf:"varint,35,opt,name=dropped_messages,json=droppedMessages,proto3,oneof" json:"dropped_messages,omitempty"`
 	// Type and name of the listener through which the client connected, such as tcp.default.
 	Listener *string `protobuf:"bytes,36,opt,name=listener,proto3,oneof" json:"listener,omitempty"`
@@ -1150,7 +1152,8 @@ type DisconnectResult struct {
 	UnknownClientIds []string `protobuf:"bytes,3,rep,name=unknown_client_ids,json=unknownClientIds,proto3" json:"unknown_client_ids,omitempty"`
 	// Number of sessions that could not be disconnected.
 	Failed uint64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
-	// The nodes that failed, and the first error for a session together with that session's node.
+	// The nodes that failed. If individual sessions failed, the list also has the first such error,
+	// with the node of that session.
 	Failures      []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

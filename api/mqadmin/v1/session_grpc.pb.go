@@ -36,14 +36,15 @@ const (
 type SessionServiceClient interface {
 	// ShowSessions streams the matching rows in order, followed by a summary. If a node does not
 	// respond, the summary names it, and the rows of the other nodes are still returned. With an
-	// equality filter on client_id, only the nodes that have that session according to the registry
-	// are asked.
+	// equality filter on client_id, the call asks only the nodes that have that session according to
+	// the cluster metadata.
 	//
 	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowSessions(ctx context.Context, in *ShowSessionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowSessionsResponse], error)
-	// DisconnectSession closes the connection of a session on whichever node it is. An MQTT 5 client
-	// receives DISCONNECT 0x98 (administrative action), and the will is published. With cleanup, the
-	// session's subscriptions and queued messages are deleted on every node.
+	// DisconnectSession closes the connection of a session, regardless of which node the client is
+	// connected to. An MQTT 5 client receives DISCONNECT 0x98 (administrative action), and the will
+	// is published. With cleanup, the session's subscriptions and queued messages are deleted on
+	// every node.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	DisconnectSession(ctx context.Context, in *DisconnectSessionRequest, opts ...grpc.CallOption) (*DisconnectSessionResponse, error)
@@ -76,10 +77,10 @@ type SessionServiceClient interface {
 	// (NODE_DOWN, NO_QUORUM).
 	ReauthorizeSession(ctx context.Context, in *ReauthorizeSessionRequest, opts ...grpc.CallOption) (*ReauthorizeSessionResponse, error)
 	// ImportSession creates a durable session with the given subscriptions for a client that is
-	// migrating from another broker, so that messages are queued before its first connection.
-	// Retained messages are not delivered, because the client has already received them. A repeated
-	// import applies the differences. A session whose client has already connected to this cluster is
-	// not changed. The subscriptions are authorized when the client connects.
+	// migrating from another broker. Messages are then queued for the client before it first
+	// connects. Retained messages are not delivered, because the client has already received them. A
+	// repeated import applies the differences. A session whose client has already connected to this
+	// cluster is not changed. The subscriptions are authorized when the client connects.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), UNAVAILABLE (NODE_DOWN,
 	// NO_QUORUM).
@@ -190,14 +191,15 @@ func (c *sessionServiceClient) ImportSession(ctx context.Context, in *ImportSess
 type SessionServiceServer interface {
 	// ShowSessions streams the matching rows in order, followed by a summary. If a node does not
 	// respond, the summary names it, and the rows of the other nodes are still returned. With an
-	// equality filter on client_id, only the nodes that have that session according to the registry
-	// are asked.
+	// equality filter on client_id, the call asks only the nodes that have that session according to
+	// the cluster metadata.
 	//
 	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowSessions(*ShowSessionsRequest, grpc.ServerStreamingServer[ShowSessionsResponse]) error
-	// DisconnectSession closes the connection of a session on whichever node it is. An MQTT 5 client
-	// receives DISCONNECT 0x98 (administrative action), and the will is published. With cleanup, the
-	// session's subscriptions and queued messages are deleted on every node.
+	// DisconnectSession closes the connection of a session, regardless of which node the client is
+	// connected to. An MQTT 5 client receives DISCONNECT 0x98 (administrative action), and the will
+	// is published. With cleanup, the session's subscriptions and queued messages are deleted on
+	// every node.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	DisconnectSession(context.Context, *DisconnectSessionRequest) (*DisconnectSessionResponse, error)
@@ -230,10 +232,10 @@ type SessionServiceServer interface {
 	// (NODE_DOWN, NO_QUORUM).
 	ReauthorizeSession(context.Context, *ReauthorizeSessionRequest) (*ReauthorizeSessionResponse, error)
 	// ImportSession creates a durable session with the given subscriptions for a client that is
-	// migrating from another broker, so that messages are queued before its first connection.
-	// Retained messages are not delivered, because the client has already received them. A repeated
-	// import applies the differences. A session whose client has already connected to this cluster is
-	// not changed. The subscriptions are authorized when the client connects.
+	// migrating from another broker. Messages are then queued for the client before it first
+	// connects. Retained messages are not delivered, because the client has already received them. A
+	// repeated import applies the differences. A session whose client has already connected to this
+	// cluster is not changed. The subscriptions are authorized when the client connects.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), UNAVAILABLE (NODE_DOWN,
 	// NO_QUORUM).

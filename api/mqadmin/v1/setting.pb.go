@@ -156,7 +156,7 @@ type SetSettingsRequest struct {
 	All bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
 	// If true, the changes are only validated.
 	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Used between nodes: marks the value as set on every node.
+	// Nodes use this field when they call each other. It marks the value as a cluster-wide value.
 	Everywhere    bool `protobuf:"varint,5,opt,name=everywhere,proto3" json:"everywhere,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -439,14 +439,15 @@ func (x *SetSettingsResponse) GetNodes() []*NodeSettingsChanged {
 }
 
 // ResetSettingsRequest selects the settings to reset. Without app and key, it selects all settings.
-// A value that was set on every node is reset only with all.
+// A value that was set on every node is reset only if the field `all` is true.
 type ResetSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Selects the settings of one component: vmq_server or the name of a plugin.
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	// Selects only this setting.
 	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	// Selects only values that were set on single nodes. This is the default without all.
+	// Selects only values that were set on single nodes. This is the default if the field `all` is
+	// false.
 	Local bool `protobuf:"varint,3,opt,name=local,proto3" json:"local,omitempty"`
 	// Selects only values that were set on every node. Nodes set both local and global in calls to
 	// each other, which selects both kinds.

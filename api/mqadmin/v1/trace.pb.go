@@ -89,7 +89,7 @@ type TraceClientRequest struct {
 	RateInterval *durationpb.Duration `protobuf:"bytes,4,opt,name=rate_interval,json=rateInterval,proto3" json:"rate_interval,omitempty"`
 	// Number of bytes of each payload to show; 200 if absent. 0 shows no payload.
 	TruncPayload *uint32 `protobuf:"varint,5,opt,name=trunc_payload,json=truncPayload,proto3,oneof" json:"trunc_payload,omitempty"`
-	// If true, the node does not ask the other nodes. Nodes set it when they call each other.
+	// If true, the node does not ask the other nodes. Nodes set this field when they call each other.
 	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -188,7 +188,8 @@ type TraceClientResponse struct {
 	PayloadCut bool `protobuf:"varint,8,opt,name=payload_cut,json=payloadCut,proto3" json:"payload_cut,omitempty"`
 	// The node that saw the packet.
 	Node string `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`
-	// In the first line of each node: the number of connections that the client had there.
+	// Number of connections that the client had on the node. It is set only in the first line from
+	// each node.
 	Existing      *uint32 `protobuf:"varint,10,opt,name=existing,proto3,oneof" json:"existing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -21,13 +21,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ChangeReport counts what a call has changed, or would change in a dry run. A kind
-// of entries that the call does not concern is absent.
+// ChangeReport counts what a call has changed, or would change in a dry run. It has counts only for
+// the kinds of entries that the call deals with.
 type ChangeReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At least one entry was added, updated or deleted.
 	Changed bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
-	// The call was a dry run, so the cluster is as before.
+	// The call was a dry run, so nothing was changed.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// MQTT users.
 	Users *ChangeCount `protobuf:"bytes,3,opt,name=users,proto3" json:"users,omitempty"`
@@ -39,7 +39,7 @@ type ChangeReport struct {
 	ApiKeys *ChangeCount `protobuf:"bytes,6,opt,name=api_keys,json=apiKeys,proto3" json:"api_keys,omitempty"`
 	// Cluster-wide settings.
 	Settings *ChangeCount `protobuf:"bytes,7,opt,name=settings,proto3" json:"settings,omitempty"`
-	// Reasons why the change may not have the intended effect, for people.
+	// Human-readable reasons why the change may not have the intended effect.
 	Warnings      []string `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -264,7 +264,7 @@ type AclRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user; empty if all_clients is set.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// The rule applies to all clients, also to those without a user name.
+	// If true, the rule applies to all clients, including those without a user name.
 	AllClients bool `protobuf:"varint,2,opt,name=all_clients,json=allClients,proto3" json:"all_clients,omitempty"`
 	// A topic filter. The levels %u, %c and %m stand for the user name, the client id
 	// and the mountpoint.
@@ -659,7 +659,7 @@ type ShowUsersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only the user with this name; empty for all users.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The largest number of users in the response. The default is 1000, the maximum 10000.
+	// Maximum number of users in the response, at most 10,000. The default is 1000.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The next_page_token of the previous response.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
@@ -888,7 +888,7 @@ type AddRuleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user, who may also be authenticated by another plugin.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// The rule applies to all clients, also to those without a user name.
+	// If true, the rule applies to all clients, including those without a user name.
 	AllClients bool `protobuf:"varint,2,opt,name=all_clients,json=allClients,proto3" json:"all_clients,omitempty"`
 	// A topic filter, which may have the levels %u, %c and %m.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1135,7 +1135,7 @@ type ShowRulesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only the rules of this user; empty for all rules.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// The largest number of rules in the response. The default is 1000, the maximum 10000.
+	// Maximum number of rules in the response, at most 10,000. The default is 1000.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The next_page_token of the previous response.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
@@ -1344,8 +1344,8 @@ type CheckAccessResponse struct {
 	File string `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
 	// The line of the rule in that file.
 	Line uint32 `protobuf:"varint,5,opt,name=line,proto3" json:"line,omitempty"`
-	// Plugins that a real client would also reach, and that this call does not ask,
-	// such as webhooks. They may decide otherwise.
+	// Plugins that this call does not check, such as webhooks. The broker would also ask them about a
+	// real client, so the real result may differ.
 	UncheckedPlugins []string `protobuf:"bytes,6,rep,name=unchecked_plugins,json=uncheckedPlugins,proto3" json:"unchecked_plugins,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

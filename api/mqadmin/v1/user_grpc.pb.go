@@ -36,8 +36,9 @@ const (
 //
 // UserService manages the MQTT users and ACL rules that the cluster stores in its
 // metadata. A change is in effect on every reachable node when the call returns.
-// Every call is safe to repeat. Calls that change something fail with NO_QUORUM
-// without a majority, and with VERSION_MISMATCH while a node runs an older version.
+// Every call is safe to repeat. Calls that change something fail with NO_QUORUM if the node cannot
+// reach a majority of the cluster. They fail with VERSION_MISMATCH while any node runs an older
+// version.
 type UserServiceClient interface {
 	// AddUser adds a user. It changes nothing if the user exists with this password.
 	//
@@ -58,9 +59,9 @@ type UserServiceClient interface {
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowUsers(ctx context.Context, in *ShowUsersRequest, opts ...grpc.CallOption) (*ShowUsersResponse, error)
-	// ImportUsers adds the entries of a password file and an ACL file, all or none.
-	// They replace users and rules of the same names, and nothing is deleted. Send the
-	// files in parts of less than 1 MiB, and dry_run in the first message.
+	// ImportUsers adds the entries of a password file and an ACL file. Either all entries are added
+	// or none. The entries replace existing users and rules of the same names, and nothing is
+	// deleted. Send the files in parts of less than 1 MiB, and dry_run in the first message.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT, INVALID_FILE),
 	// RESOURCE_EXHAUSTED (LIMIT_REACHED).
@@ -71,8 +72,8 @@ type UserServiceClient interface {
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
 	// RESOURCE_EXHAUSTED (LIMIT_REACHED).
 	AddRule(ctx context.Context, in *AddRuleRequest, opts ...grpc.CallOption) (*AddRuleResponse, error)
-	// DeleteRule deletes an ACL rule. Connected clients lose the subscriptions that
-	// nothing else allows. It changes nothing if there is no such rule.
+	// DeleteRule deletes an ACL rule. Connected clients lose the subscriptions that no other rule or
+	// plugin allows. The call changes nothing if there is no such rule.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT).
 	DeleteRule(ctx context.Context, in *DeleteRuleRequest, opts ...grpc.CallOption) (*DeleteRuleResponse, error)
@@ -194,8 +195,9 @@ func (c *userServiceClient) CheckAccess(ctx context.Context, in *CheckAccessRequ
 //
 // UserService manages the MQTT users and ACL rules that the cluster stores in its
 // metadata. A change is in effect on every reachable node when the call returns.
-// Every call is safe to repeat. Calls that change something fail with NO_QUORUM
-// without a majority, and with VERSION_MISMATCH while a node runs an older version.
+// Every call is safe to repeat. Calls that change something fail with NO_QUORUM if the node cannot
+// reach a majority of the cluster. They fail with VERSION_MISMATCH while any node runs an older
+// version.
 type UserServiceServer interface {
 	// AddUser adds a user. It changes nothing if the user exists with this password.
 	//
@@ -216,9 +218,9 @@ type UserServiceServer interface {
 	//
 	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowUsers(context.Context, *ShowUsersRequest) (*ShowUsersResponse, error)
-	// ImportUsers adds the entries of a password file and an ACL file, all or none.
-	// They replace users and rules of the same names, and nothing is deleted. Send the
-	// files in parts of less than 1 MiB, and dry_run in the first message.
+	// ImportUsers adds the entries of a password file and an ACL file. Either all entries are added
+	// or none. The entries replace existing users and rules of the same names, and nothing is
+	// deleted. Send the files in parts of less than 1 MiB, and dry_run in the first message.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT, INVALID_FILE),
 	// RESOURCE_EXHAUSTED (LIMIT_REACHED).
@@ -229,8 +231,8 @@ type UserServiceServer interface {
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT),
 	// RESOURCE_EXHAUSTED (LIMIT_REACHED).
 	AddRule(context.Context, *AddRuleRequest) (*AddRuleResponse, error)
-	// DeleteRule deletes an ACL rule. Connected clients lose the subscriptions that
-	// nothing else allows. It changes nothing if there is no such rule.
+	// DeleteRule deletes an ACL rule. Connected clients lose the subscriptions that no other rule or
+	// plugin allows. The call changes nothing if there is no such rule.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT).
 	DeleteRule(context.Context, *DeleteRuleRequest) (*DeleteRuleResponse, error)

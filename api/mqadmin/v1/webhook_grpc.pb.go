@@ -40,7 +40,8 @@ type WebhookServiceClient interface {
 	//
 	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
 	ShowWebhooks(ctx context.Context, in *ShowWebhooksRequest, opts ...grpc.CallOption) (*ShowWebhooksResponse, error)
-	// RegisterWebhook adds an endpoint to a hook. It is called after the hook's existing endpoints.
+	// RegisterWebhook adds an endpoint to a hook. The new endpoint is called after the hook's
+	// existing endpoints.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ALREADY_EXISTS
 	// (WEBHOOK_EXISTS), FAILED_PRECONDITION (PLUGIN_OFF).
@@ -146,7 +147,8 @@ type WebhookServiceServer interface {
 	//
 	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
 	ShowWebhooks(context.Context, *ShowWebhooksRequest) (*ShowWebhooksResponse, error)
-	// RegisterWebhook adds an endpoint to a hook. It is called after the hook's existing endpoints.
+	// RegisterWebhook adds an endpoint to a hook. The new endpoint is called after the hook's
+	// existing endpoints.
 	//
 	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ALREADY_EXISTS
 	// (WEBHOOK_EXISTS), FAILED_PRECONDITION (PLUGIN_OFF).

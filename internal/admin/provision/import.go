@@ -93,7 +93,8 @@ func readACLFile(data []byte) ([]account.Rule, error) {
 		for level := range strings.SplitSeq(l.Filter, "/") {
 			if !l.IsPattern && (level == "%u" || level == "%c" || level == "%m") { // the rule would allow more than the line
 				return nil, invalidFile(aclFile, l.Number, fmt.Sprintf(
-					"%s is literal text in a topic line, but the rules of the cluster substitute it; change the line to a pattern line, or remove it", level))
+					"%s is literal text in a topic line, but would be a placeholder in the rules of the cluster; change the line to a "+
+						"pattern line, or remove it", level))
 			}
 		}
 		r := account.Rule{User: l.User, Topic: l.Filter}

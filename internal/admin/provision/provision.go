@@ -82,7 +82,7 @@ func (s *Service) checkPlan(p *plan) error {
 	}
 	if err := meta.CheckSize(p.command); err != nil {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED,
-			fmt.Sprintf("the change is too large for one step (%v); split the file, and apply each part without --prune", err))
+			fmt.Sprintf("the change is too large to apply at once (%v); split the file, and apply each part without --prune", err))
 	}
 	t := p.view.Accounts()
 	if err := s.checkLimit("vmq_users.max_users", "users", t.UserCount(), p.report.GetUsers()); err != nil {

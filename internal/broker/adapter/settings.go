@@ -220,7 +220,7 @@ func (a Settings) Unshare(ctx context.Context, r admin.ResetRequest) error {
 
 func notShared(err error) error {
 	if errors.Is(err, meta.ErrNoQuorum) || errors.Is(err, state.ErrOldMember) {
-		return fmt.Errorf("only the reachable nodes got the change, and they keep it only until they restart; repeat the command later: %w", err)
+		return fmt.Errorf("the change was applied only on the reachable nodes, and is lost when they restart; repeat the command later: %w", err)
 	}
 	return err
 }

@@ -33,7 +33,7 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return checkSafeToStop(cmd.Context(), f, isWaiting) },
 	}
-	cmd.Flags().BoolVar(&isWaiting, "wait", false, "wait until it is safe, for at most one minute or --timeout")
+	cmd.Flags().BoolVar(&isWaiting, "wait", false, "wait until stopping is safe; the limit is --timeout, or one minute by default")
 	command.MarkOneNode(cmd)
 	return cmd
 }

@@ -31,9 +31,14 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			"  Lag       number of metadata changes that the node has not applied yet (--wide)\n" +
 			"  Queued    number of messages in the node's queues (--wide)\n" +
 			"  Spooled   bytes of messages that other nodes have stored on disk for the node (--wide)\n\n" +
-			"The cluster is healthy if it has a majority, every node is running, accepts clients and has not\n" +
-			"diverged, and all nodes are voters (five in a larger cluster). --check exits with 8 if the cluster\n" +
-			"is not healthy. --wait-ready waits until it is healthy, and exits with 8 if --timeout passes first.\n" +
+			"The cluster is healthy if all of these conditions are met:\n" +
+			"\n" +
+			"  - A majority of the nodes is reachable.\n" +
+			"  - Every node is running, accepts clients and has not diverged.\n" +
+			"  - All nodes are voters. In a cluster of more than five nodes, five voters are enough.\n" +
+			"\n" +
+			"--check exits with 8 if the cluster is not healthy. --wait-ready waits until the cluster is healthy,\n" +
+			"and exits with 8 if --timeout passes first.\n" +
 			"Neither flag looks at Lag.",
 		Example: "  mqadmin cluster show\n  mqadmin cluster show --check --format json\n  mqadmin cluster show --wait-ready --timeout 60s",
 		Args:    kv.NoWords,

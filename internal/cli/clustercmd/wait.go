@@ -26,8 +26,8 @@ func newWait(f *command.Factory) *cobra.Command {
 		Short: "Wait until the cluster is healthy and has enough nodes",
 		Long: "Waits until the cluster has at least --members nodes and is healthy, as \"cluster show --help\" defines\n" +
 			"it. The command also waits for a broker that is not running yet.\n\n" +
-			"It waits for at most one minute, or for --timeout. Then it exits with 8 and reports what is missing,\n" +
-			"or with 5 if the broker is unreachable.",
+			"The time limit is one minute, unless you set --timeout. When the limit is reached, the command reports\n" +
+			"what is missing and exits with 8. If the broker is still unreachable, the exit code is 5.",
 		Example: "  mqadmin cluster wait\n  mqadmin cluster wait --members 3 --timeout 5m",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

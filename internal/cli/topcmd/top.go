@@ -39,7 +39,7 @@ func New(f *command.Factory) *cobra.Command {
 			"On a terminal, the screen is updated every --interval and shows as many rows as fit. Press 1 to 4 to\n" +
 			"show one table, 0 to show all, p to pause, and q to quit. A CPU value of 100 % is one busy processor.\n\n" +
 			"Without a terminal, or with --once, the command measures one interval and exits. Machine-readable\n" +
-			"formats print the table selected with show=, by default that of the nodes.",
+			"formats print the table selected with show=. The default is the table of nodes.",
 		Example: "  mqadmin top\n" +
 			"  mqadmin top --once\n" +
 			"  mqadmin top --once show=clients --limit=3 --format=json",
@@ -62,7 +62,7 @@ func New(f *command.Factory) *cobra.Command {
 	kv.Bind(cmd, kv.Arg{Key: "show", Usage: "show only this table", Value: &o.show, Enum: names()})
 	fs := cmd.Flags()
 	fs.DurationVar(&o.interval, "interval", 2*time.Second, "length of each measurement")
-	fs.Uint32Var(&o.limit, "limit", 10, "maximum number of clients, topics and queues; unless set, a terminal is filled")
+	fs.Uint32Var(&o.limit, "limit", 10, "maximum number of clients, topics and queues; on a terminal, the default is as many as fit")
 	fs.BoolVar(&o.once, "once", false, "measure once and exit")
 	return cmd
 }

@@ -17,7 +17,8 @@ import (
 func newACL(f *command.Factory) *cobra.Command {
 	return command.NewGroup("acl", "Manage the topic permissions of the cluster",
 		"Manages the rules that let MQTT clients publish and subscribe. The cluster stores them, so they apply\n"+
-			"on all nodes. Rules only allow: a client is refused if no rule and no other plugin allows it.",
+			"on all nodes. Rules can only grant access. A publish or subscription is refused unless a rule or\n"+
+			"another plugin allows it.",
 		"  mqadmin acl add user=ann topic=plant/# access=readwrite\n  mqadmin acl show",
 		newAddRule(f), newDeleteRule(f), newShowRules(f), newCheck(f))
 }
@@ -68,7 +69,7 @@ func newDeleteRule(f *command.Factory) *cobra.Command {
 		Use:   "delete",
 		Short: "Delete a rule",
 		Long: "Deletes the rule with exactly this user and topic filter. Connected clients lose the subscriptions\n" +
-			"that nothing else allows. If there is no such rule, nothing changes.",
+			"that no other rule or plugin allows. If there is no such rule, nothing changes.",
 		Example: "  mqadmin acl delete user=ann topic=plant/#\n  mqadmin acl delete --all-clients topic=devices/%u/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkSubject(req.GetUser(), req.GetAllClients()); err != nil {

@@ -158,8 +158,8 @@ func newImport(f *command.Factory) *cobra.Command {
 		Long: "Adds the users of a password file and the rules of an ACL file, in the formats of VerneMQ and\n" +
 			"mosquitto. Passwords stay the same. Entries replace users and rules with the same names, and\n" +
 			"nothing is deleted. If a line is invalid, the command reports it and imports nothing.\n\n" +
-			"The files are read on this host, and - stands for standard input. Files that the nodes are\n" +
-			"configured with still apply after the import, until you empty them or disable their plugins.",
+			"The files are read on this host, and - stands for standard input. The password and ACL files in\n" +
+			"the nodes' configuration still apply after the import, until you empty them or disable their plugins.",
 		Example: "  mqadmin user import password-file=vmq.passwd acl-file=vmq.acl",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {

@@ -105,6 +105,6 @@ func clearCache(ctx context.Context, f *command.Factory, o clearOptions) error {
 	if err := f.Done("Done"); err != nil || failed == 0 {
 		return err
 	}
-	return command.Partial("%d of %d nodes did not clear their cache; repeat the command when they are reachable, unless they have restarted", failed,
+	return command.Partial("%d of %d nodes did not clear their cache; repeat the command when they are reachable (a restart also clears the cache)", failed,
 		len(resp.GetNodes()))
 }

@@ -46,8 +46,8 @@ func (r *Receiver) setHalf(ctx context.Context, q *queue.Queue, epoch message.Ep
 	_, err := r.cfg.Metadata.SetHalf(ctx, id, epoch, upper, forget)
 	if err == nil && forget {
 		r.forgotten.Inc()
-		r.cfg.Logger.Warn("the client gets session present = 0, because two previous owners of its session could not be asked for its in-flight messages; "+
-			"its subscriptions and messages are kept", "client", id.String())
+		r.cfg.Logger.Warn("the client gets session present = 0, because its in-flight messages could not be fetched from two "+
+			"nodes that previously owned its session; the client's subscriptions and messages are kept", "client", id.String())
 		err = q.ResetInFlight()
 	}
 	if err != nil {

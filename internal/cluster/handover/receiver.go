@@ -38,10 +38,13 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 		transfers: map[message.SessionID]*transfer{},
 		moved:     cfg.Metrics.Counter("cluster_messages_moved", "Queued messages that this node fetched from other nodes when their sessions moved here."),
 		failures:  cfg.Metrics.Counter("cluster_move_errors", "Failed attempts to fetch the queue of a session from another node. Failed attempts are retried."),
-		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Clients that got session present = 0 although their session still exists, because two previous owners could not be asked for its in-flight messages."),
+		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Clients that got session present = 0 although their "+
+			"session still exists, because the in-flight messages could not be fetched from two nodes that previously owned the "+
+			"session."),
 	}
 	r.opened = sync.NewCond(&r.mu)
-	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions on this node that may still have messages on a previous owner, because that node does not answer or is waiting for another node.", r.countIncomplete)
+	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions on this node that may still have messages on a node that "+
+		"owned them before. That previous owner either does not answer or is itself waiting for another node.", r.countIncomplete)
 	return r
 }
 

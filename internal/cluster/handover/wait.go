@@ -60,7 +60,8 @@ const waitTime = "cluster_handover_wait_microseconds"
 func peerLabel(member string) metrics.Label { return metrics.Label{Name: "peer", Value: member} }
 
 func (r *Receiver) waitTimes(member string) *metrics.Histogram {
-	return r.cfg.Metrics.Histogram(waitTime, "Time that a connecting client waited for its queue, from the request to a previous owner of its session until the messages arrived or the wait was abandoned.",
+	return r.cfg.Metrics.Histogram(waitTime, "Time that a connecting client waited for its queue to be fetched from a node "+
+		"that previously owned the session. The wait ends when the messages arrive or the broker gives up.",
 		metrics.Latencies(), peerLabel(member))
 }
 

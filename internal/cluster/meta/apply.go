@@ -229,7 +229,7 @@ func (s *Store) journalPending() {
 	}
 	if err := s.journal.append(commands); err != nil { // the commands wait, as they would for a quorum
 		s.loop.journalRetryAt = time.Now().Add(retryJournal)
-		s.log.Warn("could not write changes made without a quorum to disk; they wait until the write succeeds", "error", err)
+		s.log.Warn("could not write changes made without a quorum to disk; the changes wait until the write succeeds", "error", err)
 		return
 	}
 	s.mu.Lock()

@@ -16,11 +16,14 @@ type latencies struct{ propose, commit, apply, fsync, commands *metrics.Histogra
 
 func (c *counters) register(m *metrics.Registry) {
 	c.overlayCommands = m.Counter("metadata_overlay_commands", "Metadata commands that this node accepted without a quorum.")
-	c.tombstonesForgotten = m.Counter("metadata_tombstones_forgotten", "Records of deletions (tombstones) that were discarded at the limit metadata.max_tombstones, before an unreachable member had received them.")
-	c.overlayRefusals = m.Counter("metadata_overlay_full", "Metadata commands refused because the overlay journal was full.")
+	c.tombstonesForgotten = m.Counter("metadata_tombstones_forgotten", "Records of deletions (tombstones) that were discarded "+
+		"because metadata.max_tombstones was reached, although an unreachable member had not received them yet.")
+	c.overlayRefusals = m.Counter("metadata_overlay_full", "Metadata commands refused because the journal of changes made "+
+		"without a quorum (the overlay journal) was full.")
 	c.latency = latencies{
-		propose:  m.Histogram("metadata_put_microseconds", "Time from submitting a metadata command on this node until this node applied it.", metrics.Decades()),
-		commit:   m.Histogram("raft_commit_microseconds", "Time from passing a log entry to Raft on this node, as leader, until the entry was committed and applied here.", metrics.Latencies()),
+		propose: m.Histogram("metadata_put_microseconds", "Time from submitting a metadata command on this node until this node applied it.", metrics.Decades()),
+		commit: m.Histogram("raft_commit_microseconds", "Time that this node, as leader, took to commit and apply a log "+
+			"entry after passing the entry to Raft.", metrics.Latencies()),
 		apply:    m.Histogram("raft_apply_microseconds", "Time to apply a Raft log entry on this node, including the updates of routing tables and other derived state.", metrics.Latencies()),
 		fsync:    m.Histogram("raft_fsync_microseconds", "Time to write to the metadata log and sync it to disk.", metrics.Latencies()),
 		commands: m.Histogram("raft_entry_commands", "Number of commands per Raft log entry that this node wrote as leader.", metrics.Sizes()),

@@ -187,7 +187,7 @@ func (l *leadership) demoteSilentVoter(servers []server) (demoted bool) {
 		return false
 	}
 	l.node.raft.Barrier(0) // see updateServer
-	l.store.log.Warn("a voter does not answer; a non-voter takes its place", "member", silent.node)
+	l.store.log.Warn("a voting member does not answer; a non-voting member becomes a voter in its place", "member", silent.node)
 	return true
 }
 

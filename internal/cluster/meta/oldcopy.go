@@ -78,8 +78,8 @@ func (n *node) checkHistory(req *raft.AppendEntriesRequest) error {
 		isSameTerm := own.Term == theirs.Term
 		if isSameTerm && !bytes.Equal(own.Data, theirs.Data) || !isSameTerm && isApplied {
 			return fmt.Errorf("%w at index %d, because members were restored from copies of different ages. "+
-				"Start this node again. If the error repeats, remove the node from the cluster, delete the directory meta in its data_dir, "+
-				"start it and join it to the cluster again; its queues are kept",
+				"Start this node again. If the error repeats, remove the node from the cluster and delete the directory meta in its "+
+				"data_dir. Then start the node and join it to the cluster again; its queues are kept",
 				ErrOtherHistory, theirs.Index)
 		}
 	}

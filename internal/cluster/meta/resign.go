@@ -38,7 +38,7 @@ func (s *Store) Resign(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, memberLease)
 	defer cancel()
 	if err := s.lease.returned.wait(ctx, s.ctx.Done(), 1); err != nil {
-		return fmt.Errorf("no leader confirmed the release of this node's lease, so the other members wait until it expires: %w", err)
+		return fmt.Errorf("no leader confirmed that this node is stopping, so the other members wait until this node's lease expires: %w", err)
 	}
 	return nil
 }

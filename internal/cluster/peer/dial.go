@@ -132,7 +132,8 @@ func explainTLSError(err error) error {
 	case isRemoteAlert(err):
 		return newRefusal(ErrCertificate, "the other node refused TLS (%v): configure listener.vmqs.* on both nodes or on neither", err)
 	case isHangUp(err):
-		return newRefusal(ErrNotPeer, "the connection was closed before TLS was set up: the service at this address is not a cluster port, or it is too busy; "+notPeerHint)
+		return newRefusal(ErrNotPeer, "the connection was closed before TLS was set up: the service at this address is not a "+
+			"cluster port, or is too busy to answer; "+notPeerHint)
 	}
 	return err
 }

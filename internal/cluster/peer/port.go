@@ -75,10 +75,11 @@ func New(c Config) (*Port, error) {
 		cfg: c, log: c.Logger, server: server, client: client, versions: supportedVersions(),
 		handshakes: newHandshakeLimiter(c.Logger, c.Metrics),
 		counters: counters{
-			received:   c.Metrics.Counter("cluster_bytes_received", "Bytes received on the message links between nodes."),
-			sent:       c.Metrics.Counter("cluster_bytes_sent", "Bytes sent on the message links between nodes."),
-			dropped:    c.Metrics.Counter("cluster_bytes_dropped", "Bytes dropped because the buffer of a link was full."),
-			refused:    c.Metrics.Counter("cluster_spool_refused", "Spooled frames that the destination node refused when it became reachable again."),
+			received: c.Metrics.Counter("cluster_bytes_received", "Bytes received on the message links between nodes."),
+			sent:     c.Metrics.Counter("cluster_bytes_sent", "Bytes sent on the message links between nodes."),
+			dropped:  c.Metrics.Counter("cluster_bytes_dropped", "Bytes dropped because the buffer of a link was full."),
+			refused: c.Metrics.Counter("cluster_spool_refused", "Frames that were stored on disk for an unreachable node, and "+
+				"that the node refused when it became reachable again."),
 			spoolTimes: c.Metrics.Histogram("cluster_spool_append_microseconds", "Time to write a frame for an unreachable node to the spool on disk.", metrics.Latencies()),
 			writeSizes: c.Metrics.Histogram("cluster_link_write_bytes", "Bytes per write on a link between nodes. Larger values mean that more messages share one write.", metrics.Sizes()),
 		},

@@ -67,7 +67,8 @@ func describeRefusal(s status, own, peer hello) error {
 		return newRefusal(ErrCluster, "%s belongs to %s, but this node belongs to %s: use `cluster join` to join one to the other",
 			name, describeCluster(peer.id.Cluster), describeCluster(own.id.Cluster))
 	case statusGeneration:
-		return newRefusal(ErrGeneration, "%s is in generation %d of the cluster and this node is in generation %d, because one of them was recovered without the other: use `cluster join` to join one to the other",
+		return newRefusal(ErrGeneration, "%s is in generation %d of the cluster and this node is in generation %d, because a "+
+			"forced recovery separated the two nodes: use `cluster join` to join one to the other",
 			name, peer.id.Generation.Number, own.id.Generation.Number)
 	case statusMember:
 		return newRefusal(ErrNotMember, "%s does not know this node as a member: this node was removed or has not joined yet; run `cluster show` on that node", name)

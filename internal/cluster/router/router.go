@@ -214,20 +214,27 @@ func (r *Router) startTask(fn func()) bool {
 
 func (r *Router) registerMetrics(m *metrics.Registry) {
 	r.counters = counters{
-		matchesLocal:      m.Counter("router_matches_local", "Matches of messages with subscriptions on this node."),
-		matchesRemote:     m.Counter("router_matches_remote", "Messages forwarded to other nodes."),
-		sharedNoMember:    m.Counter("router_shared_no_member", "Messages for a shared group in which no member was available to receive them."),
-		sharedRedispatch:  m.Counter("router_shared_redispatched", "Messages for a shared group that the first chosen member did not accept."),
-		sharedLost:        m.Counter("router_shared_lost", "QoS 2 messages for a shared group that may be lost: the node of the chosen clean-session member went down, and may already have sent them to the client."),
-		sharedFull:        m.Counter("router_shared_copies_full", "Number of times that a clean-session member of a shared group on another node was skipped because the message copies kept for that node had reached outgoing_clustering_buffer_size."),
-		retainTooLarge:    m.Counter("retain_message_too_large", "Messages that were not retained because a limit was reached. If the limit is max_retained_message_size, MQTT 5 clients get an error at QoS 1 and 2; all other such messages are still routed."),
+		matchesLocal:     m.Counter("router_matches_local", "Matches of messages with subscriptions on this node."),
+		matchesRemote:    m.Counter("router_matches_remote", "Messages forwarded to other nodes."),
+		sharedNoMember:   m.Counter("router_shared_no_member", "Messages for a shared group in which no member was available to receive them."),
+		sharedRedispatch: m.Counter("router_shared_redispatched", "Messages for a shared group that the first chosen member did not accept."),
+		sharedLost: m.Counter("router_shared_lost", "QoS 2 messages of shared subscriptions that may be lost. Each was "+
+			"assigned to a subscriber with a clean session, whose node then went down. That node may already have delivered the "+
+			"message."),
+		sharedFull: m.Counter("router_shared_copies_full", "Times that a shared subscription skipped a clean-session "+
+			"subscriber on another node. This node keeps copies of unacknowledged messages for such subscribers, and skips them "+
+			"when the copies for their node reach outgoing_clustering_buffer_size."),
+		retainTooLarge: m.Counter("retain_message_too_large", "Messages that were not retained because a limit was "+
+			"reached. The messages are still routed, with one exception: an MQTT 5 client that exceeds max_retained_message_size at "+
+			"QoS 1 or 2 gets an error instead."),
 		retainUnavailable: m.Counter("retain_unavailable", "Messages routed but not retained because the cluster had no quorum."),
 		retried:           m.Counter("router_deliveries_retried", "Number of retries to store a spooled message from another node."),
 		remoteFailed:      m.Counter("router_remote_failed", "Messages that another node with a matching subscription did not accept."),
 	}
 	m.Gauge("router_subscriptions", "Subscriptions in the routing tables of this node.", func() int64 { return r.tables.countEntries() })
 	m.Gauge("router_memory", "Approximate bytes of the routing tables.", func() int64 { return r.tables.countEntries() * bytesPerEntry })
-	m.Gauge("router_shared_copies", "Copies that this node keeps of messages that clean-session members of shared groups on other nodes have not yet acknowledged.", r.copies.Count)
+	m.Gauge("router_shared_copies", "Copies of shared subscription messages that this node has sent to clean-session "+
+		"subscribers on other nodes. A copy is kept until the subscriber acknowledges the message.", r.copies.Count)
 	m.Gauge("retain_messages", "Retained messages.", r.tables.countRetained)
 	m.Gauge("retain_memory", "Bytes of retained messages.", r.tables.retainedBytes.Load)
 }

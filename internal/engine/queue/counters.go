@@ -24,12 +24,15 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.droppedBytes = r.Counter("queue_message_drop_bytes", "Messages dropped because a queue had reached max_online_bytes or max_offline_bytes. They are also counted in queue_message_drop.")
 	m.heavyWindows = r.Counter("queue_window_full_bytes", "Times that delivery to a client paused because its in-flight messages reached max_inflight_bytes or, for a durable session, max_online_bytes.")
 	m.expired = r.Counter("queue_message_expired", "Messages that expired before they were sent.")
-	m.unhandled = r.Counter("queue_message_unhandled", "Messages discarded because their session ended, or because it was offline and they have QoS 0 or match online_only_topics.")
+	m.unhandled = r.Counter("queue_message_unhandled", "Messages discarded because their session ended. Also counts "+
+		"messages for an offline session that have QoS 0 or match online_only_topics.")
 	m.purged = r.Counter("queue_message_purged", "Queued messages deleted by the command queue purge.")
 	m.storeErrors = r.Counter("queue_store_errors", "Queue updates that the message store failed to write.")
 	m.sharedLost = r.Counter("queue_shared_message_lost", "QoS 2 messages of shared subscriptions that were in flight when their session ended.")
 	m.inboundForgotten = r.Counter("queue_inbound_forgotten", "QoS 2 messages that a client may publish twice because its session is shared by several connections.")
-	m.dedupForgotten = r.Counter("queue_given_forgotten", "Times that a session may have missed a QoS 2 duplicate, because max_remembered_nodes or max_remembered_messages made it discard message ids.")
+	m.dedupForgotten = r.Counter("queue_given_forgotten", "Times that a session may have failed to detect a QoS 2 "+
+		"duplicate, because the session had discarded message ids to stay within max_remembered_nodes or "+
+		"max_remembered_messages.")
 	r.Gauge("queue_processes", "Queues on this node, one per session.", func() int64 { return int64(m.Len()) })
 	r.Gauge("queue_message_waiting", "Messages waiting in queues, excluding those in flight.", m.Waiting)
 }

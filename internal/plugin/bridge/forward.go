@@ -53,7 +53,7 @@ func (r *relay) onPublish(f *flow, p *packet.Publish, isOversized bool, now time
 	case to.problem != nil:
 		r.reject(f, t, reasonInvalidTopic, to.problem.Error())
 	case isTooSlow:
-		r.reject(f, t, reasonTooSlow, "the connection to the remote broker is too slow, and QoS 0 messages do not wait")
+		r.reject(f, t, reasonTooSlow, "the connection to the remote broker is too slow, and QoS 0 messages are not queued")
 	case f.isOut() && t.msg.Retain:
 		r.onRetainedOutgoing(t)
 	}

@@ -142,7 +142,7 @@ func (p *Plugin) call(ctx context.Context, e *endpoint, body []byte) (*reply, *f
 		}
 	case f.isDown && e.target.breaker.RecordFailure(f, c.MaxFailures):
 		p.log.Warn("webhook endpoint has failed several times in a row and is retried periodically; "+
-			"until it responds, clients that need it are refused immediately and notifications are queued",
+			"until it responds, clients that need the endpoint are refused immediately, and notifications are queued",
 			"endpoint", e.target.shown, "failures", c.MaxFailures)
 	}
 	if f != nil && !f.clientLeft {
