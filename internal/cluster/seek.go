@@ -164,7 +164,8 @@ func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error 
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running, or was running a moment ago; "+
 			"if that member is another machine, give this node a different nodename", m.Name))
 	}
-	c.log.Warn("a node has restarted with an empty data directory and replaces the previous member of the same name", "node", m.Name, "former", m.ID, "new", by.Node)
+	c.log.Warn("a node has restarted with an empty data directory and replaces the previous member of the same name",
+		"node", m.Name, "former", m.ID, "new", by.Node)
 	r := &pb.LeaveClusterRequest{SummaryInterval: durationpb.New(time.Second), Timeout: durationpb.New(admitWait)}
 	return c.removeUnreachable(ctx, m, r, func(*pb.LeaveProgress) {})
 }

@@ -36,7 +36,8 @@ func (k *container) configureCluster() {
 		k.setDefault("nodename", "VerneMQ@"+host)
 		if e := k.c.entries[seedsKey]; e != nil && host == k.address.String() {
 			k.warn("nodename", e.at, "the node is named after its IP address. If the container restarts with its data and gets "+
-				"an address that another node used before, the node cannot start; give the containers fixed addresses, or set "+dockerPrefix+"NODENAME to each container's DNS name")
+				"an address that another node used before, the node cannot start; "+
+				"give the containers fixed addresses, or set "+dockerPrefix+"NODENAME to each container's DNS name")
 		}
 	}
 	k.openClusterPort()

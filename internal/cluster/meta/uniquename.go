@@ -25,7 +25,8 @@ func (s *Store) checkUniqueName(st *state.View) error {
 		case m.Address == s.cfg.Address && own.Address != s.cfg.Address && !s.cfg.MaySwapAddresses:
 			return fmt.Errorf("this node's cluster address %s is the address of %s, another member of its cluster: set "+
 				"listener.vmq.clustering or cluster.announced_address to a unique address. If the members have swapped addresses, set "+
-				"cluster.seeds. If this node replaces that member, remove the member first: mqadmin cluster leave node=%s (%w)", m.Address, m.Name, m.Name, ErrAddressTaken)
+				"cluster.seeds. If this node replaces that member, remove the member first: mqadmin cluster leave node=%s (%w)",
+				m.Address, m.Name, m.Name, ErrAddressTaken)
 		}
 	}
 	return nil
