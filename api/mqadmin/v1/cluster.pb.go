@@ -603,7 +603,7 @@ type Member struct {
 	NodeId string `protobuf:"bytes,8,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// When the node came up or, if it is not running, when it went down.
 	Since *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
-	// Whether the node refuses new connections because it is about to leave the cluster.
+	// Whether the node refuses new connections because it is cordoned or about to leave the cluster.
 	Cordoned bool `protobuf:"varint,10,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
 	// Whether the node's metadata diverged from this cluster's in a forced recovery.
 	Diverged bool `protobuf:"varint,11,opt,name=diverged,proto3" json:"diverged,omitempty"`

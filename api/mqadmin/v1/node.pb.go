@@ -190,7 +190,7 @@ type GetNodeStatusResponse struct {
 	NumQueued int64 `protobuf:"varint,19,opt,name=num_queued,json=numQueued,proto3" json:"num_queued,omitempty"`
 	// Index of the last metadata change that the node has applied.
 	Applied uint64 `protobuf:"varint,20,opt,name=applied,proto3" json:"applied,omitempty"`
-	// Whether the node refuses new connections because it is about to leave the cluster.
+	// Whether the node refuses new connections because it is cordoned or about to leave the cluster.
 	Cordoned bool `protobuf:"varint,21,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
 	// The names of all members, and whether this node can reach each of them.
 	Members map[string]bool `protobuf:"bytes,17,rep,name=members,proto3" json:"members,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
@@ -523,7 +523,9 @@ type PingNodeResponse struct {
 	// Version of the broker on the node.
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// Whether the node is ready to serve clients.
-	Ready         bool `protobuf:"varint,3,opt,name=ready,proto3" json:"ready,omitempty"`
+	Ready bool `protobuf:"varint,3,opt,name=ready,proto3" json:"ready,omitempty"`
+	// Current time on the node's clock.
+	Time          *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -577,6 +579,13 @@ func (x *PingNodeResponse) GetReady() bool {
 		return x.Ready
 	}
 	return false
+}
+
+func (x *PingNodeResponse) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
 }
 
 var File_mqadmin_v1_node_proto protoreflect.FileDescriptor
@@ -634,11 +643,12 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"mountpoint\x18\x05 \x01(\tR\n" +
 	"mountpoint\x12'\n" +
 	"\x0fmax_connections\x18\x06 \x01(\x05R\x0emaxConnections\"\x11\n" +
-	"\x0fPingNodeRequest\"V\n" +
+	"\x0fPingNodeRequest\"\x86\x01\n" +
 	"\x10PingNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
-	"\x05ready\x18\x03 \x01(\bR\x05ready2\xb5\x02\n" +
+	"\x05ready\x18\x03 \x01(\bR\x05ready\x12.\n" +
+	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time2\xb5\x02\n" +
 	"\vNodeService\x12g\n" +
 	"\rGetNodeStatus\x12 .mqadmin.v1.GetNodeStatusRequest\x1a!.mqadmin.v1.GetNodeStatusResponse\"\x11\xc8\xc1\x18\x01\xd2\xc1\x18\tGET /node\x12^\n" +
 	"\bStopNode\x12\x1b.mqadmin.v1.StopNodeRequest\x1a\x1c.mqadmin.v1.StopNodeResponse\"\x17\xc8\xc1\x18\x03\xd2\xc1\x18\x0fPOST /node/stop\x12]\n" +
@@ -674,17 +684,18 @@ var file_mqadmin_v1_node_proto_depIdxs = []int32{
 	7, // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
 	4, // 2: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
 	8, // 3: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
-	2, // 4: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
-	0, // 5: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
-	5, // 6: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
-	3, // 7: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
-	1, // 8: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
-	6, // 9: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	9, // 4: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
+	2, // 5: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
+	0, // 6: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
+	5, // 7: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
+	3, // 8: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
+	1, // 9: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
+	6, // 10: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
+	8, // [8:11] is the sub-list for method output_type
+	5, // [5:8] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_node_proto_init() }
