@@ -114,7 +114,7 @@ func isEndless(req proto.Message) bool {
 	switch r := req.(type) {
 	case *pb.WatchEventsRequest:
 		return r.GetFollow()
-	case *pb.TraceClientRequest:
+	case *pb.TraceClientRequest, *pb.WatchMessagesRequest:
 		return true
 	}
 	return false

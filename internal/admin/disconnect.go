@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -130,12 +131,13 @@ func (b *batch) disconnectAny(ctx context.Context, count uint64) error {
 		if s.State == queue.Online && s.ID.Mountpoint == b.req.GetMountpoint() && !excluded[s.ID.ClientID] {
 			ids = append(ids, s.ID)
 		}
-		return uint64(len(ids)) < count
+		return true
 	})
 	if err != nil {
 		return err
 	}
-	return b.disconnect(ctx, ids)
+	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	return b.disconnect(ctx, ids[:min(uint64(len(ids)), count)])
 }
 
 // disconnect ends these sessions, several at once.

@@ -64,6 +64,8 @@ type Config struct {
 	Users     Users
 	Access    AccessChecker
 	Manifests Manifests
+	// Jobs may be nil; then the calls for routine jobs are not served.
+	Jobs *Jobs
 	// MaxUploadBytes limits the files of one call; 0 is no limit.
 	MaxUploadBytes int
 	// Identify recognises callers on servers that were not started with Serve,
@@ -266,6 +268,9 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	if s.cfg.Users != nil {
 		pb.RegisterUserServiceServer(r, userService{s: s})
 		pb.RegisterManifestServiceServer(r, manifestService{s: s})
+	}
+	if s.cfg.Jobs != nil {
+		s.registerJobs(r)
 	}
 	if s.cfg.Losses != nil {
 		pb.RegisterLossServiceServer(r, lossService{s: s})

@@ -6,6 +6,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/doctor"
 	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
@@ -31,6 +32,9 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer,
 		Settings: settings,
 		Users:    provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
+		Jobs: &admin.Jobs{
+			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.cluster, Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster,
+		},
 		Listeners: adapter.Listeners{
 			Manager: b.listeners, Configure: b.configureListener, OnChange: b.refreshWatch, ClusterPorts: b.clusterListeners(),
 			Log: b.log.Logger,
@@ -55,6 +59,11 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		MaxConnections:   b.limits.boundAdmin(b.cfg.Int("admin.max_connections")),
 		MetricsNamespace: b.cfg.String("prometheus_namespace"),
 	}
+}
+
+// checkCluster runs the doctor as a caller of its own, because the call may have come from another node, whose calls are never forwarded.
+func (b *Broker) checkCluster(ctx context.Context) (*pb.CheckClusterResponse, error) {
+	return doctor.Check(ctx, b.httpAdmin.Connect(admin.Identity{Name: "doctor", Role: pb.Role_ROLE_OPERATOR}, nil))
 }
 
 func (b *Broker) finder() *search.Finder {

@@ -120,6 +120,9 @@ type Broker struct {
 	started      time.Time
 
 	bridgeSessions *bridgeSessions
+
+	cordonMu    sync.Mutex // orders a cordon and the start of the MQTT listeners
+	isSuspended bool       // guarded by cordonMu
 }
 
 // New opens everything below the MQTT listeners: lock, stores, cluster port, metadata. After an
@@ -152,7 +155,7 @@ func New(o Options) (_ *Broker, err error) {
 	registerRuntime(b.metrics, b.started)
 	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since startup because syslog did not accept them in time.", b.log.SyslogDropped)
 	for _, step := range []func() error{
-		b.openData, b.openClusterPort, b.openStates, b.checkNotCopy, b.openAccess, b.openEngine, b.openPlugins,
+		b.openData, b.openClusterPort, b.openStates, b.checkNotCopy, b.openAccess, b.openEngine, b.openPlugins, cordon{b}.restore,
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -311,7 +314,7 @@ func (b *Broker) openEngine() (err error) {
 	b.cluster = cluster.New(cluster.Config{
 		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, HandoverQueues: b.queues, Records: b.store, Router: b.router,
-		Spool: b.spool, Listeners: suspender{b.listeners},
+		Spool: b.spool, Listeners: cordon{b},
 		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,

@@ -68,11 +68,24 @@ func (b *Broker) startListeners(mqtt bool) error {
 		if _, err := b.hooks.Chain(c.AuthPlugins, c.AuthzPlugins); err != nil {
 			return fmt.Errorf("%s: %w", c.Key, err)
 		}
-		if err := b.listeners.Start(c); err != nil {
+		if err := b.startListener(c); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// startListener opens a listener of the settings. On a cordoned node an MQTT listener never opens, not even briefly.
+func (b *Broker) startListener(c listener.Config) error {
+	if !c.Type.MQTT() {
+		return b.listeners.Start(c)
+	}
+	b.cordonMu.Lock()
+	defer b.cordonMu.Unlock()
+	if b.isSuspended {
+		return b.listeners.AddSuspended(c)
+	}
+	return b.listeners.Start(c)
 }
 
 // refreshRevoked reads certificates and revocation lists again at the interval

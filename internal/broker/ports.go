@@ -25,7 +25,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/spool"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
@@ -336,9 +335,3 @@ func (r registrar) NoteUser(ctx context.Context, s session.Subject, u *message.U
 func (r registrar) OnConnectionEnded(ctx context.Context, e session.ConnectionEnd) {
 	r.b.cluster.OnConnectionEnded(ctx, e)
 }
-
-// suspender lets a leaving node suspend the MQTT listeners.
-type suspender struct{ m *listener.Manager }
-
-func (s suspender) Suspend()      { s.m.SuspendAll() }
-func (s suspender) Resume() error { return s.m.ResumeAll() }

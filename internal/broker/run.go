@@ -148,6 +148,9 @@ func (b *Broker) servingText() string {
 	if b.meta.IsGivenUp() {
 		return text + "; this node was removed from the cluster by a forced recovery and refuses clients until it joins again (see mqadmin cluster show)"
 	}
+	if b.cluster.IsCordoned() {
+		text += "; " + cordon{b}.explain()
+	}
 	if !b.meta.Status().Quorum {
 		text += "; no quorum yet, so only the operations that the allow_..._during_netsplit settings permit are available"
 	}
@@ -200,15 +203,21 @@ func (b *Broker) Reload() {
 		b.log.Error("log files could not be reopened", "error", err)
 	}
 	b.rereadFile()
-	failed := b.reloadSecrets() != nil
+	_ = b.reloadFiles() // the error was logged
+}
+
+// reloadFiles reloads certificates, password files and ACL files.
+func (b *Broker) reloadFiles() error {
+	err := b.reloadSecrets()
 	for _, p := range b.plugins.all() {
-		failed = p.Reload() != nil || failed
+		err = errors.Join(err, p.Reload())
 	}
-	if failed { // the error was logged
+	if err != nil {
 		b.log.Warn("some files could not be reloaded; their previous contents remain in use")
-		return
+		return err
 	}
 	b.log.Info("files were reloaded")
+	return nil
 }
 
 // rereadFile applies every setting of the file that needs no restart.

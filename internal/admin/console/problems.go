@@ -91,8 +91,8 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 			})
 		case m.GetCordoned():
 			out = append(out, problem{
-				Text: m.GetNode() + " accepts no new connections because it is about to leave the cluster", Help: "To cancel the leave:",
-				Command: "mqadmin cluster leave node=" + shellWord(m.GetNode()) + " --cancel",
+				Text: m.GetNode() + " is cordoned and accepts no new connections", Help: "To end the cordon:",
+				Command: "mqadmin node uncordon --node " + shellWord(m.GetNode()),
 			})
 		case m.Ready != nil && !m.GetReady():
 			out = append(out, problem{

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unsafe"
 
@@ -229,6 +230,13 @@ func (q *query) addFilter(ctx context.Context, f *pb.Filter, budget *regexpBudge
 		}
 		out.absent = op == pb.Filter_OPERATOR_NOT_EQUAL
 		out.match = func(v protoreflect.Value) bool { return satisfied(compareValues(fd.Kind(), v, want)) }
+		if f.GetField() == "peer_host" && strings.Contains(f.GetValue(), "/") {
+			contains, err := matchSubnet(f)
+			if err != nil {
+				return err
+			}
+			out.match = func(v protoreflect.Value) bool { return contains(v) == (op == pb.Filter_OPERATOR_EQUAL) }
+		}
 	}
 	if q.schema.detail != nil && q.schema.detail(f.GetField()) {
 		q.detail = append(q.detail, out)

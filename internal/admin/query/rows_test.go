@@ -20,6 +20,7 @@ func TestEveryFieldOfARowCanBeFilled(t *testing.T) {
 		msg:     &msgstore.Stored{Message: &message.Message{}},
 		missing: []string{"n2"},
 	}
+	src.session.LastUser = "ann"
 	fds := (*pb.SessionRow)(nil).ProtoReflect().Descriptor().Fields()
 	for i := range fds.Len() {
 		fd := fds.Get(i)
@@ -104,9 +105,9 @@ func TestSearchOfConnections(t *testing.T) {
 	}
 	eq, re := filter(pb.Filter_OPERATOR_EQUAL), filter(pb.Filter_OPERATOR_MATCH)
 	for want, filters := range map[bool][]*pb.Filter{
-		true: {eq("user", "ann"), re("peer_host", "^10"), eq("peer_port", "7")},
+		true: {re("peer_host", "^10"), eq("peer_port", "7")},
 		false: {
-			eq("user", ""), re("user", ".*"),
+			eq("user", "ann"), eq("listener", ""), re("user", ".*"),
 			{Field: "user", Operator: pb.Filter_OPERATOR_NOT_EQUAL, Value: "ann"},
 			eq("is_online", "true"), re("client_id", "a"),
 		},

@@ -77,7 +77,7 @@ var rowFields = map[string]field{
 	"dropped_messages": {ofSession, func(r *pb.SessionRow, s *source) { r.DroppedMessages = new(int64(s.session.Dropped)) }},
 
 	"session_pid":        {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.SessionPid = new("connection " + s.session.ID.String()) })},
-	"user":               {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.User = text(s.conn.User) })},
+	"user":               {ofSession, fillUser},
 	"peer_host":          {ofConnection, connField(fillPeerHost)},
 	"peer_port":          {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.PeerPort = new(uint32(s.conn.Peer.Port())) })},
 	"protocol":           {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.Protocol = new(uint32(s.conn.Protocol)) })},

@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -53,7 +54,7 @@ type Finder struct {
 func (f *Finder) Each(ctx context.Context, scope Scope, fn func(*session.Info) bool) error {
 	if scope.Receives != "" {
 		for _, id := range f.findReceivers(scope) {
-			if i, ok := f.Sessions.Get(id); ok && (ctx.Err() != nil || !fn(&i)) {
+			if i, ok := f.describe(id); ok && (ctx.Err() != nil || !fn(&i)) {
 				break
 			}
 		}
@@ -61,7 +62,7 @@ func (f *Finder) Each(ctx context.Context, scope Scope, fn func(*session.Info) b
 	}
 	if scope.ClientID != nil {
 		for _, id := range f.candidateIDs(scope) {
-			if i, ok := f.Sessions.Get(id); ok && !fn(&i) {
+			if i, ok := f.describe(id); ok && !fn(&i) {
 				break
 			}
 		}
@@ -86,7 +87,7 @@ func (f *Finder) Each(ctx context.Context, scope Scope, fn func(*session.Info) b
 				return true
 			}
 		}
-		i, ok := f.Sessions.Get(id)
+		i, ok := f.describe(id)
 		return !ok || fn(&i)
 	})
 	return ctx.Err()
@@ -152,6 +153,17 @@ func (f *Finder) candidateIDs(scope Scope) []message.SessionID {
 		ids = append(ids, message.SessionID{Mountpoint: mp, ClientID: *scope.ClientID})
 	}
 	return ids
+}
+
+// describe returns a session of this node. For an offline session it adds the user from the registry.
+func (f *Finder) describe(id message.SessionID) (session.Info, bool) {
+	i, ok := f.Sessions.Get(id)
+	if ok && i.State != queue.Online {
+		if s, ok := f.Meta.Session(id); ok && s.User != nil && s.User.Named && *s.User != *message.ImportUser() {
+			i.LastUser = s.User.Name
+		}
+	}
+	return i, ok
 }
 
 // Locate returns the names of the members that may have sessions of scope.ClientID. It is false

@@ -65,7 +65,7 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 
 // Ping implements admin.Node.
 func (n Node) Ping() *pb.PingNodeResponse {
-	return &pb.PingNodeResponse{Node: n.Name, Version: version.String(), Ready: n.Router.IsReady()}
+	return &pb.PingNodeResponse{Node: n.Name, Version: version.String(), Ready: n.Router.IsReady(), Time: timestamppb.Now()}
 }
 
 // answerTime is how long Stop waits after its call for the answer to be sent, which gRPC does not report.

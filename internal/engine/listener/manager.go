@@ -75,7 +75,17 @@ func New(o Options) *Manager {
 
 // Start opens a new listener and serves it. A *BindError says why it cannot be
 // opened.
-func (m *Manager) Start(c Config) error {
+func (m *Manager) Start(c Config) error { return m.add(c, (*entry).open) }
+
+// AddSuspended adds a listener without opening its socket. Resume or ResumeAll opens it.
+func (m *Manager) AddSuspended(c Config) error {
+	return m.add(c, func(e *entry) error {
+		e.st = Suspended
+		return nil
+	})
+}
+
+func (m *Manager) add(c Config, open func(*entry) error) error {
 	if err := c.check(); err != nil {
 		return err
 	}
@@ -91,7 +101,7 @@ func (m *Manager) Start(c Config) error {
 	if err != nil {
 		return err
 	}
-	if err := e.open(); err != nil {
+	if err := open(e); err != nil {
 		return err
 	}
 	m.all[c.Key] = e

@@ -206,6 +206,8 @@ type Info struct {
 	queue.Info
 	Connections []Connection // the newest first; none while the session is offline
 	DeliverMode string       // fanout or balance
+	// LastUser is the user of an offline session. Only the cluster's registry has it, so the Manager leaves it empty.
+	LastUser string
 }
 
 // Connection describes one of several connections of a session.

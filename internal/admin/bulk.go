@@ -1,0 +1,256 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// SessionCloser ends sessions of this node. Both methods do nothing, and return false, if the session
+// has been registered again since the given epoch. *cluster.Cluster implements it.
+type SessionCloser interface {
+	DisconnectIf(id message.SessionID, epoch message.Epoch, reason packet.Reason, serverReference string) bool
+	DeleteIf(ctx context.Context, id message.SessionID, epoch message.Epoch) (bool, error)
+	// AwaitRecordedEnds waits until the cluster knows of all connections that have ended.
+	AwaitRecordedEnds(ctx context.Context)
+}
+
+// defaultCloseRate is the number of sessions per second that a node closes or deletes.
+const defaultCloseRate = 2500
+
+// selected is a session as it was when it matched a condition.
+type selected struct {
+	id       message.SessionID
+	epoch    message.Epoch
+	isOnline bool
+	messages uint64
+}
+
+func newSelected(s *session.Info) selected {
+	return selected{id: s.ID, epoch: s.Epoch, isOnline: s.State == queue.Online, messages: uint64(s.Pending + s.Inflight)}
+}
+
+func invalidArgument(argument, message string) *apierror.Error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, message, "argument", argument)
+}
+
+// forEachPaced calls fn for at most rate sessions per second. The calls overlap, and the first error stops them.
+func forEachPaced(ctx context.Context, list []selected, rate uint32, fn func(selected) error) error {
+	g, running := errgroup.WithContext(ctx)
+	g.SetLimit(disconnectWorkers)
+	interval, next := time.Second/time.Duration(rate), time.Now()
+	for _, s := range list {
+		if wait := time.Until(next); wait > 0 {
+			cadence.Pause(running, wait)
+		} else if wait < -maxCatchUp {
+			next = time.Now().Add(-maxCatchUp)
+		}
+		if running.Err() != nil {
+			break
+		}
+		next = next.Add(interval)
+		g.Go(func() error { return fn(s) })
+	}
+	return cmp.Or(g.Wait(), ctx.Err())
+}
+
+// maxCatchUp limits the burst with which forEachPaced makes up for a delay.
+const maxCatchUp = 100 * time.Millisecond
+
+// tally sums up the progress of concurrent work, and reports it at intervals.
+type tally struct {
+	report func(*pb.JobProgress)
+
+	mu          sync.Mutex // guards the fields below
+	done, total uint64
+	reported    time.Time
+}
+
+func (t *tally) add(done, total uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.done, t.total = t.done+done, t.total+total
+	if time.Since(t.reported) >= progressInterval || done > 0 && t.done == t.total {
+		t.reported = time.Now()
+		t.report(&pb.JobProgress{Done: t.done, Total: t.total})
+	}
+}
+
+// follow returns a function that adds the successive reports of another node.
+func (t *tally) follow() func(*pb.JobProgress) {
+	var last *pb.JobProgress
+	return func(p *pb.JobProgress) {
+		if p != nil {
+			t.add(p.GetDone()-last.GetDone(), p.GetTotal()-last.GetTotal())
+			last = p
+		}
+	}
+}
+
+// errNoResult is the error for a stream of another node that has ended early.
+var errNoResult = errors.New("the response ended without a result")
+
+type bulkService struct {
+	pb.UnsafeBulkSessionServiceServer // a new method must not compile until written
+	s                                 *Server
+}
+
+func (b bulkService) CloseSessions(req *pb.CloseSessionsRequest, stream grpc.ServerStreamingServer[pb.CloseSessionsResponse]) error {
+	if err := checkClose(req); err != nil {
+		return err
+	}
+	ctx, send := stream.Context(), newProgress(stream)
+	t := &tally{report: func(p *pb.JobProgress) {
+		send.progress(&pb.CloseSessionsResponse{Event: &pb.CloseSessionsResponse_Progress{Progress: p}})
+	}}
+	t.add(0, 0) // another node waits only briefly for the first message
+	if isDeleting(req) && !req.GetDryRun() && !b.s.cfg.Cluster.Show().GetHasQuorum() {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "sessions cannot be deleted without a majority, because their clients may have connected to other nodes")
+	}
+	list, err := b.selectSessions(ctx, req) // also validates the filters before other nodes get them
+	if err != nil {
+		return err
+	}
+	names := []string{b.s.cfg.Name}
+	if b.s.cfg.Peers != nil && !req.GetLocalOnly() {
+		names = append(names, b.s.cfg.Peers.Names()...)
+	}
+	slices.Sort(names)
+	parts, errs := make([]*pb.CloseSessionsResult, len(names)), make([]error, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() {
+			if name == b.s.cfg.Name {
+				parts[i], errs[i] = b.closeHere(ctx, req, list, t)
+			} else {
+				parts[i], errs[i] = b.closeOn(ctx, name, req, t)
+			}
+		})
+	}
+	wg.Wait()
+	sum := &pb.CloseSessionsResult{DryRun: req.GetDryRun()}
+	for i, part := range parts {
+		sum.Disconnected += part.GetDisconnected()
+		sum.Deleted += part.GetDeleted()
+		sum.DeletedMessages += part.GetDeletedMessages()
+		sum.Skipped += part.GetSkipped()
+		sum.Failures = append(sum.Failures, part.GetFailures()...)
+		if errs[i] != nil {
+			sum.Failures = append(sum.Failures, newNodeFailure(names[i], errs[i]))
+		}
+	}
+	return send.end(&pb.CloseSessionsResponse{Event: &pb.CloseSessionsResponse_Result{Result: sum}}, ctx.Err())
+}
+
+func newNodeFailure(node string, err error) *pb.NodeFailure {
+	return &pb.NodeFailure{Node: node, Message: status.Convert(toStatus(err)).Message()}
+}
+
+func isDeleting(req *pb.CloseSessionsRequest) bool {
+	return req.GetAction() != pb.CloseAction_CLOSE_ACTION_DISCONNECT
+}
+
+func checkClose(req *pb.CloseSessionsRequest) error {
+	_, isKnown := pb.CloseAction_name[int32(req.GetAction())]
+	switch {
+	case !isKnown || req.GetAction() == pb.CloseAction_CLOSE_ACTION_UNSPECIFIED:
+		return missing("action", "the action is missing or unknown")
+	case len(req.GetFilters()) == 0 && len(req.GetClientIds()) == 0 && req.GetOfflineFor() == nil:
+		return missing("filters", "give a filter, client ids or an offline time; a request without a condition would select every session")
+	case req.GetOfflineFor() != nil && req.GetOfflineFor().AsDuration() <= 0:
+		return invalidArgument("offline-for", "the offline time must be positive")
+	}
+	return nil
+}
+
+func (b bulkService) selectSessions(ctx context.Context, req *pb.CloseSessionsRequest) (list []selected, err error) {
+	filters := slices.Clone(req.GetFilters())
+	if d := req.GetOfflineFor(); d != nil { // by this node's clock, which also recorded the end of the connection
+		latest := strconv.FormatInt(time.Now().Add(-d.AsDuration()).UnixMilli(), 10)
+		filters = append(filters, &pb.Filter{Field: "offline_since", Operator: pb.Filter_OPERATOR_LESS_OR_EQUAL, Value: latest})
+	}
+	err = b.s.lists.SelectSessions(ctx, limitsOf(ctx), filters, req.GetClientIds(), func(s *session.Info) {
+		switch {
+		case s.ID.IsBridge(), b.s.cfg.Cluster.Owner(s.ID) != b.s.cfg.Name:
+		case req.GetAction() == pb.CloseAction_CLOSE_ACTION_DISCONNECT && s.State != queue.Online:
+		case req.GetAction() == pb.CloseAction_CLOSE_ACTION_DELETE_OFFLINE && (s.State != queue.Offline || s.OfflineSince.IsZero()):
+		default: // without OfflineSince, a client is just connecting
+			list = append(list, newSelected(s))
+		}
+	})
+	return list, err
+}
+
+// closeHere applies the action to sessions of this node. After an error the result has what was done before it.
+func (b bulkService) closeHere(ctx context.Context, req *pb.CloseSessionsRequest, list []selected, t *tally) (*pb.CloseSessionsResult, error) {
+	var mu sync.Mutex // guards result
+	result := &pb.CloseSessionsResult{}
+	count := func(s selected, isDisconnected, isDeleted bool) {
+		mu.Lock()
+		defer mu.Unlock()
+		if isDisconnected {
+			result.Disconnected++
+		}
+		if isDeleted {
+			result.Deleted++
+			result.DeletedMessages += s.messages
+		}
+		if !isDisconnected && !isDeleted {
+			result.Skipped++
+		}
+	}
+	if req.GetDryRun() {
+		for _, s := range list {
+			count(s, s.isOnline, isDeleting(req))
+		}
+		return result, nil
+	}
+	t.add(0, uint64(len(list)))
+	closer := b.s.cfg.Jobs.Sessions
+	err := forEachPaced(ctx, list, cmp.Or(req.GetRate(), defaultCloseRate), func(s selected) (err error) {
+		isDisconnected, isDeleted := s.isOnline && closer.DisconnectIf(s.id, s.epoch, packet.AdministrativeAction, ""), false
+		if isDeleting(req) {
+			isDeleted, err = closer.DeleteIf(ctx, s.id, s.epoch)
+		}
+		if err == nil || isDisconnected {
+			count(s, isDisconnected, isDeleted)
+		}
+		t.add(1, 0)
+		return err
+	})
+	return result, err
+}
+
+func (b bulkService) closeOn(ctx context.Context, node string, req *pb.CloseSessionsRequest, t *tally) (result *pb.CloseSessionsResult, err error) {
+	req = proto.CloneOf(req)
+	req.LocalOnly = true
+	onProgress := t.follow()
+	err = followStream(ctx, b.s, node, func(ctx context.Context, conn grpc.ClientConnInterface) (grpc.ServerStreamingClient[pb.CloseSessionsResponse], error) {
+		return pb.NewBulkSessionServiceClient(conn).CloseSessions(ctx, req)
+	}, func(resp *pb.CloseSessionsResponse) error {
+		onProgress(resp.GetProgress())
+		result = resp.GetResult()
+		return nil
+	})
+	if err == nil && result == nil {
+		err = errNoResult
+	}
+	return result, err
+}

@@ -1,0 +1,102 @@
+package admin
+
+import (
+	"context"
+	"maps"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+// ConfigFile is the configuration file of this node.
+type ConfigFile interface {
+	// Diff returns the settings whose value in effect differs from the file, sorted by name.
+	Diff() ([]*pb.FileDifference, error)
+	// Reload applies the file, and reloads certificates, password files and ACL files.
+	Reload(dryRun bool) (*pb.ReloadConfigResponse, error)
+}
+
+type configService struct {
+	pb.UnsafeConfigServiceServer // a new method must not compile until written
+	s                            *Server
+}
+
+func (c configService) ReloadConfig(_ context.Context, req *pb.ReloadConfigRequest) (*pb.ReloadConfigResponse, error) {
+	return c.s.cfg.Jobs.Config.Reload(req.GetDryRun())
+}
+
+func (c configService) DiffConfig(ctx context.Context, req *pb.DiffConfigRequest) (*pb.DiffConfigResponse, error) {
+	files, err := members[[]*pb.FileDifference]{
+		s:     c.s,
+		local: func(context.Context) ([]*pb.FileDifference, error) { return c.s.cfg.Jobs.Config.Diff() },
+		remote: func(ctx context.Context, conn grpc.ClientConnInterface) ([]*pb.FileDifference, error) {
+			resp, err := pb.NewConfigServiceClient(conn).DiffConfig(ctx, &pb.DiffConfigRequest{LocalOnly: true})
+			return resp.GetAgainstFile(), err
+		},
+	}.ask(ctx, target{all: !req.GetLocalOnly()})
+	if err != nil {
+		return nil, err
+	}
+	resp := &pb.DiffConfigResponse{}
+	for _, a := range files {
+		if resp.AgainstFile = append(resp.AgainstFile, a.value...); a.err != nil {
+			resp.Failures = append(resp.Failures, newNodeFailure(a.node, a.err))
+		}
+	}
+	if req.GetLocalOnly() {
+		return resp, nil
+	}
+	settings, err := settingService{s: c.s}.ShowSettings(ctx, &pb.ShowSettingsRequest{All: true})
+	if err != nil {
+		return nil, err
+	}
+	var answered []*pb.NodeSettings
+	for _, n := range settings.GetNodes() {
+		if n.GetError() == "" {
+			answered = append(answered, n)
+		} else if !slices.ContainsFunc(resp.GetFailures(), func(f *pb.NodeFailure) bool { return f.GetNode() == n.GetNode() }) {
+			resp.Failures = append(resp.Failures, &pb.NodeFailure{Node: n.GetNode(), Message: n.GetError()})
+		}
+	}
+	resp.BetweenNodes = compareNodes(answered, req.GetIncludeNodeSpecific())
+	return resp, nil
+}
+
+// compareNodes returns each node's value of the settings that differ.
+func compareNodes(nodes []*pb.NodeSettings, includeNodeSpecific bool) (out []*pb.NodeValue) {
+	values, isGiven := map[string][]string{}, map[string]bool{}
+	for i, n := range nodes {
+		for _, s := range n.GetSettings() {
+			if values[s.GetKey()] == nil {
+				values[s.GetKey()] = make([]string, len(nodes))
+			}
+			values[s.GetKey()][i] = s.GetValue()
+			isGiven[s.GetKey()] = isGiven[s.GetKey()] || s.GetOrigin() != pb.SettingOrigin_SETTING_ORIGIN_DEFAULT
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		list := values[key]
+		// Defaults differ only because they depend on the host or the version.
+		if slices.Min(list) == slices.Max(list) || !includeNodeSpecific && (!isGiven[key] || isNodeSpecific(key, list)) {
+			continue
+		}
+		for i, n := range nodes {
+			out = append(out, &pb.NodeValue{Key: key, Node: n.GetNode(), Value: list[i]})
+		}
+	}
+	return out
+}
+
+// isNodeSpecific reports whether a setting is the node's name, or on every node a path or an address that the node listens on.
+func isNodeSpecific(key string, values []string) bool {
+	isOwnAddress := strings.Contains(key, "listener") || strings.Contains(key, "advertise")
+	return key == "nodename" || strings.HasSuffix(key, "_dir") || !slices.ContainsFunc(values, func(v string) bool {
+		_, _, err := net.SplitHostPort(v)
+		return !filepath.IsAbs(v) && !(isOwnAddress && err == nil)
+	})
+}

@@ -1,0 +1,29 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+// ListProblems returns the problems that the overview page would show for this state of the cluster.
+func ListProblems(ctx context.Context, conn grpc.ClientConnInterface, view *pb.ShowClusterResponse) []*pb.Problem {
+	s, r := &Console{}, &request{Request: new(http.Request).WithContext(ctx), conn: conn}
+	var running []string
+	var queued int64
+	for _, m := range view.GetMembers() {
+		if queued += m.GetQueued(); m.GetRunning() {
+			running = append(running, m.GetNode())
+		}
+	}
+	states := askAll(ctx, running, func(ctx context.Context, name string) (state, error) { return s.stateOf(ctx, r, name) })
+	var out []*pb.Problem
+	for _, p := range problemsOf(view, states, s.queuesNearLimit(r, queued)) {
+		out = append(out, &pb.Problem{Check: "status", Critical: p.IsBad, Text: p.Text, Help: strings.TrimSpace(p.Help + " " + p.Command)})
+	}
+	return out
+}

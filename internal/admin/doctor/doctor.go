@@ -1,0 +1,209 @@
+// Package doctor checks the health of a cluster. It uses only the admin API, so it sees the cluster as an operator does.
+package doctor
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/mqadmin/mqadmin/api/client"
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/console"
+)
+
+const (
+	// stepTimeout bounds each step, so that a node that hangs is reported within the default timeout of mqadmin.
+	stepTimeout = 3 * time.Second
+	// maxSkew is the largest difference between two clocks that is not reported.
+	maxSkew = time.Second
+)
+
+// examination is one run of all checks.
+type examination struct {
+	conn    grpc.ClientConnInterface
+	self    string
+	running []string
+
+	mu     sync.Mutex // guards result
+	result *pb.CheckClusterResponse
+}
+
+// Check runs all checks. conn needs the operator role.
+func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckClusterResponse, error) {
+	view, err := pb.NewClusterServiceClient(conn).ShowCluster(ctx, &pb.ShowClusterRequest{})
+	if err != nil {
+		return nil, err
+	}
+	e := &examination{conn: conn, self: view.GetNode(), result: &pb.CheckClusterResponse{Nodes: uint32(len(view.GetMembers()))}}
+	for _, m := range view.GetMembers() {
+		if m.GetRunning() && !m.GetDiverged() {
+			e.running = append(e.running, m.GetNode())
+		}
+	}
+	e.result.Running = uint32(len(e.running))
+	var wg sync.WaitGroup
+	wg.Go(func() { e.add(console.ListProblems(ctx, conn, view)...) })
+	wg.Go(func() { e.checkConfig(ctx) })
+	wg.Go(func() { e.onEachNode(ctx, e.checkClock) })
+	if view.GetHasQuorum() { // otherwise the missing majority is the problem to report
+		wg.Go(func() { e.checkMessages(ctx) })
+	}
+	wg.Wait()
+	slices.SortFunc(e.result.GetProblems(), func(a, b *pb.Problem) int {
+		switch {
+		case a.GetCritical() == b.GetCritical():
+			return strings.Compare(a.GetText(), b.GetText())
+		case a.GetCritical():
+			return -1
+		}
+		return 1
+	})
+	return e.result, ctx.Err()
+}
+
+func (e *examination) add(problems ...*pb.Problem) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.result.Problems = append(e.result.Problems, problems...)
+}
+
+// addFailure reports a call that has failed. A node that is too old for a check is not broken.
+func (e *examination) addFailure(check, text string, err error) {
+	e.add(&pb.Problem{Check: check, Critical: check == "messages" && status.Code(err) != codes.Unimplemented, Text: text, Help: status.Convert(err).Message()})
+}
+
+// onEachNode calls fn for all running nodes at the same time, with a context that addresses the node.
+func (e *examination) onEachNode(ctx context.Context, fn func(ctx context.Context, node string)) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, node := range e.running {
+		wg.Go(func() { fn(client.OnNode(ctx, node), node) })
+	}
+	wg.Wait()
+}
+
+func (e *examination) checkClock(ctx context.Context, node string) {
+	sent := time.Now()
+	pong, err := pb.NewNodeServiceClient(e.conn).PingNode(ctx, &pb.PingNodeRequest{})
+	if err != nil {
+		e.addFailure("clock", "The clock of "+node+" could not be read", err)
+		return
+	}
+	if pong.GetTime() == nil { // an older version
+		return
+	}
+	if skew := measureSkew(sent, time.Now(), pong.GetTime().AsTime()); skew.Abs() > maxSkew {
+		e.add(&pb.Problem{
+			Check: "clock", Text: fmt.Sprintf("The clock of %s differs from that of %s by %s", node, e.self, skew.Round(100*time.Millisecond)),
+			Help: "Sessions, messages and bans expire at the wrong time. Synchronize the clocks with NTP.",
+		})
+	}
+}
+
+// measureSkew returns the least difference between two clocks that explains a reading. A slow call is not a skew.
+func measureSkew(sent, received, reading time.Time) time.Duration {
+	return min(reading.Sub(sent), 0) + max(reading.Sub(received), 0)
+}
+
+func (e *examination) checkConfig(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
+	defer cancel()
+	diff, err := pb.NewConfigServiceClient(e.conn).DiffConfig(ctx, &pb.DiffConfigRequest{})
+	if err != nil {
+		e.addFailure("config", "The configuration could not be compared", err)
+		return
+	}
+	const help = "To see the values, run: mqadmin config diff"
+	var keys []string
+	for _, v := range diff.GetBetweenNodes() {
+		keys = append(keys, v.GetKey())
+	}
+	if keys != nil {
+		e.add(&pb.Problem{Check: "config", Text: "Settings differ between nodes: " + strings.Join(slices.Compact(keys), ", "), Help: help})
+	}
+	pending := map[string][]string{}
+	for _, d := range diff.GetAgainstFile() {
+		if d.GetNeeds() != "reset" { // a change at run time is intended
+			pending[d.GetNode()] = append(pending[d.GetNode()], d.GetKey())
+		}
+	}
+	for node, keys := range pending {
+		e.add(&pb.Problem{Check: "config", Text: node + " has not applied changes in its configuration file: " + strings.Join(keys, ", "), Help: help})
+	}
+	for _, f := range diff.GetFailures() {
+		if slices.Contains(e.running, f.GetNode()) {
+			e.add(&pb.Problem{Check: "config", Text: "The configuration file of " + f.GetNode() + " could not be checked", Help: f.GetMessage()})
+		}
+	}
+}
+
+// checkMessages subscribes on every node, publishes the node's name on every node, and reports the names that do not arrive.
+func (e *examination) checkMessages(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
+	defer cancel()
+	messages, topic := pb.NewMessageServiceClient(e.conn), admin.ProbePrefix+rand.Text()
+	var streams, senders sync.Map // by node
+	e.onEachNode(ctx, func(step context.Context, node string) {
+		watching, abort := context.WithCancel(client.OnNode(ctx, node))
+		stop := context.AfterFunc(step, abort) // the stream outlives this step only if it is confirmed in time
+		stream, err := messages.WatchMessages(watching, &pb.WatchMessagesRequest{Topic: topic})
+		if err == nil {
+			_, err = stream.Recv()
+		}
+		if stop(); err != nil {
+			e.addFailure("messages", "A test subscription on "+node+" failed", err)
+			return
+		}
+		streams.Store(node, stream)
+	})
+	e.onEachNode(ctx, func(ctx context.Context, node string) {
+		if _, err := messages.PublishMessage(ctx, &pb.PublishMessageRequest{Topic: topic, Payload: []byte(node), Qos: 1}); err != nil {
+			e.addFailure("messages", "A test message could not be published on "+node, err)
+			return
+		}
+		senders.Store(node, nil)
+	})
+	sent := slices.DeleteFunc(slices.Clone(e.running), func(node string) bool { _, ok := senders.Load(node); return !ok })
+	e.onEachNode(ctx, func(_ context.Context, node string) {
+		value, _ := streams.Load(node)
+		if stream, ok := value.(grpc.ServerStreamingClient[pb.WatchMessagesResponse]); ok {
+			e.awaitMessages(node, stream, slices.Clone(sent))
+		}
+	})
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.result.PathsTested = uint32(len(e.running) * len(e.running))
+}
+
+// awaitMessages reads the stream of a node until it has the messages of all senders, or ends.
+func (e *examination) awaitMessages(node string, stream grpc.ServerStreamingClient[pb.WatchMessagesResponse], missing []string) {
+	expected := len(missing)
+	for len(missing) > 0 {
+		resp, err := stream.Recv()
+		if err != nil {
+			break
+		}
+		for _, m := range resp.GetMessages() {
+			missing = slices.DeleteFunc(missing, func(sender string) bool { return sender == string(m.GetPayload()) })
+		}
+	}
+	for _, sender := range missing {
+		e.add(&pb.Problem{
+			Check: "messages", Critical: true, Text: fmt.Sprintf("A test message from %s did not reach %s", sender, node),
+			Help: "Check the network between the two nodes, and their logs.",
+		})
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.result.PathsWorking += uint32(expected - len(missing))
+}

@@ -1,0 +1,37 @@
+package admin
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+// Jobs has the parts of the broker that routine jobs need. All fields are required.
+type Jobs struct {
+	Sessions SessionCloser
+	Cordon   Cordon
+	Remover  Remover
+	Config   ConfigFile
+	Messages Messages
+	// CheckCluster runs the checks of package doctor, which is itself a client of this API.
+	CheckCluster func(context.Context) (*pb.CheckClusterResponse, error)
+}
+
+func (s *Server) registerJobs(r grpc.ServiceRegistrar) {
+	pb.RegisterBulkSessionServiceServer(r, bulkService{s: s})
+	pb.RegisterMaintenanceServiceServer(r, maintenanceService{s: s})
+	pb.RegisterConfigServiceServer(r, configService{s: s})
+	pb.RegisterMessageServiceServer(r, messageService{s: s})
+	pb.RegisterDoctorServiceServer(r, doctorService{s: s})
+}
+
+type doctorService struct {
+	pb.UnsafeDoctorServiceServer // a new method must not compile until written
+	s                            *Server
+}
+
+func (d doctorService) CheckCluster(ctx context.Context, _ *pb.CheckClusterRequest) (*pb.CheckClusterResponse, error) {
+	return d.s.cfg.Jobs.CheckCluster(ctx)
+}

@@ -1,0 +1,154 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/search"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// Cordon keeps new clients away from this node, even after a restart.
+type Cordon interface {
+	// IsCordoned also reports the cordon of "cluster leave", which a restart ends.
+	IsCordoned() bool
+	// Set cordons the node and reports whether that is a change.
+	Set(forRemoval, dryRun bool) (changed bool, err error)
+	// Clear ends any cordon. A node that was removed from its cluster needs standalone.
+	Clear(standalone, dryRun bool) (changed bool, err error)
+}
+
+const (
+	// defaultMoveRate is the number of clients per second that a drain or a rebalance disconnects.
+	defaultMoveRate = 500
+	// drainPause is the time that clients which were connecting at the cordon get to appear in the list of sessions.
+	drainPause = 200 * time.Millisecond
+	// maxRedirect bounds a server reference, which is a list of host names and ports.
+	maxRedirect = 1024
+)
+
+type maintenanceService struct {
+	pb.UnsafeMaintenanceServiceServer // a new method must not compile until written
+	s                                 *Server
+}
+
+func (m maintenanceService) CordonNode(_ context.Context, req *pb.CordonNodeRequest) (*pb.CordonNodeResponse, error) {
+	changed, err := m.s.cfg.Jobs.Cordon.Set(req.GetForRemoval(), req.GetDryRun())
+	clients := uint64(m.s.cfg.Node.Status().GetNumOnline())
+	return &pb.CordonNodeResponse{Node: m.s.cfg.Name, Changed: changed, Clients: clients, DryRun: req.GetDryRun()}, err
+}
+
+func (m maintenanceService) UncordonNode(_ context.Context, req *pb.UncordonNodeRequest) (*pb.UncordonNodeResponse, error) {
+	changed, err := m.s.cfg.Jobs.Cordon.Clear(req.GetStandalone(), req.GetDryRun())
+	return &pb.UncordonNodeResponse{Node: m.s.cfg.Name, Changed: changed, DryRun: req.GetDryRun()}, err
+}
+
+func (m maintenanceService) DrainNode(req *pb.DrainNodeRequest, stream grpc.ServerStreamingServer[pb.DrainNodeResponse]) error {
+	if err := checkRedirect(req.GetRedirect()); err != nil {
+		return err
+	}
+	changed, err := m.s.cfg.Jobs.Cordon.Set(false, req.GetDryRun())
+	if err != nil {
+		return err
+	}
+	send := newProgress(stream)
+	moved, err := m.drain(stream.Context(), req, &tally{report: func(p *pb.JobProgress) {
+		send.progress(&pb.DrainNodeResponse{Event: &pb.DrainNodeResponse_Progress{Progress: p}})
+	}})
+	result := &pb.DrainResult{Node: m.s.cfg.Name, Changed: changed || moved > 0, Disconnected: moved, DryRun: req.GetDryRun()}
+	return send.end(&pb.DrainNodeResponse{Event: &pb.DrainNodeResponse_Result{Result: result}}, err)
+}
+
+// drain disconnects clients until there are none, and returns their number.
+func (m maintenanceService) drain(ctx context.Context, req *pb.DrainNodeRequest, t *tally) (moved uint64, err error) {
+	checkCordon := func() error {
+		if m.s.cfg.Jobs.Cordon.IsCordoned() {
+			return nil
+		}
+		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "the drain was aborted, because the node was uncordoned")
+	}
+	if req.GetDryRun() {
+		list, err := m.listClients(ctx, 0)
+		return uint64(len(list)), err
+	}
+	for cadence.Pause(ctx, drainPause) {
+		list, err := m.listClients(ctx, 0)
+		if err != nil || len(list) == 0 {
+			m.s.cfg.Jobs.Sessions.AwaitRecordedEnds(ctx)
+			return moved, cmp.Or(err, checkCordon())
+		}
+		if err := m.checkListenersClosed(); err != nil {
+			return moved, cmp.Or(checkCordon(), err)
+		}
+		n, err := m.moveClients(ctx, list, req.GetRate(), req.GetRedirect(), t, checkCordon)
+		if moved += n; err != nil {
+			return moved, err
+		}
+	}
+	return moved, ctx.Err()
+}
+
+// checkListenersClosed fails if an operator has started an MQTT listener since the cordon, as the drain would never end.
+func (m maintenanceService) checkListenersClosed() error {
+	for _, l := range m.s.cfg.Node.Status().GetListeners() {
+		if strings.HasPrefix(l.GetType(), "mqtt") && l.GetState() == "running" {
+			return apierror.New(pb.ErrorReason_ERROR_REASON_SESSIONS_ONLINE,
+				fmt.Sprintf("the listener on %s, port %d, was started during the drain; repeat the drain to close it", l.GetAddress(), l.GetPort()))
+		}
+	}
+	return nil
+}
+
+func checkRedirect(address string) error {
+	if len(address) > maxRedirect || strings.ContainsFunc(address, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return invalidArgument("redirect", fmt.Sprintf("a redirect must be an address such as mqtt2.example.com:1883, of at most %d ASCII characters", maxRedirect))
+	}
+	return nil
+}
+
+// listClients returns, in random order, the clients that have been connected to this node for at least minAge.
+// Bridges and the subscriptions of this API are not clients, and cannot move.
+func (m maintenanceService) listClients(ctx context.Context, minAge time.Duration) (list []selected, err error) {
+	latest := time.Now().Add(-minAge)
+	err = m.s.cfg.Sessions.Each(ctx, search.Scope{IsConnected: true}, func(s *session.Info) bool {
+		isMovable := func(c session.Connection) bool {
+			return !strings.HasPrefix(c.Listener, WatchListener+".") && (minAge == 0 || !c.StartedAt.After(latest))
+		}
+		if s.State == queue.Online && !s.ID.IsBridge() && slices.ContainsFunc(s.Connections, isMovable) {
+			list = append(list, newSelected(s))
+		}
+		return true
+	})
+	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+	return list, err
+}
+
+// moveClients asks clients to use another server, until check fails. It returns how many it has disconnected.
+func (m maintenanceService) moveClients(ctx context.Context, list []selected, rate uint32, redirect string, t *tally, check func() error) (uint64, error) {
+	var moved atomic.Uint64
+	t.add(0, uint64(len(list)))
+	err := forEachPaced(ctx, list, cmp.Or(rate, defaultMoveRate), func(s selected) error {
+		if err := check(); err != nil {
+			return err
+		}
+		if m.s.cfg.Jobs.Sessions.DisconnectIf(s.id, s.epoch, packet.UseAnotherServer, redirect) {
+			moved.Add(1)
+		}
+		t.add(1, 0)
+		return nil
+	})
+	return moved.Load(), err
+}

@@ -1,0 +1,106 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+const (
+	// WatchListener is the listener type of the sessions that WatchMessages opens.
+	WatchListener = "admin"
+	// ProbePrefix begins the topics of test messages. Filters that begin with a wildcard do not match them.
+	ProbePrefix = "$mqadmin/doctor/"
+)
+
+// Messages publishes and subscribes without a login and without ACL rules.
+type Messages interface {
+	Publish(ctx context.Context, mountpoint string, p *packet.Publish, dryRun bool) error
+	// Watch calls fn with nil once it has subscribed, and then with each message, until fn fails or ctx ends.
+	Watch(ctx context.Context, mountpoint, filter string, fn func(*packet.Publish) error) error
+}
+
+type messageService struct {
+	pb.UnsafeMessageServiceServer // a new method must not compile until written
+	s                             *Server
+}
+
+// checkTopic validates a topic or topic filter, and its mountpoint.
+func (m messageService) checkTopic(name, mountpoint string, validate func(string, int) error) error {
+	if name == "" {
+		return missing("topic", "the topic is missing")
+	}
+	if err := validate(name, m.s.cfg.MaxTopicDepth()); err != nil {
+		return invalidArgument("topic", fmt.Sprintf("invalid topic: %v", err))
+	}
+	for argument, text := range map[string]string{"topic": name, "mountpoint": mountpoint} {
+		if len(text) > topic.MaxLength || !utf8.ValidString(text) || strings.Contains(text, "\x00") {
+			return invalidArgument(argument, fmt.Sprintf("the %s must be UTF-8 text of at most %d bytes, without null characters", argument, topic.MaxLength))
+		}
+	}
+	return nil
+}
+
+func (m messageService) PublishMessage(ctx context.Context, req *pb.PublishMessageRequest) (*pb.PublishMessageResponse, error) {
+	if err := m.checkTopic(req.GetTopic(), req.GetMountpoint(), topic.ValidateName); err != nil {
+		return nil, err
+	}
+	switch {
+	case strings.HasPrefix(req.GetTopic(), "$") && !strings.HasPrefix(req.GetTopic(), ProbePrefix):
+		return nil, invalidArgument("topic", "topics that begin with $ are reserved for the broker")
+	case req.GetQos() > 2:
+		return nil, invalidArgument("qos", "the QoS must be 0, 1 or 2")
+	}
+	p := &packet.Publish{Topic: req.GetTopic(), Payload: req.GetPayload(), QoS: byte(req.GetQos()), Retain: req.GetRetain()}
+	err := m.s.cfg.Jobs.Messages.Publish(ctx, req.GetMountpoint(), p, req.GetDryRun())
+	if errors.Is(err, session.ErrMessageTooLarge) {
+		return nil, invalidArgument("message", err.Error())
+	}
+	return &pb.PublishMessageResponse{Bytes: uint64(len(req.GetPayload())), DryRun: req.GetDryRun()}, err
+}
+
+// errEnough ends a subscription that has received the requested number of messages.
+var errEnough = errors.New("received all requested messages")
+
+func (m messageService) WatchMessages(req *pb.WatchMessagesRequest, stream grpc.ServerStreamingServer[pb.WatchMessagesResponse]) error {
+	if err := m.checkTopic(req.GetTopic(), req.GetMountpoint(), topic.ValidateFilter); err != nil {
+		return err
+	}
+	if strings.HasPrefix(req.GetTopic(), "$share/") {
+		return invalidArgument("topic", "a shared subscription would take messages away from its clients; subscribe to the filter without $share/GROUP/")
+	}
+	ctx := stream.Context()
+	if d := req.GetDuration(); d != nil {
+		if d.AsDuration() <= 0 {
+			return invalidArgument("duration", "the duration must be positive")
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, d.AsDuration(), errEnough)
+		defer cancel()
+	}
+	isSubscribed, received := false, uint32(0)
+	err := m.s.cfg.Jobs.Messages.Watch(ctx, req.GetMountpoint(), req.GetTopic(), func(p *packet.Publish) error {
+		if p == nil {
+			isSubscribed = true
+			return stream.Send(&pb.WatchMessagesResponse{})
+		}
+		err := stream.Send(&pb.WatchMessagesResponse{Messages: []*pb.ReceivedMessage{{Topic: p.Topic, Payload: p.Payload, Retained: p.Retain}}})
+		if received++; err == nil && req.GetCount() > 0 && received == req.GetCount() {
+			return errEnough
+		}
+		return err
+	})
+	if errors.Is(err, errEnough) || isSubscribed && errors.Is(context.Cause(ctx), errEnough) {
+		return nil
+	}
+	return err
+}

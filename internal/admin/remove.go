@@ -1,0 +1,111 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+)
+
+// Remover removes nodes from the cluster. *cluster.Cluster implements it.
+type Remover interface {
+	// DescribeMember returns the id of a node, which may be given in any form that Leave accepts, and
+	// the number of durable sessions that may have messages on it. The id is empty if there is no such node.
+	DescribeMember(node string) (id string, durable int, err error)
+	// Remove is Leave with kill_sessions. It fails if the node is not in the expected state, running or down.
+	Remove(ctx context.Context, r *pb.LeaveClusterRequest, isRunning bool, progress func(*pb.LeaveProgress)) error
+}
+
+func (m maintenanceService) RemoveNode(req *pb.RemoveNodeRequest, stream grpc.ServerStreamingServer[pb.RemoveNodeResponse]) error {
+	leave, err := checkLeave(&pb.LeaveClusterRequest{Node: req.GetNode(), KillSessions: true})
+	if err != nil {
+		return err
+	}
+	ctx, send := stream.Context(), newProgress(stream)
+	plan, err := m.planRemoval(ctx, req)
+	if err == nil && plan.GetChanged() && !req.GetDryRun() {
+		if err = m.prepareRemoval(ctx, req, plan); err == nil {
+			err = m.s.cfg.Jobs.Remover.Remove(ctx, leave, plan.GetRunning(), func(p *pb.LeaveProgress) {
+				send.progress(&pb.RemoveNodeResponse{Event: &pb.RemoveNodeResponse_Progress{Progress: p}})
+			})
+		}
+	}
+	return send.end(&pb.RemoveNodeResponse{Event: &pb.RemoveNodeResponse_Result{Result: plan}}, err)
+}
+
+// planRemoval describes the node, and fails if the cluster cannot do without it.
+func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeRequest) (*pb.RemoveResult, error) {
+	id, durable, err := m.s.cfg.Jobs.Remover.DescribeMember(req.GetNode())
+	if err != nil {
+		return nil, err
+	}
+	view := m.s.cfg.Cluster.Show()
+	if !view.GetHasQuorum() {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM,
+			"a node cannot be removed without a majority; start the other nodes or, if they are lost, see \"cluster leave --accept-risk\"")
+	}
+	plan := &pb.RemoveResult{Node: req.GetNode(), DurableSessions: uint64(durable), DryRun: req.GetDryRun()}
+	voters, running := 0, 0
+	for _, member := range view.GetMembers() {
+		if member.GetNodeId() == id {
+			plan.Node, plan.Changed, plan.Running = member.GetNode(), true, member.GetRunning() && !member.GetDiverged()
+			continue
+		}
+		plan.Members = append(plan.Members, member.GetNode())
+		if member.GetRole() != pb.MemberRole_MEMBER_ROLE_NON_VOTER {
+			if voters++; member.GetRunning() && !member.GetDiverged() {
+				running++
+			}
+		}
+	}
+	switch {
+	case !plan.GetChanged():
+		return plan, nil
+	case len(plan.GetMembers()) == 0:
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_LAST_NODE, plan.GetNode()+" is the only node of its cluster", "node", plan.GetNode())
+	case running <= voters/2:
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, fmt.Sprintf(
+			"without %s only %d of %d voters would be running, which is not a majority; first start or remove the nodes that are down", plan.GetNode(), running, voters))
+	case !plan.GetRunning():
+		return plan, nil
+	case slices.Contains(plan.GetMembers(), plan.GetNode()): // calls between nodes are addressed by name
+		return nil, invalidArgument("node", "another node is also named "+plan.GetNode()+"; first remove the one that is down")
+	}
+	answers, err := members[*pb.GetNodeStatusResponse]{
+		s:     m.s,
+		local: func(context.Context) (*pb.GetNodeStatusResponse, error) { return m.s.cfg.Node.Status(), nil },
+		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.GetNodeStatusResponse, error) {
+			return pb.NewNodeServiceClient(conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
+		},
+	}.ask(ctx, target{node: plan.GetNode()})
+	if err != nil {
+		return nil, err
+	}
+	plan.Clients, plan.QueuedMessages = uint64(answers[0].value.GetNumOnline()), new(uint64(answers[0].value.GetNumQueued()))
+	return plan, nil
+}
+
+// prepareRemoval makes a running node record that it must not serve clients after its next start.
+func (m maintenanceService) prepareRemoval(ctx context.Context, req *pb.RemoveNodeRequest, plan *pb.RemoveResult) error {
+	if !plan.GetRunning() {
+		if req.GetAcceptLoss() {
+			return nil
+		}
+		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED,
+			plan.GetNode()+" is down, so the messages queued on it would be lost; start it first, or set accept_loss",
+			"command", "mqadmin cluster remove node="+plan.GetNode())
+	}
+	cordon := &pb.CordonNodeRequest{ForRemoval: true}
+	_, err := members[*pb.CordonNodeResponse]{
+		s:     m.s,
+		local: func(ctx context.Context) (*pb.CordonNodeResponse, error) { return m.CordonNode(ctx, cordon) },
+		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CordonNodeResponse, error) {
+			return pb.NewMaintenanceServiceClient(conn).CordonNode(ctx, cordon)
+		},
+	}.ask(ctx, target{node: plan.GetNode()})
+	return err
+}

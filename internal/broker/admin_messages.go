@@ -1,0 +1,114 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net"
+	"slices"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
+)
+
+// adminClientID is the client id of messages that the admin API publishes, and begins those of its subscriptions.
+const adminClientID = "$mqadmin"
+
+// adminMessages implements admin.Messages.
+type adminMessages struct{ b *Broker }
+
+// Publish implements admin.Messages.
+func (a adminMessages) Publish(ctx context.Context, mountpoint string, p *packet.Publish, dryRun bool) error {
+	return a.b.sessions.PublishAs(ctx, message.SessionID{Mountpoint: mountpoint, ClientID: adminClientID}, p, dryRun)
+}
+
+// Watch implements admin.Messages. It connects an MQTT client within the process, so its messages take the same path as any other.
+func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn func(*packet.Publish) error) error {
+	hooks := hook.New(hook.Options{Logger: a.b.log.With("part", "hook")})
+	if err := hooks.Attach(admin.WatchListener, hook.Permit{}); err != nil {
+		return err
+	}
+	listener := &session.Listener{
+		Name: "sub", Type: admin.WatchListener, Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{},
+	}
+	near, far := bridge.Pipe()
+	go a.b.sessions.Serve(far, &session.ListenerInfo{Listener: listener, Chain: hooks.Default()}, func() {}) // ends with the connection
+	c := &localClient{conn: near, decoder: packet.Decoder{Version: packet.V5, Client: true}}
+	defer near.Close()
+	defer context.AfterFunc(ctx, func() { near.Close() })()
+	err := c.subscribe(filter, fn)
+	_ = c.send(&packet.Disconnect{}) // the connection ends either way
+	return cmp.Or(ctx.Err(), err)
+}
+
+// localClient is a minimal MQTT 5 subscriber.
+type localClient struct {
+	conn    net.Conn
+	decoder packet.Decoder
+	unread  []byte
+}
+
+func (c *localClient) send(p packet.Packet) error {
+	_, err := c.conn.Write(packet.Append(nil, packet.V5, p))
+	return err
+}
+
+// receive returns the next packet. It never overwrites the bytes of earlier packets.
+func (c *localClient) receive() (packet.Packet, error) {
+	const readSize = 32 << 10
+	for {
+		p, n, err := c.decoder.Decode(c.unread)
+		if err != nil || p != nil {
+			c.unread = c.unread[n:]
+			return p, err
+		}
+		if len(c.unread) == cap(c.unread) {
+			c.unread = slices.Grow(c.unread, readSize)
+		}
+		if n, err = c.conn.Read(c.unread[len(c.unread):cap(c.unread)]); err != nil {
+			return nil, newSubscriptionError("closed", err.Error())
+		}
+		c.unread = c.unread[:len(c.unread)+n]
+	}
+}
+
+func newSubscriptionError(action, reason string) error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, fmt.Sprintf("the node %s the subscription: %s", action, reason))
+}
+
+// subscribe runs the client until fn or the connection fails.
+func (c *localClient) subscribe(filter string, fn func(*packet.Publish) error) error {
+	err := c.send(&packet.Connect{Version: packet.V5, ClientID: adminClientID + "/" + rand.Text(), CleanStart: true})
+	for err == nil {
+		var p packet.Packet
+		if p, err = c.receive(); err != nil {
+			break
+		}
+		switch p := p.(type) {
+		case *packet.Connack:
+			if p.Reason.Failed() {
+				return newSubscriptionError("refused", cmp.Or(p.ReasonString, p.Reason.String()))
+			}
+			err = c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: filter, QoS: 1}}})
+		case *packet.Suback:
+			if p.Reasons[0].Failed() {
+				return newSubscriptionError("refused", cmp.Or(p.ReasonString, p.Reasons[0].String()))
+			}
+			err = fn(nil)
+		case *packet.Publish:
+			if err = fn(p); err == nil && p.QoS > 0 {
+				err = c.send(&packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
+			}
+		case *packet.Disconnect:
+			return newSubscriptionError("closed", cmp.Or(p.ReasonString, p.Reason.String()))
+		}
+	}
+	return err
+}

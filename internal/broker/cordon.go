@@ -1,0 +1,143 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+)
+
+// cordonFile exists in the data directory while the node is cordoned, and contains the cause. It is not in the
+// metadata directory, because a node that leaves its cluster sets that aside.
+const cordonFile = "cordon"
+
+// The causes of a cordon.
+const (
+	causeMaintenance = "maintenance"
+	causeRemoval     = "removal"
+)
+
+// cordon implements admin.Cordon, and cluster.Listeners so that whatever resumes the listeners also deletes the file.
+type cordon struct{ b *Broker }
+
+func (c cordon) path() string { return filepath.Join(c.b.cfg.String("data_dir"), cordonFile) }
+
+// readCause returns the cause of the stored cordon, or "" if there is none.
+func (c cordon) readCause() (string, error) {
+	text, err := atomicfile.Read(c.b.sys.Disk.FS(), c.path())
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", nil
+	case err != nil:
+		return "", fmt.Errorf("reading the cordon of this node: %w", err)
+	case strings.TrimSpace(string(text)) == causeRemoval:
+		return causeRemoval, nil
+	}
+	return causeMaintenance, nil
+}
+
+// restore applies a stored cordon at the start, before any listener is opened.
+func (c cordon) restore() error {
+	cause, err := c.readCause()
+	if cause == "" {
+		return err
+	}
+	return c.b.cluster.Cordon(func() error { return nil })
+}
+
+// explain returns why the node refuses clients, for the line that it prints at the start.
+func (c cordon) explain() string {
+	if cause, _ := c.readCause(); cause == causeRemoval && len(c.b.meta.Members()) == 1 {
+		return "this node was removed from its cluster and refuses clients; run mqadmin cluster join and then mqadmin node uncordon"
+	}
+	return "this node is cordoned and refuses clients until you run mqadmin node uncordon"
+}
+
+// IsCordoned implements admin.Cordon.
+func (c cordon) IsCordoned() bool { return c.b.cluster.IsCordoned() }
+
+// Set implements admin.Cordon.
+func (c cordon) Set(forRemoval, dryRun bool) (changed bool, err error) {
+	if dryRun {
+		stored, err := c.readCause()
+		return stored == "", err
+	}
+	err = c.b.cluster.Cordon(func() error {
+		stored, err := c.readCause()
+		if changed = stored == ""; err != nil || !changed && !forRemoval {
+			return err
+		}
+		cause := causeMaintenance
+		if forRemoval {
+			cause = causeRemoval
+		}
+		if err := atomicfile.Replace(c.b.sys.Disk.FS(), c.path(), []byte(cause+"\n")); err != nil {
+			return fmt.Errorf("storing the cordon of this node: %w", err)
+		}
+		c.b.log.Info("this node is cordoned and accepts no new clients", "cause", cause)
+		return nil
+	})
+	return changed, err
+}
+
+// Clear implements admin.Cordon.
+func (c cordon) Clear(standalone, dryRun bool) (changed bool, err error) {
+	if !c.IsCordoned() {
+		return false, nil
+	}
+	if !standalone {
+		err = c.checkNotRemoved()
+	}
+	if err != nil || dryRun {
+		return true, err
+	}
+	if standalone { // from now on it is an ordinary cordon, which Resume ends
+		err = c.b.cluster.Cordon(func() error { return atomicfile.Replace(c.b.sys.Disk.FS(), c.path(), []byte(causeMaintenance+"\n")) })
+	}
+	if err != nil {
+		return false, err
+	}
+	return true, c.b.cluster.Uncordon()
+}
+
+// checkNotRemoved fails if the node was removed from its cluster and has not joined one since.
+func (c cordon) checkNotRemoved() error {
+	cause, err := c.readCause()
+	if cause != causeRemoval || len(c.b.meta.Members()) > 1 {
+		return err
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, c.b.name+" was removed from its cluster and would serve clients on its own; join a cluster first",
+		"command", "mqadmin node uncordon --standalone")
+}
+
+// Suspend implements cluster.Listeners.
+func (c cordon) Suspend() {
+	c.b.cordonMu.Lock()
+	defer c.b.cordonMu.Unlock()
+	c.b.isSuspended = true
+	c.b.listeners.SuspendAll()
+}
+
+// Resume implements cluster.Listeners. The file is deleted first, so that a failure never leaves the node open but marked as cordoned.
+func (c cordon) Resume() error {
+	if err := c.checkNotRemoved(); err != nil {
+		return err
+	}
+	disk := c.b.sys.Disk.FS()
+	err := disk.Remove(c.path())
+	if err == nil {
+		err = atomicfile.SyncDir(disk, filepath.Dir(c.path()))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("deleting the cordon of this node: %w", err)
+	}
+	c.b.cordonMu.Lock()
+	defer c.b.cordonMu.Unlock()
+	c.b.isSuspended = false
+	return c.b.listeners.ResumeAll()
+}

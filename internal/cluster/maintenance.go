@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// Cordon calls record and then suspends the listeners. It fails during a join or leave, which may resume them.
+func (c *Cluster) Cordon(record func() error) error {
+	if !c.membershipMu.TryLock() {
+		return c.changeRunningError()
+	}
+	defer c.membershipMu.Unlock()
+	if err := record(); err != nil {
+		return err
+	}
+	c.cordoned.Store(true)
+	c.cfg.Listeners.Suspend()
+	return nil
+}
+
+// Uncordon makes this node accept connections again.
+func (c *Cluster) Uncordon() error {
+	if !c.membershipMu.TryLock() {
+		return c.changeRunningError()
+	}
+	defer c.membershipMu.Unlock()
+	return c.resumeService()
+}
+
+// DisconnectIf closes the connections of a session on this node if they have the given epoch, and reports whether there were any.
+func (c *Cluster) DisconnectIf(id message.SessionID, epoch message.Epoch, reason packet.Reason, serverReference string) bool {
+	return c.cfg.Sessions.Disconnect(id, session.DisconnectOptions{
+		Reason: reason, ServerReference: serverReference, Only: func(e message.Epoch) bool { return e == epoch },
+	})
+}
+
+// DeleteIf deletes a session of this node unless it has been registered again since epoch, and reports whether it is gone.
+// The metadata compares the epoch too, so a client that connects to any node in the meantime keeps its session.
+func (c *Cluster) DeleteIf(ctx context.Context, id message.SessionID, epoch message.Epoch) (bool, error) {
+	s, ok := c.cfg.Meta.Session(id)
+	switch {
+	case !ok: // a clean session ends with its connection
+		return true, nil
+	case s.Owner != c.cfg.Self || !s.HasEpoch(epoch):
+		return false, nil
+	case !c.cfg.Meta.Status().Quorum:
+		return false, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "the node has lost its majority, so it deletes no further sessions")
+	}
+	switch _, err := c.cfg.Meta.DeleteSession(ctx, id, s.Epoch); {
+	case err == nil, errors.Is(err, state.ErrNoSession):
+		return true, nil
+	case isSessionGone(err):
+		return false, nil
+	default:
+		return false, err
+	}
+}
+
+// DescribeMember returns the id of a member, and the number of durable sessions that may have messages on it.
+// The id is empty if there is no such member.
+func (c *Cluster) DescribeMember(node string) (id string, durable int, err error) {
+	members := c.cfg.Meta.Members()
+	m, err := findMember(members, node)
+	if err == nil {
+		return m.ID.String(), c.countDurableOn(m.ID), nil
+	}
+	bare, _, _ := ParseNode(node)
+	if slices.ContainsFunc(members, func(m *state.Member) bool { return m.Name == node || m.Name == bare }) {
+		return "", 0, err // the name is ambiguous
+	}
+	return "", 0, nil
+}
+
+// Remove removes a member as Leave does with kill_sessions. The operator has agreed to the consequences
+// for a member that is running, or for one that is down, so Remove never switches between the two.
+func (c *Cluster) Remove(ctx context.Context, r *pb.LeaveClusterRequest, isRunning bool, progress func(*pb.LeaveProgress)) error {
+	target, err := findMember(c.cfg.Meta.Members(), r.GetNode())
+	switch {
+	case err != nil:
+		return err
+	case target.ID == c.cfg.Self:
+		return c.leaveSelf(ctx, r, progress)
+	case isRunning:
+		return c.leaveRemote(ctx, target, r, progress)
+	case c.cfg.Port.IsUp(target.ID):
+		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, target.Name+" has just come back; repeat the command to move its queues")
+	}
+	return c.removeUnreachable(ctx, target, r, progress)
+}

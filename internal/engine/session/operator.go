@@ -1,0 +1,25 @@
+package session
+
+import (
+	"context"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// PublishAs publishes a message for an administrator, without a login and without authorization. It returns
+// when every destination has the message. With dryRun it only checks the limits of the message.
+func (m *Manager) PublishAs(ctx context.Context, id message.SessionID, p *packet.Publish, dryRun bool) error {
+	settings := m.cfg.Settings()
+	if err := checkRequestMessage(p, settings); err != nil || dryRun {
+		return err
+	}
+	if m.awaitPublishHold(ctx, settings); ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return m.routeRequest(ctx, &hook.Publish{
+		Client:     hook.Client{ID: id, Version: packet.V311, Connection: &hook.Connection{}},
+		Mountpoint: id.Mountpoint, Topic: p.Topic, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain,
+	}, settings)
+}
