@@ -77,6 +77,7 @@ func TestAnswer(t *testing.T) {
 func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
 	local := []string{"completion", "context", "help", "migrate", "node profile", "node report", "node upgrade", "version"}
 	local = append(local, "user add", "user passwd", "user import", "export", "diff", "apply") // they use files or standard streams
+	local = append(local, "doctor", "pub", "sub")                                              // they are in the REST API instead
 	found := 0
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
@@ -85,7 +86,7 @@ func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
 		}
 		path := pathOf(cmd)
 		flags, isAllowed := httpCommands[path]
-		isLocal := slices.ContainsFunc(local, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
+		isLocal := slices.ContainsFunc(local, func(prefix string) bool { return strings.HasPrefix(path+" ", prefix+" ") })
 		if cmd.Runnable() && !command.IsGroup(cmd) && isAllowed == isLocal {
 			t.Errorf("%q must be in either httpCommands or this test", path)
 		}

@@ -17,7 +17,7 @@ import (
 func checkAPIFormat(t *testing.T, f *command.Factory, words []string) {
 	t.Helper()
 	hasOwnOutput := func(w string) bool {
-		return slices.Contains([]string{"help", "--help", "trace", "--follow", "--jq", "--no-headers"}, w)
+		return slices.Contains([]string{"help", "--help", "trace", "topic=plant/#", "--follow", "--jq", "--no-headers"}, w)
 	}
 	if slices.ContainsFunc(words, hasOwnOutput) {
 		return

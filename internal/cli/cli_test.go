@@ -108,10 +108,11 @@ func TestWhatEndsOrDeletesIsMarked(t *testing.T) {
 func destructive() []string {
 	return []string{
 		"mqadmin acl delete", "mqadmin api-key delete", "mqadmin apply", "mqadmin ban add", "mqadmin clients kick",
-		"mqadmin cluster force-leave", "mqadmin cluster leave", "mqadmin config reset", "mqadmin context remove",
-		"mqadmin listener delete", "mqadmin listener stop", "mqadmin node stop", "mqadmin plugin disable", "mqadmin queue purge",
+		"mqadmin cluster force-leave", "mqadmin cluster leave", "mqadmin cluster rebalance", "mqadmin cluster remove",
+		"mqadmin config reset", "mqadmin context remove",
+		"mqadmin listener delete", "mqadmin listener stop", "mqadmin node drain", "mqadmin node stop", "mqadmin plugin disable", "mqadmin queue purge",
 		"mqadmin retain delete", "mqadmin retain delete-expired", "mqadmin script unload",
-		"mqadmin session disconnect", "mqadmin session disconnect batch", "mqadmin session disconnect clients",
+		"mqadmin session delete", "mqadmin session disconnect", "mqadmin session disconnect batch", "mqadmin session disconnect clients",
 		"mqadmin session reauthorize", "mqadmin session unsubscribe",
 		"mqadmin set",
 		"mqadmin subscriptions del", "mqadmin user delete", "mqadmin webhooks deregister",

@@ -11,11 +11,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/bridgecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/clustercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/doctorcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/eventscmd"
 	"github.com/mqadmin/mqadmin/internal/cli/legacycmd"
 	"github.com/mqadmin/mqadmin/internal/cli/listenercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/logcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/lossescmd"
+	"github.com/mqadmin/mqadmin/internal/cli/messagecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/metricscmd"
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/nodecmd"
@@ -41,10 +43,12 @@ func newCommands(f *command.Factory) []*cobra.Command {
 		bancmd.New(f),
 		bridgecmd.New(f),
 		clustercmd.New(f),
+		doctorcmd.New(f),
 		eventscmd.New(f),
 		listenercmd.New(f),
 		logcmd.New(f),
 		lossescmd.New(f),
+		messagecmd.NewPub(f), messagecmd.NewSub(f),
 		metricscmd.New(f),
 		migratecmd.New(f),
 		nodecmd.New(f),

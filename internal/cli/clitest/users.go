@@ -10,13 +10,16 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// registerUsers serves the calls about users and rules with responses that report success. The tests of their
+// registerUsers serves the calls about users, rules and routine jobs with responses that report success. The tests of their
 // effects use real brokers.
 func (a *API) registerUsers(g *grpc.Server) {
 	if a.OnUserCall == nil {
 		return
 	}
-	for _, service := range []grpc.ServiceDesc{pb.UserService_ServiceDesc, pb.ManifestService_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{
+		pb.UserService_ServiceDesc, pb.ManifestService_ServiceDesc, pb.BulkSessionService_ServiceDesc,
+		pb.MaintenanceService_ServiceDesc, pb.ConfigService_ServiceDesc, pb.MessageService_ServiceDesc, pb.DoctorService_ServiceDesc,
+	} {
 		fake := grpc.ServiceDesc{ServiceName: service.ServiceName}
 		for _, m := range service.Methods {
 			fake.Streams = append(fake.Streams, a.fakeUserCall(m.MethodName))
@@ -39,8 +42,13 @@ func (a *API) fakeUserCall(method string) grpc.StreamDesc {
 				return err
 			}
 		}
-		if method == "CheckAccess" {
+		switch method {
+		case "CheckAccess":
 			return stream.SendMsg(&pb.CheckAccessResponse{Allowed: true})
+		case "RebalanceCluster":
+			return stream.SendMsg(&pb.RebalanceClusterResponse{Event: &pb.RebalanceClusterResponse_Result{Result: &pb.RebalanceResult{Balanced: true}}})
+		case "WatchMessages":
+			return stream.SendMsg(&pb.WatchMessagesResponse{Messages: []*pb.ReceivedMessage{{Topic: "plant/oven"}}})
 		}
 		return stream.SendMsg(&emptypb.Empty{})
 	}}

@@ -13,5 +13,5 @@ func New(f *command.Factory) *cobra.Command {
 		"The nodes of a cluster share sessions, subscriptions and retained messages. You can run these\n"+
 			"commands on any node, except \"cluster join\", which runs on the node that joins.",
 		"  mqadmin cluster show",
-		newShow(f, nil), newWait(f), newJoin(f, nil), newLeave(f, nil), newForceLeave(f))
+		newShow(f, nil), newWait(f), newJoin(f, nil), newLeave(f, nil), newForceLeave(f), newRemove(f), newRebalance(f))
 }

@@ -31,7 +31,9 @@ const Grammar = "To show a field as a column, give its flag without a value, suc
 	"  'field!=value'   not equal; >, >=, < and <= also work and need quotes in a shell\n"
 
 // Times explains fields with a time in the help of a command.
-const Times = "Times are written like 2027-01-31T23:59:59Z. JSON and CSV output has them in Unix milliseconds."
+const Times = "Write a time as 2027-01-31T23:59:59Z, as a day in UTC such as 2027-01-31, or as an age such as 12h or 30d.\n" +
+	"An age stands for that long ago, so '<30d' means more than 30 days ago. JSON and CSV output has times in\n" +
+	"Unix milliseconds."
 
 // Column is one field of a row, its name and usage, in the order in which columns are printed.
 type Column [2]string
@@ -172,16 +174,11 @@ func (c *columnFlag) Set(s string) error {
 		}
 		return nil
 	}
-	f := &pb.Filter{Field: c.name, Operator: pb.Filter_OPERATOR_EQUAL, Value: s}
-	for _, o := range operators {
-		if value, ok := strings.CutPrefix(s, o.prefix); ok {
-			f.Operator, f.Value = o.op, value
-			break
-		}
-	}
+	f := parseFilter(c.name, s)
 	if command.IsTimeField(c.name) {
-		c.o.Filters = append(c.o.Filters, timeFilters(f)...)
-		return nil
+		filters, err := timeFilters(f, time.Now())
+		c.o.Filters = append(c.o.Filters, filters...)
+		return err
 	}
 	c.o.Filters = append(c.o.Filters, f)
 	return nil

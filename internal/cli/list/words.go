@@ -2,35 +2,40 @@ package list
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
 // filterWords takes words for filters: client-id=X is --client_id=X.
 func (o *Options) filterWords(cmd *cobra.Command, words []string) error {
 	for _, w := range words {
-		at := strings.IndexAny(w, "=!<>")
-		if at < 0 {
-			return &kv.Error{
-				Message: fmt.Sprintf("unexpected argument %q", w),
-				Hint:    "filters are written field=value, such as " + o.example() + "=" + w,
-			}
+		name, value, err := o.splitFilter(cmd, w)
+		if err != nil {
+			return err
 		}
-		name := strings.ReplaceAll(w[:at], "-", "_")
-		if !o.has(name) {
-			return o.unknownField(cmd, w[:at])
-		}
-		if err := cmd.Flags().Set(name, strings.TrimPrefix(w[at:], "=")); err != nil {
+		if err := cmd.Flags().Set(name, value); err != nil {
 			return &kv.Error{Message: err.Error()}
 		}
 	}
 	return nil
+}
+
+// splitFilter returns the field of a filter, and its value with the operator.
+func (o *Options) splitFilter(cmd *cobra.Command, word string) (name, value string, err error) {
+	at := strings.IndexAny(word, "=!<>")
+	if at < 0 {
+		return "", "", &kv.Error{
+			Message: fmt.Sprintf("unexpected argument %q", word),
+			Hint:    "filters are written field=value, such as " + o.example() + "=" + word,
+		}
+	}
+	if name = strings.ReplaceAll(word[:at], "-", "_"); !o.has(name) {
+		return "", "", o.unknownField(cmd, word[:at])
+	}
+	return name, strings.TrimPrefix(word[at:], "="), nil
 }
 
 // example is the field that people filter by most.
@@ -86,27 +91,4 @@ func (o *Options) completeWord(cmd *cobra.Command, words []string, typed string)
 		values[i] = key + "=" + v
 	}
 	return kv.Candidates(values), directive
-}
-
-// timeFilters converts a filter on an RFC 3339 time to Unix milliseconds. Users write whole seconds, so equality
-// matches the entire second.
-func timeFilters(f *pb.Filter) []*pb.Filter {
-	at, err := time.Parse(time.RFC3339, f.GetValue())
-	if err != nil {
-		return []*pb.Filter{f}
-	}
-	ms := func(op pb.Filter_Operator, t time.Time) *pb.Filter {
-		return &pb.Filter{Field: f.GetField(), Operator: op, Value: strconv.FormatInt(t.UnixMilli(), 10)}
-	}
-	next := at.Add(time.Second)
-	switch f.GetOperator() {
-	case pb.Filter_OPERATOR_EQUAL:
-		return []*pb.Filter{ms(pb.Filter_OPERATOR_GREATER_OR_EQUAL, at), ms(pb.Filter_OPERATOR_LESS, next)}
-	case pb.Filter_OPERATOR_GREATER:
-		return []*pb.Filter{ms(pb.Filter_OPERATOR_GREATER_OR_EQUAL, next)}
-	case pb.Filter_OPERATOR_LESS_OR_EQUAL:
-		return []*pb.Filter{ms(pb.Filter_OPERATOR_LESS, next)}
-	default:
-		return []*pb.Filter{ms(f.GetOperator(), at)}
-	}
 }

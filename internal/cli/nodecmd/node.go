@@ -15,11 +15,11 @@ import (
 
 // New returns the command "node".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("node", "Inspect or stop a single node",
+	return command.NewGroup("node", "Inspect, drain or stop a single node",
 		"These commands apply to the connected node, or to the node that you select with --node.",
 		"  mqadmin node status",
 		newStatus(f, nil), newPing(f, nil), newProfile(f, nil), newReport(f, nil), clustercmd.NewSafeToStop(f),
-		newStop(f, nil), newStart(f, nil), newUpgrade(nil))
+		newCordon(f), newUncordon(f), newDrain(f), newStop(f, nil), newStart(f, nil), newUpgrade(nil))
 }
 
 // Status returns "status", which is also a command by itself.

@@ -49,8 +49,8 @@ func newBatch(f *command.Factory, runF func(context.Context, *pb.DisconnectSessi
 		Short: "Disconnect a given number of clients",
 		Long: "Disconnects up to count clients, so that a load balancer can redistribute them when they reconnect.\n" +
 			"The count is the total for all nodes, or for the nodes given with --node.\n\n" +
-			"The selection is not random: a repeated command can pick the same clients again. Use -f to exclude\n" +
-			"clients.",
+			"The clients of a node are picked at random, beginning with the connected node. Use -f to exclude clients.\n" +
+			"To even out the nodes, use \"cluster rebalance\".",
 		Example: "  mqadmin session disconnect batch count=100\n" +
 			"  mqadmin session disconnect batch count=100 -f backend,monitor -n VerneMQ@192.168.100.124\n" +
 			"  mqadmin session disconnect batch count=100 --dry-run",

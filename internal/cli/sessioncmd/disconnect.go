@@ -20,26 +20,32 @@ type disconnectOptions struct {
 
 func newDisconnect(f *command.Factory, runF func(context.Context, disconnectOptions) error) *cobra.Command {
 	var o disconnectOptions
+	var bulk bulkOptions
 	cmd := &cobra.Command{
 		Use:   "disconnect",
-		Short: "Disconnect a client, or delete its session",
+		Short: "Disconnect clients by id or by filter",
 		Long: "Disconnects a client on whichever node it is connected to, and publishes its will. MQTT 5 clients\n" +
 			"get the reason code 0x98 (administrative action). An unknown client id is not an error.\n\n" +
 			"Subscriptions and queued messages are kept for the client's next connection. Use -c to delete them\n" +
-			"on all nodes; this also works for a client that is offline.",
+			"on all nodes; this also works for a client that is offline.\n\n" + selectionHelp,
 		Example: "  mqadmin session disconnect client-id=sensor-17\n" +
-			"  mqadmin session disconnect client-id=sensor-17 -c",
+			"  mqadmin session disconnect client-id=sensor-17 -c\n" +
+			"  mqadmin session disconnect user=ann\n" +
+			"  mqadmin session disconnect peer_host=10.1.0.0/16 --dry-run",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {
 				return runF(cmd.Context(), o)
 			}
+			if bulk.filters != nil || bulk.fromStdin || bulk.dryRun {
+				return bulk.run(cmd, f, o.request(), o.mountpoint)
+			}
 			return disconnect(cmd.Context(), f, o)
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &o.clientID, Required: true, Search: ClientIDs(f)})
+	kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &o.clientID, Search: ClientIDs(f)})
 	cmd.Flags().StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	cmd.Flags().BoolVarP(&o.cleanup, "cleanup", "c", false, "also delete the session, with its subscriptions and queued messages")
-	command.MarkDestructive(cmd)
+	o.bindSelection(cmd, &bulk)
 	cmd.AddCommand(newClients(f, nil), newBatch(f, nil))
 	return cmd
 }

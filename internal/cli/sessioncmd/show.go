@@ -33,7 +33,7 @@ func newShow(f *command.Factory, runF func(context.Context, *showOptions) error)
 			strings.Join(defaultColumns(), ", ") + ".\n" +
 			"Rows are sorted by mountpoint, client id and node. There is one row per session. If you select a field\n" +
 			"of subscriptions or messages, there is one row per subscription or queued message instead.\n" +
-			"An offline session has no user or address, so a filter such as user=ann does not match it.\n\n" + list.Times,
+			"An offline session has its last user, but no address. peer_host also accepts a subnet, such as 10.1.0.0/16.\n\n" + list.Times,
 		Example: "  mqadmin session show\n" +
 			"  mqadmin session show client-id=sensor-17\n" +
 			"  mqadmin session show --client_id --is_online --offline_messages --is_online=false\n" +

@@ -18,11 +18,11 @@ import (
 func New(f *command.Factory) []*cobra.Command {
 	return []*cobra.Command{
 		newSet(f, nil), newShow(f, nil), newDescribe(f, nil),
-		command.NewGroup("config", "Show and reset settings",
+		command.NewGroup("config", "Show, compare, reload and reset settings",
 			"A node takes its settings from the configuration file, the environment, the command line, and the\n"+
 				"\"set\" command. These commands list the settings and undo changes made with \"set\".",
 			"  mqadmin config show",
-			newConfigShow(f, nil), newConfigReset(f, nil)),
+			newConfigShow(f, nil), newConfigReset(f, nil), newConfigDiff(f), newConfigReload(f)),
 	}
 }
 

@@ -1,0 +1,81 @@
+package clustercmd
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+)
+
+func newRebalance(f *command.Factory) *cobra.Command {
+	req := &pb.RebalanceClusterRequest{}
+	var redirects []string
+	cmd := &cobra.Command{
+		Use:   "rebalance",
+		Short: "Even out the number of clients on the nodes",
+		Long: "Disconnects randomly chosen clients of the nodes that have too many, waits for them to reconnect, and\n" +
+			"repeats this until every node is within the tolerance. No client is disconnected twice. The wills of\n" +
+			"disconnected clients are published. Nodes that are down or cordoned are ignored.\n\n" +
+			"Clients reach other nodes through your load balancer. Without one, use --redirect to send MQTT 5 clients\n" +
+			"the address of a node with too few clients. If the clients keep returning to the same nodes, the command\n" +
+			"stops and exits with 8. --dry-run prints the plan.",
+		Example: "  mqadmin cluster rebalance --dry-run\n" +
+			"  mqadmin cluster rebalance --rate 200 --redirect VerneMQ@192.168.100.124=mqtt2.example.com:1883",
+		Args: kv.NoWords,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if req.GetTolerancePercent() == 0 {
+				return command.Usage("--tolerance must be between 1 and 100")
+			}
+			for _, text := range redirects {
+				node, address, _ := strings.Cut(text, "=")
+				if node == "" || address == "" {
+					return command.Usage("--redirect %q is not of the form NODE=HOST:PORT", text)
+				}
+				req.Redirects = append(req.Redirects, &pb.NodeAddress{Node: node, Address: address})
+			}
+			return rebalance(cmd.Context(), f, req)
+		},
+	}
+	fs := cmd.Flags()
+	fs.Uint32Var(&req.Rate, "rate", 0, "clients to disconnect per second (default 500)")
+	fs.Uint32Var(&req.TolerancePercent, "tolerance", 5, "accepted deviation from the average, in percent")
+	fs.StringSliceVar(&redirects, "redirect", nil, "addresses at which MQTT 5 clients reach the nodes, as NODE=HOST:PORT (comma-separated)")
+	command.AddDryRun(cmd, &req.DryRun)
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func rebalance(ctx context.Context, f *command.Factory, req *pb.RebalanceClusterRequest) error {
+	if !req.GetDryRun() {
+		if err := f.Confirm("Clients of the fullest nodes will be disconnected; --dry-run shows how many. Continue?"); err != nil {
+			return err
+		}
+	}
+	resp, err := command.RunJob(ctx, f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.RebalanceCluster, req, command.ShowSessions)
+	if err != nil {
+		return err
+	}
+	r, t := resp.GetResult(), f.Table("node", "before", "after", "disconnected")
+	for _, n := range r.GetNodes() {
+		if err := t.Row(n.GetNode(), n.GetBefore(), n.GetAfter(), n.GetDisconnected()); err != nil {
+			return err
+		}
+	}
+	if err := t.Close(); err != nil {
+		return err
+	}
+	switch clients := command.Count(r.GetDisconnected(), "client", "clients"); {
+	case !r.GetBalanced():
+		return command.CheckFailed("the nodes are still uneven after disconnecting " + clients + "; check that clients reconnect and can reach every node")
+	case f.IsAPIFormat():
+	case r.GetDisconnected() == 0:
+		f.Note("Nothing changed: the nodes are balanced")
+	default:
+		f.Note("%s %s", command.Tense(r.GetDryRun(), "Disconnected", "Would disconnect at least"), clients)
+	}
+	return nil
+}

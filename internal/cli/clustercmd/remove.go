@@ -1,0 +1,82 @@
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+)
+
+func newRemove(f *command.Factory) *cobra.Command {
+	var node string
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "remove",
+		Short: "Remove a node permanently, after showing what would be lost",
+		Long: "Shows what the removal would cost, and asks for confirmation. In a script, --yes is required.\n\n" +
+			"A running node disconnects its clients, moves its queues to the other nodes, and stops. If it is started\n" +
+			"again, it refuses clients until you run \"cluster join\" and \"node uncordon\" on it.\n\n" +
+			"If the node is down, its durable sessions continue on other nodes, without the messages queued on it.\n" +
+			"The command refuses a removal that would leave the cluster without a running majority.",
+		Example: "  mqadmin cluster remove node=VerneMQ@192.168.100.124 --dry-run\n  mqadmin cluster remove node=VerneMQ@192.168.100.124 --yes",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return remove(cmd.Context(), f, node, dryRun) },
+	}
+	kv.Bind(cmd, kv.Arg{Key: "node", Usage: "name of the node to remove", Value: &node, Required: true, Bare: true, Complete: f.NodeNames()})
+	command.AddDryRun(cmd, &dryRun)
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func remove(ctx context.Context, f *command.Factory, node string, dryRun bool) error {
+	r, err := callRemove(ctx, f, &pb.RemoveNodeRequest{Node: node, DryRun: true})
+	if err != nil {
+		return err
+	}
+	if r.GetChanged() && !dryRun {
+		if !f.Yes && (!f.IO.InTTY || !f.IO.OutTTY) {
+			return command.Usage("%s. Add --yes to confirm", describeRemoval(r))
+		}
+		if err := f.Confirm(describeRemoval(r) + ". Continue?"); err != nil {
+			return err
+		}
+		if r, err = callRemove(ctx, f, &pb.RemoveNodeRequest{Node: node, AcceptLoss: !r.GetRunning()}); err != nil {
+			return err
+		}
+	}
+	var queued any // unknown for a node that is down
+	if r.GetRunning() {
+		queued = r.GetQueuedMessages()
+	}
+	return f.Summary(describeRemoval(r),
+		command.Figure{Name: "node", Value: r.GetNode()}, command.Figure{Name: "changed", Value: r.GetChanged()}, command.Figure{Name: "dry_run", Value: dryRun},
+		command.Figure{Name: "running", Value: r.GetRunning()}, command.Figure{Name: "clients", Value: r.GetClients()},
+		command.Figure{Name: "durable_sessions", Value: r.GetDurableSessions()}, command.Figure{Name: "queued_messages", Value: queued})
+}
+
+func callRemove(ctx context.Context, f *command.Factory, req *pb.RemoveNodeRequest) (*pb.RemoveResult, error) {
+	resp, err := command.RunJob(ctx, f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.RemoveNode, req,
+		func(report *command.Progress, resp *pb.RemoveNodeResponse) {
+			if p := resp.GetProgress(); p != nil {
+				report.Report(leaveLine(p), leaveBars(p)...)
+			}
+		})
+	return resp.GetResult(), err
+}
+
+func describeRemoval(r *pb.RemoveResult) string {
+	sessions := command.Count(r.GetDurableSessions(), "durable session", "durable sessions")
+	switch {
+	case !r.GetChanged():
+		return fmt.Sprintf("Nothing changed: %s is not in the cluster, whose nodes are %s", r.GetNode(), strings.Join(r.GetMembers(), ", "))
+	case r.GetRunning():
+		return fmt.Sprintf(command.Tense(r.GetDryRun(), "Removed %s: disconnected %s, and moved %s with %s", "Would remove %s, disconnect %s, and move %s with %s"),
+			r.GetNode(), command.Count(r.GetClients(), "client", "clients"), sessions, command.Count(r.GetQueuedMessages(), "queued message", "queued messages"))
+	}
+	return fmt.Sprintf(command.Tense(r.GetDryRun(), "Removed %s, which is down: the messages queued on it for %s are lost",
+		"Would remove %s, which is down: the messages queued on it for %s would be lost"), r.GetNode(), sessions)
+}

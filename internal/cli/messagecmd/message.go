@@ -1,0 +1,138 @@
+// Package messagecmd implements the commands that publish and receive messages through the admin API.
+package messagecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// maxPayload leaves room for a topic and a mountpoint in a request, which must stay below 1 MiB.
+const maxPayload = 768 << 10
+
+// NewPub returns the command "pub".
+func NewPub(f *command.Factory) *cobra.Command {
+	req := &pb.PublishMessageRequest{}
+	var text string
+	var fromStdin bool
+	cmd := &cobra.Command{
+		Use:   "pub",
+		Short: "Publish a message",
+		Long: "Publishes one message, and returns when it is in the queues of all subscribers. It needs the operator role\n" +
+			"instead of an MQTT login, and ACL rules do not apply. For a binary or empty payload, use --stdin.",
+		Example: "  mqadmin pub topic=plant/oven message=21.5\n  mqadmin pub topic=plant/oven/limit message=250 --retain",
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if fromStdin == (text != "") {
+				return command.Usage("give either message= or --stdin")
+			}
+			if req.Payload = []byte(text); fromStdin {
+				if req.Payload, err = io.ReadAll(io.LimitReader(f.IO.In, maxPayload+1)); err != nil {
+					return fmt.Errorf("reading the payload: %w", err)
+				}
+			}
+			if len(req.GetPayload()) > maxPayload {
+				return command.Usage("the payload exceeds the limit of %d KiB; use an MQTT client for larger messages", maxPayload>>10)
+			}
+			resp, err := command.Ask(cmd.Context(), f, pb.NewMessageServiceClient, pb.MessageServiceClient.PublishMessage, req)
+			if err != nil {
+				return err
+			}
+			return f.Summary(command.Tense(req.GetDryRun(), "Published", "Would publish")+" 1 message of "+command.Count(resp.GetBytes(), "byte", "bytes"),
+				command.Figure{Name: "bytes", Value: resp.GetBytes()}, command.Figure{Name: "dry_run", Value: req.GetDryRun()})
+		},
+	}
+	kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of the message", Value: &req.Topic, Required: true},
+		kv.Arg{Key: "message", Usage: "payload of the message", Value: &text})
+	fs := cmd.Flags()
+	fs.Uint32VarP(&req.Qos, "qos", "q", 1, "QoS of the message: 0, 1 or 2")
+	fs.BoolVarP(&req.Retain, "retain", "r", false, "make it the retained message of the topic")
+	fs.StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the topic")
+	fs.BoolVar(&fromStdin, "stdin", false, "read the payload from standard input")
+	command.AddDryRun(cmd, &req.DryRun)
+	return cmd
+}
+
+// NewSub returns the command "sub".
+func NewSub(f *command.Factory) *cobra.Command {
+	req := &pb.WatchMessagesRequest{}
+	var duration time.Duration
+	cmd := &cobra.Command{
+		Use:   "sub",
+		Short: "Print the messages of a topic filter",
+		Long: "Subscribes with a temporary session, and prints the topic and payload of each message, beginning with the\n" +
+			"retained ones. It needs the operator role instead of an MQTT login, and ACL rules do not apply.\n\n" +
+			"With both --count and --for, the command exits with 8 if fewer messages arrive in time.",
+		Example: "  mqadmin sub topic=plant/#\n  mqadmin sub topic=plant/oven --count 1 --for 10s",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if duration != 0 {
+				req.Duration = durationpb.New(duration)
+			}
+			return subscribe(cmd.Context(), f, req)
+		},
+	}
+	kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic filter", Value: &req.Topic, Required: true, Bare: true})
+	fs := cmd.Flags()
+	fs.Uint32Var(&req.Count, "count", 0, "stop after this many messages")
+	fs.DurationVar(&duration, "for", 0, "stop after this duration (default: when interrupted)")
+	fs.StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the topics")
+	return cmd
+}
+
+func subscribe(ctx context.Context, f *command.Factory, req *pb.WatchMessagesRequest) error {
+	ctx, cancel := f.LongContext(ctx)
+	defer cancel()
+	conn, err := f.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	if req.GetCount() == 0 && req.GetDuration() == nil {
+		f.StreamResponses()
+	}
+	stream, err := pb.NewMessageServiceClient(conn).WatchMessages(ctx, req)
+	t, received := f.Table("topic", "payload", "retained"), uint32(0)
+	for err == nil {
+		var resp *pb.WatchMessagesResponse
+		if resp, err = stream.Recv(); err == nil && len(resp.GetMessages()) == 0 && f.OutputFormat() == output.Human {
+			f.Note("subscribed to %s", req.GetTopic())
+		}
+		for _, m := range resp.GetMessages() {
+			received++
+			if err := printMessage(f, t, m); err != nil {
+				return err
+			}
+		}
+	}
+	if !errors.Is(err, io.EOF) && !errors.Is(ctx.Err(), context.Canceled) { // Ctrl-C is the normal end
+		return err
+	}
+	if f.OutputFormat() != output.Human {
+		if err := t.Close(); err != nil {
+			return err
+		}
+	}
+	if received < req.GetCount() {
+		return command.CheckFailed(fmt.Sprintf("received only %d of %d messages", received, req.GetCount()))
+	}
+	return nil
+}
+
+func printMessage(f *command.Factory, t *output.Table, m *pb.ReceivedMessage) error {
+	if f.OutputFormat() == output.Human {
+		_, err := fmt.Fprintln(f.IO.Out, output.Escape(m.GetTopic()), output.Escape(string(m.GetPayload())))
+		return err
+	}
+	if err := t.Row(m.GetTopic(), m.GetPayload(), m.GetRetained()); err != nil {
+		return err
+	}
+	return t.Flush()
+}

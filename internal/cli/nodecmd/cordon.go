@@ -1,0 +1,116 @@
+package nodecmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+)
+
+func newCordon(f *command.Factory) *cobra.Command {
+	req := &pb.CordonNodeRequest{}
+	cmd := &cobra.Command{
+		Use:   "cordon",
+		Short: "Stop accepting new clients on a node",
+		Long: "Closes the node's MQTT listeners until you run \"node uncordon\", even if the node restarts. Connected\n" +
+			"clients stay connected, and the node stays in the cluster. If the node is down, the command fails.",
+		Example: "  mqadmin node cordon\n  mqadmin node cordon --node VerneMQ@192.168.100.124",
+		Args:    kv.NoWords,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := command.Ask(cmd.Context(), f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.CordonNode, req)
+			if err != nil {
+				return err
+			}
+			text := "Nothing changed: " + r.GetNode() + " is already cordoned"
+			if r.GetChanged() {
+				text = command.Tense(r.GetDryRun(), "Cordoned ", "Would cordon ") + r.GetNode()
+			}
+			return f.Summary(text+"; it has "+command.Count(r.GetClients(), "connected client", "connected clients"),
+				append(listFigures(r), command.Figure{Name: "clients", Value: r.GetClients()})...)
+		},
+	}
+	command.AddDryRun(cmd, &req.DryRun)
+	command.MarkOneNode(cmd)
+	return cmd
+}
+
+// nodeChange is the result of a change of one node.
+type nodeChange interface {
+	GetNode() string
+	GetChanged() bool
+	GetDryRun() bool
+}
+
+func listFigures(r nodeChange) []command.Figure {
+	return []command.Figure{{Name: "node", Value: r.GetNode()}, {Name: "changed", Value: r.GetChanged()}, {Name: "dry_run", Value: r.GetDryRun()}}
+}
+
+func newUncordon(f *command.Factory) *cobra.Command {
+	req := &pb.UncordonNodeRequest{}
+	cmd := &cobra.Command{
+		Use:     "uncordon",
+		Short:   "Accept new clients on a node again",
+		Long:    "Opens the MQTT listeners of a cordoned node. This also aborts a drain that is in progress.",
+		Example: "  mqadmin node uncordon",
+		Args:    kv.NoWords,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := command.Ask(cmd.Context(), f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.UncordonNode, req)
+			if err != nil {
+				return err
+			}
+			text := "Nothing changed: " + r.GetNode() + " is not cordoned"
+			if r.GetChanged() {
+				text = command.Tense(r.GetDryRun(), "Uncordoned ", "Would uncordon ") + r.GetNode()
+			}
+			return f.Summary(text, listFigures(r)...)
+		},
+	}
+	cmd.Flags().BoolVar(&req.Standalone, "standalone", false, "let a node that was removed from its cluster serve clients on its own")
+	command.AddDryRun(cmd, &req.DryRun)
+	command.MarkOneNode(cmd)
+	return cmd
+}
+
+func newDrain(f *command.Factory) *cobra.Command {
+	req := &pb.DrainNodeRequest{}
+	cmd := &cobra.Command{
+		Use:   "drain",
+		Short: "Cordon a node and disconnect its clients gradually",
+		Long: "Cordons the node, and disconnects its clients so that they reconnect to other nodes. Their sessions\n" +
+			"follow them, and their wills are published. MQTT 5 clients get the reason code 0x9C (use another\n" +
+			"server). Offline sessions and bridges stay on the node, and the node stays in the cluster.\n\n" +
+			"To abort, press Ctrl-C, which leaves the node cordoned, or run \"node uncordon\".",
+		Example: "  mqadmin node drain\n  mqadmin node drain --rate 100 --redirect mqtt2.example.com:1883",
+		Args:    kv.NoWords,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return drain(cmd.Context(), f, req) },
+	}
+	cmd.Flags().Uint32Var(&req.Rate, "rate", 0, "clients to disconnect per second (default 500)")
+	cmd.Flags().StringVar(&req.Redirect, "redirect", "", "address that MQTT 5 clients are told to use instead")
+	command.AddDryRun(cmd, &req.DryRun)
+	command.MarkDestructive(cmd)
+	command.MarkOneNode(cmd)
+	return cmd
+}
+
+func drain(ctx context.Context, f *command.Factory, req *pb.DrainNodeRequest) error {
+	if !req.GetDryRun() {
+		if err := f.Confirm("The node will refuse new clients and disconnect all of its clients. Continue?"); err != nil {
+			return err
+		}
+	}
+	resp, err := command.RunJob(ctx, f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.DrainNode, req, command.ShowSessions)
+	if err != nil {
+		return err
+	}
+	r := resp.GetResult()
+	text := "Nothing changed: " + r.GetNode() + " is cordoned and has no clients"
+	if r.GetChanged() {
+		text = fmt.Sprintf(command.Tense(r.GetDryRun(), "Drained %s: disconnected %s", "Would drain %s and disconnect %s"),
+			r.GetNode(), command.Count(r.GetDisconnected(), "client", "clients"))
+	}
+	return f.Summary(text, append(listFigures(r), command.Figure{Name: "disconnected", Value: r.GetDisconnected()})...)
+}

@@ -1,0 +1,211 @@
+package sessioncmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/list"
+)
+
+const (
+	// stdinWord is the argument that reads client ids from standard input.
+	stdinWord = "-"
+	// maxIDBytes bounds the client ids of one request, which must stay below 1 MiB.
+	maxIDBytes = 512 << 10
+)
+
+// selectionHelp explains the arguments that select sessions.
+const selectionHelp = "Select sessions with any filters of \"session show\", such as user=ann, peer_host=10.1.0.0/16 or\n" +
+	"client_id=~^sensor-. The argument - reads client ids from standard input, one per line. Filters cover all\n" +
+	"mountpoints, and client ids only the default one, unless you give -m. Bridges are never selected."
+
+// bulkOptions select the sessions of "session disconnect" and "session delete".
+type bulkOptions struct {
+	filters   []*pb.Filter
+	fromStdin bool
+	rate      uint32
+	dryRun    bool
+}
+
+func (o *bulkOptions) bind(cmd *cobra.Command) {
+	cmd.Flags().Uint32Var(&o.rate, "rate", 0, "maximum number of sessions per second on each node (default 2500)")
+	command.AddDryRun(cmd, &o.dryRun)
+	command.MarkDestructive(cmd)
+}
+
+func (o *bulkOptions) parse(cmd *cobra.Command, words []string) (err error) {
+	o.fromStdin = slices.Contains(words, stdinWord)
+	words = slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w == stdinWord })
+	o.filters, err = list.ParseFilters(cmd, list.Columns[*pb.SessionRow](), words)
+	return err
+}
+
+// run completes the request with the selection, and sends it.
+func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseSessionsRequest, mountpoint string) error {
+	req.Filters, req.Rate, req.DryRun = o.filters, o.rate, o.dryRun
+	namesMountpoint := slices.ContainsFunc(o.filters, func(f *pb.Filter) bool { return f.GetField() == "mountpoint" })
+	if cmd.Flags().Changed("mountpoint") || (o.fromStdin || req.GetClientIds() != nil) && !namesMountpoint {
+		req.Filters = append(req.Filters, &pb.Filter{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: mountpoint})
+	}
+	parts := [][]string{req.GetClientIds()}
+	if o.fromStdin {
+		var err error
+		if parts, err = readClientIDs(f.IO.In); err != nil {
+			return err
+		}
+	}
+	if !o.dryRun && !f.Yes && f.IO.InTTY && f.IO.OutTTY {
+		trial := proto.CloneOf(req)
+		trial.DryRun = true
+		plan, err := closeSessions(command.Unrecorded(cmd.Context()), f, trial, parts)
+		if err == nil && plan.GetDisconnected()+plan.GetDeleted() > 0 {
+			err = f.Confirm(describeClosed(plan) + ". Continue?")
+		}
+		if err != nil {
+			return err
+		}
+	}
+	r, err := closeSessions(cmd.Context(), f, req, parts)
+	if err != nil {
+		return err
+	}
+	f.SetField("result", command.Message{Message: r}) // the sum of all requests
+	if err := f.Summary(describeClosed(r),
+		command.Figure{Name: "disconnected", Value: r.GetDisconnected()}, command.Figure{Name: "deleted", Value: r.GetDeleted()},
+		command.Figure{Name: "deleted_messages", Value: r.GetDeletedMessages()}, command.Figure{Name: "skipped", Value: r.GetSkipped()},
+		command.Figure{Name: "dry_run", Value: r.GetDryRun()}); err != nil {
+		return err
+	}
+	return command.PartialFailures(r.GetFailures())
+}
+
+// readClientIDs returns the distinct lines of the input, in parts that each fit into a request. Empty input has no parts.
+func readClientIDs(in io.Reader) (parts [][]string, err error) {
+	data, err := io.ReadAll(in)
+	if err != nil {
+		return nil, fmt.Errorf("reading client ids from standard input: %w", err)
+	}
+	ids := strings.FieldsFunc(string(textfile.Decode(data)), func(r rune) bool { return r == '\n' || r == '\r' })
+	slices.Sort(ids)
+	size := maxIDBytes
+	for _, id := range slices.Compact(ids) {
+		if size >= maxIDBytes {
+			parts, size = append(parts, nil), 0
+		}
+		parts[len(parts)-1] = append(parts[len(parts)-1], id)
+		size += len(id) + 4 // with the field's tag and length
+	}
+	return parts, nil
+}
+
+// closeSessions sends the request once for each part of the client ids, and adds up the results.
+func closeSessions(ctx context.Context, f *command.Factory, req *pb.CloseSessionsRequest, parts [][]string) (*pb.CloseSessionsResult, error) {
+	sum := &pb.CloseSessionsResult{DryRun: req.GetDryRun()}
+	for _, req.ClientIds = range parts {
+		resp, err := command.RunJob(ctx, f, pb.NewBulkSessionServiceClient, pb.BulkSessionServiceClient.CloseSessions, req, command.ShowSessions)
+		if err != nil {
+			return nil, err
+		}
+		r := resp.GetResult()
+		sum.Disconnected += r.GetDisconnected()
+		sum.Deleted += r.GetDeleted()
+		sum.DeletedMessages += r.GetDeletedMessages()
+		sum.Skipped += r.GetSkipped()
+		sum.Failures = append(sum.Failures, r.GetFailures()...)
+	}
+	return sum, nil
+}
+
+// describeClosed returns a sentence such as "Disconnected 2 clients; deleted 3 sessions with 7 queued messages".
+func describeClosed(r *pb.CloseSessionsResult) string {
+	var clauses []string
+	if n := r.GetDisconnected(); n > 0 {
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "disconnected ", "would disconnect ")+command.Count(n, "client", "clients"))
+	}
+	if n := r.GetDeleted(); n > 0 {
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "deleted ", "would delete ")+command.Count(n, "session", "sessions")+
+			" with "+command.Count(r.GetDeletedMessages(), "queued message", "queued messages"))
+	}
+	if clauses == nil {
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "nothing changed", "nothing would change"))
+	}
+	if n := r.GetSkipped(); n > 0 {
+		clauses = append(clauses, "skipped "+command.Count(n, "session", "sessions")+" whose client connected or disconnected in the meantime")
+	}
+	text := strings.Join(clauses, "; ")
+	return strings.ToUpper(text[:1]) + text[1:]
+}
+
+func newDelete(f *command.Factory) *cobra.Command {
+	var o bulkOptions
+	var offlineFor, mountpoint string
+	cmd := &cobra.Command{
+		Use:   "delete [<field>=<value>]... [-]",
+		Short: "Delete offline sessions",
+		Long: "Deletes offline sessions with their subscriptions and queued messages. The node that has a session checks\n" +
+			"the conditions, so a client that has just reconnected keeps its session. To delete the sessions of\n" +
+			"connected clients too, use \"session disconnect -c\".\n\n" + selectionHelp,
+		Example: "  mqadmin session delete --offline-for 30d --dry-run\n  mqadmin session delete --offline-for 12h user=ann",
+		Args:    o.parse,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			req := &pb.CloseSessionsRequest{Action: pb.CloseAction_CLOSE_ACTION_DELETE_OFFLINE}
+			switch age, ok := command.ParseAge(offlineFor); {
+			case ok:
+				req.OfflineFor = durationpb.New(age)
+			case cmd.Flags().Changed("offline-for"):
+				return command.Usage("--offline-for %q is not a positive duration such as 12h or 30d", offlineFor)
+			case o.filters == nil && !o.fromStdin:
+				return command.Usage("give --offline-for, a filter, or - to read client ids")
+			}
+			return o.run(cmd, f, req, mountpoint)
+		},
+	}
+	cmd.Flags().StringVar(&offlineFor, "offline-for", "", "select sessions that have been offline for at least this long, such as 12h or 30d")
+	cmd.Flags().StringVarP(&mountpoint, "mountpoint", "m", "", "select only sessions of this mountpoint")
+	o.bind(cmd)
+	return cmd
+}
+
+// isClientIDWord reports whether an argument is vmq-admin's client-id=ID, whose value is never a pattern.
+func isClientIDWord(w string) bool { return strings.HasPrefix(w, "client-id=") }
+
+// bindSelection lets "session disconnect" take filters and - in addition to its key client-id.
+func (o *disconnectOptions) bindSelection(cmd *cobra.Command, bulk *bulkOptions) {
+	parseKey := cmd.Args
+	cmd.Use = strings.Replace(cmd.Use, " [flags]", " [<field>=<value>]... [-] [flags]", 1)
+	cmd.Args = func(cmd *cobra.Command, words []string) error {
+		others := slices.DeleteFunc(slices.Clone(words), isClientIDWord)
+		if err := parseKey(cmd, slices.DeleteFunc(slices.Clone(words), func(w string) bool { return !isClientIDWord(w) })); err != nil {
+			return err
+		}
+		switch {
+		case o.clientID == "" && len(others) == 0:
+			return command.Usage("client-id is missing; give a client id, a filter, or - to read client ids")
+		case o.clientID != "" && slices.Contains(others, stdinWord):
+			return command.Usage("client-id and - cannot be used together")
+		}
+		return bulk.parse(cmd, others)
+	}
+	bulk.bind(cmd)
+}
+
+func (o *disconnectOptions) request() *pb.CloseSessionsRequest {
+	req := &pb.CloseSessionsRequest{Action: pb.CloseAction_CLOSE_ACTION_DISCONNECT}
+	if o.cleanup {
+		req.Action = pb.CloseAction_CLOSE_ACTION_DISCONNECT_AND_DELETE
+	}
+	if o.clientID != "" {
+		req.ClientIds = []string{o.clientID}
+	}
+	return req
+}

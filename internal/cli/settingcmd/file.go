@@ -1,0 +1,101 @@
+package settingcmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+)
+
+func newConfigDiff(f *command.Factory) *cobra.Command {
+	req := &pb.DiffConfigRequest{}
+	cmd := &cobra.Command{
+		Use:   "diff",
+		Short: "Compare the settings between nodes and with their files",
+		Long: "Lists the settings that differ between nodes, and those that differ from the node's configuration file.\n" +
+			"For the latter, the column needs shows what applies the file's value: \"config reload\", a restart, or\n" +
+			"\"config reset\". The command exits with 8 if there are differences.\n\n" +
+			"Secrets are not compared between nodes. Node names, listener addresses, paths and defaults are compared\n" +
+			"only with --node-specific.",
+		Example: "  mqadmin config diff",
+		Args:    kv.NoWords,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return diffConfig(cmd.Context(), f, req) },
+	}
+	cmd.Flags().BoolVar(&req.IncludeNodeSpecific, "node-specific", false, "also compare the settings that normally differ between nodes")
+	return cmd
+}
+
+func diffConfig(ctx context.Context, f *command.Factory, req *pb.DiffConfigRequest) error {
+	resp, err := command.Ask(ctx, f, pb.NewConfigServiceClient, pb.ConfigServiceClient.DiffConfig, req)
+	if err != nil {
+		return err
+	}
+	t, keys := f.Table("setting", "differs_from", "node", "value", "file_value", "needs"), map[string]bool{}
+	for _, v := range resp.GetBetweenNodes() {
+		keys[v.GetKey()] = true
+		if err := t.Row(v.GetKey(), "nodes", v.GetNode(), v.GetValue(), nil, nil); err != nil {
+			return err
+		}
+	}
+	for _, d := range resp.GetAgainstFile() {
+		keys[d.GetKey()] = true
+		if err := t.Row(d.GetKey(), "file", d.GetNode(), d.GetValue(), d.GetFileValue(), d.GetNeeds()); err != nil {
+			return err
+		}
+	}
+	if err := f.CloseTable(t, "no differences were found"); err != nil {
+		return err
+	}
+	if err := command.PartialFailures(resp.GetFailures()); err != nil || len(keys) == 0 {
+		return err
+	}
+	return command.CheckFailed(command.Count(len(keys), "setting differs", "settings differ"))
+}
+
+func newConfigReload(f *command.Factory) *cobra.Command {
+	req := &pb.ReloadConfigRequest{}
+	cmd := &cobra.Command{
+		Use:   "reload",
+		Short: "Apply a node's configuration file without a restart",
+		Long: "Makes a node reload its configuration file, certificates, password files and ACL files. If the\n" +
+			"configuration file has a mistake, the command reports it and nothing changes. It warns about changed\n" +
+			"settings that need a restart. Values changed with \"set\" stay in effect.",
+		Example: "  mqadmin config reload --dry-run\n  mqadmin config reload --all",
+		Args:    kv.NoWords,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return reloadConfig(cmd.Context(), f, req) },
+	}
+	command.AddDryRun(cmd, &req.DryRun)
+	command.MarkPerNode(cmd)
+	return cmd
+}
+
+func reloadConfig(ctx context.Context, f *command.Factory, req *pb.ReloadConfigRequest) error {
+	resp, err := command.Ask(ctx, f, pb.NewConfigServiceClient, pb.ConfigServiceClient.ReloadConfig, req)
+	if err != nil {
+		return err
+	}
+	restarts := 0
+	for _, d := range resp.GetPending() {
+		if d.GetNeeds() == "restart" {
+			restarts++
+			f.Note("warning: %s must be restarted to apply %s = %s", d.GetNode(), d.GetKey(), d.GetFileValue())
+		}
+	}
+	text := command.Tense(req.GetDryRun(), "No setting changed", "No setting would change")
+	for i, d := range resp.GetApplied() {
+		if text += ", "; i == 0 {
+			text = command.Tense(req.GetDryRun(), "Changed ", "Would change ") + command.Count(len(resp.GetApplied()), "setting", "settings") + ": "
+		}
+		text += fmt.Sprintf("%s = %s", d.GetKey(), d.GetFileValue())
+	}
+	err = f.Summary(text, command.Figure{Name: "changed", Value: len(resp.GetApplied())}, command.Figure{Name: "need_restart", Value: restarts},
+		command.Figure{Name: "dry_run", Value: req.GetDryRun()})
+	if err == nil && resp.GetFileError() != "" {
+		return command.Partial("some files could not be reloaded, so their previous contents stay in use: %s", resp.GetFileError())
+	}
+	return err
+}
