@@ -1,0 +1,211 @@
+package clustertest_test
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+var jobsAtScale = flag.Bool("jobs-at-scale", false, "delete 50,000 sessions, and rebalance 9,000 clients")
+
+// dialBare connects a client that costs the test only a socket.
+func dialBare(address string, p *packet.Connect) (net.Conn, error) {
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	return greet(conn, p)
+}
+
+func greet(conn net.Conn, p *packet.Connect) (net.Conn, error) {
+	conn.Write(packet.Append(nil, p.Version, p))
+	head := make([]byte, 2)
+	_, err := io.ReadFull(conn, head)
+	body := make([]byte, head[1])
+	if err == nil {
+		_, err = io.ReadFull(conn, body)
+	}
+	if err != nil || body[1] != 0 {
+		conn.Close()
+		return nil, fmt.Errorf("connecting %s: CONNACK %v, %v", p.ClientID, body, err)
+	}
+	return conn, nil
+}
+
+// roundRobin is a proxy that forwards each connection to the next node. Its clients connect through
+// pipes in memory, because three sockets for each client would exceed the usual limit of open files.
+type roundRobin struct {
+	nodes []*clustertest.Node
+	next  atomic.Uint32
+}
+
+func (r *roundRobin) dial(p *packet.Connect) (net.Conn, error) {
+	server, err := net.Dial("tcp", r.nodes[int(r.next.Add(1))%len(r.nodes)].MQTT)
+	if err != nil {
+		return nil, err
+	}
+	forward := func(to, from net.Conn) {
+		io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, 512))
+		to.Close()
+	}
+	client, front := net.Pipe()
+	go forward(server, front)
+	go forward(front, server)
+	return greet(client, p)
+}
+
+// TestRebalance starts with all clients on one node. They reconnect through a round-robin proxy, or follow the redirect.
+func TestRebalance(t *testing.T) {
+	skipShort(t)
+	total := 90
+	if *jobsAtScale {
+		total = 9000
+	}
+	nodes := startCluster(t, 3, "listener.max_connections = 20000")
+	proxy := &roundRobin{nodes: nodes}
+	for _, redirect := range []bool{false, true} {
+		if redirect {
+			total = 30
+		}
+		moves, conns := make([]atomic.Int32, total), make([]atomic.Pointer[net.Conn], total)
+		var isOver atomic.Bool
+		var connecting errgroup.Group
+		connecting.SetLimit(100)
+		for i := range total {
+			connecting.Go(func() error {
+				hello := &packet.Connect{Version: packet.V5, ClientID: fmt.Sprint("c", i), CleanStart: true}
+				conn, err := dialBare(nodes[0].MQTT, hello)
+				go func(err error) {
+					for err == nil {
+						conns[i].Store(new(conn))
+						last, _ := io.ReadAll(conn)
+						if conn.Close(); isOver.Load() {
+							return
+						}
+						moves[i].Add(1)
+						if p, _, _ := (&packet.Decoder{Version: packet.V5, Client: true}).Decode(last); redirect && p != nil {
+							conn, err = dialBare(p.(*packet.Disconnect).ServerReference, hello)
+						} else {
+							conn, err = proxy.dial(hello)
+						}
+					}
+				}(err)
+				return err
+			})
+		}
+		if err := connecting.Wait(); err != nil {
+			t.Fatal(err)
+		}
+		line := "cluster rebalance"
+		if redirect {
+			line += fmt.Sprintf(" --redirect %s=%s,%s=%s", nodes[1].Name, nodes[1].MQTT, nodes[2].Name, nodes[2].MQTT)
+		}
+		begin := time.Now()
+		expectJob(t, nodes[1], line, 0, "Disconnected")
+		took, most, counts := time.Since(begin), int32(0), map[string]int{}
+		sessions, _ := nodes[0].Sessions(t.Context())
+		for _, s := range sessions {
+			counts[s.Node]++
+		}
+		for i := range moves {
+			most = max(most, moves[i].Load())
+		}
+		t.Logf("redirect %v: %v after %v; no client moved more than %d times", redirect, counts, took, most)
+		for _, n := range nodes {
+			if off := counts[n.Name] - total/3; max(off, -off) > total/30 || most > 1 {
+				t.Errorf("%s is %d clients off even", n.Name, off)
+			}
+		}
+		expectJob(t, nodes[0], line, 0, "Nothing changed")
+		isOver.Store(true)
+		for i := range conns {
+			(*conns[i].Load()).Close()
+		}
+		await(t, func() error {
+			if left, err := nodes[0].Sessions(t.Context()); err != nil || len(left) > 0 {
+				return fmt.Errorf("%d sessions are left: %v", len(left), err)
+			}
+			return nil
+		})
+	}
+}
+
+// measureP99 returns the 99th percentile of the time that a message takes from one client to another while fn runs.
+func measureP99(t *testing.T, n *clustertest.Node, fn func()) time.Duration {
+	var ends [2]net.Conn
+	for i := range ends {
+		var err error
+		if ends[i], err = dialBare(n.MQTT, &packet.Connect{Version: packet.V311, ClientID: fmt.Sprint("probe", i), CleanStart: true}); err != nil {
+			t.Fatal(err)
+		}
+		defer ends[i].Close()
+	}
+	ends[1].Write([]byte{0x82, 6, 0, 1, 0, 1, 'p', 0})
+	io.ReadFull(ends[1], make([]byte, 5))
+	var took []time.Duration
+	var isOver atomic.Bool
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for publish := []byte{0x30, 4, 0, 1, 'p', 'x'}; !isOver.Load(); time.Sleep(2 * time.Millisecond) {
+			sent := time.Now()
+			ends[0].Write(publish)
+			if _, err := io.ReadFull(ends[1], publish); err != nil {
+				return
+			}
+			took = append(took, time.Since(sent))
+		}
+	})
+	fn()
+	isOver.Store(true)
+	wg.Wait()
+	slices.Sort(took)
+	return took[len(took)*99/100]
+}
+
+func TestDeleteManySessions(t *testing.T) {
+	if !*jobsAtScale {
+		t.Skip("needs -jobs-at-scale")
+	}
+	n := startCluster(t, 1)[0]
+	var g errgroup.Group
+	g.SetLimit(200)
+	for i := range 100_000 {
+		g.Go(func() error {
+			conn, err := dialBare(n.MQTT, &packet.Connect{Version: packet.V311, ClientID: fmt.Sprint("s", i), Username: fmt.Sprint("u", i%2), HasUsername: true})
+			if err == nil {
+				conn.(*net.TCPConn).SetLinger(0) // TIME_WAIT would use up the ports
+				conn.Close()
+			}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	await(t, func() error {
+		if r := n.Admin(t.Context(), "session", "delete", "--offline-for", "2s", "--dry-run"); !strings.Contains(r.Stdout, "100000 sessions") {
+			return fmt.Errorf("%+v", r)
+		}
+		return nil
+	})
+	before := measureP99(t, n, func() { time.Sleep(10 * time.Second) })
+	during := measureP99(t, n, func() {
+		begin := time.Now()
+		expectJob(t, n, "session delete user=u1", 0, "Deleted 50000 sessions")
+		within(t, "deleting 50,000 sessions", time.Since(begin), 30*time.Second)
+	})
+	within(t, fmt.Sprintf("p99 latency (%v before)", before), during, 2*before)
+	expectJob(t, n, "session delete --offline-for 1ms --dry-run", 0, "50000 sessions")
+}
