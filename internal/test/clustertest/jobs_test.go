@@ -86,7 +86,9 @@ func TestJobs(t *testing.T) {
 		expectJob(t, n1, "doctor --node "+n2.Name+" --jq .paths_working,[.problems[].check]-[\"status\"]", n1.Admin(t.Context(), "doctor").Code, `^9\n\[\]`)
 		expectJob(t, n1, "config diff", 0, "no differences")
 		original, _ := os.ReadFile(n2.ConfigFile())
-		write := func(more string) { os.WriteFile(n2.ConfigFile(), append(original[:len(original):len(original)], more...), 0o600) }
+		write := func(more string) {
+			os.WriteFile(n2.ConfigFile(), append(original[:len(original):len(original)], more...), 0o600)
+		}
 		write("max_inflight_messages = 7\nmax_plugin_events = 77\n")
 		expectJob(t, n1, "config diff --format csv", 8, `max_inflight_messages,file,n2@127.0.0.1,\d+,7,reload`)
 		expectJob(t, n2, "config reload", 0, `(?s)Changed 1 setting: max_inflight_messages = 7.*restarted to apply max_plugin_events`)
