@@ -22,7 +22,7 @@ func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("metrics", "Print and reset metrics",
 		"Each node has its own counters, gauges and histograms. They use the same names as in VerneMQ.",
 		"  mqadmin metrics show",
-		newShow(f, nil), newReset(f, nil))
+		newShow(f), newReset(f, nil))
 }
 
 type showOptions struct {
@@ -40,7 +40,7 @@ const prometheus output.Format = "prometheus"
 // labelNames are the labels that have a flag of their own, as in vmq-admin.
 func labelNames() []string { return []string{"mqtt_version", "reason_code", "return_code", "group"} }
 
-func newShow(f *command.Factory, runF func(context.Context, showOptions) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	o := showOptions{labels: map[string]*string{}}
 	cmd := &cobra.Command{
 		Use:   "show [<name>]...",
@@ -65,9 +65,6 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 		ValidArgsFunction: completeNames(f),
 		RunE: func(cmd *cobra.Command, words []string) error {
 			o.names = words
-			if runF != nil {
-				return runF(cmd.Context(), o)
-			}
 			return show(cmd.Context(), f, o)
 		},
 	}

@@ -27,7 +27,7 @@ func TestShow(t *testing.T) {
 	for _, format := range append(output.Formats(), "prometheus") {
 		f, out, _ := clitest.Factory(t, &clitest.API{ShowMetricsFunc: func(*pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) { return sample(), nil }})
 		f.Format = format
-		if err := clitest.Execute(t, newShow(f, nil), "-d", "--aggregate=false"); err != nil {
+		if err := clitest.Execute(t, newShow(f), "-d", "--aggregate=false"); err != nil {
 			t.Fatal(err)
 		}
 		clitest.Golden(t, "show."+format, out.String())
@@ -56,7 +56,7 @@ func TestShowRequests(t *testing.T) {
 			}
 			return &pb.ShowMetricsResponse{}, nil
 		}})
-		if err := clitest.Execute(t, newShow(f, nil), tc.args...); err != nil {
+		if err := clitest.Execute(t, newShow(f), tc.args...); err != nil {
 			t.Errorf("%q: %v", tc.args, err)
 		}
 	}

@@ -33,7 +33,7 @@ func TestSumNamesTheMissingNode(t *testing.T) {
 			}}, nil
 		},
 	})
-	err := clitest.Execute(t, newShow(f, nil), "--sum", "--aggregate=false", "in", "wait")
+	err := clitest.Execute(t, newShow(f), "--sum", "--aggregate=false", "in", "wait")
 	const want = `counter.in{v="4"} = 6
 counter.in{v="5"} = 10
 histogram.wait_bucket_0 = 2

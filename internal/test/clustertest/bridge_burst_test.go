@@ -50,7 +50,7 @@ func newPackagedNode(t *testing.T, settings ...string) *clustertest.Node {
 	t.Helper()
 	n := newNode(t, "packaged")
 	files := filepath.Join("..", "..", "..", "scripts", "packages", "files")
-	own := append(settings, "listener.tcp.default = "+n.MQTT, "listener.http.default = "+n.HTTP, "listener.vmq.clustering = "+n.Cluster)
+	own := append(slices.Clip(settings), "listener.tcp.default = "+n.MQTT, "listener.http.default = "+n.HTTP, "listener.vmq.clustering = "+n.Cluster)
 	for _, name := range []string{"broker.conf", "vmq.acl", "vmq.passwd"} {
 		text, err := os.ReadFile(filepath.Join(files, name))
 		if err != nil {

@@ -68,7 +68,7 @@ func (n *Node) dialAsClient(ctx context.Context) (*Conn, error) {
 		if err != nil || !n.shutOut.Load() { // a partition may have delayed the connection for long
 			return conn, err
 		}
-		conn.Close()
+		_ = conn.Close()
 	}
 	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: ErrRefused}
 }
