@@ -56,7 +56,7 @@ func TestRefusals(t *testing.T) {
 		{name: "any cluster is for calls only", kind: KindRaft, any: true, change: func(c *testConfig) { c.Identity.Cluster = 5 }, want: ErrCluster, reason: "cluster"},
 		{
 			name: "generation", kind: KindLink, change: func(c *testConfig) { c.Identity.Generation.Number = 2 }, want: ErrGeneration, reason: "generation",
-			says: []string{"recovered"},
+			says: []string{"forced recovery"},
 		},
 		{name: "diverged", kind: KindLink, change: func(c *testConfig) { c.Identity.Generation.Random = 2 }, want: ErrGeneration, reason: "generation"},
 		{

@@ -110,11 +110,20 @@ func checkCommand(cmd *cobra.Command, words []string) error {
 			if !isSetting(key) {
 				return fmt.Errorf("there is no setting %s", key)
 			}
-		case hasValue && findFlag(cmd, "--"+strings.TrimRight(key, "!<>")) == nil:
+		case hasValue && !hasKey(cmd, strings.TrimRight(key, "!<>")):
 			return fmt.Errorf("%s has no key %s", cmd.CommandPath(), key)
 		}
 	}
 	return nil
+}
+
+// hasKey reports whether cmd accepts key=value. Commands that act on sessions accept the fields of "session show" as filters.
+func hasKey(cmd *cobra.Command, key string) bool {
+	if findFlag(cmd, "--"+key) != nil {
+		return true
+	}
+	takesFilters := slices.Contains([]string{"mqadmin session disconnect", "mqadmin session delete"}, cmd.CommandPath())
+	return takesFilters && findFlag(findChild(cmd.Parent(), "show"), "--"+key) != nil
 }
 
 func findChild(cmd *cobra.Command, name string) *cobra.Command {
