@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -39,7 +40,7 @@ func greet(conn net.Conn, p *packet.Connect) (net.Conn, error) {
 	}
 	if err != nil || body[1] != 0 {
 		conn.Close()
-		return nil, fmt.Errorf("connecting %s: CONNACK %v, %v", p.ClientID, body, err)
+		return nil, errors.Join(fmt.Errorf("connecting %s: CONNACK %v", p.ClientID, body), err)
 	}
 	return conn, nil
 }
@@ -135,7 +136,7 @@ func TestRebalance(t *testing.T) {
 		}
 		await(t, func() error {
 			if left, err := nodes[0].Sessions(t.Context()); err != nil || len(left) > 0 {
-				return fmt.Errorf("%d sessions are left: %v", len(left), err)
+				return errors.Join(fmt.Errorf("%d sessions are left", len(left)), err)
 			}
 			return nil
 		})
