@@ -80,8 +80,10 @@ func TestScheduler(t *testing.T) {
 			h.Done()
 		}
 		time.Sleep(time.Second)
+		synctest.Wait()
 		looks := c.looks
 		time.Sleep(time.Hour)
+		synctest.Wait()
 		if c.looks != looks || s.look != nil || s.running != 0 {
 			t.Errorf("%d looks at a database without compactions, %d running", c.looks-looks, s.running)
 		}
