@@ -240,7 +240,7 @@ func TestEveryCommandHasScripts(t *testing.T) {
 		name, lines string
 		files       []string
 	}{
-		{"success", `(?:exec|until)`, others},
+		{"success", `(?:exec|until|code 0\|\d)`, others},
 		{"wrong arguments", `code 2`, []string{"testdata/real/usage.txtar"}},
 		{"no broker", `code 5`, []string{"testdata/real/down.txtar"}},
 		{"no right to it", `code 4`, []string{"testdata/real/access.txtar"}},

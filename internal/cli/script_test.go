@@ -68,6 +68,7 @@ func TestScript(t *testing.T) {
 }
 
 // exitCode runs a command and checks its exit code: code 2 mqadmin cluster join.
+// Alternatives are written 0|8.
 func exitCode(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: code n command [args]")
@@ -79,7 +80,7 @@ func exitCode(ts *testscript.TestScript, neg bool, args []string) {
 	} else if err != nil {
 		ts.Fatalf("%v", err)
 	}
-	if got != args[0] {
+	if !slices.Contains(strings.Split(args[0], "|"), got) {
 		ts.Fatalf("exit code %s, want %s", got, args[0])
 	}
 }
