@@ -198,7 +198,7 @@ func (b bulkService) selectSessions(ctx context.Context, req *pb.CloseSessionsRe
 	return list, err
 }
 
-// closeHere applies the action to sessions of this node. After an error the result has what was done before it.
+// closeHere disconnects or deletes the listed sessions of this node. After an error, the result counts those already closed.
 func (b bulkService) closeHere(ctx context.Context, req *pb.CloseSessionsRequest, list []selected, t *tally) (*pb.CloseSessionsResult, error) {
 	var mu sync.Mutex // guards result
 	result := &pb.CloseSessionsResult{}

@@ -162,7 +162,7 @@ func (a *applier) planRules() error {
 	return nil
 }
 
-// deleteRulesOfDeletedUsers does what DeleteUser does, so that a later user of the same name inherits no rules.
+// deleteRulesOfDeletedUsers deletes the ACL rules of each deleted user, so that a later user of the same name inherits no rules.
 func (a *applier) deleteRulesOfDeletedUsers() {
 	for _, name := range a.command.GetDropAccounts() {
 		for _, r := range a.view.Accounts().RulesOf(name) {

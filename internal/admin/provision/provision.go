@@ -129,7 +129,7 @@ func (s *Service) logChange(ctx context.Context, r *pb.ChangeReport) {
 	s.Log.LogAttrs(ctx, slog.LevelInfo, "an operator changed entries of the cluster", attrs...)
 }
 
-// action is what a plan does with one entry.
+// action is the change that a plan makes to one entry, such as a user or a rule.
 type action string
 
 const (

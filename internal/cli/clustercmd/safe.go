@@ -120,7 +120,7 @@ func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
 	return strings.Join(behind, ", ")
 }
 
-// describeCatchUp returns what a running node still has to do, or "".
+// describeCatchUp returns the reason why a running node has not caught up with the cluster, or "" if it has.
 func describeCatchUp(m *pb.Member, required uint64, voters int) string {
 	switch {
 	case m.Ready != nil && !m.GetReady() && !m.GetCordoned():
