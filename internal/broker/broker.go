@@ -266,6 +266,7 @@ func (b *Broker) openQueues() (err error) {
 		Dedup:     queue.DedupLimits{Messages: b.cfg.Int("max_remembered_messages"), Nodes: b.cfg.Int("max_remembered_nodes")},
 		Defaults:  func() queue.Options { return b.settings.load().Options },
 		MayExpire: func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
+		HasMoved:  func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
 		OnExpired: func(id message.SessionID, epoch message.Epoch) {
 			b.notifier.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })
 			b.cluster.OnSessionExpired(id, epoch)

@@ -155,8 +155,13 @@ func isSessionGone(err error) bool {
 // MayExpire reports whether the queue of an offline session may be deleted at its expiry. It may not while the client
 // could have resumed the session on another node, which has yet to fetch the messages.
 func (c *Cluster) MayExpire(id message.SessionID) bool {
+	return !c.HasMoved(id) && c.knowsAllRegistrations()
+}
+
+// HasMoved reports whether another node owns a session.
+func (c *Cluster) HasMoved(id message.SessionID) bool {
 	s, ok := c.cfg.Meta.Session(id)
-	return (!ok || s.Owner == c.cfg.Self) && c.knowsAllRegistrations()
+	return ok && s.Owner != c.cfg.Self
 }
 
 // mergeTime is the time after a netsplit within which the members commit the registrations that they accepted during it.

@@ -24,6 +24,9 @@ type Config struct {
 	// MayExpire reports whether this node can be sure that the client of an offline session has not resumed it on
 	// another node. The session is kept until it can. nil is always sure.
 	MayExpire func(id message.SessionID) bool
+	// HasMoved reports whether another node owns a session. It is called under the lock of the queue. nil means that
+	// no session moves.
+	HasMoved func(id message.SessionID) bool
 	// OnExpired is called after a durable session has been deleted because its
 	// expiry passed, from a goroutine of its own.
 	OnExpired func(id message.SessionID, epoch message.Epoch)

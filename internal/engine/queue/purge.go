@@ -79,7 +79,7 @@ func (q *Queue) removeUnstored(report func(*message.Message)) {
 // the store refuses. The error is ErrMoving if the queue is being handed over.
 func (q *Queue) takeMessages(ctx context.Context, accept func(Stored) bool, onTaken func(*msgstore.Batch, Stored)) error {
 	check := func() error {
-		if q.closed || q.transfer.Stage() != transfer.Settled {
+		if q.closed || q.transfer.Stage() != transfer.Settled || q.hasMoved() {
 			return ErrMoving
 		}
 		return ctx.Err()
@@ -113,6 +113,10 @@ func (q *Queue) takeMessages(ctx context.Context, accept func(Stored) bool, onTa
 	}
 	return err
 }
+
+// hasMoved reports whether another node owns the session, and may already have a copy of the waiting messages. The stage
+// does not show that after a restart, or after a late Open for an earlier registration.
+func (q *Queue) hasMoved() bool { return q.m.cfg.HasMoved != nil && q.m.cfg.HasMoved(q.id) }
 
 // removeWaiting removes from the queue those messages of a page that wait and that accept selects, and
 // returns them. They may have been read into memory. q.mu is held.

@@ -45,6 +45,7 @@ func (c *consumer) Close(r packet.Reason) {
 
 // rig is a manager with its store.
 type rig struct {
+	hasMoved  atomic.Bool // another node owns the session
 	t         fataler
 	fs        vfs.FS
 	store     *msgstore.Store
@@ -94,6 +95,7 @@ func (r *rig) start() {
 	cfg := Config{
 		Metrics: r.registry, OnDropped: r.dropped, Defaults: r.defaults, Redispatch: r.redispatch, HasOnlineMember: r.online,
 		NewID: func() message.ID { return message.ID{Origin: 99, Sequence: renewedIDs.Add(1)} }, Dedup: r.memory, PublishWill: r.publishWill,
+		HasMoved: func(message.SessionID) bool { return r.hasMoved.Load() },
 	}
 	if r.fs != nil {
 		s, err := msgstore.Open(msgstore.Config{Dir: "s", FS: r.fs, MinFreeBytes: -1})

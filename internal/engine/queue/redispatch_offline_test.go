@@ -99,6 +99,38 @@ func TestNoRedispatchWhenTheClientReturns(t *testing.T) {
 	}
 }
 
+// TestNoRedispatchAfterHandOver: the new owner of a session may have imported the group messages of a part, so the
+// former owner must not give them to another member.
+func TestNoRedispatchAfterHandOver(t *testing.T) {
+	for name, forgetHandOver := range map[string]func(*rig){
+		"late registration": func(r *rig) { r.open(unlimited(), false) },
+		"restart":           func(r *rig) { r.stop(); r.start() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, o, online := newGroupRig(t)
+			defer r.stop()
+			r.open(unlimited(), false)
+			r.m.SetSubscriptions(sid, []string{"$share/g/t"}, func(_ message.SessionID, filter string) (message.Subscription, bool) {
+				return message.Subscription{Filter: filter}, true
+			})
+			r.share(2, 5)
+			r.hasMoved.Store(true)
+			if part, err := r.m.HandOverPart(t.Context(), sid, 0, 10, r.hasMoved.Load); err != nil || len(part.Entries) != 5 {
+				t.Fatalf("handed over %d messages: %v", len(part.Entries), err)
+			}
+			forgetHandOver(r)
+			online.Store(true)
+			r.m.RedispatchOffline()
+			for r.m.CountRedispatching() > 0 {
+				runtime.Gosched()
+			}
+			if got := o.await(0); len(got) > 0 {
+				t.Errorf("other members got %v", got)
+			}
+		})
+	}
+}
+
 // TestRedispatchOverRestart: a message that was moved from its session goes to another member,
 // even if the process ends or the client returns before one has it. The end of the process
 // counts as the end of a connection.
