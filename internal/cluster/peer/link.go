@@ -87,7 +87,9 @@ type link struct {
 	ackRequested bool      // by a ping, because the buffer is half full
 	// unconfirmed are frames that were written and moved to the spool when the connection ended: the
 	// member may have refused them.
-	unconfirmed     map[uint64]queuedFrame
+	unconfirmed map[uint64]queuedFrame
+	// resending are the sequences of refused frames in the spool whose second copy has not been answered.
+	resending       map[uint64]bool
 	peerIncarnation uint32 // of the member on the last connection, 0 before the first
 
 	// probeSeq is the sequence whose acknowledgement is being timed, since probedAt; 0 for none.
@@ -105,7 +107,8 @@ type link struct {
 
 func newLink(p *Port, m Member, next uint64) *link {
 	l := &link{
-		p: p, node: m.ID, member: m, address: m.Address, firstSeq: next, nextSeq: next, writtenSeq: next - 1, unconfirmed: map[uint64]queuedFrame{},
+		p: p, node: m.ID, member: m, address: m.Address, firstSeq: next, nextSeq: next, writtenSeq: next - 1,
+		unconfirmed: map[uint64]queuedFrame{}, resending: map[uint64]bool{},
 		spoolLock: make(chan struct{}, 1), retryNow: make(chan struct{}, 1),
 	}
 	l.ctx, l.cancel = context.WithCancel(p.ctx)
@@ -268,7 +271,7 @@ type linkConn struct {
 // connect dials the member and exchanges hello and welcome.
 func (l *link) connect() (*linkConn, error) {
 	l.mu.Lock()
-	address, confirmed := l.address, l.ackedSeq
+	address, confirmed := l.address, l.finishedSeq()
 	l.mu.Unlock()
 	c, err := l.p.dialNode(l.ctx, KindLink, address, l.node, false)
 	if err != nil {

@@ -3,18 +3,15 @@ package peer
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"time"
-
-	"github.com/mqadmin/mqadmin/internal/base/wake"
 )
 
 // errNoAck ends the connection to a member that is running but does not acknowledge frames.
 var errNoAck = errors.New("no acknowledgement within link_ack_timeout")
 
 // encodeBatch encodes the next frames, from the spool or from the buffer. Pings are also sent under
-// load: they carry ackedSeq, which lets the member forget refusals.
+// load: they carry finishedSeq, which lets the member forget refusals.
 func (l *link) encodeBatch(b []byte, mayWait, isPingDue bool) (_ []byte, more bool, err error) {
 	l.mu.Lock()
 	for wait := !mayWait; !wait && l.state != linkLive && len(b) == 0 && err == nil; {
@@ -30,7 +27,7 @@ func (l *link) encodeBatch(b []byte, mayWait, isPingDue bool) (_ []byte, more bo
 		more = !mayWait || len(b) > 0
 	}
 	if isPingDue {
-		b = appendNumbers(b, typePing, l.ackedSeq)
+		b = appendNumbers(b, typePing, l.finishedSeq())
 	}
 	l.mu.Unlock()
 	if len(b) > 0 {
@@ -49,7 +46,7 @@ func (l *link) encodeBuffered(b []byte) []byte {
 	l.startAckProbe()
 	if !l.ackRequested && l.bytes > l.p.cfg.BufferSize/2 {
 		l.ackRequested = true
-		b = appendNumbers(b, typePing, l.ackedSeq) // the member answers at once
+		b = appendNumbers(b, typePing, l.finishedSeq()) // the member answers at once
 	}
 	return b
 }
@@ -100,7 +97,7 @@ func (l *link) readAnswers(s *linkConn) error {
 				reply.Answer(CodeAccepted, nil, l.readRound.Waker())
 				replies[i] = nil
 			}
-			l.truncateSpool(n)
+			l.truncateSpool()
 		case typeOutcome:
 			if err := decodeNumbers(b, &n, &v); err != nil {
 				return err
@@ -166,68 +163,20 @@ func (l *link) takeRefused(n uint64, code Code) Reply {
 			return reply
 		}
 	}
-	if code == CodeAccepted { // a relayed frame, for which the spool has answered meanwhile
+	if code == CodeAccepted || l.resending[n] { // the spool has answered for a relayed frame, or a new connection repeats a refusal
 		return nil
 	}
 	if e, ok := l.unconfirmed[n]; ok {
 		delete(l.unconfirmed, n)
-		return replyFunc(func(Code, error) { l.resendRefused(e) })
+		l.resending[n] = true
+		return replyFunc(func(Code, error) { l.resendRefused(n, e) })
 	}
 	if n < l.firstSeq && l.p.cfg.Spool != nil {
+		l.resending[n] = true
 		return replyFunc(func(Code, error) { l.resendSpooled(n) })
 	}
 	l.p.counters.refused.Inc()
 	return nil
-}
-
-// resendSpooled is resendRefused for a frame of an earlier process, which ended before it received
-// the refusal. The frame is in the spool until its acknowledgement, which follows the refusal.
-func (l *link) resendSpooled(seq uint64) {
-	page, err := l.p.cfg.Spool.Read(l.node, seq, 1)
-	if err == nil && (len(page) == 0 || page[0].Seq != seq) {
-		return // the earlier process has handled the refusal
-	}
-	var f Frame
-	if err == nil {
-		f, err = DecodeSpooled(page[0])
-	}
-	if err != nil {
-		l.p.counters.refused.Inc()
-		l.p.log.Error("could not reread a message that another node refused", slog.String("node", l.name()), slog.String("error", err.Error()))
-		return
-	}
-	l.resendRefused(f.toQueued())
-}
-
-// resendPause is the time for which a refused frame waits while the buffer or the spool has no room for it.
-const resendPause = 200 * time.Millisecond
-
-// resendRefused sends a refused frame again whose sender was told that it was accepted: the link
-// broke before the refusal, and the frame was spooled. Spooled obliges the member to store the
-// message.
-func (l *link) resendRefused(e queuedFrame) {
-	if e = e.asSpooled(); e.direct != nil {
-		e.direct.RefuseIfOffline = false
-	}
-	e.owned = false // the spool may still read the message
-	e.reply = replyFunc(func(_ Code, err error) {
-		switch {
-		case err == nil:
-		case errors.Is(err, ErrBufferFull), errors.Is(err, ErrNotSpooled):
-			time.AfterFunc(resendPause, func() { l.resendRefused(e) })
-		default:
-			l.p.counters.refused.Inc()
-			l.p.log.Error("a message for a session on another node is lost", slog.String("node", l.name()), slog.String("error", err.Error()))
-		}
-	})
-	l.mu.Lock()
-	l.resumeSpooling() // the acknowledgement is about to delete the only copy on disk
-	err := l.enqueue(e)
-	l.mu.Unlock()
-	if err != nil {
-		e.reply.Answer(0, err, wake.Waker{})
-	}
-	l.writer.wake(wake.Waker{})
 }
 
 // isAckOverdue reports whether frames await an acknowledgement and AckTimeout has passed without

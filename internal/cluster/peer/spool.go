@@ -13,23 +13,6 @@ func (l *link) isSpooling() bool {
 	return l.p.cfg.Spool != nil && (l.state == linkDown || l.state == linkDraining)
 }
 
-// resumeSpooling makes the next frames go through the spool of a connected link. It cannot while the buffer has
-// frames that may move to the spool, because the spool takes frames only in their order. mu is held.
-func (l *link) resumeSpooling() {
-	if l.p.cfg.Spool == nil || l.isSpooling() {
-		return
-	}
-	for i := range l.buffer.Len() {
-		if e := l.buffer.At(i); e.msg.QoS > 0 && e.reply != nil {
-			return
-		}
-	}
-	if l.state == linkLive {
-		l.spoolNext = l.nextSeq
-	}
-	l.state = linkDraining
-}
-
 // spoolFrame appends a frame to the spool, after all earlier ones and without mu, which is held.
 func (l *link) spoolFrame(e queuedFrame) {
 	l.spoolMax = max(l.spoolMax, e.seq)
@@ -106,13 +89,13 @@ func (l *link) encodeSpooled(b []byte, from uint64, idle bool) (_ []byte, wait b
 	return b, false, nil
 }
 
-// truncateSpool deletes acknowledged frames from the spool, if it may hold any.
-func (l *link) truncateSpool(upTo uint64) {
+// truncateSpool deletes finished frames from the spool, if it may hold any.
+func (l *link) truncateSpool() {
 	if l.p.cfg.Spool == nil {
 		return
 	}
 	l.mu.Lock()
-	due := l.spoolMax != 0
+	upTo, due := l.finishedSeq(), l.spoolMax != 0
 	if due && l.state == linkLive && upTo >= l.spoolMax {
 		l.spoolMax = 0
 	}

@@ -247,6 +247,43 @@ func TestRefusalHeardAfterRestart(t *testing.T) {
 	})
 }
 
+// A refused frame is sent again behind the frames in the buffer, so that copy is only in memory. The spool keeps the
+// original until the member has answered, and a later process sends it again.
+func TestRefusedFrameSurvivesRestartOnBusyLink(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f, spool := newFabric(), &memSpool{t: t}
+		one, in := pair(t, f, func(c *testConfig) { c.Spool = spool })
+		answerWith := func(answer func(Frame, func(Code))) {
+			in.mu.Lock()
+			defer in.mu.Unlock()
+			in.answer = answer
+		}
+		var refuse func(Code)
+		answerWith(func(_ Frame, done func(Code)) { refuse = done })
+		one.Send(2, publish("refused", 1), newOutcomes().of("refused"))
+		synctest.Wait()
+		var unanswered []func(Code)
+		answerWith(func(_ Frame, done func(Code)) { unanswered = append(unanswered, done) })
+		f.cut(false) // the frame moves to the spool, and the link reconnects
+		pass(time.Second)
+		one.Send(2, publish("busy", 1), newOutcomes().of("busy"))
+		synctest.Wait()
+		refuse(CodeError)
+		pass(time.Second)
+		one.Close()
+		answerWith(func(_ Frame, done func(Code)) { done(CodeAccepted) })
+		for _, done := range unanswered {
+			done(CodeError)
+		}
+		again := startPort(t, f, 1, func(c *testConfig) { c.Identity.Incarnation = 2; c.Spool = spool })
+		again.SetMembers([]Member{member(1), member(2)})
+		pass(5 * time.Second)
+		if d := cmp.Diff([]string{"refused", "busy", "refused", "refused"}, in.topics()); d != "" || spool.len() != 0 {
+			t.Errorf("%d frames are left in the spool; received (-want +got):\n%s", spool.len(), d)
+		}
+	})
+}
+
 func TestSpoolThatFails(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFabric()
