@@ -108,6 +108,7 @@ func TestMultipleSessionsDisconnect(t *testing.T) {
 	}
 	a.ended(packet.AdministrativeAction)
 	b.ended(packet.AdministrativeAction)
+	n.wg.Wait()
 	if i, ok := n.m.Get(id); !ok || i.State == queue.Online {
 		t.Errorf("%+v", i)
 	}
@@ -176,6 +177,7 @@ func TestRefusedConnectionEndsSession(t *testing.T) {
 		t.Errorf("CONNACK %v", a.Reason)
 	}
 	mallory.closed()
+	n.wg.Wait() // the end is reported after the socket is closed
 	n.registrar.mu.Lock()
 	defer n.registrar.mu.Unlock()
 	if ends := n.registrar.ends; len(ends) != 1 || ends[0].ID != id || ends[0].Epoch.Index == 0 {
