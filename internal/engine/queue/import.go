@@ -43,13 +43,19 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, p
 }
 
 // importPart passes a part to q.transfer, and applies the result to b and to memory. If it returns an error,
-// it has changed neither. q.mu is held.
+// it has changed no message. q.mu is held.
 func (q *Queue) importPart(b *msgstore.Batch, part Part, pull ImportPart) error {
 	if err := q.loadExtent(); err != nil {
 		return err
 	}
 	if q.closed {
 		return ErrNoSession
+	}
+	// After a wipe of the metadata, a node that had imported messages of this queue can become its source.
+	if len(part.Unconfirmed) > 0 && q.transfer.Stage() == transfer.Settled {
+		if err := q.recordLeftBehind(); err != nil {
+			return err
+		}
 	}
 	withheld, err := q.readLists(q.transfer.SeqsToCompare(pull))
 	if err != nil {

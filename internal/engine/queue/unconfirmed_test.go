@@ -66,6 +66,21 @@ func (r *rig) all(from *rig, node message.NodeID) {
 	}
 }
 
+// TestUnconfirmedImportComesBack: the metadata is wiped during a move. The former owner keeps the session, and the
+// node that had imported its messages becomes its source.
+func TestUnconfirmedImportComesBack(t *testing.T) {
+	first, second := newRig(t, true), newRig(t, true)
+	defer first.stop()
+	defer second.stop()
+	second.importWithheld(first)
+	first.restart()
+	first.all(second, 2)
+	first.certain()
+	if i := first.m.Get(sid).Info(); i.Pending+i.Inflight != 3 {
+		t.Errorf("the queue has %d messages, want 3", i.Pending+i.Inflight)
+	}
+}
+
 // TestSourceHandsOverAgain: node 1 becomes unreachable after handing a part to node 2, and
 // does not learn that it has arrived. The session moves on while node 2 is unreachable. Its
 // next owner gets the part from node 1 again or, if node 1 has deleted it, from node 2.
