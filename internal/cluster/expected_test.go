@@ -76,3 +76,22 @@ func TestArrivalWithoutItsClient(t *testing.T) {
 		return nil
 	})
 }
+
+// A node that restarts may expect a session according to its old metadata, and then get a snapshot in which the session
+// has moved on. Messages must not wait for a queue that the node will never open.
+func TestReplacedViewEndsExpectation(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
+	a, b := startTwo(t)
+	r := durable("mover")
+	a.register(t, r)
+	b.queues.Expect(r.ID)
+	b.Reset(0, b.meta.View())
+	await(t, "the session is no longer expected", func() error {
+		if b.queues.IsExpected(r.ID) {
+			return errors.New("it is")
+		}
+		return nil
+	})
+}

@@ -280,6 +280,12 @@ func (f *fakeQueues) IsExpected(id message.SessionID) bool {
 	return f.expected[id]
 }
 
+func (f *fakeQueues) ListExpected() []message.SessionID {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Collect(maps.Keys(f.expected))
+}
+
 func (f *fakeQueues) HasQueue(id message.SessionID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -42,6 +42,7 @@ func (c *Cluster) Reset(_ uint64, v *state.View) {
 func (c *Cluster) syncWithView() {
 	c.refreshMembers()
 	c.syncConnections()
+	c.receiver.CancelMoved()
 	c.reconcile()
 	c.wg.Go(c.rerouteLeftovers) // the view may lack members that the last one had
 }

@@ -35,6 +35,7 @@ type Expecter interface {
 	// CancelExpect ends Expect without a queue.
 	CancelExpect(id message.SessionID)
 	IsExpected(id message.SessionID) bool
+	ListExpected() []message.SessionID
 	HasQueue(id message.SessionID) bool
 	Open(r queue.OpenRequest) (*queue.Queue, error)
 }

@@ -114,3 +114,11 @@ func (r *Receiver) Cancel(id message.SessionID) {
 		r.cfg.Queues.CancelExpect(id)
 	}
 }
+
+// CancelMoved calls Cancel for all expected sessions. A replaced view does not announce the sessions that have left this
+// node, and messages would wait for their queues forever.
+func (r *Receiver) CancelMoved() {
+	for _, id := range r.cfg.Queues.ListExpected() {
+		r.Cancel(id)
+	}
+}

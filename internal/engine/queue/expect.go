@@ -70,14 +70,19 @@ func (m *Manager) cancelExpected(id message.SessionID, reason error) {
 
 // cancelAllExpected makes all waiting deliveries fail, as the manager closes.
 func (m *Manager) cancelAllExpected() {
+	for _, id := range m.ListExpected() {
+		m.cancelExpected(id, ErrClosed)
+	}
+}
+
+// ListExpected returns the sessions for which Expect was called and Open has not followed.
+func (m *Manager) ListExpected() (ids []message.SessionID) {
 	for i := range m.shard {
 		m.shard[i].RLock()
-		ids := slices.Collect(maps.Keys(m.shard[i].expected))
+		ids = slices.AppendSeq(ids, maps.Keys(m.shard[i].expected))
 		m.shard[i].RUnlock()
-		for _, id := range ids {
-			m.cancelExpected(id, ErrClosed)
-		}
 	}
+	return ids
 }
 
 // IsExpected reports whether Expect was called and Open has not followed.
