@@ -286,6 +286,11 @@ func (k *checker) checkLeftovers() {
 			k.report(kindLeftover, open[0], []string{s.ID}, "%s has no PUBREL for %v", s.ID, open)
 		}
 	}
+	for _, n := range k.w.nodes() {
+		if ids := n.Parts().Queues.ListExpected(); len(ids) > 0 {
+			k.report(kindLeftover, "", []string{ids[0].ClientID}, "%s has not opened the queues of %v", n.Name, ids)
+		}
+	}
 	if n := metric(k.w.c, "cluster_spool_bytes"); n > 0 {
 		k.report(kindLeftover, "", nil, "the spools still hold %d bytes", n)
 	}

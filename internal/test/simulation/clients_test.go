@@ -25,6 +25,7 @@ type actor struct {
 type visit struct {
 	node     *simulation.Node
 	from, to time.Time
+	accepted bool // the client got a positive CONNACK
 }
 
 func (w *workload) newActor(id string, part int, durable bool) actor {
@@ -39,7 +40,7 @@ func (a *actor) dial(how func(*simulation.Node) (bool, error)) (present bool, er
 	v := visit{node: a.node, from: time.Now()}
 	present, err = how(a.node)
 	if _, unreachable := errors.AsType[*net.OpError](err); !unreachable {
-		v.to = time.Now()
+		v.to, v.accepted = time.Now(), err == nil && a.Connected() != nil
 		a.visits = append(a.visits, v)
 	}
 	return present, err
@@ -64,12 +65,27 @@ func (a *actor) move() {
 // hasMoved reports whether the session may have changed its node during an interval, because the client
 // went to another node or an operator changed the members.
 func (a *actor) hasMoved(from, to time.Time) bool {
-	for i, v := range a.visits[min(1, len(a.visits)):] {
-		if v.node != a.visits[i].node && !v.from.After(to) && !v.to.Before(from) {
+	for i, v := range a.visits {
+		if !v.from.After(to) && !v.to.Before(from) && mayOwnerDiffer(a.visits[:i], v.node) {
 			return true
 		}
 	}
 	return a.w.timeline.has(from, to, span.isAction)
+}
+
+// mayOwnerDiffer reports whether a node other than n may own the session after some visits. An attempt that the client
+// has abandoned can take effect after later attempts, even after the next accepted one.
+func mayOwnerDiffer(visits []visit, n *simulation.Node) bool {
+	hasAccepted := false
+	for _, v := range slices.Backward(visits) {
+		if v.accepted && hasAccepted {
+			break
+		}
+		if hasAccepted = hasAccepted || v.accepted; v.node != n {
+			return true
+		}
+	}
+	return false
 }
 
 // hasVisited reports whether the client had tried a node by some time.
