@@ -25,11 +25,13 @@ const (
 // ShowActivityRequest sets the period and the number of rows.
 type ShowActivityRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Length of the measurement, at most 10s; 1s if absent.
+	// Length of the measurement, at most 10s. The default is 1s.
 	Period *durationpb.Duration `protobuf:"bytes,1,opt,name=period,proto3" json:"period,omitempty"`
-	// Maximum number of rows in each list, at most 100; 0 means 10.
+	// Maximum number of rows in each list, at most 100. The value 0 selects the
+	// default of 10 rows.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	// If true, the node does not ask the other nodes. Nodes set this field when they call each other.
+	// If true, the node returns only its own data and does not ask the other
+	// nodes. Nodes set this field when they call each other.
 	LocalOnly     bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -93,8 +95,9 @@ type ShowActivityResponse struct {
 	Nodes []*NodeActivity `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// The clients that sent and received the most messages, busiest first.
 	Clients []*ClientActivity `protobuf:"bytes,2,rep,name=clients,proto3" json:"clients,omitempty"`
-	// The topics to which clients published the most messages, busiest first. Above a few thousand
-	// messages per second, the rates are estimated from a sample.
+	// The topics to which clients published the most messages, busiest first.
+	// When clients publish more than a few thousand messages per second, the
+	// broker estimates the rates from a sample of the messages.
 	Topics []*TopicActivity `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
 	// The clients with the most waiting messages, longest queue first.
 	Queues []*QueueLength `protobuf:"bytes,4,rep,name=queues,proto3" json:"queues,omitempty"`
@@ -186,7 +189,8 @@ type NodeActivity struct {
 	Clients int64 `protobuf:"varint,6,opt,name=clients,proto3" json:"clients,omitempty"`
 	// Number of messages waiting in queues.
 	Waiting int64 `protobuf:"varint,7,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// CPU usage of the broker, where 1 is one fully used processor.
+	// CPU usage of the broker. The value 1 means that one processor is fully
+	// used.
 	Cpu float64 `protobuf:"fixed64,8,opt,name=cpu,proto3" json:"cpu,omitempty"`
 	// Memory used by the broker, in bytes.
 	Memory        int64 `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`
@@ -292,7 +296,7 @@ type ClientActivity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// Node to which the client is connected.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
@@ -374,7 +378,7 @@ type TopicActivity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The topic.
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// Messages published to the topic per second.
 	Received      float64 `protobuf:"fixed64,3,opt,name=received,proto3" json:"received,omitempty"`
@@ -438,14 +442,14 @@ type QueueLength struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// Node that has the queue.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	// Number of waiting messages.
 	Waiting int64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Whether the client is connected. A long queue of a connected client means that the client
-	// consumes messages more slowly than they arrive.
+	// Whether the client is connected. If a connected client has a long queue,
+	// the client consumes messages more slowly than they arrive.
 	IsOnline      bool `protobuf:"varint,5,opt,name=is_online,json=isOnline,proto3" json:"is_online,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

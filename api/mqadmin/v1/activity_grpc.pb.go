@@ -28,11 +28,12 @@ const (
 //
 // ActivityService reports the current load of nodes, clients and topics.
 type ActivityServiceClient interface {
-	// ShowActivity counts messages on all nodes for a short period. It returns the busiest clients
-	// and topics of that period, and the longest queues. Nodes that do not respond are listed. The
-	// broker counts only while a call is running.
+	// ShowActivity counts messages on all nodes for a short period. It returns
+	// the busiest clients and topics of that period, and the longest queues.
+	// Nodes that do not respond are listed. The broker collects these counts only
+	// while a ShowActivity call is running.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowActivity(ctx context.Context, in *ShowActivityRequest, opts ...grpc.CallOption) (*ShowActivityResponse, error)
 }
 
@@ -60,11 +61,12 @@ func (c *activityServiceClient) ShowActivity(ctx context.Context, in *ShowActivi
 //
 // ActivityService reports the current load of nodes, clients and topics.
 type ActivityServiceServer interface {
-	// ShowActivity counts messages on all nodes for a short period. It returns the busiest clients
-	// and topics of that period, and the longest queues. Nodes that do not respond are listed. The
-	// broker counts only while a call is running.
+	// ShowActivity counts messages on all nodes for a short period. It returns
+	// the busiest clients and topics of that period, and the longest queues.
+	// Nodes that do not respond are listed. The broker collects these counts only
+	// while a ShowActivity call is running.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowActivity(context.Context, *ShowActivityRequest) (*ShowActivityResponse, error)
 	mustEmbedUnimplementedActivityServiceServer()
 }

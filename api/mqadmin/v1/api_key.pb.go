@@ -25,14 +25,16 @@ const (
 // CreateApiKeyRequest describes the new key.
 type CreateApiKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the key gives access to: mgmt (this API, the default), status, metrics, health, api2 or
-	// httppub.
+	// The API that the key gives access to: mgmt (the admin API, which is the
+	// default), status, metrics, health, api2 or httppub.
 	Scope string `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	// Role of a key with the scope mgmt: viewer, operator or admin (the default).
+	// Role of the key: viewer, operator or admin (the default). Only keys with
+	// the scope mgmt have a role.
 	KeyRole string `protobuf:"bytes,2,opt,name=key_role,json=keyRole,proto3" json:"key_role,omitempty"`
-	// Expiry time; absent if it never expires.
+	// Expiry time. The field is absent if there is no expiry.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// The secret to use; empty to generate a random one.
+	// The secret of the new key. If this field is empty, the broker generates a
+	// random secret.
 	Secret        string `protobuf:"bytes,4,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -96,7 +98,8 @@ func (x *CreateApiKeyRequest) GetSecret() string {
 	return ""
 }
 
-// CreateApiKeyResponse contains the new key. It is the only response that includes the secret.
+// CreateApiKeyResponse contains the new key. No other response includes the
+// secret of the key.
 type CreateApiKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The secret.
@@ -156,11 +159,12 @@ type ApiKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifier of the key: the first 16 hexadecimal digits of the SHA-256 hash of the secret.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// What the key gives access to.
+	// The API that the key gives access to.
 	Scope string `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
-	// viewer, operator or admin if the scope is mgmt; otherwise empty.
+	// Role of the key: viewer, operator or admin. The field is empty unless the
+	// scope is mgmt.
 	KeyRole string `protobuf:"bytes,3,opt,name=key_role,json=keyRole,proto3" json:"key_role,omitempty"`
-	// Expiry time; absent if it never expires.
+	// Expiry time. The field is absent if there is no expiry.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// Whether the key has expired, according to the clock of the node that handles the call.
 	Expired bool `protobuf:"varint,5,opt,name=expired,proto3" json:"expired,omitempty"`
@@ -346,7 +350,8 @@ func (*DeleteApiKeyResponse) Descriptor() ([]byte, []int) {
 // ShowApiKeysRequest selects keys.
 type ShowApiKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Selects the keys of this scope; empty for all scopes.
+	// Selects the keys of this scope. If the field is empty, the call applies to
+	// all scopes.
 	Scope         string `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,23 +28,25 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ApiKeyService creates, lists and deletes API keys. A key gives access to the admin API over TLS,
-// or to a module of the HTTP listeners. Keys are replicated to all nodes.
+// ApiKeyService creates, lists and deletes API keys. A key gives access to the
+// admin API over TLS, or to one group of HTTP endpoints, such as the metrics or
+// the health checks. Keys are replicated to all nodes.
 type ApiKeyServiceClient interface {
-	// CreateApiKey creates a key and returns its secret. The secret is not stored and cannot be
-	// retrieved later.
+	// CreateApiKey creates a key and returns its secret. The secret is not stored
+	// and cannot be retrieved later.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), ALREADY_EXISTS (API_KEY_EXISTS),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
+	// ALREADY_EXISTS (API_KEY_EXISTS), RESOURCE_EXHAUSTED (LIMIT_REACHED),
+	// UNAVAILABLE (NO_QUORUM).
 	CreateApiKey(ctx context.Context, in *CreateApiKeyRequest, opts ...grpc.CallOption) (*CreateApiKeyResponse, error)
 	// DeleteApiKey revokes a key on all nodes.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE
-	// (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE (NO_QUORUM).
 	DeleteApiKey(ctx context.Context, in *DeleteApiKeyRequest, opts ...grpc.CallOption) (*DeleteApiKeyResponse, error)
 	// ShowApiKeys lists the keys without their secrets, ordered by scope and id.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowApiKeys(ctx context.Context, in *ShowApiKeysRequest, opts ...grpc.CallOption) (*ShowApiKeysResponse, error)
 }
 
@@ -90,23 +92,25 @@ func (c *apiKeyServiceClient) ShowApiKeys(ctx context.Context, in *ShowApiKeysRe
 // All implementations must embed UnimplementedApiKeyServiceServer
 // for forward compatibility.
 //
-// ApiKeyService creates, lists and deletes API keys. A key gives access to the admin API over TLS,
-// or to a module of the HTTP listeners. Keys are replicated to all nodes.
+// ApiKeyService creates, lists and deletes API keys. A key gives access to the
+// admin API over TLS, or to one group of HTTP endpoints, such as the metrics or
+// the health checks. Keys are replicated to all nodes.
 type ApiKeyServiceServer interface {
-	// CreateApiKey creates a key and returns its secret. The secret is not stored and cannot be
-	// retrieved later.
+	// CreateApiKey creates a key and returns its secret. The secret is not stored
+	// and cannot be retrieved later.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), ALREADY_EXISTS (API_KEY_EXISTS),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
+	// ALREADY_EXISTS (API_KEY_EXISTS), RESOURCE_EXHAUSTED (LIMIT_REACHED),
+	// UNAVAILABLE (NO_QUORUM).
 	CreateApiKey(context.Context, *CreateApiKeyRequest) (*CreateApiKeyResponse, error)
 	// DeleteApiKey revokes a key on all nodes.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE
-	// (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE (NO_QUORUM).
 	DeleteApiKey(context.Context, *DeleteApiKeyRequest) (*DeleteApiKeyResponse, error)
 	// ShowApiKeys lists the keys without their secrets, ordered by scope and id.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ShowApiKeys(context.Context, *ShowApiKeysRequest) (*ShowApiKeysResponse, error)
 	mustEmbedUnimplementedApiKeyServiceServer()
 }

@@ -26,14 +26,17 @@ const (
 // ShowAuditRequest selects entries.
 type ShowAuditRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Maximum number of entries; 0 means 100. If more entries match, the latest are returned.
+	// Maximum number of entries to return. The value 0 selects the default of 100
+	// entries. If more entries match, the latest entries are returned.
 	Limit uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Selects entries from this time on; absent for all.
+	// Selects the entries that were written at or after this time. If the field
+	// is absent, entries of any age are selected.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	// Selects entries whose caller contains this text. If another node forwarded the call, the
-	// original caller is searched too.
+	// Selects entries in which the name of the caller contains this text. For a
+	// call that another node forwarded, the text may also match the name of the
+	// original caller.
 	Caller string `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`
-	// Selects entries whose method contains this text.
+	// Selects entries in which the name of the API method contains this text.
 	Method string `protobuf:"bytes,4,opt,name=method,proto3" json:"method,omitempty"`
 	// If true, only failed calls are returned.
 	Failed        bool `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
@@ -106,7 +109,7 @@ func (x *ShowAuditRequest) GetFailed() bool {
 	return false
 }
 
-// ShowAuditResponse contains the next entries.
+// ShowAuditResponse contains one batch of audit log entries.
 type ShowAuditResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The entries, oldest first.
@@ -159,9 +162,11 @@ type AuditEntry struct {
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
 	// The node that wrote the entry.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Identity of the caller: a uid, a certificate, an API key or a node.
+	// Identity of the caller, which is a Unix user id, a certificate, an API key
+	// or a node.
 	Caller string `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`
-	// The original caller if another node forwarded the call; otherwise empty.
+	// Identity of the original caller, if another node forwarded the call. The
+	// field is empty for direct calls.
 	For string `protobuf:"bytes,4,opt,name=for,proto3" json:"for,omitempty"`
 	// Network address of the caller, if the call came over the network.
 	Remote string `protobuf:"bytes,5,opt,name=remote,proto3" json:"remote,omitempty"`
@@ -169,7 +174,8 @@ type AuditEntry struct {
 	Method string `protobuf:"bytes,6,opt,name=method,proto3" json:"method,omitempty"`
 	// The request as JSON, without secrets.
 	Arguments string `protobuf:"bytes,7,opt,name=arguments,proto3" json:"arguments,omitempty"`
-	// The node that was asked to handle the call, if it was not this one.
+	// The node that the caller asked to handle the call. The field is empty if
+	// that is the node that wrote the audit entry.
 	Target string `protobuf:"bytes,8,opt,name=target,proto3" json:"target,omitempty"`
 	// Status code, such as OK or NOT_FOUND.
 	Code string `protobuf:"bytes,9,opt,name=code,proto3" json:"code,omitempty"`

@@ -28,10 +28,12 @@ const (
 //
 // AuditService reads the audit log of the node that handles the call.
 type AuditServiceClient interface {
-	// ShowAudit returns the latest entries that match the request, oldest first. It also reads
-	// rotated files that still exist.
+	// ShowAudit returns the latest audit log entries that match the request,
+	// oldest first. The call also searches the rotated audit log files that still
+	// exist.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), FAILED_PRECONDITION (AUDIT_OFF).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
+	// FAILED_PRECONDITION (AUDIT_OFF).
 	ShowAudit(ctx context.Context, in *ShowAuditRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowAuditResponse], error)
 }
 
@@ -68,10 +70,12 @@ type AuditService_ShowAuditClient = grpc.ServerStreamingClient[ShowAuditResponse
 //
 // AuditService reads the audit log of the node that handles the call.
 type AuditServiceServer interface {
-	// ShowAudit returns the latest entries that match the request, oldest first. It also reads
-	// rotated files that still exist.
+	// ShowAudit returns the latest audit log entries that match the request,
+	// oldest first. The call also searches the rotated audit log files that still
+	// exist.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), FAILED_PRECONDITION (AUDIT_OFF).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
+	// FAILED_PRECONDITION (AUDIT_OFF).
 	ShowAudit(*ShowAuditRequest, grpc.ServerStreamingServer[ShowAuditResponse]) error
 	mustEmbedUnimplementedAuditServiceServer()
 }

@@ -31,11 +31,13 @@ type Ban struct {
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
 	// Bans all clients from an address, such as 192.0.2.7, or from a range, such as 192.0.2.0/24.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// Mountpoint of client_id or user; empty for the default mountpoint. Not allowed with address.
+	// Mountpoint of the banned client id or user. An empty value means the
+	// default mountpoint. This field cannot be combined with the field `address`.
 	Mountpoint string `protobuf:"bytes,4,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// A note for operators on why the ban exists. It is not sent to clients.
+	// A note that tells operators why the ban exists. The note is not sent to
+	// clients.
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Expiry time; absent if it never expires.
+	// Expiry time. The field is absent if there is no expiry.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// When the ban was added.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
@@ -140,11 +142,13 @@ type AddBanRequest struct {
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
 	// Bans all clients from an address or an address range.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// Mountpoint of client_id or user; empty for the default mountpoint. Not allowed with address.
+	// Mountpoint of the banned client id or user. An empty value means the
+	// default mountpoint. This field cannot be combined with the field `address`.
 	Mountpoint string `protobuf:"bytes,4,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// A note for operators on why the ban exists. It is not sent to clients.
+	// A note that tells operators why the ban exists. The note is not sent to
+	// clients.
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Expiry time; absent if it never expires.
+	// Expiry time. The field is absent if there is no expiry.
 	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -284,9 +288,11 @@ type DeleteBanRequest struct {
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// User name.
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	// Address or range, written as when the ban was added.
+	// The banned address or address range, written exactly as it was in the
+	// AddBan call.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// Mountpoint of client_id or user; empty for the default mountpoint. Not allowed with address.
+	// Mountpoint of the banned client id or user. An empty value means the
+	// default mountpoint. This field cannot be combined with the field `address`.
 	Mountpoint    string `protobuf:"bytes,4,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

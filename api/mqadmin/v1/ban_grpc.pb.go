@@ -30,20 +30,22 @@ const (
 //
 // BanService prevents clients from connecting. Bans apply on all nodes and survive restarts.
 type BanServiceClient interface {
-	// AddBan bans clients and disconnects those that are connected. It replaces an existing ban of
-	// the same client id, user or address.
+	// AddBan bans clients and closes their current connections. If the same
+	// client id, user or address is already banned, the new ban replaces the old
+	// ban.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
-	// (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
+	// (NO_QUORUM).
 	AddBan(ctx context.Context, in *AddBanRequest, opts ...grpc.CallOption) (*AddBanResponse, error)
-	// DeleteBan lifts a ban, so that its clients can connect again.
+	// DeleteBan lifts a ban, so that the banned clients can connect again.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND (BAN_UNKNOWN),
-	// UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (BAN_UNKNOWN), UNAVAILABLE (NO_QUORUM).
 	DeleteBan(ctx context.Context, in *DeleteBanRequest, opts ...grpc.CallOption) (*DeleteBanResponse, error)
 	// ShowBans lists the active bans, ordered by client id, user and address.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowBans(ctx context.Context, in *ShowBansRequest, opts ...grpc.CallOption) (*ShowBansResponse, error)
 }
 
@@ -91,20 +93,22 @@ func (c *banServiceClient) ShowBans(ctx context.Context, in *ShowBansRequest, op
 //
 // BanService prevents clients from connecting. Bans apply on all nodes and survive restarts.
 type BanServiceServer interface {
-	// AddBan bans clients and disconnects those that are connected. It replaces an existing ban of
-	// the same client id, user or address.
+	// AddBan bans clients and closes their current connections. If the same
+	// client id, user or address is already banned, the new ban replaces the old
+	// ban.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
-	// (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
+	// (NO_QUORUM).
 	AddBan(context.Context, *AddBanRequest) (*AddBanResponse, error)
-	// DeleteBan lifts a ban, so that its clients can connect again.
+	// DeleteBan lifts a ban, so that the banned clients can connect again.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND (BAN_UNKNOWN),
-	// UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (BAN_UNKNOWN), UNAVAILABLE (NO_QUORUM).
 	DeleteBan(context.Context, *DeleteBanRequest) (*DeleteBanResponse, error)
 	// ShowBans lists the active bans, ordered by client id, user and address.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowBans(context.Context, *ShowBansRequest) (*ShowBansResponse, error)
 	mustEmbedUnimplementedBanServiceServer()
 }

@@ -112,25 +112,29 @@ type Bridge struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Address of the remote broker.
 	Endpoint string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	// connecting, connected, stalled (connected, but one side accepts no messages), waiting (for the
-	// next attempt), standby (another node runs the bridge) or stopped.
+	// State of the bridge: connecting, connected, stalled, waiting, standby or
+	// stopped. A stalled bridge is connected, but one of the two brokers accepts
+	// no messages. A waiting bridge is waiting for its next connection attempt.
+	// The state standby means that another node runs the bridge.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	// When the bridge entered this state.
 	Since *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
-	// The node that runs the bridge; empty if it is not known.
+	// The node that runs the bridge. The field is empty if it is not known.
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	// The most recent error. Its cause may no longer exist.
+	// The most recent error of the bridge. The error is still shown after its
+	// cause has been fixed.
 	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
 	// When that error occurred.
 	ErrorTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=error_time,json=errorTime,proto3" json:"error_time,omitempty"`
-	// Number of messages waiting to be sent to the remote broker. Only the node that runs the bridge
-	// reports it.
+	// Number of messages waiting to be sent to the remote broker. Only the node
+	// that runs the bridge reports this number.
 	Waiting uint64 `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Maximum number of waiting messages; 0 is no limit.
+	// Maximum number of messages that can wait to be sent. The value 0 means no
+	// limit.
 	MaxWaiting uint64 `protobuf:"varint,9,opt,name=max_waiting,json=maxWaiting,proto3" json:"max_waiting,omitempty"`
-	// Number of messages that did not cross the bridge since this node started.
+	// Number of messages that the bridge has dropped since this node started.
 	Dropped uint64 `protobuf:"varint,10,opt,name=dropped,proto3" json:"dropped,omitempty"`
-	// The dropped messages by reason, ordered by reason.
+	// The number of dropped messages for each reason, sorted by reason.
 	Losses []*BridgeLoss `protobuf:"bytes,11,rep,name=losses,proto3" json:"losses,omitempty"`
 	// Subscriptions that the remote broker has not confirmed on the current connection.
 	MissingSubscriptions []*BridgeSubscription `protobuf:"bytes,12,rep,name=missing_subscriptions,json=missingSubscriptions,proto3" json:"missing_subscriptions,omitempty"`
@@ -252,11 +256,12 @@ func (x *Bridge) GetMissingSubscriptions() []*BridgeSubscription {
 	return nil
 }
 
-// BridgeLoss counts the messages that did not cross a bridge for one reason.
+// BridgeLoss counts the messages that a bridge has dropped for one reason.
 type BridgeLoss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// refused, undeliverable, too_large, invalid_topic, no_rule, too_slow, or a reason of the
-	// bridge's queue such as queue_full, expired or offline.
+	// Why the messages were dropped: refused, undeliverable, too_large,
+	// invalid_topic, no_rule or too_slow. Messages that the queue of the bridge
+	// dropped have a reason such as queue_full, expired or offline.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Number of messages.
 	Messages      uint64 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
@@ -308,12 +313,14 @@ func (x *BridgeLoss) GetMessages() uint64 {
 	return 0
 }
 
-// BridgeSubscription is a subscription of a bridge at the remote broker.
+// BridgeSubscription is a subscription that a bridge makes on the remote
+// broker.
 type BridgeSubscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topic filter at the remote broker.
 	Filter string `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Why the last attempt to subscribe failed; empty if no attempt has failed.
+	// Why the last attempt to subscribe failed. The field is empty if no attempt
+	// has failed.
 	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -366,7 +373,7 @@ func (x *BridgeSubscription) GetError() string {
 // StartBridgeRequest identifies a bridge.
 type StartBridgeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the bridge; empty for all bridges.
+	// Name of the bridge. If the field is empty, the call applies to all bridges.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,22 +28,25 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BridgeService shows and controls the bridges to other brokers, as seen by the node that handles
-// the call.
+// BridgeService shows and controls the bridges to other brokers. The calls
+// apply to the node that handles them.
 type BridgeServiceClient interface {
-	// ShowBridges returns the bridges in this node's configuration, ordered by name.
+	// ShowBridges returns the bridges in this node's configuration, ordered by
+	// name.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowBridges(ctx context.Context, in *ShowBridgesRequest, opts ...grpc.CallOption) (*ShowBridgesResponse, error)
-	// StartBridge makes a bridge reconnect on this node. It also starts a bridge that was stopped
-	// with StopBridge.
+	// StartBridge makes a bridge reconnect on this node. It also starts a bridge
+	// that was stopped with StopBridge.
 	//
-	// Status codes: NOT_FOUND (BRIDGE_UNKNOWN).
+	// Status codes (and error reasons): NOT_FOUND (BRIDGE_UNKNOWN).
 	StartBridge(ctx context.Context, in *StartBridgeRequest, opts ...grpc.CallOption) (*StartBridgeResponse, error)
-	// StopBridge stops a bridge on this node until StartBridge is called or the broker restarts. If
-	// another node has the same bridge configured, that node takes it over.
+	// StopBridge stops a bridge on this node until StartBridge is called or the
+	// broker restarts. If the same bridge is configured on another node, the
+	// other node takes over the bridge.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (BRIDGE_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (BRIDGE_UNKNOWN).
 	StopBridge(ctx context.Context, in *StopBridgeRequest, opts ...grpc.CallOption) (*StopBridgeResponse, error)
 }
 
@@ -89,22 +92,25 @@ func (c *bridgeServiceClient) StopBridge(ctx context.Context, in *StopBridgeRequ
 // All implementations must embed UnimplementedBridgeServiceServer
 // for forward compatibility.
 //
-// BridgeService shows and controls the bridges to other brokers, as seen by the node that handles
-// the call.
+// BridgeService shows and controls the bridges to other brokers. The calls
+// apply to the node that handles them.
 type BridgeServiceServer interface {
-	// ShowBridges returns the bridges in this node's configuration, ordered by name.
+	// ShowBridges returns the bridges in this node's configuration, ordered by
+	// name.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowBridges(context.Context, *ShowBridgesRequest) (*ShowBridgesResponse, error)
-	// StartBridge makes a bridge reconnect on this node. It also starts a bridge that was stopped
-	// with StopBridge.
+	// StartBridge makes a bridge reconnect on this node. It also starts a bridge
+	// that was stopped with StopBridge.
 	//
-	// Status codes: NOT_FOUND (BRIDGE_UNKNOWN).
+	// Status codes (and error reasons): NOT_FOUND (BRIDGE_UNKNOWN).
 	StartBridge(context.Context, *StartBridgeRequest) (*StartBridgeResponse, error)
-	// StopBridge stops a bridge on this node until StartBridge is called or the broker restarts. If
-	// another node has the same bridge configured, that node takes it over.
+	// StopBridge stops a bridge on this node until StartBridge is called or the
+	// broker restarts. If the same bridge is configured on another node, the
+	// other node takes over the bridge.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (BRIDGE_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (BRIDGE_UNKNOWN).
 	StopBridge(context.Context, *StopBridgeRequest) (*StopBridgeResponse, error)
 	mustEmbedUnimplementedBridgeServiceServer()
 }

@@ -84,17 +84,20 @@ type CloseSessionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The action to apply.
 	Action CloseAction `protobuf:"varint,1,opt,name=action,proto3,enum=mqadmin.v1.CloseAction" json:"action,omitempty"`
-	// Filters as in ShowSessions. A session is selected if one of its rows matches all of them.
+	// Filters with the same meaning as in ShowSessions. A session is selected if
+	// at least one of its ShowSessions rows matches every filter.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
 	// If not empty, only sessions with one of these client ids are selected.
 	ClientIds []string `protobuf:"bytes,3,rep,name=client_ids,json=clientIds,proto3" json:"client_ids,omitempty"`
 	// If set, only sessions that have been offline for at least this long are selected.
 	OfflineFor *durationpb.Duration `protobuf:"bytes,4,opt,name=offline_for,json=offlineFor,proto3" json:"offline_for,omitempty"`
-	// Maximum number of sessions per second on each node. The default is 2500.
+	// Maximum number of sessions that each node processes per second. The default
+	// is 2500.
 	Rate uint32 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
-	// Count the sessions, and change nothing.
+	// If true, the call only counts the matching sessions and changes nothing.
 	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Act only on the sessions of the answering node.
+	// If true, the call affects only the sessions on the node that handles the
+	// call.
 	LocalOnly     bool `protobuf:"varint,7,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -271,7 +274,7 @@ type JobProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of sessions that have been processed.
 	Done uint64 `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
-	// Number of sessions to process. It can grow during the operation.
+	// Number of sessions to process. This number can grow during the operation.
 	Total         uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -321,18 +324,20 @@ func (x *JobProgress) GetTotal() uint64 {
 	return 0
 }
 
-// CloseSessionsResult counts what was changed, or would be changed in a dry run.
+// CloseSessionsResult counts the sessions that were changed. In a dry run, it
+// counts the sessions that would be changed.
 type CloseSessionsResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Sessions whose connections were closed.
 	Disconnected uint64 `protobuf:"varint,1,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
 	// Sessions that were deleted.
 	Deleted uint64 `protobuf:"varint,2,opt,name=deleted,proto3" json:"deleted,omitempty"`
-	// Queued messages that were deleted with them.
+	// Number of queued messages that were deleted together with the sessions.
 	DeletedMessages uint64 `protobuf:"varint,3,opt,name=deleted_messages,json=deletedMessages,proto3" json:"deleted_messages,omitempty"`
-	// Selected sessions that were skipped, because their client had connected or disconnected in the meantime.
+	// Number of selected sessions that were skipped because the client connected
+	// or disconnected after the session was selected.
 	Skipped uint64 `protobuf:"varint,4,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// Nodes that did not complete their part.
+	// Nodes that failed to process all of their sessions.
 	Failures []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
 	// The call was a dry run.
 	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

@@ -28,13 +28,14 @@ const (
 //
 // BulkSessionService acts on all sessions that match a filter.
 type BulkSessionServiceClient interface {
-	// CloseSessions disconnects or deletes the sessions that meet all conditions of the
-	// request, which must have at least one. Each node checks the conditions for its own
-	// sessions, and keeps a session whose client has connected again since the check.
-	// Sessions of bridges are never selected. The last message has the result.
+	// CloseSessions disconnects or deletes the sessions that meet all conditions
+	// of the request. The request must have at least one condition. Each node
+	// checks the conditions for its own sessions. If a client reconnects after
+	// its session was selected, the session is skipped. Sessions of bridges are
+	// never selected. The last message of the stream contains the result.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT, UNKNOWN_FIELD),
-	// UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT, UNKNOWN_FIELD), UNAVAILABLE (NO_QUORUM).
 	CloseSessions(ctx context.Context, in *CloseSessionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CloseSessionsResponse], error)
 }
 
@@ -71,13 +72,14 @@ type BulkSessionService_CloseSessionsClient = grpc.ServerStreamingClient[CloseSe
 //
 // BulkSessionService acts on all sessions that match a filter.
 type BulkSessionServiceServer interface {
-	// CloseSessions disconnects or deletes the sessions that meet all conditions of the
-	// request, which must have at least one. Each node checks the conditions for its own
-	// sessions, and keeps a session whose client has connected again since the check.
-	// Sessions of bridges are never selected. The last message has the result.
+	// CloseSessions disconnects or deletes the sessions that meet all conditions
+	// of the request. The request must have at least one condition. Each node
+	// checks the conditions for its own sessions. If a client reconnects after
+	// its session was selected, the session is skipped. Sessions of bridges are
+	// never selected. The last message of the stream contains the result.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT, UNKNOWN_FIELD),
-	// UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT, UNKNOWN_FIELD), UNAVAILABLE (NO_QUORUM).
 	CloseSessions(*CloseSessionsRequest, grpc.ServerStreamingServer[CloseSessionsResponse]) error
 	mustEmbedUnimplementedBulkSessionServiceServer()
 }

@@ -29,9 +29,11 @@ type PartingKind int32
 const (
 	// Not known.
 	PartingKind_PARTING_KIND_UNSPECIFIED PartingKind = 0
-	// The cluster continued without the node. The node serves no clients until it joins again.
+	// A forced recovery removed the node from the cluster. The node serves no
+	// clients until it joins again.
 	PartingKind_PARTING_KIND_GIVEN_UP PartingKind = 1
-	// The node and the cluster each continued without the other, and both serve clients.
+	// A forced recovery split the node from the cluster, and both now serve
+	// clients independently.
 	PartingKind_PARTING_KIND_DIVERGED PartingKind = 2
 )
 
@@ -82,9 +84,10 @@ type MemberRole int32
 const (
 	// The node that handles the call does not know the role.
 	MemberRole_MEMBER_ROLE_UNSPECIFIED MemberRole = 0
-	// The node is the current leader: it votes, and it orders all changes.
+	// The node is the current leader, which votes and decides the order of all
+	// metadata changes.
 	MemberRole_MEMBER_ROLE_LEADER MemberRole = 1
-	// The node votes in elections and commits.
+	// The node votes in leader elections and on metadata changes.
 	MemberRole_MEMBER_ROLE_VOTER MemberRole = 2
 	// The node replicates the metadata but does not vote.
 	MemberRole_MEMBER_ROLE_NON_VOTER MemberRole = 3
@@ -139,7 +142,8 @@ type JoinPhase int32
 const (
 	// Not set. The broker never sends this value.
 	JoinPhase_JOIN_PHASE_UNSPECIFIED JoinPhase = 0
-	// Connecting to the discovery node and authenticating with the cookie.
+	// The node is connecting to the discovery node and authenticating with the
+	// cookie, which is the cluster's shared secret.
 	JoinPhase_JOIN_PHASE_CONNECT JoinPhase = 1
 	// Checking names, versions and members.
 	JoinPhase_JOIN_PHASE_CHECK JoinPhase = 2
@@ -147,7 +151,8 @@ const (
 	JoinPhase_JOIN_PHASE_CATCH_UP JoinPhase = 3
 	// Becoming a voter.
 	JoinPhase_JOIN_PHASE_PROMOTE JoinPhase = 4
-	// Merging this node's sessions and retained messages.
+	// The sessions and retained messages of the joining node are being merged
+	// into the cluster.
 	JoinPhase_JOIN_PHASE_MERGE JoinPhase = 5
 )
 
@@ -204,8 +209,8 @@ type Risk int32
 const (
 	// Not set. No risk is accepted.
 	Risk_RISK_UNSPECIFIED Risk = 0
-	// No majority can agree on the change. Nodes that are down now will no longer be members when
-	// they return.
+	// The change is made without the agreement of a majority of the nodes. Nodes
+	// that are down now will no longer be members when they come back.
 	Risk_RISK_QUORUM_LOSS Risk = 1
 )
 
@@ -248,7 +253,7 @@ func (Risk) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
-// LeavePhase is a step of a leave.
+// LeavePhase is one step in taking a node out of service.
 type LeavePhase int32
 
 const (
@@ -309,7 +314,7 @@ func (LeavePhase) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
-// LeaveOutcome is the state of a node after a leave.
+// LeaveOutcome is the state of a node after a LeaveCluster call.
 type LeaveOutcome int32
 
 const (
@@ -321,7 +326,8 @@ const (
 	LeaveOutcome_LEAVE_OUTCOME_LEFT LeaveOutcome = 2
 	// The node could not be reached and was removed.
 	LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN LeaveOutcome = 3
-	// The leave was cancelled, and the node accepts connections again.
+	// The earlier LeaveCluster call was cancelled, and the node accepts
+	// connections again.
 	LeaveOutcome_LEAVE_OUTCOME_RETURNED LeaveOutcome = 4
 )
 
@@ -414,16 +420,19 @@ type ShowClusterResponse struct {
 	Members []*Member `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
 	// Name of the node that handled the call.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Name of the leader; empty when there is none.
+	// Name of the leader. The field is empty when there is none.
 	Leader string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
-	// Whether this node has a leader that is supported by a majority.
+	// Whether this node is in contact with a leader that has the support of a
+	// majority of the cluster.
 	HasQuorum bool `protobuf:"varint,4,opt,name=has_quorum,json=hasQuorum,proto3" json:"has_quorum,omitempty"`
 	// Identity of the cluster, 16 hexadecimal digits.
 	ClusterId string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Number of forced recoveries that the cluster has gone through.
+	// Number of forced recoveries in the history of the cluster. A forced
+	// recovery removes unreachable nodes without the agreement of a majority.
 	Generation uint32 `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"`
-	// Nodes that a forced recovery has separated from the cluster, ordered by name. The list includes
-	// this node if its cluster continued without it.
+	// Nodes that a forced recovery has separated from the cluster, ordered by
+	// name. The node that handles the call is also listed if a forced recovery
+	// removed it.
 	Parted        []*PartedNode `protobuf:"bytes,7,rep,name=parted,proto3" json:"parted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -515,9 +524,11 @@ type PartedNode struct {
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Why the node is not part of the cluster.
 	Kind PartingKind `protobuf:"varint,2,opt,name=kind,proto3,enum=mqadmin.v1.PartingKind" json:"kind,omitempty"`
-	// Number of forced recoveries that the node's own cluster has gone through.
+	// Number of forced recoveries in the history of the cluster that this node
+	// now belongs to.
 	Generation uint32 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
-	// The discovery node that the node must use to join the cluster again; empty if unknown.
+	// The cluster member that the separated node must contact to join the cluster
+	// again. The field is empty if no such member is known.
 	DiscoveryNode string `protobuf:"bytes,4,opt,name=discovery_node,json=discoveryNode,proto3" json:"discovery_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -591,9 +602,11 @@ type Member struct {
 	Running bool `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
 	// Raft role of the node.
 	Role MemberRole `protobuf:"varint,3,opt,name=role,proto3,enum=mqadmin.v1.MemberRole" json:"role,omitempty"`
-	// Index of the last metadata change that the node has applied; absent if unknown.
+	// Position in the Raft log of the last metadata change that the node has
+	// applied. The field is absent if the position is unknown.
 	Applied *uint64 `protobuf:"varint,4,opt,name=applied,proto3,oneof" json:"applied,omitempty"`
-	// Number of changes by which the node is behind the most up-to-date node; absent if unknown.
+	// Number of metadata changes that the most up-to-date node has applied and
+	// this node has not. The field is absent if the number is unknown.
 	Lag *uint64 `protobuf:"varint,5,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
 	// Version of the broker on the node.
 	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
@@ -601,20 +614,25 @@ type Member struct {
 	Address string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
 	// Identity of the node's data directory, 16 hexadecimal digits.
 	NodeId string `protobuf:"bytes,8,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// When the node came up or, if it is not running, when it went down.
+	// When the node came up. For a node that is not running, this is the time
+	// when it went down.
 	Since *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
 	// Whether the node refuses new connections because it is cordoned or about to leave the cluster.
 	Cordoned bool `protobuf:"varint,10,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
-	// Whether the node's metadata diverged from this cluster's in a forced recovery.
+	// Whether a forced recovery left the node with metadata that differs from the
+	// metadata of this cluster.
 	Diverged bool `protobuf:"varint,11,opt,name=diverged,proto3" json:"diverged,omitempty"`
-	// Number of online and offline sessions on the node; absent if unknown.
+	// Number of online and offline sessions on the node. The field is absent if
+	// the value is unknown.
 	Sessions *int64 `protobuf:"varint,12,opt,name=sessions,proto3,oneof" json:"sessions,omitempty"`
-	// Number of messages in the node's queues; absent if unknown.
+	// Number of messages in the node's queues. The field is absent if the value
+	// is unknown.
 	Queued *int64 `protobuf:"varint,13,opt,name=queued,proto3,oneof" json:"queued,omitempty"`
-	// Whether a client can connect to the node and publish; absent if unknown.
+	// Whether a client can connect to the node and publish. The field is absent
+	// if the value is unknown.
 	Ready *bool `protobuf:"varint,14,opt,name=ready,proto3,oneof" json:"ready,omitempty"`
-	// Size of the messages that other nodes have spooled to disk for this node because it was
-	// unreachable, in bytes. Only nodes that responded are counted.
+	// Size in bytes of the messages that other nodes stored on disk for this node
+	// while it was unreachable. Only nodes that responded are counted.
 	SpooledBytes  int64 `protobuf:"varint,15,opt,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -758,7 +776,8 @@ func (x *Member) GetSpooledBytes() int64 {
 // JoinClusterRequest identifies the cluster to join.
 type JoinClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Any node of that cluster, as name@host or name@host:port. The default port is 44053.
+	// Any node of the cluster to join, as name@host or name@host:port. The
+	// default port is 44053.
 	DiscoveryNode string `protobuf:"bytes,1,opt,name=discovery_node,json=discoveryNode,proto3" json:"discovery_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -801,7 +820,8 @@ func (x *JoinClusterRequest) GetDiscoveryNode() string {
 	return ""
 }
 
-// JoinClusterResponse reports the progress of a join. The last message contains the result.
+// JoinClusterResponse reports the progress of a join. The last message of the
+// stream contains the result.
 type JoinClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The content of this message.
@@ -880,7 +900,7 @@ type JoinClusterResponse_Progress struct {
 }
 
 type JoinClusterResponse_Result struct {
-	// The result of the completed join. No message follows it.
+	// The result of the completed join. This is the last message of the stream.
 	Result *JoinResult `protobuf:"bytes,2,opt,name=result,proto3,oneof"`
 }
 
@@ -895,7 +915,8 @@ type JoinProgress struct {
 	Phase JoinPhase `protobuf:"varint,1,opt,name=phase,proto3,enum=mqadmin.v1.JoinPhase" json:"phase,omitempty"`
 	// Human-readable description of the phase.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// Amount of work done in this phase. done and total are both 0 if the amount is unknown.
+	// Amount of work done in this phase. The fields `done` and `total` are both 0
+	// if the amount is unknown.
 	Done uint64 `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
 	// Total amount of work in this phase.
 	Total         uint64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
@@ -966,7 +987,8 @@ type JoinResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Names of all members, sorted.
 	Members []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
-	// Names of this node's settings and keys that were replaced by those of the cluster.
+	// Names of the settings and keys of the joining node that were replaced by
+	// the cluster's values.
 	Dropped       []string `protobuf:"bytes,2,rep,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1024,14 +1046,16 @@ type LeaveClusterRequest struct {
 	// If true, the node's connections are closed, its queues are moved, and it is removed from the
 	// cluster.
 	KillSessions bool `protobuf:"varint,2,opt,name=kill_sessions,json=killSessions,proto3" json:"kill_sessions,omitempty"`
-	// Interval between progress reports; 5 s by default.
+	// Interval between progress reports. The default is 5 s.
 	SummaryInterval *durationpb.Duration `protobuf:"bytes,3,opt,name=summary_interval,json=summaryInterval,proto3" json:"summary_interval,omitempty"`
-	// How long to wait for the node's sessions to go offline; 60 s by default.
+	// How long to wait for the node's sessions to go offline. The default is 60
+	// s.
 	Timeout *durationpb.Duration `protobuf:"bytes,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// The risks that the caller accepts.
 	AcceptRisks []Risk `protobuf:"varint,5,rep,packed,name=accept_risks,json=acceptRisks,proto3,enum=mqadmin.v1.Risk" json:"accept_risks,omitempty"`
-	// If true, an earlier leave without kill_sessions is cancelled, and the node accepts connections
-	// again. The other options are ignored.
+	// If true, the call cancels an earlier LeaveCluster call that did not set
+	// kill_sessions, and the node accepts connections again. When `cancel` is
+	// true, the other options are ignored.
 	Cancel        bool `protobuf:"varint,6,opt,name=cancel,proto3" json:"cancel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1109,7 +1133,8 @@ func (x *LeaveClusterRequest) GetCancel() bool {
 	return false
 }
 
-// LeaveClusterResponse reports the progress of a leave. The last message contains the result.
+// LeaveClusterResponse reports the progress of a LeaveCluster call. The last
+// message of the stream contains the result.
 type LeaveClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The content of this message.
@@ -1188,7 +1213,8 @@ type LeaveClusterResponse_Progress struct {
 }
 
 type LeaveClusterResponse_Result struct {
-	// The result of the completed leave. No message follows it.
+	// The result of the completed leave. This is the last message of the
+	// stream.
 	Result *LeaveResult `protobuf:"bytes,2,opt,name=result,proto3,oneof"`
 }
 
@@ -1196,12 +1222,13 @@ func (*LeaveClusterResponse_Progress) isLeaveClusterResponse_Event() {}
 
 func (*LeaveClusterResponse_Result) isLeaveClusterResponse_Event() {}
 
-// LeaveProgress describes the progress of a leave.
+// LeaveProgress describes the progress of a LeaveCluster call.
 type LeaveProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The current phase.
 	Phase LeavePhase `protobuf:"varint,1,opt,name=phase,proto3,enum=mqadmin.v1.LeavePhase" json:"phase,omitempty"`
-	// Human-readable description of the phase; empty if the counts below describe it.
+	// Human-readable description of the phase. The field is empty in phases that
+	// report their progress as numbers.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	// Sessions that are still online.
 	SessionsOnline int64 `protobuf:"varint,3,opt,name=sessions_online,json=sessionsOnline,proto3" json:"sessions_online,omitempty"`
@@ -1296,7 +1323,7 @@ func (x *LeaveProgress) GetMessagesTotal() int64 {
 	return 0
 }
 
-// LeaveResult is the outcome of a leave.
+// LeaveResult is the outcome of a LeaveCluster call.
 type LeaveResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What happened to the node.
@@ -1397,15 +1424,17 @@ func (x *PlanRecoveryRequest) GetNode() string {
 	return ""
 }
 
-// PlanRecoveryResponse describes the consequences of a recovery without a majority.
+// PlanRecoveryResponse describes the consequences of removing the unreachable
+// nodes without the agreement of a majority.
 type PlanRecoveryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The unreachable nodes that would be removed, ordered by name.
 	Lost []*LostMember `protobuf:"bytes,1,rep,name=lost,proto3" json:"lost,omitempty"`
-	// Names of the nodes that would continue, sorted.
+	// Names of the nodes that would remain in the cluster, sorted.
 	Members []string `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
-	// Whether the continuing nodes have every change that the cluster has committed. If false, the
-	// latest changes may exist only on the unreachable nodes.
+	// Whether the remaining nodes have every change that the cluster has
+	// committed. If false, the latest changes may exist only on the unreachable
+	// nodes.
 	Complete      bool `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1467,7 +1496,8 @@ type LostMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// When the node that handles the call last heard from the unreachable node; absent if unknown.
+	// When this node last heard from the unreachable node. The field is absent if
+	// the time is unknown.
 	LastContact *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"`
 	// Number of durable sessions that may have queued messages on the disk of the unreachable node.
 	Sessions      int64 `protobuf:"varint,3,opt,name=sessions,proto3" json:"sessions,omitempty"`

@@ -29,41 +29,51 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ClusterService shows and changes the membership of the cluster. Any node accepts any call, and
-// forwards to the leader the steps that only the leader can perform.
+// ClusterService shows and changes the membership of the cluster. You can send
+// any call to any node. If a step needs the leader, the node forwards that step
+// to the leader.
 type ClusterServiceClient interface {
-	// ShowCluster returns the members of the cluster as this node sees them, ordered by name. It also
-	// works without a quorum.
+	// ShowCluster returns the members of the cluster as this node sees them,
+	// ordered by name. The call works even if the node cannot reach a majority of
+	// the cluster.
 	//
-	// Status codes: UNAVAILABLE (SHUTTING_DOWN).
+	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
 	ShowCluster(ctx context.Context, in *ShowClusterRequest, opts ...grpc.CallOption) (*ShowClusterResponse, error)
-	// JoinCluster adds the node that handles the call to the cluster of the discovery node. The last
-	// message contains the result. If the call fails or the stream ends earlier, both sides stay
-	// unchanged. Do not call it on a node that is already in a cluster with other nodes.
+	// JoinCluster adds the node that handles the call to an existing cluster. The
+	// request names one member of that cluster, which is called the discovery
+	// node. The last message of the stream contains the result. If the call
+	// fails, or if the stream ends before the result, neither the joining node
+	// nor the cluster is changed. Do not call JoinCluster on a node that is
+	// already in a cluster with other nodes.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, BAD_NODE_NAME), FAILED_PRECONDITION
-	// (NODE_UNREACHABLE, SELF_JOIN, HAS_MEMBERS, COOKIE_MISMATCH, VERSION_MISMATCH,
-	// RISK_NOT_ACCEPTED, DIVERGED), ALREADY_EXISTS (ALREADY_MEMBER, NAME_TAKEN), ABORTED
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// BAD_NODE_NAME), FAILED_PRECONDITION (NODE_UNREACHABLE, SELF_JOIN,
+	// HAS_MEMBERS, COOKIE_MISMATCH, VERSION_MISMATCH, RISK_NOT_ACCEPTED,
+	// DIVERGED), ALREADY_EXISTS (ALREADY_MEMBER, NAME_TAKEN), ABORTED
 	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	JoinCluster(ctx context.Context, in *JoinClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[JoinClusterResponse], error)
-	// LeaveCluster takes a node out of service. Without kill_sessions, the node only stops accepting
-	// connections and remains a member. With kill_sessions, the node sends its clients to other
-	// nodes, moves its queues, and is removed from the cluster. An unreachable node is removed, and
-	// its durable sessions are assigned to the other nodes. If the node is the only member,
-	// kill_sessions stops it and keeps its data. The last message contains the result.
+	// LeaveCluster takes a node out of service. Without kill_sessions, the node
+	// only stops accepting connections and remains a member. With kill_sessions,
+	// the node sends its clients to other nodes, moves its queues, and is removed
+	// from the cluster. If the node is unreachable, the cluster removes it and
+	// assigns its durable sessions to the other nodes. If the node is the only
+	// member, kill_sessions stops the node and keeps its data. The last message
+	// of the stream contains the result.
 	//
-	// If RISK_QUORUM_LOSS is accepted, the reachable nodes continue without all unreachable nodes,
-	// even though they are not a majority. PlanRecovery shows the consequences in advance.
+	// If the caller accepts the risk RISK_QUORUM_LOSS, all unreachable nodes are
+	// removed, even if the remaining nodes are not a majority. Call PlanRecovery
+	// first to see the consequences of such a forced recovery.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN),
-	// FAILED_PRECONDITION (RISK_NOT_ACCEPTED, LAST_NODE, SESSIONS_ONLINE, NOTHING_TO_FORCE), ABORTED
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN), FAILED_PRECONDITION
+	// (RISK_NOT_ACCEPTED, LAST_NODE, SESSIONS_ONLINE, NOTHING_TO_FORCE), ABORTED
 	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	LeaveCluster(ctx context.Context, in *LeaveClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LeaveClusterResponse], error)
-	// PlanRecovery shows what would happen if this node continued without a failed node and without a
-	// majority. It changes nothing.
+	// PlanRecovery previews a forced recovery, which removes failed nodes from a
+	// cluster that has lost its majority. The call changes nothing.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (NODE_UNKNOWN),
-	// FAILED_PRECONDITION (NOTHING_TO_FORCE).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (NODE_UNKNOWN), FAILED_PRECONDITION (NOTHING_TO_FORCE).
 	PlanRecovery(ctx context.Context, in *PlanRecoveryRequest, opts ...grpc.CallOption) (*PlanRecoveryResponse, error)
 }
 
@@ -137,41 +147,51 @@ func (c *clusterServiceClient) PlanRecovery(ctx context.Context, in *PlanRecover
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// ClusterService shows and changes the membership of the cluster. Any node accepts any call, and
-// forwards to the leader the steps that only the leader can perform.
+// ClusterService shows and changes the membership of the cluster. You can send
+// any call to any node. If a step needs the leader, the node forwards that step
+// to the leader.
 type ClusterServiceServer interface {
-	// ShowCluster returns the members of the cluster as this node sees them, ordered by name. It also
-	// works without a quorum.
+	// ShowCluster returns the members of the cluster as this node sees them,
+	// ordered by name. The call works even if the node cannot reach a majority of
+	// the cluster.
 	//
-	// Status codes: UNAVAILABLE (SHUTTING_DOWN).
+	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
 	ShowCluster(context.Context, *ShowClusterRequest) (*ShowClusterResponse, error)
-	// JoinCluster adds the node that handles the call to the cluster of the discovery node. The last
-	// message contains the result. If the call fails or the stream ends earlier, both sides stay
-	// unchanged. Do not call it on a node that is already in a cluster with other nodes.
+	// JoinCluster adds the node that handles the call to an existing cluster. The
+	// request names one member of that cluster, which is called the discovery
+	// node. The last message of the stream contains the result. If the call
+	// fails, or if the stream ends before the result, neither the joining node
+	// nor the cluster is changed. Do not call JoinCluster on a node that is
+	// already in a cluster with other nodes.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, BAD_NODE_NAME), FAILED_PRECONDITION
-	// (NODE_UNREACHABLE, SELF_JOIN, HAS_MEMBERS, COOKIE_MISMATCH, VERSION_MISMATCH,
-	// RISK_NOT_ACCEPTED, DIVERGED), ALREADY_EXISTS (ALREADY_MEMBER, NAME_TAKEN), ABORTED
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// BAD_NODE_NAME), FAILED_PRECONDITION (NODE_UNREACHABLE, SELF_JOIN,
+	// HAS_MEMBERS, COOKIE_MISMATCH, VERSION_MISMATCH, RISK_NOT_ACCEPTED,
+	// DIVERGED), ALREADY_EXISTS (ALREADY_MEMBER, NAME_TAKEN), ABORTED
 	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	JoinCluster(*JoinClusterRequest, grpc.ServerStreamingServer[JoinClusterResponse]) error
-	// LeaveCluster takes a node out of service. Without kill_sessions, the node only stops accepting
-	// connections and remains a member. With kill_sessions, the node sends its clients to other
-	// nodes, moves its queues, and is removed from the cluster. An unreachable node is removed, and
-	// its durable sessions are assigned to the other nodes. If the node is the only member,
-	// kill_sessions stops it and keeps its data. The last message contains the result.
+	// LeaveCluster takes a node out of service. Without kill_sessions, the node
+	// only stops accepting connections and remains a member. With kill_sessions,
+	// the node sends its clients to other nodes, moves its queues, and is removed
+	// from the cluster. If the node is unreachable, the cluster removes it and
+	// assigns its durable sessions to the other nodes. If the node is the only
+	// member, kill_sessions stops the node and keeps its data. The last message
+	// of the stream contains the result.
 	//
-	// If RISK_QUORUM_LOSS is accepted, the reachable nodes continue without all unreachable nodes,
-	// even though they are not a majority. PlanRecovery shows the consequences in advance.
+	// If the caller accepts the risk RISK_QUORUM_LOSS, all unreachable nodes are
+	// removed, even if the remaining nodes are not a majority. Call PlanRecovery
+	// first to see the consequences of such a forced recovery.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN),
-	// FAILED_PRECONDITION (RISK_NOT_ACCEPTED, LAST_NODE, SESSIONS_ONLINE, NOTHING_TO_FORCE), ABORTED
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN), FAILED_PRECONDITION
+	// (RISK_NOT_ACCEPTED, LAST_NODE, SESSIONS_ONLINE, NOTHING_TO_FORCE), ABORTED
 	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
 	LeaveCluster(*LeaveClusterRequest, grpc.ServerStreamingServer[LeaveClusterResponse]) error
-	// PlanRecovery shows what would happen if this node continued without a failed node and without a
-	// majority. It changes nothing.
+	// PlanRecovery previews a forced recovery, which removes failed nodes from a
+	// cluster that has lost its majority. The call changes nothing.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (NODE_UNKNOWN),
-	// FAILED_PRECONDITION (NOTHING_TO_FORCE).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (NODE_UNKNOWN), FAILED_PRECONDITION (NOTHING_TO_FORCE).
 	PlanRecovery(context.Context, *PlanRecoveryRequest) (*PlanRecoveryResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }

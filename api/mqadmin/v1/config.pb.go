@@ -26,7 +26,8 @@ type DiffConfigRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Also compare the settings that normally differ between nodes: names, addresses and paths.
 	IncludeNodeSpecific bool `protobuf:"varint,1,opt,name=include_node_specific,json=includeNodeSpecific,proto3" json:"include_node_specific,omitempty"`
-	// Only compare the answering node with its file.
+	// If true, the node that handles the call compares only its own settings with
+	// its configuration file.
 	LocalOnly     bool `protobuf:"varint,2,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -79,11 +80,12 @@ func (x *DiffConfigRequest) GetLocalOnly() bool {
 // DiffConfigResponse lists the differences.
 type DiffConfigResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The value on every node of each setting that differs between nodes, sorted by setting and node.
+	// The settings that differ between nodes, with one entry for each setting and
+	// node. The entries are sorted by setting and then by node.
 	BetweenNodes []*NodeValue `protobuf:"bytes,1,rep,name=between_nodes,json=betweenNodes,proto3" json:"between_nodes,omitempty"`
 	// Settings that differ from the configuration file, sorted by node and setting.
 	AgainstFile []*FileDifference `protobuf:"bytes,2,rep,name=against_file,json=againstFile,proto3" json:"against_file,omitempty"`
-	// Nodes that did not answer, or whose file is invalid.
+	// Nodes that did not respond, or whose configuration file is invalid.
 	Failures      []*NodeFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -147,7 +149,7 @@ type NodeValue struct {
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// Name of the node.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// The value in effect. It is empty if the setting is not set.
+	// The current value. The field is empty if the setting is not set.
 	Value         string `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -204,7 +206,8 @@ func (x *NodeValue) GetValue() string {
 	return ""
 }
 
-// FileDifference is a setting whose value in effect differs from the configuration file.
+// FileDifference is a setting whose current value differs from the value in the
+// configuration file.
 type FileDifference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the setting.
@@ -213,9 +216,12 @@ type FileDifference struct {
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// The value in effect.
 	Value string `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
-	// The value that the node would have after a start with the current file.
+	// The value that the setting would have if the node restarted with the
+	// current configuration file.
 	FileValue string `protobuf:"bytes,4,opt,name=file_value,json=fileValue,proto3" json:"file_value,omitempty"`
-	// The action that applies the file's value: "reload", "restart", or "reset" if the setting was changed at run time.
+	// The action that makes the value in the configuration file take effect:
+	// "reload", "restart" or "reset". A reset is needed if the setting was
+	// changed at run time.
 	Needs         string `protobuf:"bytes,5,opt,name=needs,proto3" json:"needs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -289,7 +295,8 @@ func (x *FileDifference) GetNeeds() string {
 // ReloadConfigRequest has the options of a reload.
 type ReloadConfigRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Check the configuration file and report what would change, and change nothing.
+	// If true, the node checks the configuration file and reports what would
+	// change, but applies nothing.
 	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -337,9 +344,11 @@ type ReloadConfigResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Settings that were changed, with their previous values.
 	Applied []*FileDifference `protobuf:"bytes,1,rep,name=applied,proto3" json:"applied,omitempty"`
-	// Settings that still differ from the file.
+	// Settings whose current value still differs from the configuration file
+	// after the reload.
 	Pending []*FileDifference `protobuf:"bytes,2,rep,name=pending,proto3" json:"pending,omitempty"`
-	// Why a certificate, password file or ACL file could not be reloaded. Its previous contents stay in use.
+	// Why a certificate, password file or ACL file could not be reloaded. The
+	// broker keeps using the previous contents of such a file.
 	FileError string `protobuf:"bytes,3,opt,name=file_error,json=fileError,proto3" json:"file_error,omitempty"`
 	// The call was a dry run.
 	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

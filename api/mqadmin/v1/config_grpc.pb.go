@@ -29,15 +29,18 @@ const (
 //
 // ConfigService compares and reloads the configuration files of the nodes.
 type ConfigServiceClient interface {
-	// DiffConfig compares the settings in effect between the nodes, and on each node with its
-	// configuration file. Secret values are hidden, and are not compared between nodes.
+	// DiffConfig compares the current settings of all nodes with each other. It
+	// also compares the current settings of each node with that node's
+	// configuration file. Secret values are hidden, and are not compared between
+	// nodes.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_FILE).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE).
 	DiffConfig(ctx context.Context, in *DiffConfigRequest, opts ...grpc.CallOption) (*DiffConfigResponse, error)
-	// ReloadConfig makes the answering node reload its configuration file, certificates,
-	// password files and ACL files. If the configuration file is invalid, nothing changes.
+	// ReloadConfig makes the node that handles the call reload its configuration
+	// file, certificates, password files and ACL files. If the configuration file
+	// is invalid, nothing changes.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_FILE).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE).
 	ReloadConfig(ctx context.Context, in *ReloadConfigRequest, opts ...grpc.CallOption) (*ReloadConfigResponse, error)
 }
 
@@ -75,15 +78,18 @@ func (c *configServiceClient) ReloadConfig(ctx context.Context, in *ReloadConfig
 //
 // ConfigService compares and reloads the configuration files of the nodes.
 type ConfigServiceServer interface {
-	// DiffConfig compares the settings in effect between the nodes, and on each node with its
-	// configuration file. Secret values are hidden, and are not compared between nodes.
+	// DiffConfig compares the current settings of all nodes with each other. It
+	// also compares the current settings of each node with that node's
+	// configuration file. Secret values are hidden, and are not compared between
+	// nodes.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_FILE).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE).
 	DiffConfig(context.Context, *DiffConfigRequest) (*DiffConfigResponse, error)
-	// ReloadConfig makes the answering node reload its configuration file, certificates,
-	// password files and ACL files. If the configuration file is invalid, nothing changes.
+	// ReloadConfig makes the node that handles the call reload its configuration
+	// file, certificates, password files and ACL files. If the configuration file
+	// is invalid, nothing changes.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_FILE).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE).
 	ReloadConfig(context.Context, *ReloadConfigRequest) (*ReloadConfigResponse, error)
 	mustEmbedUnimplementedConfigServiceServer()
 }

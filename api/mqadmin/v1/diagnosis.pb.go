@@ -84,7 +84,8 @@ type ProfileNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Type of the profile; required.
 	Kind ProfileKind `protobuf:"varint,1,opt,name=kind,proto3,enum=mqadmin.v1.ProfileKind" json:"kind,omitempty"`
-	// Duration of a CPU profile, at most one hour; 30 s if absent. The other profiles are snapshots.
+	// Duration of a CPU profile, at most one hour. The default is 30 s. Heap and
+	// goroutine profiles are snapshots and have no duration.
 	Duration      *durationpb.Duration `protobuf:"bytes,2,opt,name=duration,proto3" json:"duration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -183,8 +184,8 @@ func (x *ProfileNodeResponse) GetData() []byte {
 // ReportNodeRequest selects the content of the archive.
 type ReportNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Duration of the CPU profile in the archive, at most one hour; 5 s if absent. 0 omits the
-	// profile.
+	// Duration of the CPU profile in the archive, at most one hour. The default
+	// is 5 s. A duration of 0 leaves the CPU profile out of the archive.
 	CpuDuration   *durationpb.Duration `protobuf:"bytes,1,opt,name=cpu_duration,json=cpuDuration,proto3" json:"cpu_duration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -29,16 +29,19 @@ const (
 //
 // DiagnosisService collects diagnostic data from the node that handles the call, for bug reports.
 type DiagnosisServiceClient interface {
-	// ProfileNode profiles the broker process and streams the resulting file in parts.
+	// ProfileNode profiles the broker process and streams the resulting file in
+	// chunks.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ABORTED
-	// (OPERATION_RUNNING) if another CPU profile is being taken.
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), ABORTED (OPERATION_RUNNING) if another CPU profile is
+	// being taken.
 	ProfileNode(ctx context.Context, in *ProfileNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ProfileNodeResponse], error)
-	// ReportNode streams a gzip-compressed tar archive in parts. It contains the settings without
-	// secrets, version numbers, the state of the cluster and its metadata, the last lines of the log
-	// files, metrics and profiles. The logs contain client ids, user names and topics.
+	// ReportNode streams a gzip-compressed tar archive in chunks. The archive
+	// contains the settings without secrets, version numbers, the state of the
+	// cluster and its metadata, the last lines of the log files, metrics and
+	// profiles. The logs contain client ids, user names and topics.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ReportNode(ctx context.Context, in *ReportNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReportNodeResponse], error)
 }
 
@@ -94,16 +97,19 @@ type DiagnosisService_ReportNodeClient = grpc.ServerStreamingClient[ReportNodeRe
 //
 // DiagnosisService collects diagnostic data from the node that handles the call, for bug reports.
 type DiagnosisServiceServer interface {
-	// ProfileNode profiles the broker process and streams the resulting file in parts.
+	// ProfileNode profiles the broker process and streams the resulting file in
+	// chunks.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ABORTED
-	// (OPERATION_RUNNING) if another CPU profile is being taken.
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), ABORTED (OPERATION_RUNNING) if another CPU profile is
+	// being taken.
 	ProfileNode(*ProfileNodeRequest, grpc.ServerStreamingServer[ProfileNodeResponse]) error
-	// ReportNode streams a gzip-compressed tar archive in parts. It contains the settings without
-	// secrets, version numbers, the state of the cluster and its metadata, the last lines of the log
-	// files, metrics and profiles. The logs contain client ids, user names and topics.
+	// ReportNode streams a gzip-compressed tar archive in chunks. The archive
+	// contains the settings without secrets, version numbers, the state of the
+	// cluster and its metadata, the last lines of the log files, metrics and
+	// profiles. The logs contain client ids, user names and topics.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
 	ReportNode(*ReportNodeRequest, grpc.ServerStreamingServer[ReportNodeResponse]) error
 	mustEmbedUnimplementedDiagnosisServiceServer()
 }

@@ -67,7 +67,8 @@ type CheckClusterResponse struct {
 	Nodes uint32 `protobuf:"varint,2,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	// Number of running nodes.
 	Running uint32 `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
-	// Number of paths that were tested: one from each running node to each, including itself.
+	// Number of message paths that were tested. There is one path from each
+	// running node to every running node, including itself.
 	PathsTested uint32 `protobuf:"varint,4,opt,name=paths_tested,json=pathsTested,proto3" json:"paths_tested,omitempty"`
 	// Number of paths on which the test message arrived.
 	PathsWorking  uint32 `protobuf:"varint,5,opt,name=paths_working,json=pathsWorking,proto3" json:"paths_working,omitempty"`
@@ -145,11 +146,12 @@ type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The check that found it: "status", "messages", "clock" or "config".
 	Check string `protobuf:"bytes,1,opt,name=check,proto3" json:"check,omitempty"`
-	// Clients are affected now, or will be soon. Other problems are warnings.
+	// True if the problem affects clients now or will affect them soon. If false,
+	// the problem is only a warning.
 	Critical bool `protobuf:"varint,2,opt,name=critical,proto3" json:"critical,omitempty"`
 	// Description of the problem.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
-	// Advice on how to fix it.
+	// Advice on how to fix the problem.
 	Help          string `protobuf:"bytes,4,opt,name=help,proto3" json:"help,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

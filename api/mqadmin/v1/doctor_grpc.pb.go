@@ -28,11 +28,12 @@ const (
 //
 // DoctorService checks the health of the cluster.
 type DoctorServiceClient interface {
-	// CheckCluster returns the problems that the console shows. It also sends a test message
-	// between every pair of nodes, and compares their clocks and their configuration.
-	// It answers without a majority too.
+	// CheckCluster returns the problems that the web console shows. It also sends
+	// a test message between every pair of nodes, and compares their clocks and
+	// their configuration. The call works even if the node cannot reach a
+	// majority of the cluster.
 	//
-	// Status codes: UNAVAILABLE (SHUTTING_DOWN).
+	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
 	CheckCluster(ctx context.Context, in *CheckClusterRequest, opts ...grpc.CallOption) (*CheckClusterResponse, error)
 }
 
@@ -60,11 +61,12 @@ func (c *doctorServiceClient) CheckCluster(ctx context.Context, in *CheckCluster
 //
 // DoctorService checks the health of the cluster.
 type DoctorServiceServer interface {
-	// CheckCluster returns the problems that the console shows. It also sends a test message
-	// between every pair of nodes, and compares their clocks and their configuration.
-	// It answers without a majority too.
+	// CheckCluster returns the problems that the web console shows. It also sends
+	// a test message between every pair of nodes, and compares their clocks and
+	// their configuration. The call works even if the node cannot reach a
+	// majority of the cluster.
 	//
-	// Status codes: UNAVAILABLE (SHUTTING_DOWN).
+	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
 	CheckCluster(context.Context, *CheckClusterRequest) (*CheckClusterResponse, error)
 	mustEmbedUnimplementedDoctorServiceServer()
 }

@@ -21,9 +21,10 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ErrorReason is the machine-readable cause of a failed call. The name without its prefix is sent
-// as the reason of a google.rpc.ErrorInfo with the domain "mqadmin". The description of each value
-// lists its metadata keys and its gRPC status code.
+// ErrorReason is the machine-readable cause of a failed call. A failed call
+// returns it in the `reason` field of a google.rpc.ErrorInfo, without the
+// prefix ERROR_REASON_. The domain of that ErrorInfo is "mqadmin". The
+// description of each value lists its metadata keys and its gRPC status code.
 type ErrorReason int32
 
 const (
@@ -36,7 +37,8 @@ const (
 	// An argument has a value that is not allowed. Metadata: argument, value. Status:
 	// INVALID_ARGUMENT.
 	ErrorReason_ERROR_REASON_INVALID_ARGUMENT ErrorReason = 3
-	// A row has no such field. Metadata: field, suggestion. Status: INVALID_ARGUMENT.
+	// The request names a field that does not exist in the result rows. Metadata:
+	// field, suggestion. Status: INVALID_ARGUMENT.
 	ErrorReason_ERROR_REASON_UNKNOWN_FIELD ErrorReason = 4
 	// A limit of the broker was reached. Metadata: limit. Status: RESOURCE_EXHAUSTED.
 	ErrorReason_ERROR_REASON_LIMIT_REACHED ErrorReason = 5
@@ -49,9 +51,10 @@ const (
 	ErrorReason_ERROR_REASON_ROLE_TOO_LOW ErrorReason = 11
 	// Too many logins from the caller's address have failed. Status: UNAUTHENTICATED.
 	ErrorReason_ERROR_REASON_LOGIN_LIMITED ErrorReason = 12
-	// The scope has no API key with that secret or id. Status: NOT_FOUND.
+	// No API key with the given secret or id exists in the given scope. Status:
+	// NOT_FOUND.
 	ErrorReason_ERROR_REASON_API_KEY_UNKNOWN ErrorReason = 13
-	// The key already exists in that scope. Status: ALREADY_EXISTS.
+	// The API key already exists in the given scope. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_API_KEY_EXISTS ErrorReason = 14
 	// The audit log is disabled on the node. Metadata: setting. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_AUDIT_OFF ErrorReason = 15
@@ -63,36 +66,42 @@ const (
 	ErrorReason_ERROR_REASON_NOT_READY ErrorReason = 22
 	// The broker is stopping. Status: UNAVAILABLE.
 	ErrorReason_ERROR_REASON_SHUTTING_DOWN ErrorReason = 23
-	// No member has that name. Metadata: node, suggestion. Status: NOT_FOUND.
+	// No node in the cluster has the given name. Metadata: node, suggestion.
+	// Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_NODE_UNKNOWN ErrorReason = 30
 	// The node does not respond at its address. Metadata: node, address. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_NODE_UNREACHABLE ErrorReason = 31
 	// The node was asked to join itself. Metadata: node. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_SELF_JOIN ErrorReason = 32
-	// The node is already a member of that cluster. Metadata: node. Status: ALREADY_EXISTS.
+	// The node is already a member of the cluster that it was asked to join.
+	// Metadata: node. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_ALREADY_MEMBER ErrorReason = 33
 	// The joining node is already in a cluster with other nodes. Metadata: members. Status:
 	// FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_HAS_MEMBERS ErrorReason = 34
-	// The two nodes have different cookies. Metadata: node, address. Status: FAILED_PRECONDITION.
+	// The two nodes have different cookies (the shared secret of a cluster).
+	// Metadata: node, address. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_COOKIE_MISMATCH ErrorReason = 35
 	// The two nodes have no protocol version in common. Metadata: node, version, own_version. Status:
 	// FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_VERSION_MISMATCH ErrorReason = 36
-	// A running member has the same name. Metadata: node. Status: ALREADY_EXISTS.
+	// A running member of the cluster has the same name as the joining node.
+	// Metadata: node. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_NAME_TAKEN ErrorReason = 37
-	// No majority can commit the operation, and the caller has not accepted that risk. Metadata:
-	// node, risk, command (the command line to run instead). Status: FAILED_PRECONDITION.
+	// The operation would have to proceed without a majority of the nodes, and
+	// the caller has not accepted that risk. Metadata: node, risk, command (the
+	// command line to run instead). Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED ErrorReason = 38
-	// The node is the only member, or the only member that is ready. Metadata: node. Status:
-	// FAILED_PRECONDITION.
+	// The cluster has no other node, or no other node that is ready for clients.
+	// Metadata: node. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_LAST_NODE ErrorReason = 39
 	// Another join, leave or recovery is running. Metadata: operation. Status: ABORTED.
 	ErrorReason_ERROR_REASON_OPERATION_RUNNING ErrorReason = 40
 	// Some sessions were still online when the timeout expired. Nothing was removed, and the call can
 	// be repeated. Metadata: node, sessions. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_SESSIONS_ONLINE ErrorReason = 41
-	// The node belongs to a diverged cluster or to a different one. Metadata: node, cluster. Status:
+	// The node belongs to a different cluster, or to a part of this cluster that
+	// split off in a forced recovery. Metadata: node, cluster. Status:
 	// FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_DIVERGED ErrorReason = 42
 	// The node name does not contain a usable address. Metadata: node. Status: INVALID_ARGUMENT.
@@ -100,8 +109,9 @@ const (
 	// The node that received the call cannot reach the node that must handle it. Metadata: node.
 	// Status: UNAVAILABLE.
 	ErrorReason_ERROR_REASON_NODE_DOWN ErrorReason = 44
-	// A forced removal was requested, but the node is running or a majority can agree on a normal
-	// removal. Status: FAILED_PRECONDITION.
+	// A forced removal was requested but is not needed. Either the node is
+	// running, or a majority of the cluster can remove it in the normal way.
+	// Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_NOTHING_TO_FORCE ErrorReason = 45
 	// There is no such session. Metadata: client_id, mountpoint. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_SESSION_UNKNOWN ErrorReason = 50
@@ -114,7 +124,8 @@ const (
 	ErrorReason_ERROR_REASON_SETTING_NEEDS_RESTART ErrorReason = 71
 	// There is no such listener. Metadata: address. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_LISTENER_UNKNOWN ErrorReason = 72
-	// A listener already exists on that address. Metadata: address. Status: ALREADY_EXISTS.
+	// A listener already exists on the given address. Metadata: address. Status:
+	// ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_LISTENER_EXISTS ErrorReason = 73
 	// The listener cannot be opened. Metadata: address. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_LISTENER_FAILED ErrorReason = 74
@@ -140,9 +151,10 @@ const (
 	ErrorReason_ERROR_REASON_BRIDGE_UNKNOWN ErrorReason = 90
 	// There is no such ban. Metadata: client_id, user or address. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_BAN_UNKNOWN ErrorReason = 91
-	// The user exists with another password: name. ALREADY_EXISTS.
+	// A user with this name already exists and has a different password.
+	// Metadata: name. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_USER_EXISTS ErrorReason = 100
-	// The cluster has no such user: name. NOT_FOUND.
+	// The cluster has no user with this name. Metadata: name. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_USER_UNKNOWN ErrorReason = 101
 	// An uploaded file contains an error, and nothing was changed. Metadata: line. Status:
 	// INVALID_ARGUMENT.

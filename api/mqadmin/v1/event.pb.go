@@ -34,15 +34,18 @@ const (
 	EventType_EVENT_TYPE_CLIENT_DISCONNECTED EventType = 2
 	// A client was refused. The event includes the reason.
 	EventType_EVENT_TYPE_CLIENT_REFUSED EventType = 3
-	// A new connection used the client id of an existing one, which was closed.
+	// A new connection used the same client id as an existing connection, so the
+	// broker closed the existing connection.
 	EventType_EVENT_TYPE_SESSION_TAKEN_OVER EventType = 4
-	// A client reconnects too often, and its connections are delayed.
+	// A client reconnects too often, so the broker delays its new connections.
 	EventType_EVENT_TYPE_CLIENT_SLOWED EventType = 5
 	// A queue has started to drop messages.
 	EventType_EVENT_TYPE_MESSAGES_DROPPED EventType = 6
-	// A client was not authorized to publish. Repetitions within a minute are reported once.
+	// A client was not authorized to publish. Repeated denials within one minute
+	// produce only one event.
 	EventType_EVENT_TYPE_PUBLISH_DENIED EventType = 7
-	// A client was not authorized to subscribe. Repetitions within a minute are reported once.
+	// A client was not authorized to subscribe. Repeated denials within one
+	// minute produce only one event.
 	EventType_EVENT_TYPE_SUBSCRIBE_DENIED EventType = 8
 	// A node has joined the cluster.
 	EventType_EVENT_TYPE_MEMBER_JOINED EventType = 10
@@ -140,22 +143,27 @@ type WatchEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If true, the stream continues with new events.
 	Follow bool `protobuf:"varint,1,opt,name=follow,proto3" json:"follow,omitempty"`
-	// Maximum number of past events to send. If there are more, the latest are sent. If the field is
-	// absent, the nodes send all events that they have kept.
+	// Maximum number of past events to send. If there are more, the latest events
+	// are sent. If the field is absent, the nodes send all events that they have
+	// kept.
 	Limit *uint32 `protobuf:"varint,2,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
-	// Selects events of these types; empty for all types.
+	// Selects events of these types. If the field is empty, the call applies to
+	// all types.
 	Types []EventType `protobuf:"varint,3,rep,packed,name=types,proto3,enum=mqadmin.v1.EventType" json:"types,omitempty"`
 	// Selects events of this client.
 	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Selects events of clients in this mountpoint; absent for all mountpoints.
+	// Selects events of clients in this mountpoint. If the field is absent, the
+	// call applies to all mountpoints.
 	Mountpoint *string `protobuf:"bytes,5,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
 	// Selects events of clients with this user name.
 	User string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
-	// Selects events that this node reported, or that are about it.
+	// Selects the events that the named node reported, and the events about that
+	// node.
 	Node string `protobuf:"bytes,7,opt,name=node,proto3" json:"node,omitempty"`
 	// Selects events from this time on.
 	Since *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`
-	// If true, the node does not ask the other nodes. Nodes set this field when they call each other.
+	// If true, the node returns only its own data and does not ask the other
+	// nodes. Nodes set this field when they call each other.
 	LocalOnly     bool `protobuf:"varint,9,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -257,13 +265,15 @@ func (x *WatchEventsRequest) GetLocalOnly() bool {
 // WatchEventsResponse contains one event, or a notice about the stream.
 type WatchEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The event; absent if the message is a notice.
+	// The event. The field is absent if the message is a notice.
 	Event *Event `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
 	// Number of events that were dropped before this message because the caller read too slowly.
 	Lost uint64 `protobuf:"varint,2,opt,name=lost,proto3" json:"lost,omitempty"`
-	// A node whose events are missing from now on.
+	// Name of a node that stopped responding. The stream does not include the
+	// events of that node from this point on.
 	MissingNode string `protobuf:"bytes,3,opt,name=missing_node,json=missingNode,proto3" json:"missing_node,omitempty"`
-	// True when all past events have been sent. The following events are new.
+	// True when all past events have been sent. All later messages in the stream
+	// report new events.
 	Live bool `protobuf:"varint,4,opt,name=live,proto3" json:"live,omitempty"`
 	// True if the node in missing_node runs a version that does not support this call.
 	Outdated      bool `protobuf:"varint,5,opt,name=outdated,proto3" json:"outdated,omitempty"`
@@ -347,13 +357,14 @@ type Event struct {
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// User name of the client.
 	User string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
 	// Address of the client or listener.
 	Address string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
-	// Cause of the event. For a listener event, the name of the listener.
+	// Cause of the event. For an event about a listener, this field holds the
+	// name of the listener instead.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The node that the event is about.
 	Member string `protobuf:"bytes,9,opt,name=member,proto3" json:"member,omitempty"`

@@ -138,9 +138,10 @@ type StartListenerRequest struct {
 	Address *ListenerAddress `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
 	// Protocol, as in the configuration file: tcp, ssl, ws, wss, http or https.
 	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
-	// Options that differ from the configured values.
+	// Listener options that override the values in the configuration.
 	Options []*ListenerOption `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty"`
-	// Passphrase of the private key. It is a separate field so that it is never logged.
+	// Passphrase of the private key. The passphrase has its own field so that it
+	// is never logged.
 	KeyPassword   string `protobuf:"bytes,4,opt,name=key_password,json=keyPassword,proto3" json:"key_password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -648,25 +649,29 @@ func (x *ListenerTLS) GetPskfile() string {
 // Listener is one listener of the node.
 type Listener struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// mqtt, mqtts, mqttws, mqttwss, http, https, vmq or vmqs.
+	// Type of the listener: mqtt, mqtts, mqttws, mqttwss, http, https, vmq or
+	// vmqs.
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	// running, suspended or stopped.
+	// State of the listener: running, suspended or stopped.
 	Status string `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	// An IP address, or local:/path for a unix socket.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// The port; 0 for a unix socket.
 	Port uint32 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`
-	// Mountpoint of the listener's clients; empty for the default mountpoint.
+	// Mountpoint of the listener's clients. An empty value means the default
+	// mountpoint.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Maximum number of open connections; 0 is no limit.
+	// Maximum number of open connections. The value 0 means no limit.
 	MaxConns int64 `protobuf:"varint,6,opt,name=max_conns,json=maxConns,proto3" json:"max_conns,omitempty"`
-	// Number of open connections; absent if unknown.
+	// Number of open connections. The field is absent if the value is unknown.
 	ActiveConns *int64 `protobuf:"varint,7,opt,name=active_conns,json=activeConns,proto3,oneof" json:"active_conns,omitempty"`
-	// Total number of connections since the start; absent if unknown.
+	// Total number of connections since the start. The field is absent if the
+	// value is unknown.
 	AllConns *int64 `protobuf:"varint,8,opt,name=all_conns,json=allConns,proto3,oneof" json:"all_conns,omitempty"`
-	// TLS options; absent on listeners without TLS.
+	// TLS options. The field is absent on listeners without TLS.
 	Tls *ListenerTLS `protobuf:"bytes,9,opt,name=tls,proto3" json:"tls,omitempty"`
-	// Accepted MQTT protocol levels; empty if the listener is not for MQTT.
+	// The MQTT protocol versions that the listener accepts. The list is empty if
+	// the listener does not serve MQTT.
 	AllowedProtocolVersions []uint32 `protobuf:"varint,10,rep,packed,name=allowed_protocol_versions,json=allowedProtocolVersions,proto3" json:"allowed_protocol_versions,omitempty"`
 	// Whether anonymous clients are accepted regardless of allow_anonymous.
 	AllowAnonymousOverride bool `protobuf:"varint,11,opt,name=allow_anonymous_override,json=allowAnonymousOverride,proto3" json:"allow_anonymous_override,omitempty"`

@@ -35,29 +35,33 @@ const (
 type ListenerServiceClient interface {
 	// ShowListeners returns every listener, ordered by type, address and port.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowListeners(ctx context.Context, in *ShowListenersRequest, opts ...grpc.CallOption) (*ShowListenersResponse, error)
-	// StartListener opens a new listener. To resume a stopped listener, use RestartListener.
+	// StartListener opens a new listener. To resume a stopped listener, use
+	// RestartListener.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ALREADY_EXISTS
-	// (LISTENER_EXISTS), FAILED_PRECONDITION (LISTENER_FAILED).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), ALREADY_EXISTS (LISTENER_EXISTS), FAILED_PRECONDITION
+	// (LISTENER_FAILED).
 	StartListener(ctx context.Context, in *StartListenerRequest, opts ...grpc.CallOption) (*StartListenerResponse, error)
-	// StopListener makes a listener stop accepting connections. With kill_sessions it also closes the
-	// existing connections. The cluster port cannot be stopped.
+	// StopListener makes a listener stop accepting connections. With
+	// kill_sessions it also closes the existing connections. The cluster port
+	// cannot be stopped.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
-	// (LISTENER_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN).
 	StopListener(ctx context.Context, in *StopListenerRequest, opts ...grpc.CallOption) (*StopListenerResponse, error)
 	// RestartListener opens a listener that was stopped.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
-	// (LISTENER_UNKNOWN), FAILED_PRECONDITION (LISTENER_FAILED).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN), FAILED_PRECONDITION
+	// (LISTENER_FAILED).
 	RestartListener(ctx context.Context, in *RestartListenerRequest, opts ...grpc.CallOption) (*RestartListenerResponse, error)
-	// DeleteListener stops a listener, closes its connections, and removes it until the broker
-	// restarts. The cluster port cannot be deleted.
+	// DeleteListener stops a listener, closes its connections, and removes it
+	// until the broker restarts. The cluster port cannot be deleted.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
-	// (LISTENER_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN).
 	DeleteListener(ctx context.Context, in *DeleteListenerRequest, opts ...grpc.CallOption) (*DeleteListenerResponse, error)
 }
 
@@ -128,29 +132,33 @@ func (c *listenerServiceClient) DeleteListener(ctx context.Context, in *DeleteLi
 type ListenerServiceServer interface {
 	// ShowListeners returns every listener, ordered by type, address and port.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowListeners(context.Context, *ShowListenersRequest) (*ShowListenersResponse, error)
-	// StartListener opens a new listener. To resume a stopped listener, use RestartListener.
+	// StartListener opens a new listener. To resume a stopped listener, use
+	// RestartListener.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ALREADY_EXISTS
-	// (LISTENER_EXISTS), FAILED_PRECONDITION (LISTENER_FAILED).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), ALREADY_EXISTS (LISTENER_EXISTS), FAILED_PRECONDITION
+	// (LISTENER_FAILED).
 	StartListener(context.Context, *StartListenerRequest) (*StartListenerResponse, error)
-	// StopListener makes a listener stop accepting connections. With kill_sessions it also closes the
-	// existing connections. The cluster port cannot be stopped.
+	// StopListener makes a listener stop accepting connections. With
+	// kill_sessions it also closes the existing connections. The cluster port
+	// cannot be stopped.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
-	// (LISTENER_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN).
 	StopListener(context.Context, *StopListenerRequest) (*StopListenerResponse, error)
 	// RestartListener opens a listener that was stopped.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
-	// (LISTENER_UNKNOWN), FAILED_PRECONDITION (LISTENER_FAILED).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN), FAILED_PRECONDITION
+	// (LISTENER_FAILED).
 	RestartListener(context.Context, *RestartListenerRequest) (*RestartListenerResponse, error)
-	// DeleteListener stops a listener, closes its connections, and removes it until the broker
-	// restarts. The cluster port cannot be deleted.
+	// DeleteListener stops a listener, closes its connections, and removes it
+	// until the broker restarts. The cluster port cannot be deleted.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
-	// (LISTENER_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN).
 	DeleteListener(context.Context, *DeleteListenerRequest) (*DeleteListenerResponse, error)
 	mustEmbedUnimplementedListenerServiceServer()
 }

@@ -63,11 +63,12 @@ type LogHandler struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name: console, error, crash or syslog.
 	Logger string `protobuf:"bytes,1,opt,name=logger,proto3" json:"logger,omitempty"`
-	// Lowest severity that is written; empty if the logger has no level.
+	// The lowest severity that the logger writes. The field is empty if the
+	// logger has no level.
 	Level string `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`
 	// Type of the destination: standard output, file or syslog.
 	Type string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
-	// Path of the file; empty if the destination is not a file.
+	// Path of the file. The field is empty if the destination is not a file.
 	File          string `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -182,7 +183,8 @@ type SetLogLevelRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the logger, as in LogHandler.
 	Logger string `protobuf:"bytes,1,opt,name=logger,proto3" json:"logger,omitempty"`
-	// debug, info, notice, warning, error, critical, alert or emergency.
+	// The new level: debug, info, notice, warning, error, critical, alert or
+	// emergency.
 	Level         string `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -31,12 +31,12 @@ const (
 type LogServiceClient interface {
 	// ShowLoggers returns the log destinations.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowLoggers(ctx context.Context, in *ShowLoggersRequest, opts ...grpc.CallOption) (*ShowLoggersResponse, error)
 	// SetLogLevel changes the level of one logger until the broker restarts.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
-	// (LOGGER_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (LOGGER_UNKNOWN).
 	SetLogLevel(ctx context.Context, in *SetLogLevelRequest, opts ...grpc.CallOption) (*SetLogLevelResponse, error)
 }
 
@@ -76,12 +76,12 @@ func (c *logServiceClient) SetLogLevel(ctx context.Context, in *SetLogLevelReque
 type LogServiceServer interface {
 	// ShowLoggers returns the log destinations.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowLoggers(context.Context, *ShowLoggersRequest) (*ShowLoggersResponse, error)
 	// SetLogLevel changes the level of one logger until the broker restarts.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
-	// (LOGGER_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (LOGGER_UNKNOWN).
 	SetLogLevel(context.Context, *SetLogLevelRequest) (*SetLogLevelResponse, error)
 	mustEmbedUnimplementedLogServiceServer()
 }

@@ -31,9 +31,10 @@ const (
 	LossKey_LOSS_KEY_UNSPECIFIED LossKey = 0
 	// The reason for the loss.
 	LossKey_LOSS_KEY_REASON LossKey = 1
-	// The client that did not receive the messages, or whose publish was refused.
+	// Losses are grouped by client. This is the client that did not receive the
+	// messages, or the client whose publish was refused.
 	LossKey_LOSS_KEY_CLIENT LossKey = 2
-	// The first levels of the topic.
+	// Losses are grouped by the first levels of the topic name.
 	LossKey_LOSS_KEY_TOPIC LossKey = 3
 	// The node that lost the messages.
 	LossKey_LOSS_KEY_NODE LossKey = 4
@@ -87,19 +88,23 @@ func (LossKey) EnumDescriptor() ([]byte, []int) {
 // ShowLossesRequest selects and groups losses.
 type ShowLossesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The dimension to group by. The response has one row for each value.
+	// The property by which losses are grouped. The response has one row for each
+	// value of that property.
 	By LossKey `protobuf:"varint,1,opt,name=by,proto3,enum=mqadmin.v1.LossKey" json:"by,omitempty"`
-	// How far to look back, at most one day; one hour if absent. A period of up to one hour is
-	// rounded up to whole minutes. A longer period is rounded up to a multiple of 15 minutes.
+	// Length of the period to report, at most one day. The default is one hour. A
+	// period of up to one hour is rounded up to whole minutes. A longer period is
+	// rounded up to a multiple of 15 minutes.
 	Since *durationpb.Duration `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	// Maximum number of rows; 0 means 100. If there are more, the rows with the most losses are
-	// returned.
+	// Maximum number of rows. The value 0 selects the default of 100 rows. If
+	// there are more rows, the rows with the most losses are returned.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Selects the losses of this client. The field `by` must then be LOSS_KEY_REASON or LOSS_KEY_NODE.
+	// Selects the losses of this client. If client_id is set, the field `by` must
+	// be LOSS_KEY_REASON or LOSS_KEY_NODE.
 	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// If true, the node does not ask the other nodes. Nodes set this field when they call each other.
+	// If true, the node returns only its own data and does not ask the other
+	// nodes. Nodes set this field when they call each other.
 	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -182,7 +187,8 @@ type ShowLossesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The rows, the largest first.
 	Losses []*Loss `protobuf:"bytes,1,rep,name=losses,proto3" json:"losses,omitempty"`
-	// The sum of the losses that are not in any row; absent if there are none.
+	// Total of the losses that the returned rows do not cover. The field is
+	// absent if the rows cover all losses.
 	Others *Loss `protobuf:"bytes,2,opt,name=others,proto3" json:"others,omitempty"`
 	// Total number of lost messages.
 	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
@@ -190,10 +196,11 @@ type ShowLossesResponse struct {
 	Since *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
 	// Nodes that did not respond. Their losses are not included.
 	MissingNodes []string `protobuf:"bytes,5,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
-	// The nodes in missing_nodes that run a version that does not support this call.
+	// The nodes in missing_nodes whose broker version is too old for this call.
 	OutdatedNodes []string `protobuf:"bytes,6,rep,name=outdated_nodes,json=outdatedNodes,proto3" json:"outdated_nodes,omitempty"`
-	// Nodes whose queued messages were lost during the period, oldest first. The number of these
-	// messages is unknown, so total does not include them.
+	// Nodes whose queued messages were lost during the period, oldest first. The
+	// broker cannot know how many messages these nodes held, so the field `total`
+	// does not include them.
 	LostDisks     []*LostDisk `protobuf:"bytes,7,rep,name=lost_disks,json=lostDisks,proto3" json:"lost_disks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -278,8 +285,9 @@ func (x *ShowLossesResponse) GetLostDisks() []*LostDisk {
 	return nil
 }
 
-// LostDisk is a node that was removed while it could not be reached, or that was started from an
-// old copy of its data.
+// LostDisk describes a node whose queued messages were lost. The node was
+// either removed while it was unreachable, or started from an old copy of its
+// data.
 type LostDisk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
@@ -343,28 +351,33 @@ func (x *LostDisk) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// Loss is a number of lost messages. Only the key that the request grouped by is set.
+// Loss is one row of the loss report. Of the fields that identify a row, only
+// the field that the request chose with `by` is set.
 type Loss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Reason for the loss, such as queue_full. docs/guides/losses.md explains each reason.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Client id.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint of the client or topic; empty for the default mountpoint.
+	// Mountpoint of the client or topic. An empty value means the default
+	// mountpoint.
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// The first levels of the topic.
+	// Losses are grouped by the first levels of the topic name.
 	Topic string `protobuf:"bytes,4,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Name of the node.
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
 	// Number of messages.
 	Messages uint64 `protobuf:"varint,6,opt,name=messages,proto3" json:"messages,omitempty"`
-	// The same messages, grouped by reason, largest count first.
+	// The lost messages of this row, counted by reason. The reason with the most
+	// messages comes first.
 	Reasons []*LossReason `protobuf:"bytes,7,rep,name=reasons,proto3" json:"reasons,omitempty"`
-	// True if some earlier losses of this client or topic may be counted in the field `others`
-	// instead. That happens when so many clients or topics have losses that the broker cannot track
-	// each one.
+	// True if the count in this row may be too low, because some earlier losses
+	// of this client or topic were added to the field `others`. The broker adds
+	// losses to `others` when too many clients or topics have losses to track
+	// each one separately.
 	Partial bool `protobuf:"varint,8,opt,name=partial,proto3" json:"partial,omitempty"`
-	// When the last of these messages was lost, to the minute.
+	// When the most recent message in this row was lost. The time is accurate to
+	// one minute.
 	Last          *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=last,proto3" json:"last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -22,12 +22,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// CordonNodeRequest has the options of a cordon.
+// CordonNodeRequest contains the options of a CordonNode call.
 type CordonNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Report what would change, and change nothing.
+	// If true, the call reports what would change, but changes nothing.
 	DryRun bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// The node is about to be removed. RemoveNode sets this field in its call to the node.
+	// True if the node is about to be removed. RemoveNode sets this field when it
+	// cordons the node that it removes.
 	ForRemoval    bool `protobuf:"varint,2,opt,name=for_removal,json=forRemoval,proto3" json:"for_removal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -77,7 +78,7 @@ func (x *CordonNodeRequest) GetForRemoval() bool {
 	return false
 }
 
-// CordonNodeResponse is the result of a cordon.
+// CordonNodeResponse is the result of a CordonNode call.
 type CordonNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
@@ -150,12 +151,13 @@ func (x *CordonNodeResponse) GetDryRun() bool {
 	return false
 }
 
-// UncordonNodeRequest has the options for ending a cordon.
+// UncordonNodeRequest contains the options of an UncordonNode call.
 type UncordonNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Report what would change, and change nothing.
+	// If true, the call reports what would change, but changes nothing.
 	DryRun bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Allow a node that was removed from its cluster to serve clients on its own.
+	// If true, a node that was removed from its cluster may serve clients as a
+	// standalone broker.
 	Standalone    bool `protobuf:"varint,2,opt,name=standalone,proto3" json:"standalone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -205,7 +207,7 @@ func (x *UncordonNodeRequest) GetStandalone() bool {
 	return false
 }
 
-// UncordonNodeResponse is the result of ending a cordon.
+// UncordonNodeResponse is the result of an UncordonNode call.
 type UncordonNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
@@ -269,14 +271,15 @@ func (x *UncordonNodeResponse) GetDryRun() bool {
 	return false
 }
 
-// DrainNodeRequest has the options of a drain.
+// DrainNodeRequest contains the options of a DrainNode call.
 type DrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Clients to disconnect per second. The default is 500.
 	Rate uint32 `protobuf:"varint,1,opt,name=rate,proto3" json:"rate,omitempty"`
-	// Server reference for MQTT 5 clients, such as mqtt2.example.com:1883.
+	// Address of another server, such as mqtt2.example.com:1883. MQTT 5 clients
+	// receive this address as the Server Reference when they are disconnected.
 	Redirect string `protobuf:"bytes,2,opt,name=redirect,proto3" json:"redirect,omitempty"`
-	// Report what would change, and change nothing.
+	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -420,7 +423,8 @@ func (*DrainNodeResponse_Progress) isDrainNodeResponse_Event() {}
 
 func (*DrainNodeResponse_Result) isDrainNodeResponse_Event() {}
 
-// DrainResult counts what a drain changed, or would change in a dry run.
+// DrainResult reports the changes that DrainNode made. In a dry run, it reports
+// the changes that DrainNode would make.
 type DrainResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
@@ -498,9 +502,10 @@ type RemoveNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Remove the node even if it is down, which loses the messages that are queued on it.
+	// If true, the node is removed even if it is down. The messages that are
+	// queued on a node that is down are lost.
 	AcceptLoss bool `protobuf:"varint,2,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
-	// Report what would change, and change nothing.
+	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -651,13 +656,14 @@ type RemoveResult struct {
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// False if the node was not in the cluster.
 	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
-	// Whether the node was running. If it was not, the messages queued on it are lost.
+	// Whether the node was running. If the node was down, the messages that were
+	// queued on it are lost.
 	Running bool `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
-	// Number of connected clients. It is 0 if the node was down.
+	// Number of connected clients. The number is 0 if the node was down.
 	Clients uint64 `protobuf:"varint,4,opt,name=clients,proto3" json:"clients,omitempty"`
 	// Number of durable sessions that may have messages on the node.
 	DurableSessions uint64 `protobuf:"varint,5,opt,name=durable_sessions,json=durableSessions,proto3" json:"durable_sessions,omitempty"`
-	// Number of queued messages. It is absent if the node was down.
+	// Number of queued messages. The field is absent if the node was down.
 	QueuedMessages *uint64 `protobuf:"varint,6,opt,name=queued_messages,json=queuedMessages,proto3,oneof" json:"queued_messages,omitempty"`
 	// Names of the remaining nodes.
 	Members []string `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
@@ -758,14 +764,17 @@ type RebalanceClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Clients to disconnect per second. The default is 500.
 	Rate uint32 `protobuf:"varint,1,opt,name=rate,proto3" json:"rate,omitempty"`
-	// Accepted deviation of each node from the average, in percent. The default is 5.
+	// How far the number of clients on a node may differ from the average, in
+	// percent. The default is 5.
 	TolerancePercent uint32 `protobuf:"varint,2,opt,name=tolerance_percent,json=tolerancePercent,proto3" json:"tolerance_percent,omitempty"`
-	// Addresses at which clients reach the nodes. MQTT 5 clients get the address of a node
-	// with too few clients as their server reference.
+	// Addresses at which clients reach the nodes. When an MQTT 5 client is
+	// disconnected, its Server Reference is the address of a node that has too
+	// few clients.
 	Redirects []*NodeAddress `protobuf:"bytes,3,rep,name=redirects,proto3" json:"redirects,omitempty"`
-	// Return the plan, and change nothing.
+	// If true, the call returns the plan and changes nothing.
 	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// For calls between nodes: the answering node only performs this step.
+	// Nodes set this field when they call each other. The node that receives the
+	// call performs only the given step of the rebalance.
 	Step          *RebalanceStep `protobuf:"bytes,5,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1042,15 +1051,18 @@ func (*RebalanceClusterResponse_Progress) isRebalanceClusterResponse_Event() {}
 
 func (*RebalanceClusterResponse_Result) isRebalanceClusterResponse_Event() {}
 
-// RebalanceResult is the outcome of a rebalance, or its plan in a dry run.
+// RebalanceResult is the outcome of a rebalance. In a dry run, it is the
+// planned outcome.
 type RebalanceResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The nodes that take part, sorted by name.
 	Nodes []*NodeBalance `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Number of clients that were disconnected. In a dry run it is the minimum, because a
-	// load balancer sends some clients back to the same node.
+	// Number of clients that were disconnected. A dry run reports the minimum
+	// number. A real run may disconnect more clients, because a load balancer
+	// sends some clients back to the same node.
 	Disconnected uint64 `protobuf:"varint,2,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
-	// Whether all nodes are now within the tolerance.
+	// Whether the number of clients on every node is now within tolerance_percent
+	// of the average.
 	Balanced bool `protobuf:"varint,3,opt,name=balanced,proto3" json:"balanced,omitempty"`
 	// The call was a dry run.
 	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -1123,7 +1135,8 @@ type NodeBalance struct {
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Clients before the rebalance.
 	Before uint64 `protobuf:"varint,2,opt,name=before,proto3" json:"before,omitempty"`
-	// Clients after the rebalance. In a dry run it is the target.
+	// Number of clients after the rebalance. A dry run reports the planned
+	// number.
 	After uint64 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`
 	// Clients that were disconnected from this node.
 	Disconnected  uint64 `protobuf:"varint,4,opt,name=disconnected,proto3" json:"disconnected,omitempty"`

@@ -30,38 +30,47 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// MaintenanceService takes nodes out of service and moves clients between nodes. Every call
-// is safe to repeat. A client that is moved is disconnected, so its will is published. MQTT 5
-// clients get the reason code 0x9C (use another server).
+// MaintenanceService takes nodes out of service and moves clients between
+// nodes. Every call is safe to repeat. The broker moves a client by
+// disconnecting it, so the client's will message is published. MQTT 5 clients
+// get the reason code 0x9C (use another server).
 type MaintenanceServiceClient interface {
-	// CordonNode closes the MQTT listeners of the answering node until UncordonNode is called,
-	// even if the node restarts. Connected clients stay, and the node remains in the cluster.
+	// CordonNode closes the MQTT listeners of the node that handles the call. The
+	// listeners stay closed until UncordonNode is called, even if the node
+	// restarts. Connected clients stay, and the node remains in the cluster.
 	//
-	// Status codes: ABORTED (OPERATION_RUNNING).
+	// Status codes (and error reasons): ABORTED (OPERATION_RUNNING).
 	CordonNode(ctx context.Context, in *CordonNodeRequest, opts ...grpc.CallOption) (*CordonNodeResponse, error)
-	// UncordonNode opens the MQTT listeners of the answering node again, and aborts a drain.
+	// UncordonNode reopens the MQTT listeners of the node that handles the call.
+	// It also aborts a running DrainNode call.
 	//
-	// Status codes: FAILED_PRECONDITION (RISK_NOT_ACCEPTED, DIVERGED), ABORTED (OPERATION_RUNNING).
+	// Status codes (and error reasons): FAILED_PRECONDITION (RISK_NOT_ACCEPTED,
+	// DIVERGED), ABORTED (OPERATION_RUNNING).
 	UncordonNode(ctx context.Context, in *UncordonNodeRequest, opts ...grpc.CallOption) (*UncordonNodeResponse, error)
-	// DrainNode cordons the answering node and disconnects its clients at a limited rate. If
-	// the call is canceled, the node stays cordoned. The last message has the result.
+	// DrainNode makes the node that handles the call refuse new connections, like
+	// CordonNode, and then disconnects its clients at a limited rate. If the call
+	// is canceled, the node continues to refuse new connections. The last message
+	// of the stream contains the result.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), FAILED_PRECONDITION (SESSIONS_ONLINE),
-	// ABORTED (OPERATION_RUNNING).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
+	// FAILED_PRECONDITION (SESSIONS_ONLINE), ABORTED (OPERATION_RUNNING).
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainNodeResponse], error)
-	// RemoveNode removes a node from the cluster. A running node first moves its queues to the
-	// other nodes, and then stops. If it is started again, it refuses clients. The last message
-	// has the result.
+	// RemoveNode removes a node from the cluster. A running node first moves its
+	// queues to the other nodes, and then stops. If a removed node is started
+	// again, it refuses clients. The last message of the stream contains the
+	// result.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), FAILED_PRECONDITION (LAST_NODE,
-	// RISK_NOT_ACCEPTED, SESSIONS_ONLINE), ABORTED (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// FAILED_PRECONDITION (LAST_NODE, RISK_NOT_ACCEPTED, SESSIONS_ONLINE),
+	// ABORTED (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM).
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RemoveNodeResponse], error)
-	// RebalanceCluster disconnects clients of nodes that have more than their share, so that
-	// they reconnect to other nodes. It moves each client at most once, and ignores nodes that
-	// are down, cordoned or not ready. The last message has the result.
+	// RebalanceCluster disconnects some clients from the nodes that have too
+	// many, so that these clients reconnect to other nodes. The call moves each
+	// client at most once, and ignores nodes that are down, cordoned or not
+	// ready. The last message of the stream contains the result.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN), UNAVAILABLE
-	// (NO_QUORUM, NODE_DOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
+	// NOT_FOUND (NODE_UNKNOWN), UNAVAILABLE (NO_QUORUM, NODE_DOWN).
 	RebalanceCluster(ctx context.Context, in *RebalanceClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RebalanceClusterResponse], error)
 }
 
@@ -154,38 +163,47 @@ type MaintenanceService_RebalanceClusterClient = grpc.ServerStreamingClient[Reba
 // All implementations must embed UnimplementedMaintenanceServiceServer
 // for forward compatibility.
 //
-// MaintenanceService takes nodes out of service and moves clients between nodes. Every call
-// is safe to repeat. A client that is moved is disconnected, so its will is published. MQTT 5
-// clients get the reason code 0x9C (use another server).
+// MaintenanceService takes nodes out of service and moves clients between
+// nodes. Every call is safe to repeat. The broker moves a client by
+// disconnecting it, so the client's will message is published. MQTT 5 clients
+// get the reason code 0x9C (use another server).
 type MaintenanceServiceServer interface {
-	// CordonNode closes the MQTT listeners of the answering node until UncordonNode is called,
-	// even if the node restarts. Connected clients stay, and the node remains in the cluster.
+	// CordonNode closes the MQTT listeners of the node that handles the call. The
+	// listeners stay closed until UncordonNode is called, even if the node
+	// restarts. Connected clients stay, and the node remains in the cluster.
 	//
-	// Status codes: ABORTED (OPERATION_RUNNING).
+	// Status codes (and error reasons): ABORTED (OPERATION_RUNNING).
 	CordonNode(context.Context, *CordonNodeRequest) (*CordonNodeResponse, error)
-	// UncordonNode opens the MQTT listeners of the answering node again, and aborts a drain.
+	// UncordonNode reopens the MQTT listeners of the node that handles the call.
+	// It also aborts a running DrainNode call.
 	//
-	// Status codes: FAILED_PRECONDITION (RISK_NOT_ACCEPTED, DIVERGED), ABORTED (OPERATION_RUNNING).
+	// Status codes (and error reasons): FAILED_PRECONDITION (RISK_NOT_ACCEPTED,
+	// DIVERGED), ABORTED (OPERATION_RUNNING).
 	UncordonNode(context.Context, *UncordonNodeRequest) (*UncordonNodeResponse, error)
-	// DrainNode cordons the answering node and disconnects its clients at a limited rate. If
-	// the call is canceled, the node stays cordoned. The last message has the result.
+	// DrainNode makes the node that handles the call refuse new connections, like
+	// CordonNode, and then disconnects its clients at a limited rate. If the call
+	// is canceled, the node continues to refuse new connections. The last message
+	// of the stream contains the result.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), FAILED_PRECONDITION (SESSIONS_ONLINE),
-	// ABORTED (OPERATION_RUNNING).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
+	// FAILED_PRECONDITION (SESSIONS_ONLINE), ABORTED (OPERATION_RUNNING).
 	DrainNode(*DrainNodeRequest, grpc.ServerStreamingServer[DrainNodeResponse]) error
-	// RemoveNode removes a node from the cluster. A running node first moves its queues to the
-	// other nodes, and then stops. If it is started again, it refuses clients. The last message
-	// has the result.
+	// RemoveNode removes a node from the cluster. A running node first moves its
+	// queues to the other nodes, and then stops. If a removed node is started
+	// again, it refuses clients. The last message of the stream contains the
+	// result.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), FAILED_PRECONDITION (LAST_NODE,
-	// RISK_NOT_ACCEPTED, SESSIONS_ONLINE), ABORTED (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// FAILED_PRECONDITION (LAST_NODE, RISK_NOT_ACCEPTED, SESSIONS_ONLINE),
+	// ABORTED (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM).
 	RemoveNode(*RemoveNodeRequest, grpc.ServerStreamingServer[RemoveNodeResponse]) error
-	// RebalanceCluster disconnects clients of nodes that have more than their share, so that
-	// they reconnect to other nodes. It moves each client at most once, and ignores nodes that
-	// are down, cordoned or not ready. The last message has the result.
+	// RebalanceCluster disconnects some clients from the nodes that have too
+	// many, so that these clients reconnect to other nodes. The call moves each
+	// client at most once, and ignores nodes that are down, cordoned or not
+	// ready. The last message of the stream contains the result.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN), UNAVAILABLE
-	// (NO_QUORUM, NODE_DOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
+	// NOT_FOUND (NODE_UNKNOWN), UNAVAILABLE (NO_QUORUM, NODE_DOWN).
 	RebalanceCluster(*RebalanceClusterRequest, grpc.ServerStreamingServer[RebalanceClusterResponse]) error
 	mustEmbedUnimplementedMaintenanceServiceServer()
 }

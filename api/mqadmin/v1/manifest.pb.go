@@ -104,15 +104,16 @@ func (x *ExportManifestResponse) GetManifest() string {
 	return ""
 }
 
-// ApplyManifestRequest has the next part of the manifest.
+// ApplyManifestRequest contains the next chunk of the manifest file.
 type ApplyManifestRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The content of the YAML file.
 	Manifest []byte `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
-	// Delete the entries that the manifest does not list. This applies only to the
-	// sections that the manifest has.
+	// If true, entries that exist in the cluster but not in the manifest are
+	// deleted. If a whole section is missing from the manifest, the entries of
+	// that section are kept.
 	Prune bool `protobuf:"varint,2,opt,name=prune,proto3" json:"prune,omitempty"`
-	// Report and list the changes without making them.
+	// If true, the call lists the changes but does not make them.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -174,10 +175,10 @@ type ApplyManifestResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What has changed.
 	Report *ChangeReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
-	// The entries that would change. Only a dry run lists them.
+	// The entries that would change. This list is filled only in a dry run.
 	Differences []*Difference `protobuf:"bytes,2,rep,name=differences,proto3" json:"differences,omitempty"`
-	// The number of entries that the manifest does not list and that were kept because prune was not
-	// set.
+	// Number of entries that exist in the cluster but not in the manifest. These
+	// entries were kept because `prune` was not set.
 	Unlisted      uint32 `protobuf:"varint,3,opt,name=unlisted,proto3" json:"unlisted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -239,11 +240,12 @@ type Difference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// add, update or delete.
 	Action string `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
-	// user, rule, ban, api_key or setting.
+	// Kind of the entry: user, rule, ban, api_key or setting.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	// The name of the entry, for people.
+	// Human-readable name of the entry.
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	// Human-readable description of the values that change. It contains no hashes or secrets.
+	// Human-readable description of the values that change. The description
+	// contains no hashes or secrets.
 	Detail        string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

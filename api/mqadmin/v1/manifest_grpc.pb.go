@@ -31,18 +31,19 @@ const (
 // users, ACL rules, bans, API keys and cluster-wide settings of a cluster. Both calls fail with
 // NO_QUORUM if the node cannot reach a majority of the cluster.
 type ManifestServiceClient interface {
-	// ExportManifest returns the manifest of the cluster. It contains the hashes of
-	// passwords and API keys. With more than about 25,000 users the response exceeds the
-	// 4 MiB that gRPC clients accept by default.
+	// ExportManifest returns the manifest of the cluster. The manifest contains
+	// the hashes of passwords and API keys. With more than about 25,000 users the
+	// response exceeds the 4 MiB that gRPC clients accept by default.
 	//
-	// Status codes: UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): UNAVAILABLE (NO_QUORUM).
 	ExportManifest(ctx context.Context, in *ExportManifestRequest, opts ...grpc.CallOption) (*ExportManifestResponse, error)
-	// ApplyManifest makes the cluster match a manifest. Either all changes are applied or none. A dry
-	// run lists the differences. Send the file in parts of less than 1 MiB, and the
-	// options in the first message.
+	// ApplyManifest makes the cluster match a manifest. Either all changes are
+	// applied or none. A dry run lists the differences. Send the file in chunks
+	// of less than 1 MiB. Put the options in the first message of the stream.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_FILE), RESOURCE_EXHAUSTED (LIMIT_REACHED),
-	// FAILED_PRECONDITION (VERSION_MISMATCH), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE),
+	// RESOURCE_EXHAUSTED (LIMIT_REACHED), FAILED_PRECONDITION (VERSION_MISMATCH),
+	// UNAVAILABLE (NO_QUORUM).
 	ApplyManifest(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ApplyManifestRequest, ApplyManifestResponse], error)
 }
 
@@ -85,18 +86,19 @@ type ManifestService_ApplyManifestClient = grpc.ClientStreamingClient[ApplyManif
 // users, ACL rules, bans, API keys and cluster-wide settings of a cluster. Both calls fail with
 // NO_QUORUM if the node cannot reach a majority of the cluster.
 type ManifestServiceServer interface {
-	// ExportManifest returns the manifest of the cluster. It contains the hashes of
-	// passwords and API keys. With more than about 25,000 users the response exceeds the
-	// 4 MiB that gRPC clients accept by default.
+	// ExportManifest returns the manifest of the cluster. The manifest contains
+	// the hashes of passwords and API keys. With more than about 25,000 users the
+	// response exceeds the 4 MiB that gRPC clients accept by default.
 	//
-	// Status codes: UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): UNAVAILABLE (NO_QUORUM).
 	ExportManifest(context.Context, *ExportManifestRequest) (*ExportManifestResponse, error)
-	// ApplyManifest makes the cluster match a manifest. Either all changes are applied or none. A dry
-	// run lists the differences. Send the file in parts of less than 1 MiB, and the
-	// options in the first message.
+	// ApplyManifest makes the cluster match a manifest. Either all changes are
+	// applied or none. A dry run lists the differences. Send the file in chunks
+	// of less than 1 MiB. Put the options in the first message of the stream.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_FILE), RESOURCE_EXHAUSTED (LIMIT_REACHED),
-	// FAILED_PRECONDITION (VERSION_MISMATCH), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE),
+	// RESOURCE_EXHAUSTED (LIMIT_REACHED), FAILED_PRECONDITION (VERSION_MISMATCH),
+	// UNAVAILABLE (NO_QUORUM).
 	ApplyManifest(grpc.ClientStreamingServer[ApplyManifestRequest, ApplyManifestResponse]) error
 	mustEmbedUnimplementedManifestServiceServer()
 }

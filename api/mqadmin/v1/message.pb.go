@@ -31,7 +31,8 @@ type PublishMessageRequest struct {
 	Payload []byte `protobuf:"bytes,2,opt,name=payload,proto3" json:"payload,omitempty"`
 	// QoS, from 0 to 2.
 	Qos uint32 `protobuf:"varint,3,opt,name=qos,proto3" json:"qos,omitempty"`
-	// Store the message as the retained message of its topic. An empty payload deletes it.
+	// Store the message as the retained message of its topic. An empty payload
+	// deletes the retained message.
 	Retain bool `protobuf:"varint,4,opt,name=retain,proto3" json:"retain,omitempty"`
 	// The mountpoint. It is empty by default.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
@@ -171,7 +172,8 @@ func (x *PublishMessageResponse) GetDryRun() bool {
 // WatchMessagesRequest is a subscription.
 type WatchMessagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The topic filter. Shared subscriptions are rejected, because they would take messages from clients.
+	// The topic filter. Shared subscriptions are rejected, because the call would
+	// then receive messages that are meant for real clients.
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The mountpoint. It is empty by default.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
@@ -294,7 +296,8 @@ type ReceivedMessage struct {
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The payload.
 	Payload []byte `protobuf:"bytes,2,opt,name=payload,proto3" json:"payload,omitempty"`
-	// The message was retained before the subscription began.
+	// True if this is a retained message that was stored before the subscription
+	// began.
 	Retained      bool `protobuf:"varint,3,opt,name=retained,proto3" json:"retained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

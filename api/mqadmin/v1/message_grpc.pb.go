@@ -29,18 +29,22 @@ const (
 //
 // MessageService publishes and receives MQTT messages without an MQTT login. ACL rules do not apply.
 type MessageServiceClient interface {
-	// PublishMessage publishes one message, and returns when all destinations have it.
-	// Each call publishes a new message.
+	// PublishMessage publishes one message, and returns when the message has
+	// reached all of its destinations. Each call publishes a new message.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
-	// (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
+	// (NO_QUORUM).
 	PublishMessage(ctx context.Context, in *PublishMessageRequest, opts ...grpc.CallOption) (*PublishMessageResponse, error)
-	// WatchMessages subscribes with a temporary session and streams the matching messages,
-	// including retained ones. The first response has no message and confirms the subscription.
-	// The REST API responds when the call ends, so set count or duration there.
+	// WatchMessages subscribes with a temporary session and streams the matching
+	// messages, including retained ones. The first response only confirms the
+	// subscription and contains no MQTT message. Over the REST API, the response
+	// arrives only when the call ends, so REST callers should set `count` or
+	// `duration`.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
-	// (LIMIT_REACHED), UNAVAILABLE (NOT_READY).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
+	// (NOT_READY).
 	WatchMessages(ctx context.Context, in *WatchMessagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchMessagesResponse], error)
 }
 
@@ -87,18 +91,22 @@ type MessageService_WatchMessagesClient = grpc.ServerStreamingClient[WatchMessag
 //
 // MessageService publishes and receives MQTT messages without an MQTT login. ACL rules do not apply.
 type MessageServiceServer interface {
-	// PublishMessage publishes one message, and returns when all destinations have it.
-	// Each call publishes a new message.
+	// PublishMessage publishes one message, and returns when the message has
+	// reached all of its destinations. Each call publishes a new message.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
-	// (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
+	// (NO_QUORUM).
 	PublishMessage(context.Context, *PublishMessageRequest) (*PublishMessageResponse, error)
-	// WatchMessages subscribes with a temporary session and streams the matching messages,
-	// including retained ones. The first response has no message and confirms the subscription.
-	// The REST API responds when the call ends, so set count or duration there.
+	// WatchMessages subscribes with a temporary session and streams the matching
+	// messages, including retained ones. The first response only confirms the
+	// subscription and contains no MQTT message. Over the REST API, the response
+	// arrives only when the call ends, so REST callers should set `count` or
+	// `duration`.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
-	// (LIMIT_REACHED), UNAVAILABLE (NOT_READY).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
+	// (NOT_READY).
 	WatchMessages(*WatchMessagesRequest, grpc.ServerStreamingServer[WatchMessagesResponse]) error
 	mustEmbedUnimplementedMessageServiceServer()
 }

@@ -85,7 +85,7 @@ type ShowMetricsRequest struct {
 	Labels []*Label `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty"`
 	// If true, metrics with the same name are summed and their labels are dropped.
 	Aggregate bool `protobuf:"varint,2,opt,name=aggregate,proto3" json:"aggregate,omitempty"`
-	// Selects metrics with these names; empty for all.
+	// Selects metrics with these names. If the field is empty, all are selected.
 	Names []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
 	// If true, the response includes the node's main metrics over the last hour.
 	History       bool `protobuf:"varint,4,opt,name=history,proto3" json:"history,omitempty"`
@@ -158,9 +158,10 @@ type ShowMetricsResponse struct {
 	Metrics []*Metric `protobuf:"bytes,1,rep,name=metrics,proto3" json:"metrics,omitempty"`
 	// Name of the node that handled the call.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// The prefix of every metric name on /metrics; may be empty.
+	// The prefix of every metric name on the /metrics endpoint. The prefix may be
+	// empty.
 	Namespace string `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// Recent values of the main metrics; absent unless requested.
+	// Recent values of the main metrics. The field is absent unless requested.
 	History       *MetricHistory `protobuf:"bytes,4,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -224,8 +225,9 @@ func (x *ShowMetricsResponse) GetHistory() *MetricHistory {
 	return nil
 }
 
-// MetricHistory contains the node's main metrics over the last hour, or since its start. It has one
-// sample for every ten seconds, and one for the current time.
+// MetricHistory contains the node's main metrics over the last hour, or since
+// the node started if that is more recent. The history has one sample for every
+// ten seconds, and a final sample for the current time.
 type MetricHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Times of the samples in Unix milliseconds, oldest first.
@@ -283,12 +285,13 @@ func (x *MetricHistory) GetSeries() []*MetricSeries {
 // MetricSeries is one metric in a MetricHistory.
 type MetricSeries struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the metric. Its values are summed over all labels. mqtt_connack_refused counts the
-	// CONNACKs in mqtt_connack_sent that refused a client.
+	// Name of the metric. The values of the metric are summed over all labels.
+	// The extra series mqtt_connack_refused counts the CONNACK packets that
+	// refused a client, which mqtt_connack_sent also includes.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Type of the metric.
 	Type MetricType `protobuf:"varint,2,opt,name=type,proto3,enum=mqadmin.v1.MetricType" json:"type,omitempty"`
-	// One value for each of the times.
+	// One value for each entry of MetricHistory.times.
 	Values        []int64 `protobuf:"varint,3,rep,packed,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -409,7 +412,7 @@ type Metric struct {
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Description of the metric.
 	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
-	// Labels of the metric; empty if metrics were aggregated.
+	// Labels of the metric. The field is empty if metrics were aggregated.
 	Labels []*Label `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty"`
 	// The value of a counter or gauge.
 	Value int64 `protobuf:"varint,5,opt,name=value,proto3" json:"value,omitempty"`
@@ -558,7 +561,8 @@ func (x *Histogram) GetCount() uint64 {
 // Bucket counts the values up to a bound.
 type Bucket struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Inclusive upper bound; absent for the last bucket, which has no bound.
+	// Inclusive upper bound of the bucket. The last bucket has no upper bound, so
+	// the field is absent there.
 	Bound *int64 `protobuf:"varint,1,opt,name=bound,proto3,oneof" json:"bound,omitempty"`
 	// Number of values up to the bound.
 	Count         uint64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`

@@ -31,12 +31,13 @@ const (
 type MetricsServiceClient interface {
 	// ShowMetrics returns the metrics ordered by name, then by labels.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT).
 	ShowMetrics(ctx context.Context, in *ShowMetricsRequest, opts ...grpc.CallOption) (*ShowMetricsResponse, error)
-	// ResetMetrics sets the broker's counters to zero. Gauges and the metrics of the Go runtime are
-	// not changed. Do not call it if a monitoring system computes rates from the counters.
+	// ResetMetrics sets the broker's counters to zero. Gauges and the metrics of
+	// the Go runtime are not changed. Do not reset the counters if a monitoring
+	// system computes rates from the counters.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ResetMetrics(ctx context.Context, in *ResetMetricsRequest, opts ...grpc.CallOption) (*ResetMetricsResponse, error)
 }
 
@@ -76,12 +77,13 @@ func (c *metricsServiceClient) ResetMetrics(ctx context.Context, in *ResetMetric
 type MetricsServiceServer interface {
 	// ShowMetrics returns the metrics ordered by name, then by labels.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT).
 	ShowMetrics(context.Context, *ShowMetricsRequest) (*ShowMetricsResponse, error)
-	// ResetMetrics sets the broker's counters to zero. Gauges and the metrics of the Go runtime are
-	// not changed. Do not call it if a monitoring system computes rates from the counters.
+	// ResetMetrics sets the broker's counters to zero. Gauges and the metrics of
+	// the Go runtime are not changed. Do not reset the counters if a monitoring
+	// system computes rates from the counters.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ResetMetrics(context.Context, *ResetMetricsRequest) (*ResetMetricsResponse, error)
 	mustEmbedUnimplementedMetricsServiceServer()
 }

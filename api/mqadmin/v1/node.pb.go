@@ -174,9 +174,10 @@ type GetNodeStatusResponse struct {
 	NumSubscriptions int64 `protobuf:"varint,9,opt,name=num_subscriptions,json=numSubscriptions,proto3" json:"num_subscriptions,omitempty"`
 	// Retained messages.
 	NumRetained int64 `protobuf:"varint,10,opt,name=num_retained,json=numRetained,proto3" json:"num_retained,omitempty"`
-	// Matches with subscriptions on this node.
+	// Number of times that a message matched a subscription on this node.
 	MatchesLocal int64 `protobuf:"varint,11,opt,name=matches_local,json=matchesLocal,proto3" json:"matches_local,omitempty"`
-	// Matches forwarded to other nodes.
+	// Number of times that a message matched a subscription on another node and
+	// was forwarded.
 	MatchesRemote int64 `protobuf:"varint,12,opt,name=matches_remote,json=matchesRemote,proto3" json:"matches_remote,omitempty"`
 	// Version of the program.
 	Version string `protobuf:"bytes,13,opt,name=version,proto3" json:"version,omitempty"`
@@ -188,7 +189,8 @@ type GetNodeStatusResponse struct {
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	// Messages that wait in queues.
 	NumQueued int64 `protobuf:"varint,19,opt,name=num_queued,json=numQueued,proto3" json:"num_queued,omitempty"`
-	// Index of the last metadata change that the node has applied.
+	// Position in the Raft log of the last metadata change that the node has
+	// applied.
 	Applied uint64 `protobuf:"varint,20,opt,name=applied,proto3" json:"applied,omitempty"`
 	// Whether the node refuses new connections because it is cordoned or about to leave the cluster.
 	Cordoned bool `protobuf:"varint,21,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
@@ -196,8 +198,8 @@ type GetNodeStatusResponse struct {
 	Members map[string]bool `protobuf:"bytes,17,rep,name=members,proto3" json:"members,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Listeners of the node, excluding the cluster port.
 	Listeners []*NodeListener `protobuf:"bytes,18,rep,name=listeners,proto3" json:"listeners,omitempty"`
-	// Size of the messages that this node has spooled to disk for other nodes, in bytes, by node
-	// name.
+	// Size in bytes of the messages that this node has stored on disk for other
+	// nodes. The key of the map is the name of the destination node.
 	SpooledBytes  map[string]int64 `protobuf:"bytes,22,rep,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -394,13 +396,13 @@ type NodeListener struct {
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
 	// State: running, suspended or stopped.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	// The bound address, or the path of a unix socket.
+	// The address that the listener is bound to, or the path of a unix socket.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// Port, 0 for a unix socket.
 	Port int32 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`
 	// Mountpoint of the listener's clients.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Maximum number of connections; 0 is no limit.
+	// Maximum number of connections. The value 0 means no limit.
 	MaxConnections int32 `protobuf:"varint,6,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -28,22 +28,24 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeService reports on and stops the node that handles the call.
+// NodeService reports the status of the node that handles the call, and can
+// stop that node.
 type NodeServiceClient interface {
 	// GetNodeStatus returns the node's main statistics.
 	//
-	// Status codes: UNAVAILABLE (SHUTTING_DOWN).
+	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
 	GetNodeStatus(ctx context.Context, in *GetNodeStatusRequest, opts ...grpc.CallOption) (*GetNodeStatusResponse, error)
-	// StopNode shuts the broker down in the same way as its own stop command: clients are
-	// disconnected, and their queued messages are kept. The node remains a member and keeps its
-	// identity. The call returns before the process has exited. To remove a node from the cluster,
-	// use LeaveCluster.
+	// StopNode shuts the broker down in the same way as the command `broker
+	// stop`. Clients are disconnected, and their queued messages are kept. The
+	// node remains a member and keeps its identity. The call returns before the
+	// process has exited. To remove a node from the cluster, use LeaveCluster.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	StopNode(ctx context.Context, in *StopNodeRequest, opts ...grpc.CallOption) (*StopNodeResponse, error)
-	// PingNode succeeds as long as the node is running, even if it is not ready for clients.
+	// PingNode succeeds as long as the node is running, even if it is not ready
+	// for clients.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	PingNode(ctx context.Context, in *PingNodeRequest, opts ...grpc.CallOption) (*PingNodeResponse, error)
 }
 
@@ -89,22 +91,24 @@ func (c *nodeServiceClient) PingNode(ctx context.Context, in *PingNodeRequest, o
 // All implementations must embed UnimplementedNodeServiceServer
 // for forward compatibility.
 //
-// NodeService reports on and stops the node that handles the call.
+// NodeService reports the status of the node that handles the call, and can
+// stop that node.
 type NodeServiceServer interface {
 	// GetNodeStatus returns the node's main statistics.
 	//
-	// Status codes: UNAVAILABLE (SHUTTING_DOWN).
+	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
 	GetNodeStatus(context.Context, *GetNodeStatusRequest) (*GetNodeStatusResponse, error)
-	// StopNode shuts the broker down in the same way as its own stop command: clients are
-	// disconnected, and their queued messages are kept. The node remains a member and keeps its
-	// identity. The call returns before the process has exited. To remove a node from the cluster,
-	// use LeaveCluster.
+	// StopNode shuts the broker down in the same way as the command `broker
+	// stop`. Clients are disconnected, and their queued messages are kept. The
+	// node remains a member and keeps its identity. The call returns before the
+	// process has exited. To remove a node from the cluster, use LeaveCluster.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	StopNode(context.Context, *StopNodeRequest) (*StopNodeResponse, error)
-	// PingNode succeeds as long as the node is running, even if it is not ready for clients.
+	// PingNode succeeds as long as the node is running, even if it is not ready
+	// for clients.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	PingNode(context.Context, *PingNodeRequest) (*PingNodeResponse, error)
 	mustEmbedUnimplementedNodeServiceServer()
 }

@@ -22,18 +22,20 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Role determines which calls a caller may make. Each role includes the permissions of those before
-// it.
+// Role determines which calls a caller may make. An operator has all
+// permissions of a viewer, and an admin has all permissions of an operator.
 type Role int32
 
 const (
 	// No role. The caller may not make any call.
 	Role_ROLE_UNSPECIFIED Role = 0
-	// May read state, including client ids, topics and queued payloads.
+	// A viewer may read the state of the broker, including client ids, topics and
+	// the payloads of queued messages.
 	Role_ROLE_VIEWER Role = 1
-	// May also change sessions and counters, but not the membership of the cluster.
+	// An operator may also change sessions and counters, but may not add or
+	// remove nodes.
 	Role_ROLE_OPERATOR Role = 2
-	// May also change the cluster itself.
+	// An admin may also change the cluster itself.
 	Role_ROLE_ADMIN Role = 3
 )
 
@@ -109,13 +111,16 @@ var file_mqadmin_v1_options_proto_extTypes = []protoimpl.ExtensionInfo{
 
 // Extension fields to descriptorpb.MethodOptions.
 var (
-	// The lowest role that may call the method. A method without a role is refused for all callers.
+	// The lowest role that may call the method. If a method does not declare a
+	// role, nobody may call it.
 	//
 	// optional mqadmin.v1.Role role = 50201;
 	E_Role = &file_mqadmin_v1_options_proto_extTypes[0]
-	// HTTP method and path of the call in the REST API, relative to /api/v3. {field} is replaced by a
-	// field of the request. The other fields go in the query, or in the body of a POST. A call
-	// without this option is not part of the REST API.
+	// HTTP method and path of the call in the REST API, relative to /api/v3. In
+	// the path, {field} is a placeholder for the request field of that name.
+	// Request fields that are not in the path go in the query string, or in the
+	// body of a POST request. A call without this option is not part of the REST
+	// API.
 	//
 	// optional string http = 50202;
 	E_Http = &file_mqadmin_v1_options_proto_extTypes[1]
@@ -123,9 +128,9 @@ var (
 
 // Extension fields to descriptorpb.FieldOptions.
 var (
-	// Marks a field of a row that mqadmin can show and filter by. The value of the option describes
-	// the field in the command's help. If the description contains {a|b}, shell completion offers the
-	// values a and b.
+	// Marks a field as a table column that mqadmin can show and use in filters.
+	// The value of the option describes the field in the command's help. If the
+	// description contains {a|b}, shell completion offers the values a and b.
 	//
 	// optional string column = 50203;
 	E_Column = &file_mqadmin_v1_options_proto_extTypes[2]

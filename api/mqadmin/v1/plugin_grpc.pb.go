@@ -30,19 +30,23 @@ const (
 //
 // PluginService lists, enables and disables the built-in plugins of the node that handles the call.
 type PluginServiceClient interface {
-	// ShowPlugins returns the enabled plugins in the order in which they are called.
+	// ShowPlugins returns the enabled plugins in the order in which they are
+	// called.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowPlugins(ctx context.Context, in *ShowPluginsRequest, opts ...grpc.CallOption) (*ShowPluginsResponse, error)
-	// EnablePlugin enables a plugin until the broker restarts. The plugin is called after those that
-	// are already enabled.
+	// EnablePlugin enables a plugin until the broker restarts. The broker calls
+	// the new plugin after the plugins that are already enabled.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (PLUGIN_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (PLUGIN_UNKNOWN).
 	EnablePlugin(ctx context.Context, in *EnablePluginRequest, opts ...grpc.CallOption) (*EnablePluginResponse, error)
-	// DisablePlugin disables a plugin until the broker restarts. A listener that names the plugin in
-	// its own plugin list then refuses the requests that the plugin would have decided.
+	// DisablePlugin disables a plugin until the broker restarts. If a listener
+	// has the disabled plugin in its own plugin list, the listener refuses every
+	// request that would have gone to that plugin.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (PLUGIN_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (PLUGIN_UNKNOWN).
 	DisablePlugin(ctx context.Context, in *DisablePluginRequest, opts ...grpc.CallOption) (*DisablePluginResponse, error)
 }
 
@@ -90,19 +94,23 @@ func (c *pluginServiceClient) DisablePlugin(ctx context.Context, in *DisablePlug
 //
 // PluginService lists, enables and disables the built-in plugins of the node that handles the call.
 type PluginServiceServer interface {
-	// ShowPlugins returns the enabled plugins in the order in which they are called.
+	// ShowPlugins returns the enabled plugins in the order in which they are
+	// called.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowPlugins(context.Context, *ShowPluginsRequest) (*ShowPluginsResponse, error)
-	// EnablePlugin enables a plugin until the broker restarts. The plugin is called after those that
-	// are already enabled.
+	// EnablePlugin enables a plugin until the broker restarts. The broker calls
+	// the new plugin after the plugins that are already enabled.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (PLUGIN_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (PLUGIN_UNKNOWN).
 	EnablePlugin(context.Context, *EnablePluginRequest) (*EnablePluginResponse, error)
-	// DisablePlugin disables a plugin until the broker restarts. A listener that names the plugin in
-	// its own plugin list then refuses the requests that the plugin would have decided.
+	// DisablePlugin disables a plugin until the broker restarts. If a listener
+	// has the disabled plugin in its own plugin list, the listener refuses every
+	// request that would have gone to that plugin.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (PLUGIN_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (PLUGIN_UNKNOWN).
 	DisablePlugin(context.Context, *DisablePluginRequest) (*DisablePluginResponse, error)
 	mustEmbedUnimplementedPluginServiceServer()
 }

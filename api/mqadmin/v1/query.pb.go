@@ -30,11 +30,12 @@ const (
 	Filter_OPERATOR_UNSPECIFIED Filter_Operator = 0
 	// The field equals the value.
 	Filter_OPERATOR_EQUAL Filter_Operator = 1
-	// The field, as text, contains a match of the regular expression (RE2 syntax).
+	// The text of the field matches the regular expression (RE2 syntax). The
+	// match may be anywhere in the text.
 	Filter_OPERATOR_MATCH Filter_Operator = 2
 	// The field does not equal the value.
 	Filter_OPERATOR_NOT_EQUAL Filter_Operator = 3
-	// The field, as text, contains no match of the regular expression.
+	// No part of the text of the field matches the regular expression.
 	Filter_OPERATOR_NOT_MATCH Filter_Operator = 4
 	// The field is less than the value.
 	Filter_OPERATOR_LESS Filter_Operator = 5
@@ -99,8 +100,8 @@ func (Filter_Operator) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_query_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// Filter is a condition on one field of a row. A field without a value matches only
-// OPERATOR_NOT_EQUAL and OPERATOR_NOT_MATCH.
+// Filter is a condition on one field of a row. If the field has no value, the
+// row matches only filters with OPERATOR_NOT_EQUAL or OPERATOR_NOT_MATCH.
 type Filter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of a field of the row.
@@ -219,7 +220,8 @@ func (x *Order) GetDescending() bool {
 	return false
 }
 
-// NodeFailure reports that a node failed to do its part of a call.
+// NodeFailure reports that one node failed during a call that involves several
+// nodes.
 type NodeFailure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.

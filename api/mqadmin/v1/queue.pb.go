@@ -26,18 +26,21 @@ type ShowQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Names of the QueueRow fields to return; empty for state, qos, topic and payload.
+	// Names of the QueueRow fields to return. The default fields are state, qos,
+	// topic and payload.
 	Fields []string `protobuf:"bytes,3,rep,name=fields,proto3" json:"fields,omitempty"`
 	// Filters. A row is returned only if it matches all of them.
 	Filters []*Filter `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
-	// Maximum number of rows; 0 means 100. With order_by, a page has at most 10,000 rows.
+	// Maximum number of rows. The value 0 selects the default of 100 rows. If
+	// order_by is set, a page has at most 10,000 rows.
 	Limit uint32 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Sort order of the rows; empty for delivery order.
+	// Sort order of the rows. By default, the rows are in delivery order.
 	OrderBy []*Order `protobuf:"bytes,6,rep,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// The next_page_token of the previous page, to get the next one. The fields, filters and order
-	// must be the same as for that page.
+	// To get the next page, set this field to the next_page_token of the previous
+	// response. The fields, filters and sort order must be the same as in the
+	// previous request.
 	PageToken string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// If true, the node does not ask the other nodes.
 	LocalOnly     bool `protobuf:"varint,8,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
@@ -137,7 +140,7 @@ type ShowQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next rows of the list.
 	Rows []*QueueRow `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
-	// Set in the last message only.
+	// The summary, which only the last message of the stream contains.
 	Summary       *ShowQueueSummary `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -187,16 +190,18 @@ func (x *ShowQueueResponse) GetSummary() *ShowQueueSummary {
 	return nil
 }
 
-// ShowQueueSummary describes a page and its place in the whole list.
+// ShowQueueSummary describes the returned page and its position in the full
+// result.
 type ShowQueueSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of rows on this page.
 	Shown uint64 `protobuf:"varint,1,opt,name=shown,proto3" json:"shown,omitempty"`
 	// Number of rows that match the filters, on all pages.
 	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	// The page_token for the next page; empty on the last page.
+	// The value to send as page_token to get the next page. The field is empty on
+	// the last page.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Number of rows on earlier pages. They are included in total.
+	// Number of rows on earlier pages. The field `total` includes these rows.
 	Before        uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -260,16 +265,19 @@ func (x *ShowQueueSummary) GetBefore() uint64 {
 	return 0
 }
 
-// QueueRow is a queued message. A field is absent if it was not requested or has no value.
+// QueueRow is a queued message. A field of the row is absent if it was not
+// requested or has no value.
 type QueueRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id of the session.
 	ClientId *string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint *string `protobuf:"bytes,2,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
-	// Position in the queue. Later messages have greater numbers, and there may be gaps.
+	// Position in the queue. Later messages have greater numbers, but the numbers
+	// are not always consecutive.
 	Position *uint64 `protobuf:"varint,3,opt,name=position,proto3,oneof" json:"position,omitempty"`
-	// "waiting", or "in flight" if the message was sent but not yet acknowledged.
+	// State of the message: "waiting" or "in flight". A message is in flight if
+	// it was sent but not yet acknowledged.
 	State *string `protobuf:"bytes,4,opt,name=state,proto3,oneof" json:"state,omitempty"`
 	// QoS with which the message is delivered.
 	Qos *uint32 `protobuf:"varint,5,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
@@ -401,7 +409,7 @@ type PurgeQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// If true, the node does not forward the request to other nodes.
 	LocalOnly     bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`

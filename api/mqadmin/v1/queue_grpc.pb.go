@@ -29,18 +29,20 @@ const (
 //
 // QueueService lists and deletes the queued messages of one client.
 type QueueServiceClient interface {
-	// ShowQueue streams the messages of a queue in delivery order, followed by a summary. Any node
-	// accepts the call and forwards it to the node that has the session.
+	// ShowQueue streams the messages of a queue in delivery order, followed by a
+	// summary. Any node accepts the call and forwards it to the node that has the
+	// session.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, UNKNOWN_FIELD, INVALID_ARGUMENT), NOT_FOUND
-	// (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// UNKNOWN_FIELD, INVALID_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE
+	// (NODE_DOWN).
 	ShowQueue(ctx context.Context, in *ShowQueueRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowQueueResponse], error)
-	// PurgeQueue deletes the messages that are waiting for a client, whether or not it is connected.
-	// It keeps messages that were sent but not yet acknowledged, and messages that arrive after the
-	// call has started.
+	// PurgeQueue deletes the messages that are waiting for a client, whether or
+	// not it is connected. The call keeps messages that were sent but not yet
+	// acknowledged, and messages that arrive after the call has started.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE
-	// (NODE_DOWN, NOT_READY).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NOT_READY).
 	PurgeQueue(ctx context.Context, in *PurgeQueueRequest, opts ...grpc.CallOption) (*PurgeQueueResponse, error)
 }
 
@@ -87,18 +89,20 @@ func (c *queueServiceClient) PurgeQueue(ctx context.Context, in *PurgeQueueReque
 //
 // QueueService lists and deletes the queued messages of one client.
 type QueueServiceServer interface {
-	// ShowQueue streams the messages of a queue in delivery order, followed by a summary. Any node
-	// accepts the call and forwards it to the node that has the session.
+	// ShowQueue streams the messages of a queue in delivery order, followed by a
+	// summary. Any node accepts the call and forwards it to the node that has the
+	// session.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, UNKNOWN_FIELD, INVALID_ARGUMENT), NOT_FOUND
-	// (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// UNKNOWN_FIELD, INVALID_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE
+	// (NODE_DOWN).
 	ShowQueue(*ShowQueueRequest, grpc.ServerStreamingServer[ShowQueueResponse]) error
-	// PurgeQueue deletes the messages that are waiting for a client, whether or not it is connected.
-	// It keeps messages that were sent but not yet acknowledged, and messages that arrive after the
-	// call has started.
+	// PurgeQueue deletes the messages that are waiting for a client, whether or
+	// not it is connected. The call keeps messages that were sent but not yet
+	// acknowledged, and messages that arrive after the call has started.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE
-	// (NODE_DOWN, NOT_READY).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
+	// NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NOT_READY).
 	PurgeQueue(context.Context, *PurgeQueueRequest) (*PurgeQueueResponse, error)
 	mustEmbedUnimplementedQueueServiceServer()
 }

@@ -24,18 +24,23 @@ const (
 // ShowRetainedRequest selects rows and columns.
 type ShowRetainedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names of the RetainedRow fields to return; empty for payload and topic.
+	// Names of the RetainedRow fields to return. The default fields are payload
+	// and topic.
 	Fields []string `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
 	// Filters. A row is returned only if it matches all of them.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
-	// Maximum number of rows; 0 means 100. With order_by, a page has at most 10,000 rows.
+	// Maximum number of rows. The value 0 selects the default of 100 rows. If
+	// order_by is set, a page has at most 10,000 rows.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Sort order of the rows; empty for mountpoint and topic.
+	// Sort order of the rows. By default, the rows are sorted by mountpoint and
+	// topic.
 	OrderBy []*Order `protobuf:"bytes,4,rep,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// The next_page_token of the previous page, to get the next one. The fields, filters and order
-	// must be the same as for that page.
+	// To get the next page, set this field to the next_page_token of the previous
+	// response. The fields, filters and sort order must be the same as in the
+	// previous request.
 	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Selects the topics that match this topic filter; empty for all.
+	// Selects the topics that match this topic filter. If the field is empty, all
+	// are selected.
 	TopicFilter   string `protobuf:"bytes,6,opt,name=topic_filter,json=topicFilter,proto3" json:"topic_filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -119,7 +124,7 @@ type ShowRetainedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next rows of the list.
 	Rows []*RetainedRow `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
-	// Set in the last message only.
+	// The summary, which only the last message of the stream contains.
 	Summary       *ShowRetainedSummary `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -169,7 +174,8 @@ func (x *ShowRetainedResponse) GetSummary() *ShowRetainedSummary {
 	return nil
 }
 
-// ShowRetainedSummary describes a page and its place in the whole list.
+// ShowRetainedSummary describes the returned page and its position in the full
+// result.
 type ShowRetainedSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of rows on this page.
@@ -178,9 +184,10 @@ type ShowRetainedSummary struct {
 	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
 	// Number of messages that match the filters but have expired.
 	Expired uint64 `protobuf:"varint,3,opt,name=expired,proto3" json:"expired,omitempty"`
-	// The page_token for the next page; empty on the last page.
+	// The value to send as page_token to get the next page. The field is empty on
+	// the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Number of rows on earlier pages. They are included in total.
+	// Number of rows on earlier pages. The field `total` includes these rows.
 	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -251,22 +258,25 @@ func (x *ShowRetainedSummary) GetBefore() uint64 {
 	return 0
 }
 
-// RetainedRow is a retained message. A field is absent if it was not requested or has no value.
+// RetainedRow is a retained message. A field of the row is absent if it was not
+// requested or has no value.
 type RetainedRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Payload of the message.
 	Payload []byte `protobuf:"bytes,1,opt,name=payload,proto3,oneof" json:"payload,omitempty"`
 	// Topic.
 	Topic *string `protobuf:"bytes,2,opt,name=topic,proto3,oneof" json:"topic,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint *string `protobuf:"bytes,3,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
 	// QoS with which the message was published.
 	Qos *uint32 `protobuf:"varint,4,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
 	// Size of the payload in bytes.
 	PayloadSize *int64 `protobuf:"varint,5,opt,name=payload_size,json=payloadSize,proto3,oneof" json:"payload_size,omitempty"`
-	// Client id of the publisher; absent if the broker itself published the message.
+	// Client id of the publisher. The field is absent if the broker itself
+	// published the message.
 	Publisher *string `protobuf:"bytes,6,opt,name=publisher,proto3,oneof" json:"publisher,omitempty"`
-	// Expiry time in Unix milliseconds; absent if the message never expires.
+	// Expiry time in Unix milliseconds. The field is absent if the message never
+	// expires.
 	ExpiresAt     *int64 `protobuf:"varint,7,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -356,7 +366,7 @@ type DeleteRetainedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topic, or filter with wildcards.
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// If true, nothing is deleted, and the response reports how many messages match.
 	ValidateOnly  bool `protobuf:"varint,3,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -418,7 +428,8 @@ func (x *DeleteRetainedRequest) GetValidateOnly() bool {
 // DeleteRetainedResponse reports how many messages were deleted.
 type DeleteRetainedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Number of messages that were deleted, or would be deleted with validate_only.
+	// Number of messages that were deleted. If validate_only is set, this is the
+	// number of messages that would be deleted.
 	Deleted       uint64 `protobuf:"varint,1,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -549,7 +560,7 @@ type ImportRetainedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topic.
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// Payload; must not be empty.
 	Payload []byte `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
@@ -557,7 +568,7 @@ type ImportRetainedRequest struct {
 	Qos uint32 `protobuf:"varint,4,opt,name=qos,proto3" json:"qos,omitempty"`
 	// Number of seconds until the message expires; 0 for no expiry.
 	Expiry uint32 `protobuf:"varint,5,opt,name=expiry,proto3" json:"expiry,omitempty"`
-	// MQTT 5 properties; absent if the message has none.
+	// MQTT 5 properties. The field is absent if the message has none.
 	Properties *MessageProperties `protobuf:"bytes,6,opt,name=properties,proto3" json:"properties,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
 	ValidateOnly  bool `protobuf:"varint,7,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -726,7 +737,8 @@ func (x *MessageProperties) GetUserProperties() []*UserProperty {
 	return nil
 }
 
-// UserProperty is an MQTT 5 user property. A message may have several with the same name.
+// UserProperty is an MQTT 5 user property. A message may have several user
+// properties with the same name.
 type UserProperty struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name.
@@ -781,7 +793,8 @@ func (x *UserProperty) GetValue() string {
 	return ""
 }
 
-// ImportRetainedResponse reports what was done, or what would be done with validate_only.
+// ImportRetainedResponse reports the outcome of the import. If validate_only is
+// set, it reports the expected outcome.
 type ImportRetainedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Outcome of the import.

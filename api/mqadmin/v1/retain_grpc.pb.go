@@ -29,32 +29,38 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// RetainService lists, deletes and imports retained messages. Every node has all of them, so any
-// node can answer for the whole cluster.
+// RetainService lists, deletes and imports retained messages. Every node stores
+// all retained messages, so any node can answer for the whole cluster.
 type RetainServiceClient interface {
-	// ShowRetained streams the retained messages, followed by a summary. By default they are sorted
-	// by mountpoint and topic. Expired messages are not listed, because clients no longer receive
-	// them.
+	// ShowRetained streams the retained messages, followed by a summary. By
+	// default, the messages are sorted by mountpoint and topic. Expired messages
+	// are not listed, because clients no longer receive them.
 	//
-	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (UNKNOWN_FIELD,
+	// INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowRetained(ctx context.Context, in *ShowRetainedRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowRetainedResponse], error)
-	// DeleteRetained deletes the retained message of a topic, or those of all topics that match a
-	// filter with wildcards. It is not an error if there is none. Clients that have already received
-	// a message are not notified.
+	// DeleteRetained deletes the retained message of a topic, or the retained
+	// messages of all topics that match a filter with wildcards. The call
+	// succeeds even if no retained message matches. Clients that have already
+	// received a message are not notified.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), UNAVAILABLE (NO_QUORUM).
 	DeleteRetained(ctx context.Context, in *DeleteRetainedRequest, opts ...grpc.CallOption) (*DeleteRetainedResponse, error)
-	// DeleteExpiredRetained deletes the expired retained messages of all mountpoints. A message that
-	// is replaced during the call is kept.
+	// DeleteExpiredRetained deletes the expired retained messages of all
+	// mountpoints. If a client replaces an expired message during the call, the
+	// new message is kept.
 	//
-	// Status codes: UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): UNAVAILABLE (NO_QUORUM).
 	DeleteExpiredRetained(ctx context.Context, in *DeleteExpiredRetainedRequest, opts ...grpc.CallOption) (*DeleteExpiredRetainedResponse, error)
-	// ImportRetained stores a retained message from another broker. Existing subscribers do not
-	// receive it. A repeated import replaces the message of the earlier import, but never a message
-	// that a client of this cluster has retained.
+	// ImportRetained stores a retained message from another broker. Existing
+	// subscribers do not receive the imported message. Importing the same topic
+	// again replaces the previously imported message. An import never replaces a
+	// retained message that a client published in this cluster.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
-	// (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
+	// (NO_QUORUM).
 	ImportRetained(ctx context.Context, in *ImportRetainedRequest, opts ...grpc.CallOption) (*ImportRetainedResponse, error)
 }
 
@@ -119,32 +125,38 @@ func (c *retainServiceClient) ImportRetained(ctx context.Context, in *ImportReta
 // All implementations must embed UnimplementedRetainServiceServer
 // for forward compatibility.
 //
-// RetainService lists, deletes and imports retained messages. Every node has all of them, so any
-// node can answer for the whole cluster.
+// RetainService lists, deletes and imports retained messages. Every node stores
+// all retained messages, so any node can answer for the whole cluster.
 type RetainServiceServer interface {
-	// ShowRetained streams the retained messages, followed by a summary. By default they are sorted
-	// by mountpoint and topic. Expired messages are not listed, because clients no longer receive
-	// them.
+	// ShowRetained streams the retained messages, followed by a summary. By
+	// default, the messages are sorted by mountpoint and topic. Expired messages
+	// are not listed, because clients no longer receive them.
 	//
-	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (UNKNOWN_FIELD,
+	// INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowRetained(*ShowRetainedRequest, grpc.ServerStreamingServer[ShowRetainedResponse]) error
-	// DeleteRetained deletes the retained message of a topic, or those of all topics that match a
-	// filter with wildcards. It is not an error if there is none. Clients that have already received
-	// a message are not notified.
+	// DeleteRetained deletes the retained message of a topic, or the retained
+	// messages of all topics that match a filter with wildcards. The call
+	// succeeds even if no retained message matches. Clients that have already
+	// received a message are not notified.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), UNAVAILABLE (NO_QUORUM).
 	DeleteRetained(context.Context, *DeleteRetainedRequest) (*DeleteRetainedResponse, error)
-	// DeleteExpiredRetained deletes the expired retained messages of all mountpoints. A message that
-	// is replaced during the call is kept.
+	// DeleteExpiredRetained deletes the expired retained messages of all
+	// mountpoints. If a client replaces an expired message during the call, the
+	// new message is kept.
 	//
-	// Status codes: UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): UNAVAILABLE (NO_QUORUM).
 	DeleteExpiredRetained(context.Context, *DeleteExpiredRetainedRequest) (*DeleteExpiredRetainedResponse, error)
-	// ImportRetained stores a retained message from another broker. Existing subscribers do not
-	// receive it. A repeated import replaces the message of the earlier import, but never a message
-	// that a client of this cluster has retained.
+	// ImportRetained stores a retained message from another broker. Existing
+	// subscribers do not receive the imported message. Importing the same topic
+	// again replaces the previously imported message. An import never replaces a
+	// retained message that a client published in this cluster.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), RESOURCE_EXHAUSTED
-	// (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
+	// (NO_QUORUM).
 	ImportRetained(context.Context, *ImportRetainedRequest) (*ImportRetainedResponse, error)
 	mustEmbedUnimplementedRetainServiceServer()
 }

@@ -24,16 +24,20 @@ const (
 // ShowRoutesRequest selects rows and columns.
 type ShowRoutesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names of the RouteRow fields to return; empty for topic and node.
+	// Names of the RouteRow fields to return. The default fields are topic and
+	// node.
 	Fields []string `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
 	// Filters. A row is returned only if it matches all of them.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
-	// Maximum number of rows; 0 means 100. With order_by, a page has at most 10,000 rows.
+	// Maximum number of rows. The value 0 selects the default of 100 rows. If
+	// order_by is set, a page has at most 10,000 rows.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Sort order of the rows; empty for mountpoint, topic, group and node.
+	// Sort order of the rows. By default, the rows are sorted by mountpoint,
+	// topic, group and node.
 	OrderBy []*Order `protobuf:"bytes,4,rep,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// The next_page_token of the previous page, to get the next one. The fields, filters and order
-	// must be the same as for that page.
+	// To get the next page, set this field to the next_page_token of the previous
+	// response. The fields, filters and sort order must be the same as in the
+	// previous request.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -110,7 +114,7 @@ type ShowRoutesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next rows of the list.
 	Rows []*RouteRow `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
-	// Set in the last message only.
+	// The summary, which only the last message of the stream contains.
 	Summary       *ShowRoutesSummary `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -160,16 +164,18 @@ func (x *ShowRoutesResponse) GetSummary() *ShowRoutesSummary {
 	return nil
 }
 
-// ShowRoutesSummary describes a page and its place in the whole list.
+// ShowRoutesSummary describes the returned page and its position in the full
+// result.
 type ShowRoutesSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of rows on this page.
 	Shown uint64 `protobuf:"varint,1,opt,name=shown,proto3" json:"shown,omitempty"`
 	// Number of rows that match the filters, on all pages.
 	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	// The page_token for the next page; empty on the last page.
+	// The value to send as page_token to get the next page. The field is empty on
+	// the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Number of rows on earlier pages. They are included in total.
+	// Number of rows on earlier pages. The field `total` includes these rows.
 	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -233,15 +239,16 @@ func (x *ShowRoutesSummary) GetBefore() uint64 {
 	return 0
 }
 
-// RouteRow states that a node has subscribers for a topic filter. A field is absent if it was not
-// requested or has no value.
+// RouteRow states that a node has subscribers for a topic filter. A field of
+// the row is absent if it was not requested or has no value.
 type RouteRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Topic filter, without $share and the group.
+	// The topic filter. For a shared subscription, the prefix $share/GROUP/ is
+	// left out.
 	Topic *string `protobuf:"bytes,1,opt,name=topic,proto3,oneof" json:"topic,omitempty"`
 	// Node that has subscribers.
 	Node *string `protobuf:"bytes,2,opt,name=node,proto3,oneof" json:"node,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint *string `protobuf:"bytes,3,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
 	// Group of a shared subscription.
 	Group         *string `protobuf:"bytes,4,opt,name=group,proto3,oneof" json:"group,omitempty"`

@@ -29,10 +29,11 @@ const (
 // RouteService shows which topic filters have subscribers on which nodes. Every node knows all
 // routes, so any node can answer for the whole cluster.
 type RouteServiceClient interface {
-	// ShowRoutes streams the routes, followed by a summary. By default they are sorted by mountpoint,
-	// topic, group and node.
+	// ShowRoutes streams the routes, followed by a summary. By default, the
+	// routes are sorted by mountpoint, topic, group and node.
 	//
-	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (UNKNOWN_FIELD,
+	// INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowRoutes(ctx context.Context, in *ShowRoutesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowRoutesResponse], error)
 }
 
@@ -70,10 +71,11 @@ type RouteService_ShowRoutesClient = grpc.ServerStreamingClient[ShowRoutesRespon
 // RouteService shows which topic filters have subscribers on which nodes. Every node knows all
 // routes, so any node can answer for the whole cluster.
 type RouteServiceServer interface {
-	// ShowRoutes streams the routes, followed by a summary. By default they are sorted by mountpoint,
-	// topic, group and node.
+	// ShowRoutes streams the routes, followed by a summary. By default, the
+	// routes are sorted by mountpoint, topic, group and node.
 	//
-	// Status codes: INVALID_ARGUMENT (UNKNOWN_FIELD, INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
+	// Status codes (and error reasons): INVALID_ARGUMENT (UNKNOWN_FIELD,
+	// INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
 	ShowRoutes(*ShowRoutesRequest, grpc.ServerStreamingServer[ShowRoutesResponse]) error
 	mustEmbedUnimplementedRouteServiceServer()
 }

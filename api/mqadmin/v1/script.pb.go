@@ -59,12 +59,14 @@ func (*ShowScriptsRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_script_proto_rawDescGZIP(), []int{0}
 }
 
-// ScriptHook is a hook of a script that has been called at least once.
+// ScriptHook describes one hook of a script. Only hooks that have been called
+// at least once are reported.
 type ScriptHook struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, such as auth_on_register.
 	Hook string `protobuf:"bytes,1,opt,name=hook,proto3" json:"hook,omitempty"`
-	// Mean duration of the most recent calls (up to 100), including the wait for a free Lua state.
+	// Mean duration of the last 100 calls, or of all calls if there were fewer.
+	// The duration includes the time spent waiting for a free Lua interpreter.
 	Mean          *durationpb.Duration `protobuf:"bytes,2,opt,name=mean,proto3" json:"mean,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -34,7 +34,8 @@ const (
 	ImportOutcome_IMPORT_OUTCOME_UPDATED ImportOutcome = 2
 	// The item already existed in the same state.
 	ImportOutcome_IMPORT_OUTCOME_UNCHANGED ImportOutcome = 3
-	// A client of this cluster has created its own version of the item, which was kept.
+	// The item was not imported, because a client has already created the same
+	// session or retained message in this cluster.
 	ImportOutcome_IMPORT_OUTCOME_KEPT ImportOutcome = 4
 )
 
@@ -86,32 +87,41 @@ func (ImportOutcome) EnumDescriptor() ([]byte, []int) {
 // ShowSessionsRequest selects rows and columns.
 type ShowSessionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names of the SessionRow fields to return; empty for client_id, is_online, mountpoint,
-	// peer_host, peer_port and user. A subscription field produces one row per subscription, and a
-	// message field one row per message.
+	// Names of the SessionRow fields to return. The default fields are client_id,
+	// is_online, mountpoint, peer_host, peer_port and user. If you request a
+	// field of a subscription, such as `topic`, the result has one row per
+	// subscription. If you request a field of a message, the result has one row
+	// per queued message.
 	Fields []string `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
 	// Filters. A row is returned only if it matches all of them.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
-	// Maximum number of rows; 0 means 100. With order_by, a page has at most 10,000 rows, and the
-	// rest follows on further pages.
+	// Maximum number of rows. The value 0 selects the default of 100 rows. If
+	// order_by is set, a page has at most 10,000 rows, and the remaining rows are
+	// on later pages.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Time limit for reading the subscriptions and messages of one session; 100 ms by default. A
-	// session that takes longer is skipped.
+	// Time limit for reading the subscriptions and messages of one session. The
+	// default is 100 ms. A session that cannot be read within this time is left
+	// out of the result.
 	RowTimeout *durationpb.Duration `protobuf:"bytes,4,opt,name=row_timeout,json=rowTimeout,proto3" json:"row_timeout,omitempty"`
 	// If true, the node does not ask the other nodes.
 	LocalOnly bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
-	// Sort order of the rows; empty for mountpoint, client id and node. These three also break ties.
+	// Sort order of the rows. By default, the rows are sorted by mountpoint,
+	// client id and node. Rows that are equal in the requested order are also
+	// sorted in the default order.
 	OrderBy []*Order `protobuf:"bytes,6,rep,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// The next_page_token of the previous page, to get the next one. The fields, filters and order
-	// must be the same as for that page.
+	// To get the next page, set this field to the next_page_token of the previous
+	// response. The fields, filters and sort order must be the same as in the
+	// previous request.
 	PageToken string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// If true, the search stops when the page is full. ShowSessionsSummary.total then only indicates
-	// whether more rows exist. More rows exist if `total` is greater than the sum of the fields
-	// `shown` and `before`.
+	// If true, the search stops when the page is full. When page_only is set, the
+	// field `total` of the summary is not an exact count. More rows exist if
+	// `total` is greater than `shown` plus `before`.
 	PageOnly bool `protobuf:"varint,8,opt,name=page_only,json=pageOnly,proto3" json:"page_only,omitempty"`
-	// Selects sessions with a subscription that matches this topic, by a lookup in the routing table.
-	// The fields topic and qos then show only the matching subscriptions. If the value is a topic
-	// filter, a subscription is selected only if it matches every topic that the filter matches.
+	// Selects the sessions that have a subscription that matches this topic. The
+	// broker finds these sessions in its routing table. When `receives` is set,
+	// the fields `topic` and `qos` show only the matching subscriptions. The
+	// value may also be a topic filter with wildcards. A subscription is then
+	// selected only if it covers the whole filter.
 	Receives      string `protobuf:"bytes,9,opt,name=receives,proto3" json:"receives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -216,7 +226,7 @@ type ShowSessionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next rows of the list.
 	Rows []*SessionRow `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
-	// Set in the last message only.
+	// The summary, which only the last message of the stream contains.
 	Summary       *ShowSessionsSummary `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -266,20 +276,22 @@ func (x *ShowSessionsResponse) GetSummary() *ShowSessionsSummary {
 	return nil
 }
 
-// ShowSessionsSummary describes a page and its place in the whole list.
+// ShowSessionsSummary describes the returned page and its position in the full
+// result.
 type ShowSessionsSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of rows on this page.
 	Shown uint64 `protobuf:"varint,1,opt,name=shown,proto3" json:"shown,omitempty"`
-	// Number of rows that match the filters on all nodes that responded.
+	// Total number of matching rows. Only nodes that responded are counted.
 	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
 	// Number of sessions that were skipped because of row_timeout.
 	Skipped uint64 `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// Nodes that did not respond.
 	Failures []*NodeFailure `protobuf:"bytes,4,rep,name=failures,proto3" json:"failures,omitempty"`
-	// The page_token for the next page; empty on the last page.
+	// The value to send as page_token to get the next page. The field is empty on
+	// the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Number of rows on earlier pages. They are included in total.
+	// Number of rows on earlier pages. The field `total` includes these rows.
 	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -357,31 +369,34 @@ func (x *ShowSessionsSummary) GetBefore() uint64 {
 	return 0
 }
 
-// SessionRow is a session, combined with one of its subscriptions and one of its messages if such
-// fields were requested. A field is absent if it was not requested or has no value.
+// SessionRow describes one session. If the request asks for subscription fields
+// or message fields, each row also describes one subscription or one message of
+// the session. A field of the row is absent if it was not requested or has no
+// value.
 type SessionRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Node that holds the queue.
 	Node *string `protobuf:"bytes,1,opt,name=node,proto3,oneof" json:"node,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint *string `protobuf:"bytes,2,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
 	// MQTT client id.
 	ClientId *string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
-	// Name of the queue, for logs.
+	// Name that identifies the queue in logs.
 	QueuePid *string `protobuf:"bytes,4,opt,name=queue_pid,json=queuePid,proto3,oneof" json:"queue_pid,omitempty"`
 	// Messages in the queue, waiting or in flight.
 	QueueSize *int64 `protobuf:"varint,5,opt,name=queue_size,json=queueSize,proto3,oneof" json:"queue_size,omitempty"`
-	// Name of the connection, for logs.
+	// Name that identifies the connection in logs.
 	SessionPid *string `protobuf:"bytes,6,opt,name=session_pid,json=sessionPid,proto3,oneof" json:"session_pid,omitempty"`
 	// Whether the session has no connection.
 	IsOffline *bool `protobuf:"varint,7,opt,name=is_offline,json=isOffline,proto3,oneof" json:"is_offline,omitempty"`
-	// True if the client is connected, and also while the session moves between nodes. False if the
-	// session is offline.
+	// True if the client is connected or if the session is moving between nodes.
+	// False if the session is offline.
 	IsOnline *bool `protobuf:"varint,8,opt,name=is_online,json=isOnline,proto3,oneof" json:"is_online,omitempty"`
-	// online, offline, wait_for_offline or drain.
+	// State of the queue: online, offline, wait_for_offline or drain.
 	Statename *string `protobuf:"bytes,9,opt,name=statename,proto3,oneof" json:"statename,omitempty"`
-	// fanout or balance: whether all connections that share the client id receive each message, or
-	// only one of them.
+	// How messages are delivered when several connections share one client id.
+	// With fanout, every connection receives each message. With balance, only one
+	// connection receives each message.
 	DeliverMode *string `protobuf:"bytes,10,opt,name=deliver_mode,json=deliverMode,proto3,oneof" json:"deliver_mode,omitempty"`
 	// Messages stored for an offline session.
 	OfflineMessages *int64 `protobuf:"varint,11,opt,name=offline_messages,json=offlineMessages,proto3,oneof" json:"offline_messages,omitempty"`
@@ -401,11 +416,11 @@ type SessionRow struct {
 	PeerHost *string `protobuf:"bytes,18,opt,name=peer_host,json=peerHost,proto3,oneof" json:"peer_host,omitempty"`
 	// Client's port.
 	PeerPort *uint32 `protobuf:"varint,19,opt,name=peer_port,json=peerPort,proto3,oneof" json:"peer_port,omitempty"`
-	// Protocol version: 3, 4, 5; 131 and 132 are bridges.
+	// MQTT protocol version: 3, 4 or 5. Bridges use the values 131 and 132.
 	Protocol *uint32 `protobuf:"varint,20,opt,name=protocol,proto3,oneof" json:"protocol,omitempty"`
 	// Messages sent and not acknowledged yet.
 	WaitingAcks *int64 `protobuf:"varint,21,opt,name=waiting_acks,json=waitingAcks,proto3,oneof" json:"waiting_acks,omitempty"`
-	// When the client connected, Unix milliseconds.
+	// When the client connected, in Unix milliseconds.
 	SessionStartedAt *int64 `protobuf:"varint,22,opt,name=session_started_at,json=sessionStartedAt,proto3,oneof" json:"session_started_at,omitempty"`
 	// Topic filter of a subscription.
 	Topic *string `protobuf:"bytes,23,opt,name=topic,proto3,oneof" json:"topic,omitempty"`
@@ -425,26 +440,31 @@ type SessionRow struct {
 	Dup *bool `protobuf:"varint,30,opt,name=dup,proto3,oneof" json:"dup,omitempty"`
 	// Payload of the message.
 	Payload []byte `protobuf:"bytes,31,opt,name=payload,proto3,oneof" json:"payload,omitempty"`
-	// Comma-separated nodes that previously had the session and may still have part of its queue.
-	// Absent if the queue is complete. A listed node is not necessarily down: it may be waiting for
-	// part of the queue from another node that is down.
+	// Comma-separated names of the nodes that held the session earlier and may
+	// still store some of its queued messages. The field is absent if the current
+	// node has the whole queue. A node in this list may be running, but waiting
+	// for queued messages from another node that is down.
 	MissingNodes *string `protobuf:"bytes,32,opt,name=missing_nodes,json=missingNodes,proto3,oneof" json:"missing_nodes,omitempty"`
-	// When the last connection ended, in Unix milliseconds. Absent while the client is connected.
+	// When the last connection ended, in Unix milliseconds. The field is absent
+	// while the client is connected.
 	OfflineSince *int64 `protobuf:"varint,33,opt,name=offline_since,json=offlineSince,proto3,oneof" json:"offline_since,omitempty"`
-	// Human-readable reason why the last connection ended. Absent while the client is connected, and
-	// if the reason is unknown.
+	// Human-readable reason why the last connection ended. The field is absent if
+	// the client is connected or the reason is unknown.
 	OfflineReason *string `protobuf:"bytes,34,opt,name=offline_reason,json=offlineReason,proto3,oneof" json:"offline_reason,omitempty"`
-	// Number of messages dropped because of queue limits since the session began. After a crash of
-	// the node, up to half of the dropped messages may be missing from the count.
+	// Number of messages dropped because of queue limits since the session began.
+	// If the node has crashed, this count may be too low by up to half.
 	DroppedMessages *int64 `protobuf:"varint,35,opt,name=dropped_messages,json=droppedMessages,proto3,oneof" json:"dropped_messages,omitempty"`
 	// Type and name of the listener through which the client connected, such as tcp.default.
 	Listener *string `protobuf:"bytes,36,opt,name=listener,proto3,oneof" json:"listener,omitempty"`
-	// How long the client waited at connect for messages from the previous nodes of its session, in
-	// milliseconds. Absent if the session did not move.
+	// How long the connecting client had to wait while its queued messages were
+	// moved from other nodes, in milliseconds. The field is absent if the session
+	// did not move between nodes.
 	HandoverWait *int64 `protobuf:"varint,37,opt,name=handover_wait,json=handoverWait,proto3,oneof" json:"handover_wait,omitempty"`
-	// The previous node for which the client waited longest.
+	// The node that was slowest to hand over the queued messages when the session
+	// moved.
 	HandoverNode *string `protobuf:"bytes,38,opt,name=handover_node,json=handoverNode,proto3,oneof" json:"handover_node,omitempty"`
-	// Size of the messages counted in waiting_acks, in bytes. Absent for nodes of older versions.
+	// Total size in bytes of the messages that were sent but not yet
+	// acknowledged. Nodes that run an older version do not report this field.
 	WaitingAcksBytes *int64 `protobuf:"varint,39,opt,name=waiting_acks_bytes,json=waitingAcksBytes,proto3,oneof" json:"waiting_acks_bytes,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -758,11 +778,12 @@ type DisconnectSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// If true, the session's subscriptions and queued messages are also deleted.
 	Cleanup bool `protobuf:"varint,3,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
-	// If true, only the part of the session on this node is affected.
+	// If true, the call affects only the connection and data that the session has
+	// on this node.
 	LocalOnly     bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -831,9 +852,9 @@ type DisconnectSessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether a connection was closed.
 	Disconnected bool `protobuf:"varint,1,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
-	// Whether stored state was deleted.
+	// Whether the session's subscriptions and queued messages were deleted.
 	Cleaned bool `protobuf:"varint,2,opt,name=cleaned,proto3" json:"cleaned,omitempty"`
-	// Node that held the session; empty when there was none.
+	// Node that held the session. The field is empty when there was none.
 	Node          string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -890,22 +911,28 @@ func (x *DisconnectSessionResponse) GetNode() string {
 	return ""
 }
 
-// DisconnectSessionsRequest selects sessions by client id or by number.
+// DisconnectSessionsRequest gives either the client ids to disconnect or the
+// number of clients to disconnect.
 type DisconnectSessionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The clients to disconnect. It cannot be combined with count.
+	// The clients to disconnect. This field cannot be combined with the field
+	// `count`.
 	ClientIds []string `protobuf:"bytes,1,rep,name=client_ids,json=clientIds,proto3" json:"client_ids,omitempty"`
-	// Maximum number of connected clients to disconnect, on all nodes together.
+	// Maximum number of connected clients to disconnect. The limit applies to the
+	// total over all nodes.
 	Count uint32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	// With count: clients that must not be disconnected.
+	// Clients that must not be disconnected. This field applies only if `count`
+	// is set.
 	ExcludeClientIds []string `protobuf:"bytes,3,rep,name=exclude_client_ids,json=excludeClientIds,proto3" json:"exclude_client_ids,omitempty"`
-	// With count: selects the clients of these nodes; empty for all nodes.
+	// The nodes whose clients may be disconnected. An empty list means all nodes.
+	// This field applies only if `count` is set.
 	Nodes []string `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Mountpoint of the clients; empty for the default mountpoint.
+	// Mountpoint of the clients. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// If true, the sessions' subscriptions and queued messages are also deleted.
 	Cleanup bool `protobuf:"varint,6,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
-	// With count: if true, only clients of this node are disconnected.
+	// If true, only clients of this node are disconnected. This field applies
+	// only if `count` is set.
 	LocalOnly bool `protobuf:"varint,7,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
 	ValidateOnly  bool `protobuf:"varint,8,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -1091,7 +1118,7 @@ type DisconnectProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of sessions processed so far.
 	Done uint64 `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
-	// Number of sessions to process, as far as known.
+	// Number of sessions to process that have been found so far.
 	Total         uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1144,16 +1171,18 @@ func (x *DisconnectProgress) GetTotal() uint64 {
 // DisconnectResult is the outcome of DisconnectSessions.
 type DisconnectResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Number of connections that were closed, or would be closed with validate_only.
+	// Number of connections that were closed. If validate_only is set, this is
+	// the number of connections that would be closed.
 	Disconnected uint64 `protobuf:"varint,1,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
-	// Number of sessions whose stored state was deleted, or would be deleted with validate_only.
+	// Number of sessions whose subscriptions and queued messages were deleted. If
+	// validate_only is set, this is the number of sessions that would be deleted.
 	Cleaned uint64 `protobuf:"varint,2,opt,name=cleaned,proto3" json:"cleaned,omitempty"`
 	// The entries of client_ids for which no session exists.
 	UnknownClientIds []string `protobuf:"bytes,3,rep,name=unknown_client_ids,json=unknownClientIds,proto3" json:"unknown_client_ids,omitempty"`
 	// Number of sessions that could not be disconnected.
 	Failed uint64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
-	// The nodes that failed. If individual sessions failed, the list also has the first such error,
-	// with the node of that session.
+	// The nodes that failed. If the call failed for individual sessions, the list
+	// also contains the error and the node of the first failed session.
 	Failures      []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1229,7 +1258,7 @@ type SubscribeSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// Topic filter, which may begin with $share.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1357,11 +1386,12 @@ type UnsubscribeSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Topic filter as the client subscribed to it.
+	// The topic filter, written exactly as in the client's subscription.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
-	// If true, the plugins are notified with the hook on_topic_unsubscribed.
+	// If true, the broker calls the hook on_topic_unsubscribed to notify the
+	// plugins.
 	Plugin bool `protobuf:"varint,4,opt,name=plugin,proto3" json:"plugin,omitempty"`
 	// If true, the node does not forward the request to other nodes.
 	LocalOnly     bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
@@ -1471,14 +1501,15 @@ func (*UnsubscribeSessionResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
-// ReauthorizeSessionRequest identifies a session and the user to authorize it as.
+// ReauthorizeSessionRequest identifies a session, and gives the user name with
+// which its subscriptions are checked.
 type ReauthorizeSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// User name that is passed to the plugins.
 	Username string `protobuf:"bytes,1,opt,name=username,proto3" json:"username,omitempty"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// If true, the node does not forward the request to other nodes.
 	LocalOnly     bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
@@ -1547,7 +1578,8 @@ func (x *ReauthorizeSessionRequest) GetLocalOnly() bool {
 // ReauthorizeSessionResponse lists the changed subscriptions.
 type ReauthorizeSessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Filters that were removed because they are refused now.
+	// Topic filters of the subscriptions that were removed because the plugins
+	// now refuse them.
 	Removed []string `protobuf:"bytes,1,rep,name=removed,proto3" json:"removed,omitempty"`
 	// Filters whose subscription was replaced.
 	Replaced      []string `protobuf:"bytes,2,rep,name=replaced,proto3" json:"replaced,omitempty"`
@@ -1604,7 +1636,7 @@ type ImportSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// All subscriptions of the session.
 	Subscriptions []*ImportedSubscription `protobuf:"bytes,3,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
@@ -1754,7 +1786,8 @@ func (x *ImportedSubscription) GetRetainAsPublished() bool {
 	return false
 }
 
-// ImportSessionResponse reports what was done, or what would be done with validate_only.
+// ImportSessionResponse reports the outcome of the import. If validate_only is
+// set, it reports the expected outcome.
 type ImportSessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Outcome of the import.

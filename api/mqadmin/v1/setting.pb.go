@@ -150,13 +150,16 @@ type SetSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The changes; at least one is required.
 	Changes []*SettingChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
-	// Name of a node; empty for the node that handles the call.
+	// Name of a node. If the field is empty, the call applies to the node that
+	// handles the call.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// If true, the request applies to every node. It cannot be combined with node.
+	// If true, the request applies to every node. This field cannot be combined
+	// with the field `node`.
 	All bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
 	// If true, the changes are only validated.
 	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Nodes use this field when they call each other. It marks the value as a cluster-wide value.
+	// Nodes set this field when they call each other. If true, the receiving node
+	// records the new value as set on every node.
 	Everywhere    bool `protobuf:"varint,5,opt,name=everywhere,proto3" json:"everywhere,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -238,7 +241,8 @@ type SettingChanged struct {
 	Former string `protobuf:"bytes,3,opt,name=former,proto3" json:"former,omitempty"`
 	// True if existing connections keep the previous value.
 	NewConnectionsOnly bool `protobuf:"varint,4,opt,name=new_connections_only,json=newConnectionsOnly,proto3" json:"new_connections_only,omitempty"`
-	// Why the setting has no effect; empty if it has an effect.
+	// A warning that explains why the setting has no effect. The field is empty
+	// if the setting works normally.
 	Warning string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
 	// Origin of the current value.
 	Origin        string `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
@@ -318,14 +322,15 @@ func (x *SettingChanged) GetOrigin() string {
 	return ""
 }
 
-// NodeSettingsChanged is the result of one node.
+// NodeSettingsChanged reports the changes on one node.
 type NodeSettingsChanged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// The settings that were changed on the node.
 	Changes []*SettingChanged `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
-	// Why nothing was changed on the node; empty on success.
+	// The error that prevented the change on this node. The field is empty on
+	// success.
 	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// True if the node could not be reached.
 	Unreachable   bool `protobuf:"varint,4,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
@@ -391,8 +396,8 @@ func (x *NodeSettingsChanged) GetUnreachable() bool {
 	return false
 }
 
-// SetSettingsResponse contains one entry for each selected node, including the one that handled the
-// call, ordered by name.
+// SetSettingsResponse contains one entry for each selected node, ordered by
+// node name. The list includes the node that handled the call.
 type SetSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The result of each node.
@@ -438,23 +443,27 @@ func (x *SetSettingsResponse) GetNodes() []*NodeSettingsChanged {
 	return nil
 }
 
-// ResetSettingsRequest selects the settings to reset. Without app and key, it selects all settings.
-// A value that was set on every node is reset only if the field `all` is true.
+// ResetSettingsRequest selects the settings to reset. If the fields `app` and
+// `key` are both empty, all settings are reset. A value that was set on every
+// node is reset only if the field `all` is true.
 type ResetSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Selects the settings of one component: vmq_server or the name of a plugin.
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	// Selects only this setting.
 	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	// Selects only values that were set on single nodes. This is the default if the field `all` is
-	// false.
+	// If true, only values that were set on an individual node are reset. If the
+	// field `all` is false, `local` is the default.
 	Local bool `protobuf:"varint,3,opt,name=local,proto3" json:"local,omitempty"`
-	// Selects only values that were set on every node. Nodes set both local and global in calls to
-	// each other, which selects both kinds.
+	// If true, only values that were set on every node are reset. When nodes call
+	// each other, they set both `local` and `global` to reset both kinds of
+	// values.
 	Global bool `protobuf:"varint,4,opt,name=global,proto3" json:"global,omitempty"`
-	// Name of a node; empty for the node that handles the call.
+	// Name of a node. If the field is empty, the call applies to the node that
+	// handles the call.
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	// If true, the request applies to every node. It cannot be combined with node.
+	// If true, the request applies to every node. This field cannot be combined
+	// with the field `node`.
 	All           bool `protobuf:"varint,6,opt,name=all,proto3" json:"all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -681,11 +690,14 @@ func (x *Setting) GetWords() []string {
 // ShowSettingsRequest selects settings and nodes.
 type ShowSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names of the settings; empty for every setting that has a value.
+	// Names of the settings. If the field is empty, the call applies to every
+	// setting that has a value.
 	Keys []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
-	// Name of a node; empty for the node that handles the call.
+	// Name of a node. If the field is empty, the call applies to the node that
+	// handles the call.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// If true, the request applies to every node. It cannot be combined with node.
+	// If true, the request applies to every node. This field cannot be combined
+	// with the field `node`.
 	All bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
 	// Selects the settings of one component: vmq_server or the name of a plugin.
 	App           string `protobuf:"bytes,4,opt,name=app,proto3" json:"app,omitempty"`
@@ -756,9 +768,10 @@ type NodeSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// The settings in the order of the request, or else ordered by name.
+	// The settings, in the order in which the request names them. If the request
+	// names no settings, they are ordered by name.
 	Settings []*Setting `protobuf:"bytes,2,rep,name=settings,proto3" json:"settings,omitempty"`
-	// Why the node returned no settings; empty on success.
+	// Why the node returned no settings. The field is empty on success.
 	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

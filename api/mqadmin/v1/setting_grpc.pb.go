@@ -29,29 +29,35 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// SettingService shows the settings of nodes, and changes those that take effect without a restart.
-// Changes are kept in memory only: after a restart, the configuration file applies again.
+// SettingService shows the settings of nodes, and changes the settings that do
+// not need a restart. Changes are kept in memory only: after a restart, the
+// configuration file applies again.
 type SettingServiceClient interface {
-	// SetSettings changes settings. On each node, either all changes of the request are applied or
-	// none. To make a change survive a restart, edit the configuration file instead.
+	// SetSettings changes settings. On each node, either all changes of the
+	// request are applied or none. To make a change survive a restart, edit the
+	// configuration file instead.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT, SETTING_UNKNOWN),
-	// FAILED_PRECONDITION (SETTING_NEEDS_RESTART), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT, SETTING_UNKNOWN), FAILED_PRECONDITION
+	// (SETTING_NEEDS_RESTART), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
 	SetSettings(ctx context.Context, in *SetSettingsRequest, opts ...grpc.CallOption) (*SetSettingsResponse, error)
-	// ResetSettings reverts changes that were made at run time, so that the values of the
-	// configuration file apply again.
+	// ResetSettings reverts changes that were made at run time, so that the
+	// values of the configuration file apply again.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT, SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN),
-	// NOT_FOUND (NODE_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT,
+	// SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
 	ResetSettings(ctx context.Context, in *ResetSettingsRequest, opts ...grpc.CallOption) (*ResetSettingsResponse, error)
-	// ShowSettings returns the values of settings and their origin. Secrets are never shown.
+	// ShowSettings returns the values of settings and their origin. Secrets are
+	// never shown.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT, SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN),
-	// NOT_FOUND (NODE_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT,
+	// SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
 	ShowSettings(ctx context.Context, in *ShowSettingsRequest, opts ...grpc.CallOption) (*ShowSettingsResponse, error)
-	// DescribeSettings returns the purpose, the accepted values and the current value of settings.
+	// DescribeSettings returns the purpose, the accepted values and the current
+	// value of settings.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, SETTING_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// SETTING_UNKNOWN).
 	DescribeSettings(ctx context.Context, in *DescribeSettingsRequest, opts ...grpc.CallOption) (*DescribeSettingsResponse, error)
 }
 
@@ -107,29 +113,35 @@ func (c *settingServiceClient) DescribeSettings(ctx context.Context, in *Describ
 // All implementations must embed UnimplementedSettingServiceServer
 // for forward compatibility.
 //
-// SettingService shows the settings of nodes, and changes those that take effect without a restart.
-// Changes are kept in memory only: after a restart, the configuration file applies again.
+// SettingService shows the settings of nodes, and changes the settings that do
+// not need a restart. Changes are kept in memory only: after a restart, the
+// configuration file applies again.
 type SettingServiceServer interface {
-	// SetSettings changes settings. On each node, either all changes of the request are applied or
-	// none. To make a change survive a restart, edit the configuration file instead.
+	// SetSettings changes settings. On each node, either all changes of the
+	// request are applied or none. To make a change survive a restart, edit the
+	// configuration file instead.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT, SETTING_UNKNOWN),
-	// FAILED_PRECONDITION (SETTING_NEEDS_RESTART), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT, SETTING_UNKNOWN), FAILED_PRECONDITION
+	// (SETTING_NEEDS_RESTART), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
 	SetSettings(context.Context, *SetSettingsRequest) (*SetSettingsResponse, error)
-	// ResetSettings reverts changes that were made at run time, so that the values of the
-	// configuration file apply again.
+	// ResetSettings reverts changes that were made at run time, so that the
+	// values of the configuration file apply again.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT, SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN),
-	// NOT_FOUND (NODE_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT,
+	// SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
 	ResetSettings(context.Context, *ResetSettingsRequest) (*ResetSettingsResponse, error)
-	// ShowSettings returns the values of settings and their origin. Secrets are never shown.
+	// ShowSettings returns the values of settings and their origin. Secrets are
+	// never shown.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_ARGUMENT, SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN),
-	// NOT_FOUND (NODE_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT,
+	// SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
 	ShowSettings(context.Context, *ShowSettingsRequest) (*ShowSettingsResponse, error)
-	// DescribeSettings returns the purpose, the accepted values and the current value of settings.
+	// DescribeSettings returns the purpose, the accepted values and the current
+	// value of settings.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, SETTING_UNKNOWN).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// SETTING_UNKNOWN).
 	DescribeSettings(context.Context, *DescribeSettingsRequest) (*DescribeSettingsResponse, error)
 	mustEmbedUnimplementedSettingServiceServer()
 }

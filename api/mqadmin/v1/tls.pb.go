@@ -153,7 +153,7 @@ func (x *Certificate) GetSan() []string {
 // FileFailure is a file that cannot be used.
 type FileFailure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Path of the file, or the listener that it belongs to.
+	// Path of the file, or the name of the listener that uses the file.
 	File string `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
 	// The error message.
 	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`

@@ -29,14 +29,17 @@ const (
 //
 // TLSService shows and reloads the configured certificates of the node that handles the call.
 type TLSServiceClient interface {
-	// ShowCertificates reads every configured certificate file and returns its certificates.
+	// ShowCertificates reads every configured certificate file and returns its
+	// certificates.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowCertificates(ctx context.Context, in *ShowCertificatesRequest, opts ...grpc.CallOption) (*ShowCertificatesResponse, error)
-	// ReloadCertificates reloads the certificates, keys and revocation lists of all listeners, as the
-	// broker does when the files change. If a file is unusable, its previous content stays in effect.
+	// ReloadCertificates reloads the certificates, keys and revocation lists of
+	// all listeners. The broker also does this by itself when the files change.
+	// If a file is unusable, the broker keeps using the previous content of that
+	// file.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ReloadCertificates(ctx context.Context, in *ReloadCertificatesRequest, opts ...grpc.CallOption) (*ReloadCertificatesResponse, error)
 }
 
@@ -74,14 +77,17 @@ func (c *tLSServiceClient) ReloadCertificates(ctx context.Context, in *ReloadCer
 //
 // TLSService shows and reloads the configured certificates of the node that handles the call.
 type TLSServiceServer interface {
-	// ShowCertificates reads every configured certificate file and returns its certificates.
+	// ShowCertificates reads every configured certificate file and returns its
+	// certificates.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ShowCertificates(context.Context, *ShowCertificatesRequest) (*ShowCertificatesResponse, error)
-	// ReloadCertificates reloads the certificates, keys and revocation lists of all listeners, as the
-	// broker does when the files change. If a file is unusable, its previous content stays in effect.
+	// ReloadCertificates reloads the certificates, keys and revocation lists of
+	// all listeners. The broker also does this by itself when the files change.
+	// If a file is unusable, the broker keeps using the previous content of that
+	// file.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ReloadCertificates(context.Context, *ReloadCertificatesRequest) (*ReloadCertificatesResponse, error)
 	mustEmbedUnimplementedTLSServiceServer()
 }

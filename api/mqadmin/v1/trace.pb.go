@@ -76,20 +76,24 @@ func (TraceDirection) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{0}
 }
 
-// TraceClientRequest identifies a client, which need not be connected.
+// TraceClientRequest identifies the client to trace. The client does not have
+// to be connected.
 type TraceClientRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// MQTT client id.
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Mountpoint; empty for the default mountpoint.
+	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// The trace ends if there are more packets than this within rate_interval; 0 means 10.
+	// Maximum number of packets within one rate_interval. The trace ends if the
+	// client exceeds this limit. The value 0 selects the default of 10 packets.
 	RateMax uint32 `protobuf:"varint,3,opt,name=rate_max,json=rateMax,proto3" json:"rate_max,omitempty"`
-	// Interval of the rate limit; 100 ms by default.
+	// Interval of the rate limit. The default is 100 ms.
 	RateInterval *durationpb.Duration `protobuf:"bytes,4,opt,name=rate_interval,json=rateInterval,proto3" json:"rate_interval,omitempty"`
-	// Number of bytes of each payload to show; 200 if absent. 0 shows no payload.
+	// Number of bytes to show of each payload. The default is 200. The value 0
+	// hides payloads.
 	TruncPayload *uint32 `protobuf:"varint,5,opt,name=trunc_payload,json=truncPayload,proto3,oneof" json:"trunc_payload,omitempty"`
-	// If true, the node does not ask the other nodes. Nodes set this field when they call each other.
+	// If true, the node returns only its own data and does not ask the other
+	// nodes. Nodes set this field when they call each other.
 	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -174,7 +178,8 @@ type TraceClientResponse struct {
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
 	// Type of the line.
 	Direction TraceDirection `protobuf:"varint,2,opt,name=direction,proto3,enum=mqadmin.v1.TraceDirection" json:"direction,omitempty"`
-	// Address of the client, which distinguishes its connections.
+	// Network address of the client. The address tells apart several connections
+	// of the same client.
 	Connection string `protobuf:"bytes,3,opt,name=connection,proto3" json:"connection,omitempty"`
 	// Name of the packet, such as PUBLISH; empty for a notice.
 	Packet string `protobuf:"bytes,4,opt,name=packet,proto3" json:"packet,omitempty"`
@@ -188,8 +193,8 @@ type TraceClientResponse struct {
 	PayloadCut bool `protobuf:"varint,8,opt,name=payload_cut,json=payloadCut,proto3" json:"payload_cut,omitempty"`
 	// The node that saw the packet.
 	Node string `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`
-	// Number of connections that the client had on the node. It is set only in the first line from
-	// each node.
+	// Number of connections that the client had on the node. Only the first trace
+	// line from each node has this field.
 	Existing      *uint32 `protobuf:"varint,10,opt,name=existing,proto3,oneof" json:"existing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,16 +30,20 @@ const (
 // TraceService shows the packets that a client sends and receives, on whichever node it is
 // connected to. Only one trace can run at a time.
 type TraceServiceClient interface {
-	// TraceClient streams trace lines until the caller ends the call, a node exceeds the rate limit,
-	// or StopTraces is called on any node. An unreachable node is reported, and is traced as soon as
-	// it is reachable. The trace of a very busy client ends early because of the rate limit.
+	// TraceClient streams trace lines until the caller ends the call, a node
+	// exceeds the rate limit, or StopTraces is called on any node. If a node is
+	// unreachable, the stream reports this, and tracing starts on that node as
+	// soon as it is reachable. The trace of a very busy client ends early because
+	// of the rate limit.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ABORTED (TRACE_RUNNING).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), ABORTED (TRACE_RUNNING).
 	TraceClient(ctx context.Context, in *TraceClientRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TraceClientResponse], error)
-	// StopTraces ends the trace that runs on the node that handles the call, and with it the trace on
-	// the other nodes. It is not an error if no trace is running.
+	// StopTraces ends the running trace on the node that handles the call, which
+	// also ends that trace on the other nodes. It is not an error if no trace is
+	// running.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	StopTraces(ctx context.Context, in *StopTracesRequest, opts ...grpc.CallOption) (*StopTracesResponse, error)
 }
 
@@ -87,16 +91,20 @@ func (c *traceServiceClient) StopTraces(ctx context.Context, in *StopTracesReque
 // TraceService shows the packets that a client sends and receives, on whichever node it is
 // connected to. Only one trace can run at a time.
 type TraceServiceServer interface {
-	// TraceClient streams trace lines until the caller ends the call, a node exceeds the rate limit,
-	// or StopTraces is called on any node. An unreachable node is reported, and is traced as soon as
-	// it is reachable. The trace of a very busy client ends early because of the rate limit.
+	// TraceClient streams trace lines until the caller ends the call, a node
+	// exceeds the rate limit, or StopTraces is called on any node. If a node is
+	// unreachable, the stream reports this, and tracing starts on that node as
+	// soon as it is reachable. The trace of a very busy client ends early because
+	// of the rate limit.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ABORTED (TRACE_RUNNING).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), ABORTED (TRACE_RUNNING).
 	TraceClient(*TraceClientRequest, grpc.ServerStreamingServer[TraceClientResponse]) error
-	// StopTraces ends the trace that runs on the node that handles the call, and with it the trace on
-	// the other nodes. It is not an error if no trace is running.
+	// StopTraces ends the running trace on the node that handles the call, which
+	// also ends that trace on the other nodes. It is not an error if no trace is
+	// running.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	StopTraces(context.Context, *StopTracesRequest) (*StopTracesResponse, error)
 	mustEmbedUnimplementedTraceServiceServer()
 }

@@ -21,8 +21,9 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ChangeReport counts what a call has changed, or would change in a dry run. It has counts only for
-// the kinds of entries that the call deals with.
+// ChangeReport counts the entries that a call has changed, or would change in a
+// dry run. The report leaves out the kinds of entries that the call cannot
+// change.
 type ChangeReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At least one entry was added, updated or deleted.
@@ -262,14 +263,15 @@ func (x *MqttUser) GetRules() uint32 {
 // AclRule gives access to the topics that a filter matches.
 type AclRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The user; empty if all_clients is set.
+	// The user. The field is empty if all_clients is set.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// If true, the rule applies to all clients, including those without a user name.
 	AllClients bool `protobuf:"varint,2,opt,name=all_clients,json=allClients,proto3" json:"all_clients,omitempty"`
-	// A topic filter. The levels %u, %c and %m stand for the user name, the client id
-	// and the mountpoint.
+	// A topic filter. In the filter, the placeholders %u, %c and %m stand for the
+	// user name, the client id and the mountpoint.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
-	// read (subscribe), write (publish) or readwrite.
+	// The access that the rule grants: read (subscribe), write (publish) or
+	// readwrite.
 	Access        string `protobuf:"bytes,4,opt,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -657,7 +659,8 @@ func (x *DeleteUserResponse) GetReport() *ChangeReport {
 // ShowUsersRequest selects users.
 type ShowUsersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only the user with this name; empty for all users.
+	// Selects the user with this name. If the field is empty, all users are
+	// returned.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Maximum number of users in the response, at most 10,000. The default is 1000.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -723,7 +726,7 @@ type ShowUsersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The users.
 	Users []*MqttUser `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`
-	// The token for the next page; empty on the last page.
+	// The token for the next page. The field is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -773,7 +776,8 @@ func (x *ShowUsersResponse) GetNextPageToken() string {
 	return ""
 }
 
-// ImportUsersRequest has the next part of the files.
+// ImportUsersRequest contains the next chunk of the password file and the ACL
+// file.
 type ImportUsersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A password file in the format of VerneMQ or mosquitto.
@@ -883,16 +887,20 @@ func (x *ImportUsersResponse) GetReport() *ChangeReport {
 	return nil
 }
 
-// AddRuleRequest describes the rule. It needs either user or all_clients.
+// AddRuleRequest describes the rule. Set either the field `user` or the field
+// `all_clients`.
 type AddRuleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The user, who may also be authenticated by another plugin.
+	// The user that the rule applies to. This may also be a user that another
+	// plugin authenticates.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// If true, the rule applies to all clients, including those without a user name.
 	AllClients bool `protobuf:"varint,2,opt,name=all_clients,json=allClients,proto3" json:"all_clients,omitempty"`
-	// A topic filter, which may have the levels %u, %c and %m.
+	// A topic filter, which may contain the placeholders %u (user name), %c
+	// (client id) and %m (mountpoint).
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
-	// read (subscribe), write (publish) or readwrite.
+	// The access that the rule grants: read (subscribe), write (publish) or
+	// readwrite.
 	Access string `protobuf:"bytes,4,opt,name=access,proto3" json:"access,omitempty"`
 	// Report the change without making it.
 	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -1011,12 +1019,13 @@ func (x *AddRuleResponse) GetReport() *ChangeReport {
 	return nil
 }
 
-// DeleteRuleRequest names the rule. It needs either user or all_clients.
+// DeleteRuleRequest names the rule. Set either the field `user` or the field
+// `all_clients`.
 type DeleteRuleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user of the rule.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// The rule is one for all clients.
+	// True if the rule to delete applies to all clients.
 	AllClients bool `protobuf:"varint,2,opt,name=all_clients,json=allClients,proto3" json:"all_clients,omitempty"`
 	// The topic filter, exactly as it was added.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1133,7 +1142,8 @@ func (x *DeleteRuleResponse) GetReport() *ChangeReport {
 // ShowRulesRequest selects rules.
 type ShowRulesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only the rules of this user; empty for all rules.
+	// Selects the rules of this user. If the field is empty, all rules are
+	// returned.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// Maximum number of rules in the response, at most 10,000. The default is 1000.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -1199,7 +1209,7 @@ type ShowRulesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The rules.
 	Rules []*AclRule `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
-	// The token for the next page; empty on the last page.
+	// The token for the next page. The field is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1252,15 +1262,15 @@ func (x *ShowRulesResponse) GetNextPageToken() string {
 // CheckAccessRequest describes a client and an operation.
 type CheckAccessRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The user name; empty for a client without one.
+	// The user name. Leave it empty for a client that sends no user name.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// The topic to publish to, or the filter to subscribe to.
 	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
 	// read (subscribe) or write (publish).
 	Access string `protobuf:"bytes,3,opt,name=access,proto3" json:"access,omitempty"`
-	// The client id, for rules with %c.
+	// The client id, which replaces the placeholder %c in ACL rules.
 	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// The mountpoint, for rules with %m.
+	// The mountpoint, which replaces the placeholder %m in ACL rules.
 	Mountpoint    string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1336,16 +1346,19 @@ type CheckAccessResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A rule allows the operation.
 	Allowed bool `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	// The plugin that has the rule; empty if no rule allows the operation.
+	// The plugin that has the rule. The field is empty if no rule allows the
+	// operation.
 	Plugin string `protobuf:"bytes,2,opt,name=plugin,proto3" json:"plugin,omitempty"`
-	// The rule; absent if there is none.
+	// The rule. The field is absent if there is none.
 	Rule *AclRule `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
-	// The path of the ACL file, if the rule is in that file.
+	// Path of the ACL file that contains the rule. The field is empty if the rule
+	// is not from a file.
 	File string `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
-	// The line of the rule in that file.
+	// Line number of the rule in the ACL file.
 	Line uint32 `protobuf:"varint,5,opt,name=line,proto3" json:"line,omitempty"`
-	// Plugins that this call does not check, such as webhooks. The broker would also ask them about a
-	// real client, so the real result may differ.
+	// Plugins that this call does not check, such as webhooks. The broker also
+	// asks these plugins when a real client publishes or subscribes, so the real
+	// result may differ.
 	UncheckedPlugins []string `protobuf:"bytes,6,rep,name=unchecked_plugins,json=uncheckedPlugins,proto3" json:"unchecked_plugins,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

@@ -141,7 +141,8 @@ func (x *Webhook) GetResponseTimeout() *durationpb.Duration {
 	return nil
 }
 
-// ShowWebhooksResponse contains the endpoints by hook, in the order in which they are called.
+// ShowWebhooksResponse contains the endpoints of each hook, in the order in
+// which the broker calls them.
 type ShowWebhooksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The endpoints.
@@ -192,13 +193,13 @@ type RegisterWebhookRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the hook, such as auth_on_register.
 	Hook string `protobuf:"bytes,1,opt,name=hook,proto3" json:"hook,omitempty"`
-	// An http or https URL. It may include a user name and a password.
+	// An http or https URL. The URL may include a user name and a password.
 	Endpoint string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	// Whether payloads are sent in base64; true if absent.
+	// Whether payloads are sent in base64. The default is true.
 	Base64Payload *bool `protobuf:"varint,3,opt,name=base64_payload,json=base64Payload,proto3,oneof" json:"base64_payload,omitempty"`
 	// If true, the payload is omitted from auth_on_publish requests.
 	NoPayload bool `protobuf:"varint,4,opt,name=no_payload,json=noPayload,proto3" json:"no_payload,omitempty"`
-	// How long to wait for a response; 5 s if absent.
+	// How long to wait for a response. The default is 5 s.
 	ResponseTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=response_timeout,json=responseTimeout,proto3" json:"response_timeout,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -629,8 +630,9 @@ func (*ResetWebhookCacheStatsResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_webhook_proto_rawDescGZIP(), []int{11}
 }
 
-// ClearWebhookCacheRequest selects the cached responses to delete: all of them, or those for a
-// user, a client, or both.
+// ClearWebhookCacheRequest selects the cached responses to delete. The request
+// can select all responses, or only the responses for a given user name, client
+// id, or both.
 type ClearWebhookCacheRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// User name.
@@ -694,14 +696,14 @@ func (x *ClearWebhookCacheRequest) GetLocalOnly() bool {
 	return false
 }
 
-// NodeWebhookCache is the result of one node.
+// NodeWebhookCache reports how the cache was cleared on one node.
 type NodeWebhookCache struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Number of deleted responses.
 	Cleared uint64 `protobuf:"varint,2,opt,name=cleared,proto3" json:"cleared,omitempty"`
-	// Why the cache was not cleared; empty on success.
+	// Why the cache was not cleared. The field is empty on success.
 	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -31,38 +31,43 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// WebhookService lists and changes the HTTP endpoints that the plugin vmq_webhooks calls on the
-// node that handles the call, and manages the cache of their responses. Endpoints that are
-// registered through this service do not survive a restart of the broker; permanent ones belong in
-// the configuration file.
+// WebhookService lists and changes the HTTP endpoints of the plugin
+// vmq_webhooks, and manages the cache of their responses. The endpoints belong
+// to the node that handles the call. Endpoints that are registered through this
+// service are lost when the broker restarts. To register an endpoint
+// permanently, add it to the configuration file.
 type WebhookServiceClient interface {
 	// ShowWebhooks returns the endpoints.
 	//
-	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
 	ShowWebhooks(ctx context.Context, in *ShowWebhooksRequest, opts ...grpc.CallOption) (*ShowWebhooksResponse, error)
-	// RegisterWebhook adds an endpoint to a hook. The new endpoint is called after the hook's
-	// existing endpoints.
+	// RegisterWebhook adds an endpoint to a hook. The new endpoint is called
+	// after the hook's existing endpoints.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ALREADY_EXISTS
-	// (WEBHOOK_EXISTS), FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), ALREADY_EXISTS (WEBHOOK_EXISTS), FAILED_PRECONDITION
+	// (PLUGIN_OFF).
 	RegisterWebhook(ctx context.Context, in *RegisterWebhookRequest, opts ...grpc.CallOption) (*RegisterWebhookResponse, error)
 	// DeregisterWebhook removes an endpoint from a hook.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
-	// (WEBHOOK_UNKNOWN), FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (WEBHOOK_UNKNOWN), FAILED_PRECONDITION
+	// (PLUGIN_OFF).
 	DeregisterWebhook(ctx context.Context, in *DeregisterWebhookRequest, opts ...grpc.CallOption) (*DeregisterWebhookResponse, error)
 	// ShowWebhookCache returns statistics of the response cache.
 	//
-	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
 	ShowWebhookCache(ctx context.Context, in *ShowWebhookCacheRequest, opts ...grpc.CallOption) (*ShowWebhookCacheResponse, error)
-	// ResetWebhookCacheStats resets the hit and miss counters to zero. Cached responses are kept.
+	// ResetWebhookCacheStats resets the hit and miss counters to zero. Cached
+	// responses are kept.
 	//
-	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
 	ResetWebhookCacheStats(ctx context.Context, in *ResetWebhookCacheStatsRequest, opts ...grpc.CallOption) (*ResetWebhookCacheStatsResponse, error)
-	// ClearWebhookCache deletes cached responses on all nodes, so that the endpoints are called
-	// again. Existing connections and subscriptions are not affected.
+	// ClearWebhookCache deletes cached responses on all nodes, so that the
+	// endpoints are called again. Existing connections and subscriptions are not
+	// affected.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ClearWebhookCache(ctx context.Context, in *ClearWebhookCacheRequest, opts ...grpc.CallOption) (*ClearWebhookCacheResponse, error)
 }
 
@@ -138,38 +143,43 @@ func (c *webhookServiceClient) ClearWebhookCache(ctx context.Context, in *ClearW
 // All implementations must embed UnimplementedWebhookServiceServer
 // for forward compatibility.
 //
-// WebhookService lists and changes the HTTP endpoints that the plugin vmq_webhooks calls on the
-// node that handles the call, and manages the cache of their responses. Endpoints that are
-// registered through this service do not survive a restart of the broker; permanent ones belong in
-// the configuration file.
+// WebhookService lists and changes the HTTP endpoints of the plugin
+// vmq_webhooks, and manages the cache of their responses. The endpoints belong
+// to the node that handles the call. Endpoints that are registered through this
+// service are lost when the broker restarts. To register an endpoint
+// permanently, add it to the configuration file.
 type WebhookServiceServer interface {
 	// ShowWebhooks returns the endpoints.
 	//
-	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
 	ShowWebhooks(context.Context, *ShowWebhooksRequest) (*ShowWebhooksResponse, error)
-	// RegisterWebhook adds an endpoint to a hook. The new endpoint is called after the hook's
-	// existing endpoints.
+	// RegisterWebhook adds an endpoint to a hook. The new endpoint is called
+	// after the hook's existing endpoints.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), ALREADY_EXISTS
-	// (WEBHOOK_EXISTS), FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), ALREADY_EXISTS (WEBHOOK_EXISTS), FAILED_PRECONDITION
+	// (PLUGIN_OFF).
 	RegisterWebhook(context.Context, *RegisterWebhookRequest) (*RegisterWebhookResponse, error)
 	// DeregisterWebhook removes an endpoint from a hook.
 	//
-	// Status codes: INVALID_ARGUMENT (MISSING_ARGUMENT, INVALID_ARGUMENT), NOT_FOUND
-	// (WEBHOOK_UNKNOWN), FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (WEBHOOK_UNKNOWN), FAILED_PRECONDITION
+	// (PLUGIN_OFF).
 	DeregisterWebhook(context.Context, *DeregisterWebhookRequest) (*DeregisterWebhookResponse, error)
 	// ShowWebhookCache returns statistics of the response cache.
 	//
-	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
 	ShowWebhookCache(context.Context, *ShowWebhookCacheRequest) (*ShowWebhookCacheResponse, error)
-	// ResetWebhookCacheStats resets the hit and miss counters to zero. Cached responses are kept.
+	// ResetWebhookCacheStats resets the hit and miss counters to zero. Cached
+	// responses are kept.
 	//
-	// Status codes: FAILED_PRECONDITION (PLUGIN_OFF).
+	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
 	ResetWebhookCacheStats(context.Context, *ResetWebhookCacheStatsRequest) (*ResetWebhookCacheStatsResponse, error)
-	// ClearWebhookCache deletes cached responses on all nodes, so that the endpoints are called
-	// again. Existing connections and subscriptions are not affected.
+	// ClearWebhookCache deletes cached responses on all nodes, so that the
+	// endpoints are called again. Existing connections and subscriptions are not
+	// affected.
 	//
-	// Status codes: none specific to this call.
+	// This call has no status codes of its own.
 	ClearWebhookCache(context.Context, *ClearWebhookCacheRequest) (*ClearWebhookCacheResponse, error)
 	mustEmbedUnimplementedWebhookServiceServer()
 }
