@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -309,6 +310,28 @@ func TestWhatIsWrittenDown(t *testing.T) {
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
+	}
+}
+
+func TestReadingDoesNotFillTheAuditLog(t *testing.T) {
+	for _, tc := range []struct {
+		caller     Identity
+		auditReads bool
+		want       int
+	}{
+		{adminID, false, 0},
+		{adminID, true, 1},
+		{Identity{Name: ChartRecorder, Role: pb.Role_ROLE_ADMIN}, true, 0},
+	} {
+		kept := &memoryAudit{}
+		conn := start(t, &fake{}, func(c *Config) { c.Audit, c.AuditReads = kept, tc.auditReads }, as(tc.caller))
+		stream, err := pb.NewAuditServiceClient(conn).ShowAudit(t.Context(), &pb.ShowAuditRequest{})
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		if entries, _ := kept.Read(audit.Query{Limit: 10}); !errors.Is(err, io.EOF) || len(entries) != tc.want {
+			t.Errorf("%+v: %v, %v", tc, entries, err)
+		}
 	}
 }
 

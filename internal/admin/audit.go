@@ -92,7 +92,10 @@ type call struct {
 func (s *Server) audit(ctx context.Context, c call, err error) {
 	code := status.Code(err)
 	refused := code == codes.Unauthenticated || code == codes.PermissionDenied
-	reads := s.roles[c.method] == pb.Role_ROLE_VIEWER && !refused
+	reads := s.isReadOnly(c.method) && !refused
+	if reads && isChartRecorder(ctx, c.id) {
+		return
+	}
 	level := slog.LevelInfo
 	if reads {
 		level = slog.LevelDebug
@@ -123,6 +126,20 @@ func (s *Server) audit(ctx context.Context, c call, err error) {
 	if keep {
 		s.keepEntry(e)
 	}
+}
+
+// isReadOnly reports whether a method changes nothing. Two such methods need more than the viewer role.
+func (s *Server) isReadOnly(method string) bool {
+	return s.roles[method] == pb.Role_ROLE_VIEWER || method == pb.AuditService_ShowAudit_FullMethodName || method == pb.ApiKeyService_ShowApiKeys_FullMethodName
+}
+
+// ChartRecorder is the caller name under which a broker collects the metrics for its console. These calls repeat every
+// few seconds without a user, so they are not audited. No user can have this name, because the names of users begin
+// with their kind, such as "key" or "certificate".
+const ChartRecorder = "chart recorder"
+
+func isChartRecorder(ctx context.Context, id Identity) bool {
+	return id.Name == ChartRecorder || id.isNode() && incoming(ctx, actorKey) == ChartRecorder
 }
 
 func (s *Server) logEntry(ctx context.Context, level slog.Level, e audit.Entry) {
