@@ -466,8 +466,13 @@ type SessionRow struct {
 	// Total size in bytes of the messages that were sent but not yet
 	// acknowledged. Nodes that run an older version do not report this field.
 	WaitingAcksBytes *int64 `protobuf:"varint,39,opt,name=waiting_acks_bytes,json=waitingAcksBytes,proto3,oneof" json:"waiting_acks_bytes,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Keep-alive interval of the connection in seconds, as in MQTT. 0 means that it is turned off.
+	KeepAlive *uint32 `protobuf:"varint,40,opt,name=keep_alive,json=keepAlive,proto3,oneof" json:"keep_alive,omitempty"`
+	// Session expiry interval in seconds, as in MQTT: how long the session is kept after its client
+	// disconnects. 4294967295 means that the session never expires.
+	SessionExpiry *uint32 `protobuf:"varint,41,opt,name=session_expiry,json=sessionExpiry,proto3,oneof" json:"session_expiry,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionRow) Reset() {
@@ -769,6 +774,20 @@ func (x *SessionRow) GetHandoverNode() string {
 func (x *SessionRow) GetWaitingAcksBytes() int64 {
 	if x != nil && x.WaitingAcksBytes != nil {
 		return *x.WaitingAcksBytes
+	}
+	return 0
+}
+
+func (x *SessionRow) GetKeepAlive() uint32 {
+	if x != nil && x.KeepAlive != nil {
+		return *x.KeepAlive
+	}
+	return 0
+}
+
+func (x *SessionRow) GetSessionExpiry() uint32 {
+	if x != nil && x.SessionExpiry != nil {
+		return *x.SessionExpiry
 	}
 	return 0
 }
@@ -1861,7 +1880,7 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\askipped\x18\x03 \x01(\x04R\askipped\x123\n" +
 	"\bfailures\x18\x04 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12&\n" +
 	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x06 \x01(\x04R\x06before\"\xc7\x1b\n" +
+	"\x06before\x18\x06 \x01(\x04R\x06before\"\xc2\x1d\n" +
 	"\n" +
 	"SessionRow\x126\n" +
 	"\x04node\x18\x01 \x01(\tB\x1d\xda\xc1\x18\x19node that holds the queueH\x00R\x04node\x88\x01\x01\x12E\n" +
@@ -1910,7 +1929,10 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\blistener\x18$ \x01(\tB>\xda\xc1\x18:listener that the client connected to, such as tcp.defaultH#R\blistener\x88\x01\x01\x12r\n" +
 	"\rhandover_wait\x18% \x01(\x03BH\xda\xc1\x18Dmilliseconds that the client waited for messages from previous nodesH$R\fhandoverWait\x88\x01\x01\x12_\n" +
 	"\rhandover_node\x18& \x01(\tB5\xda\xc1\x181previous node for which the client waited longestH%R\fhandoverNode\x88\x01\x01\x12]\n" +
-	"\x12waiting_acks_bytes\x18' \x01(\x03B*\xda\xc1\x18&bytes of messages not acknowledged yetH&R\x10waitingAcksBytes\x88\x01\x01B\a\n" +
+	"\x12waiting_acks_bytes\x18' \x01(\x03B*\xda\xc1\x18&bytes of messages not acknowledged yetH&R\x10waitingAcksBytes\x88\x01\x01\x12]\n" +
+	"\n" +
+	"keep_alive\x18( \x01(\rB9\xda\xc1\x185keep-alive interval in seconds, 0 if it is turned offH'R\tkeepAlive\x88\x01\x01\x12x\n" +
+	"\x0esession_expiry\x18) \x01(\rBL\xda\xc1\x18Hseconds that the session is kept offline, 4294967295 if it never expiresH(R\rsessionExpiry\x88\x01\x01B\a\n" +
 	"\x05_nodeB\r\n" +
 	"\v_mountpointB\f\n" +
 	"\n" +
@@ -1959,7 +1981,9 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\t_listenerB\x10\n" +
 	"\x0e_handover_waitB\x10\n" +
 	"\x0e_handover_nodeB\x15\n" +
-	"\x13_waiting_acks_bytes\"\x90\x01\n" +
+	"\x13_waiting_acks_bytesB\r\n" +
+	"\v_keep_aliveB\x11\n" +
+	"\x0f_session_expiry\"\x90\x01\n" +
 	"\x18DisconnectSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +

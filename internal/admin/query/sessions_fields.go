@@ -75,6 +75,7 @@ var rowFields = map[string]field{
 	"offline_since":    {ofSession, offlineField(func(r *pb.SessionRow, s *session.Info) { r.OfflineSince = millis(s.OfflineSince) })},
 	"offline_reason":   {ofSession, offlineField(fillOfflineReason)},
 	"dropped_messages": {ofSession, func(r *pb.SessionRow, s *source) { r.DroppedMessages = new(int64(s.session.Dropped)) }},
+	"session_expiry":   {ofSession, fillSessionExpiry},
 
 	"session_pid":        {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.SessionPid = new("connection " + s.session.ID.String()) })},
 	"user":               {ofSession, fillUser},
@@ -84,6 +85,7 @@ var rowFields = map[string]field{
 	"waiting_acks":       {ofConnection, connField(fillWaitingAcks)},
 	"waiting_acks_bytes": {ofConnection, connField(fillWaitingAcksBytes)},
 	"listener":           {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.Listener = &s.conn.Listener })},
+	"keep_alive":         {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.KeepAlive = new(uint32(s.conn.KeepAlive / time.Second)) })},
 	"handover_wait":      {ofConnection, connField(fillHandoverWait)},
 	"handover_node":      {ofConnection, connField(fillHandoverNode)},
 	"session_started_at": {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.SessionStartedAt = millis(s.conn.StartedAt) })},
@@ -130,6 +132,13 @@ func fillOfflineMessages(r *pb.SessionRow, s *source) {
 func fillOnlineMessages(r *pb.SessionRow, s *source) {
 	if r.OnlineMessages = new(int64(0)); s.session.State == queue.Online {
 		*r.OnlineMessages = int64(s.session.Pending)
+	}
+}
+
+// fillSessionExpiry reports MQTT's value for a session that never expires, although the broker stores two such values.
+func fillSessionExpiry(r *pb.SessionRow, s *source) {
+	if r.SessionExpiry = new(s.session.Expiry); s.session.Expiry >= message.MaxOwnExpiry {
+		*r.SessionExpiry = message.NeverExpires
 	}
 }
 

@@ -180,6 +180,8 @@ type Info struct {
 	Epoch   message.Epoch
 	State   State
 	Durable bool
+	// Expiry is the session expiry interval in seconds.
+	Expiry uint32
 	// Pending is the number of waiting messages, on disk and in memory.
 	Pending int
 	// Inflight is the number of messages in the window: sent and not acknowledged, or about to be sent.

@@ -123,7 +123,7 @@ func (q *Queue) ownInfo() Info {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	i := Info{
-		ID: q.id, Epoch: q.epoch, State: Online, Durable: q.expiry > 0,
+		ID: q.id, Epoch: q.epoch, State: Online, Durable: q.expiry > 0, Expiry: q.expiry,
 		Pending: q.countWaiting() + q.transfer.CountWithheld(), Inflight: q.inflight.len() - q.inflight.preassigned.messages, Inbound: q.inbound.len(), StartedAt: time.Unix(0, q.startedAt),
 		InflightBytes: q.inflight.bytes - q.inflight.preassigned.bytes, History: q.history(),
 	}

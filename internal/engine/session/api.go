@@ -218,6 +218,7 @@ type Connection struct {
 	StartedAt    time.Time
 	Listener     string        // its type and name, such as tcp.default
 	HandoverWait *HandoverWait // see Registration
+	KeepAlive    time.Duration // 0 if it is turned off
 }
 
 // HandoverWait is how long a connecting client waited for other nodes to hand its session over.

@@ -39,7 +39,7 @@ func (m *Manager) describeSession(q queue.Info) Info {
 	for _, c := range m.connsOf(q.ID) {
 		i.Connections = append(i.Connections, Connection{
 			User: c.client.Username, Peer: c.listener.Peer, Protocol: c.protocolLevel(), StartedAt: time.Unix(0, c.startedAt),
-			Listener: c.listener.Type + "." + c.listener.Name, HandoverWait: c.handoverWait,
+			Listener: c.listener.Type + "." + c.listener.Name, HandoverWait: c.handoverWait, KeepAlive: c.keepAlive,
 		})
 	}
 	return i
