@@ -136,7 +136,7 @@ func newRoot(f *command.Factory) *cobra.Command {
 func newTree(f *command.Factory) *cobra.Command {
 	root := command.NewGroup(f.Name, "Manage a cluster of MQTT brokers",
 		"Inspects and manages a cluster of MQTT brokers. By default, mqadmin connects to the broker on this\n"+
-			"host. Use --address or --context to connect to another one.\n\n"+
+			"host. Use --address or --context to connect to another broker.\n\n"+
 			"Arguments have the form key=value and can be mixed with flags.",
 		"  mqadmin cluster show\n  mqadmin session show",
 		newCommands(f)...)
@@ -255,12 +255,11 @@ func newEnvironment() *cobra.Command {
 	return &cobra.Command{
 		Use:   "environment",
 		Short: "Environment variables that this program reads",
-		Long: "Flags override environment variables, and environment variables override the context.\n\n" +
-			"  " + command.SocketEnv + "      path of the broker's admin socket, like --socket\n" +
-			"  " + command.AddressEnv + "     host:port of a broker's admin listener, like --address\n" +
-			"  " + command.TokenFileEnv + "  file that contains an API key, like --token-file\n" +
-			"  " + command.TokenEnv + "       an API key\n" +
-			"  " + command.ContextEnv + "     name of a context, like --context\n" +
+		Long: "Flags override environment variables, and environment variables override the context (the saved connection settings).\n\n  " +
+			command.SocketEnv + "      path of the broker's admin socket, like --socket\n  " + command.AddressEnv +
+			"     host:port of a broker's admin listener, like --address\n  " + command.TokenFileEnv + "  file that contains an API " +
+			"key, like --token-file\n  " + command.TokenEnv + "       an API key\n  " + command.ContextEnv + "     name of a context, " +
+			"like --context\n" +
 			"  XDG_CONFIG_HOME     directory that contains mqadmin/config.yaml, the file of contexts (default ~/.config)\n" +
 			"  NO_COLOR, FORCE_COLOR, CLICOLOR_FORCE, TERM=dumb\n" +
 			"                      control whether --color=auto uses color",
@@ -271,7 +270,7 @@ func newHelp(root *cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "help [command]...",
 		Short:   "Show help for a command or topic",
-		Long:    "Shows help for a command, or for one of the topics exit-codes and environment.",
+		Long:    "Shows help for a command, or for a help topic. The help topics are \"exit-codes\" and \"environment\".",
 		Example: "  mqadmin help cluster join\n  mqadmin help exit-codes",
 		RunE: func(_ *cobra.Command, words []string) error {
 			cmd, rest, err := root.Find(words)

@@ -93,9 +93,11 @@ func (c *command) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   c.name,
 		Short: "Clustered MQTT broker",
-		Long: "A clustered broker for MQTT 3.1, 3.1.1 and 5.0.\n\nWithout --config, the broker reads " + installedConfig +
-			" if that file exists.\nIf it does not, or if --data-dir or --run-dir is given, the broker runs with its defaults:\n" +
-			"it accepts connections from this machine only, and the data directory defaults to ./data.",
+		Long: "A clustered broker for MQTT 3.1, 3.1.1 and 5.0.\n\n" +
+			"Without --config, the broker reads " + installedConfig + " if that file exists.\n" +
+			"If the file does not exist, the broker runs with its default settings. The flags --data-dir and\n" +
+			"--run-dir also make the broker ignore that file. With the default settings, the broker accepts\n" +
+			"connections from this machine only, and its data directory is ./data.",
 		Example:       "  " + c.name + " start\n  " + c.name + " console --config broker.conf",
 		SilenceUsage:  true,
 		SilenceErrors: true,

@@ -20,8 +20,8 @@ func (c *command) configCommand() *cobra.Command {
 	}
 	cmd.AddCommand(c.generateCommand(), &cobra.Command{
 		Use: "effective", Short: "Print every setting with its value; secrets are hidden", Example: "  " + c.name + " config effective", Args: noArgs,
-		Long: "Print the settings that a broker would start with, from the configuration file, the environment\n" +
-			"and the defaults. Secrets are hidden.\n\n" +
+		Long: "Print the settings that a broker would start with, as read from the configuration file, the\n" +
+			"environment and the defaults. Secrets are hidden.\n\n" +
 			"The output does not include changes made with \"mqadmin set\". To see the values that a running\n" +
 			"broker uses, run \"mqadmin config show\".",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -48,8 +48,8 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 		log.Warn(fmt.Sprint(w))
 	}
 	if cfg.LocalOnly() {
-		log.Info("there is no configuration file and all MQTT listeners are on loopback, so anonymous clients on this machine may publish and subscribe " +
-			"to any topic")
+		log.Info("anonymous clients on this machine may publish and subscribe to any topic, because there is no configuration file " +
+			"and all MQTT listeners are on loopback")
 	}
 	raiseFileLimit(cfg, log)
 	if err := os.MkdirAll(cfg.String("run_dir"), 0o755); err != nil {
@@ -61,7 +61,7 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 	}
 	defer func() { _ = pid.Remove() }()
 	if err := addDockerUsers(cfg, c.stdio.Environ); err != nil {
-		log.Error("cannot add the users from DOCKER_VERNEMQ_USER_ variables to the password file", "error", err)
+		log.Error("cannot add the users from the DOCKER_VERNEMQ_USER_ environment variables to the password file", "error", err)
 	}
 	for {
 		b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.load, Commands: c.stdio.Commands, Waiting: notify.Waiting})

@@ -23,10 +23,12 @@ func (c *command) passwdCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "passwd [-c [-f] | -D | -U] [--scram] FILE [USER]",
 		Short: "Edit a password file",
-		Long: "Add a user to a password file, or change a user's password. The command prompts for the\npassword twice. " +
-			"If standard input is not a terminal, it reads the password from the first line.\n\n" +
-			"With --scram, the client can also use SCRAM-SHA-256 (see the setting authentication_methods),\n" +
-			"which does not send the password over the network. mosquitto cannot read such entries.",
+		Long: "Add a user to a password file, or change a user's password. The command prompts for the password\n" +
+			"twice. If standard input is not a terminal, the command reads the password from the first line of\n" +
+			"the input.\n\n" +
+			"With --scram, the user can also log in with SCRAM-SHA-256, which does not send the password over the\n" +
+			"network. The setting authentication_methods controls which methods the broker accepts. The mosquitto\n" +
+			"broker cannot read entries that were written with --scram.",
 		Example: "  " + c.name + " passwd -c users.passwd alice",
 		Args: func(_ *cobra.Command, args []string) error {
 			want := 2

@@ -16,8 +16,8 @@ func (c *command) serviceCommands() []*cobra.Command {
 	hidden := runtime.GOOS != "windows"
 	return []*cobra.Command{{
 		Use: "install", Short: "Register the broker as a Windows service", Args: noArgs, Hidden: hidden,
-		Long: "Register the broker as a service that starts with Windows and uses the flags given here.\n" +
-			"The commands start and stop then control that service. Run this command as an administrator.",
+		Long: "Register the broker as a service that starts with Windows and uses the flags given here. After that,\n" +
+			"\"broker start\" and \"broker stop\" control the service. Run this command as an administrator.",
 		Example: "  " + c.name + " install --config broker.conf",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := c.load()
@@ -36,7 +36,7 @@ func (c *command) serviceCommands() []*cobra.Command {
 		},
 	}, {
 		Use: "uninstall", Short: "Stop and remove the Windows service", Args: noArgs, Hidden: hidden,
-		Long:    "Stop and remove the service that install registered. The configuration and the data are kept.",
+		Long:    "Stop and remove the service that \"broker install\" registered. The configuration and the data are kept.",
 		Example: "  " + c.name + " uninstall",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := daemon.Uninstall(cmd.Context()); err != nil {

@@ -63,8 +63,8 @@ func (c *command) getpid(cmd *cobra.Command) error {
 func (c *command) generateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "generate", Short: "Check the configuration, as chkconfig does", Args: noArgs,
-		Long: "Check the configuration, as chkconfig does. In VerneMQ this command also generates files for\n" +
-			"the Erlang runtime, which this broker does not need.",
+		Long: "Check the configuration, like the command \"broker chkconfig\". In VerneMQ this command also generates\n" +
+			"files for the Erlang runtime, which this broker does not need.",
 		Example: "  " + c.name + " config generate",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cmd.SetErr(cmd.OutOrStdout())

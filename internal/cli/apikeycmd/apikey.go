@@ -16,9 +16,9 @@ import (
 // New returns the command "api-key".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("api-key", "Create, list and revoke API keys",
-		"An API key grants access to the admin API over TLS (scope mgmt), or to one module of the HTTP\n"+
-			"listeners. The cluster stores only a hash of each key, so a key is shown only once, when it is\n"+
-			"created.",
+		"An API key grants access to the admin API over TLS (scope mgmt), or to one group of HTTP endpoints,\n"+
+			"such as the metrics. The cluster stores only a hash of each key, so a key is shown only once, when\n"+
+			"it is created.",
 		"  mqadmin api-key show",
 		newCreate(f, nil), newAdd(f, nil), newDelete(f, nil), newShow(f, nil))
 }
@@ -65,10 +65,10 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 		Use:   "create",
 		Short: "Create a random API key and print it",
 		Long: "Creates a random API key and prints it. The key cannot be shown again.\n\n" +
-			"As in VerneMQ, the default is the scope mgmt with the role admin, which allows every command on the\n" +
-			"admin listener. Prefer the lowest role that is sufficient, and set an expiry time. Keys with other\n" +
-			"scopes grant access to modules of the HTTP listeners. expires= is in local time unless it ends with\n" +
-			"Z or a UTC offset.",
+			"By default, a key has the scope mgmt and the role admin, as in VerneMQ. Such a key allows every\n" +
+			"command on the admin listener. Give each key the lowest role that it needs, and set an expiry time.\n" +
+			"Keys with other scopes grant access to HTTP endpoints, such as the metrics. The time in expires= is\n" +
+			"read as local time, unless it ends with Z or a UTC offset.",
 		Example: "  mqadmin api-key create\n" +
 			"  mqadmin api-key create role=viewer expires=2099-01-31T23:59:59\n" +
 			"  mqadmin api-key create scope=metrics",
@@ -133,9 +133,9 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 	cmd := &cobra.Command{
 		Use:   "delete",
 		Short: "Revoke an API key on all nodes",
-		Long: "Revokes an API key. New requests with the key are rejected; requests that are already running\n" +
-			"continue. Give either the key itself or the id that \"api-key show\" prints. Also give scope= unless\n" +
-			"the scope is mgmt.",
+		Long: "Revokes an API key. New requests with the key are rejected, but requests that are already running\n" +
+			"continue. Give either the key itself or the id that \"api-key show\" prints. If the scope of the key\n" +
+			"is not mgmt, you must also give scope=.",
 		Example: "  mqadmin api-key delete key=7d865e959b2466f9\n" +
 			"  mqadmin api-key delete scope=metrics key=7d865e959b2466f9",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -177,9 +177,9 @@ func newShow(f *command.Factory, runF func(context.Context, string) error) *cobr
 		Use:     "show",
 		Aliases: []string{"list"},
 		Short:   "List API keys",
-		Long: "Lists API keys, sorted by scope and id. The Key column shows the id, which is the start of the key's\n" +
-			"hash; the cluster does not store the key itself. By default, and with scope=all, the list includes\n" +
-			"all scopes.",
+		Long: "Lists API keys, sorted by scope and id. The Key column shows the id of each key, because the cluster\n" +
+			"does not store the key itself. The id is the first part of the key's hash. By default, and with\n" +
+			"scope=all, the list includes all scopes.",
 		Example: "  mqadmin api-key show\n  mqadmin api-key show scope=mgmt",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {

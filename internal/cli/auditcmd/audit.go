@@ -19,8 +19,8 @@ import (
 // New returns the command "audit".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("audit", "Read the audit log",
-		"The audit log records every admin API call that changed something or was denied, with the caller and\n"+
-			"the result.",
+		"The audit log records every admin API call that changed something, and every call that was denied.\n"+
+			"Each entry names the caller and the result.",
 		"  mqadmin audit show",
 		newShow(f, nil))
 }
@@ -40,9 +40,9 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "Print the newest entries of the audit log",
-		Long: "Prints one row per call, oldest first, from the audit log of the connected node, including its\n" +
-			"rotated files. Use --all to merge the logs of all nodes. Secrets in arguments appear as ***. The\n" +
-			"settings log.audit and log.audit.reads control which calls are recorded.",
+		Long: "Prints the audit log of the connected node, with one row per API call, oldest first. The command\n" +
+			"also reads the rotated log files. Use --all to merge the logs of all nodes. Secrets in arguments\n" +
+			"appear as ***. The settings log.audit and log.audit.reads control which calls are recorded.",
 		Example: "  mqadmin audit show\n" +
 			"  mqadmin audit show --since=24h --caller=root --failed\n" +
 			"  mqadmin audit show --method=LeaveCluster --limit=10",

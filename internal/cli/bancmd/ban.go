@@ -18,7 +18,7 @@ import (
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("ban", "Ban clients from connecting",
 		"Bans clients by client id, user name or IP address. A ban applies on all nodes and survives\n"+
-			"restarts. It lasts until it expires or you delete it.",
+			"restarts. A ban lasts until it expires or you delete it.",
 		"  mqadmin ban add client-id=alpha --for 2h\n  mqadmin ban show",
 		newAdd(f, nil), newDelete(f, nil), newShow(f))
 }
@@ -64,8 +64,9 @@ func newAdd(f *command.Factory, runF func(context.Context, addOptions) error) *c
 		Short: "Ban clients and disconnect them",
 		Long: "Disconnects the matching clients and refuses their connections until the ban expires or is deleted.\n" +
 			"MQTT 5 clients get the reason code Banned, and MQTT 3 clients get Not authorized. A new ban replaces\n" +
-			"an existing ban of the same clients.\n\n" +
-			"Sessions and queued messages are kept. To delete them, use \"session disconnect -c\".",
+			"an existing ban of the same client id, user or address.\n\n" +
+			"The sessions and queued messages of banned clients are kept. To delete a session, use \"session\n" +
+			"disconnect -c\".",
 		Example: "  mqadmin ban add client-id=alpha --for 2h --reason=flood\n" +
 			"  mqadmin ban add user=guest\n" +
 			"  mqadmin ban add address=192.0.2.0/24 --for 24h",
@@ -111,7 +112,7 @@ func newDelete(f *command.Factory, runF func(context.Context, target) error) *co
 	cmd := &cobra.Command{
 		Use:     "delete",
 		Short:   "Delete a ban",
-		Long:    "Deletes a ban, so that its clients can connect again. Use the same arguments as for \"ban add\".",
+		Long:    "Deletes a ban, so that the banned clients can connect again. Use the same arguments as for \"ban add\".",
 		Example: "  mqadmin ban delete client-id=alpha\n  mqadmin ban delete address=192.0.2.0/24",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := t.check(); err != nil {
@@ -132,7 +133,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "show",
 		Short:   "List active bans",
-		Long:    "Lists the bans of the whole cluster and their expiry times. Use --wide to see who added them.",
+		Long:    "Lists the bans of the whole cluster and their expiry times. Use --wide to see who added each ban.",
 		Example: "  mqadmin ban show",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return show(cmd.Context(), f) },

@@ -20,8 +20,9 @@ import (
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("bridge", "Show, start and stop bridges to other brokers",
 		"A bridge exchanges messages with another broker. If several nodes have the same bridge in their\n"+
-			"configuration, one of them runs it. Define bridges with the settings vmq_bridge.tcp.NAME and\n"+
-			"vmq_bridge.ssl.NAME, in the configuration file or with the \"set\" command.",
+			"configuration, only one of these nodes runs the bridge. Define bridges with the settings\n"+
+			"vmq_bridge.tcp.NAME and vmq_bridge.ssl.NAME. You can put these settings in the configuration file,\n"+
+			"or change them with the \"set\" command.",
 		"  mqadmin bridge show\n  mqadmin bridge stop name=hq",
 		newShow(f), newStart(f), newStop(f))
 }
@@ -48,8 +49,9 @@ func newShow(f *command.Factory) *cobra.Command {
 			"  waiting     the bridge is waiting for its next connection attempt\n" +
 			"  standby     another node, shown in the node column, runs the bridge\n" +
 			"  stopped     the bridge was stopped\n\n" +
-			"\"buffer size\" is the number of messages queued for the remote broker; only the node that runs the\n" +
-			"bridge reports it. Each node counts the messages that it has dropped since it started.",
+			"The column \"buffer size\" shows the number of messages that are queued for the remote broker. Only\n" +
+			"the node that runs the bridge reports its buffer size. The number of dropped messages is counted\n" +
+			"separately on each node, from the time that the node started.",
 		Example: "  mqadmin bridge show\n  mqadmin bridge show --all",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return show(cmd.Context(), f) },
@@ -111,7 +113,7 @@ func newStart(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "start",
 		Short:   "Start or reconnect bridges",
-		Long:    "Reconnects all bridges of this node, or only the named one. Stopped bridges are started again.",
+		Long:    "Reconnects all bridges of this node, or only the bridge that you name. Stopped bridges are started again.",
 		Example: "  mqadmin bridge start\n  mqadmin bridge start name=hq",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return command.Do(cmd.Context(), f, "VerneMQ Bridges restarted.", pb.NewBridgeServiceClient, pb.BridgeServiceClient.StartBridge,
@@ -128,9 +130,9 @@ func newStop(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stop",
 		Short: "Stop a bridge",
-		Long: "Stops a bridge on this node until you start it again or restart the broker. If another node has the\n" +
-			"same bridge in its configuration, that node takes over; use --all to stop the bridge everywhere.\n" +
-			"Messages are queued while the bridge is stopped.",
+		Long: "Stops a bridge on this node until you start it again or restart the broker. If the same bridge is\n" +
+			"configured on another node, the other node takes over the bridge. Use --all to stop the bridge on\n" +
+			"every node. Messages are queued while the bridge is stopped.",
 		Example: "  mqadmin bridge stop name=hq --all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return command.Do(cmd.Context(), f, "Done", pb.NewBridgeServiceClient, pb.BridgeServiceClient.StopBridge, &pb.StopBridgeRequest{Name: name})

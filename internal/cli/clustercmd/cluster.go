@@ -10,8 +10,8 @@ import (
 // New returns the command "cluster".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("cluster", "List, add and remove nodes",
-		"The nodes of a cluster share sessions, subscriptions and retained messages. You can run these\n"+
-			"commands on any node, except \"cluster join\", which runs on the node that joins.",
+		"The nodes of a cluster share sessions, subscriptions and retained messages. You can run most cluster\n"+
+			"commands on any node. The exception is \"cluster join\", which you must run on the joining node.",
 		"  mqadmin cluster show",
 		newShow(f, nil), newWait(f), newJoin(f, nil), newLeave(f, nil), newForceLeave(f), newRemove(f), newRebalance(f))
 }

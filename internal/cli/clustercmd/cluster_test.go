@@ -31,7 +31,7 @@ func TestShow(t *testing.T) {
 			t.Fatal(err)
 		}
 		clitest.Golden(t, "show."+format, out.String())
-		if stderr.String() != "the other nodes keep 4096 bytes of messages for n3 until it comes back or is removed\n"+
+		if stderr.String() != "the other nodes are storing 4096 bytes of messages for node n3 until it comes back or is removed\n"+
 			"warning: n1 cannot reach a majority of the nodes; it serves clients only as far as the allow_*_during_netsplit settings permit\n" {
 			t.Errorf("stderr %q", stderr)
 		}

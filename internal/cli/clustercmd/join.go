@@ -23,10 +23,11 @@ func newJoin(f *command.Factory, runF func(context.Context, joinOptions) error) 
 		Short: "Add this node to a cluster",
 		Long: "Adds the connected node to a cluster. Run the command on the new node, and give the name of any node\n" +
 			"in the cluster. Both nodes must have the same distributed_cookie.\n\n" +
-			"The new node keeps its sessions, subscriptions and retained messages. Its cluster-wide settings and\n" +
-			"API keys are replaced by those of the cluster. A node that is already in a cluster with other nodes\n" +
-			"cannot join a different one. If the join fails, neither side is changed.\n\n" +
-			"If the node is already in that cluster, the command changes nothing and exits with 0.",
+			"The new node keeps its sessions, subscriptions and retained messages. The cluster's API keys and\n" +
+			"cluster-wide settings replace those of the new node. A node that is already in a cluster with other\n" +
+			"nodes cannot join a different cluster. If the join fails, neither the new node nor the cluster is\n" +
+			"changed.\n\n" +
+			"If the node is already a member of the cluster, the command changes nothing and exits with code 0.",
 		Example: "  mqadmin cluster join discovery-node=VerneMQ@192.168.100.124\n" +
 			"  mqadmin cluster join discovery-node=VerneMQ@192.168.100.124:44053\n" +
 			"  mqadmin cluster join VerneMQ@192.168.100.124",

@@ -30,17 +30,17 @@ func newLeave(f *command.Factory, runF func(context.Context, leaveOptions) error
 	cmd := &cobra.Command{
 		Use:   "leave",
 		Short: "Take a node out of service, or remove it from the cluster",
-		Long: "Takes a node out of service. The default is the connected node. To restart a node, use \"broker\n" +
-			"restart\" instead.\n\n" +
-			"Without -k, the node is cordoned: it accepts no new connections, but stays in the cluster. Use\n" +
-			"--cancel to undo this. A restart of the node also undoes it.\n\n" +
+		Long: "Takes a node out of service. By default, the command applies to the node that mqadmin is connected\n" +
+			"to. To restart a node, use \"broker restart\" instead.\n\n" +
+			"Without -k, the node is cordoned, which means that it accepts no new connections but stays in the\n" +
+			"cluster. To make the node accept connections again, use --cancel or restart the node.\n\n" +
 			"With -k, the node disconnects its clients, moves its queues to the other nodes, leaves the cluster\n" +
 			"and stops.\n\n" +
-			"If the node is unreachable, it is removed from the cluster permanently, even without -k. Its durable\n" +
-			"sessions continue on other nodes.\n\n" +
-			"If so many nodes are permanently lost that the rest have no majority, use --accept-risk=quorum-loss.\n" +
-			"The command shows what may be lost, and then removes all unreachable nodes. If a removed node comes\n" +
-			"back, it refuses clients until it joins the cluster again.",
+			"If the node is unreachable, it is removed from the cluster permanently, even without -k. The other\n" +
+			"nodes take over the durable sessions of the removed node.\n\n" +
+			"If the cluster has permanently lost its majority, use --accept-risk=quorum-loss. With that flag, the\n" +
+			"command shows which data may be lost, and then removes all unreachable nodes. If a removed node\n" +
+			"comes back, it refuses clients until it joins the cluster again.",
 		Example: "  mqadmin cluster leave\n" +
 			"  mqadmin cluster leave node=VerneMQ@192.168.100.124\n" +
 			"  mqadmin cluster leave node=VerneMQ@192.168.100.124 -k -i 5 -t 60\n" +
@@ -60,7 +60,7 @@ func newLeave(f *command.Factory, runF func(context.Context, leaveOptions) error
 		Key: "node", Usage: "name of the node that leaves", Value: &o.node, Complete: f.NodeNames(),
 	})
 	cmd.Flags().BoolVarP(&o.killSessions, "kill_sessions", "k", false, "disconnect the node's clients, move its queues and remove it from the cluster")
-	cmd.Flags().BoolVar(&o.cancel, "cancel", false, "undo a leave without -k, so that the node accepts connections again")
+	cmd.Flags().BoolVar(&o.cancel, "cancel", false, "undo an earlier \"cluster leave\" without -k, so that the node accepts connections again")
 	o.bind(cmd)
 	return cmd
 }
@@ -100,7 +100,7 @@ func (o *leaveOptions) bind(cmd *cobra.Command) {
 func (o leaveOptions) validate() error {
 	switch {
 	case o.cancel && o.killSessions:
-		return command.Usage("--cancel and -k cannot be used together: only a leave without -k can be undone")
+		return command.Usage("--cancel and -k cannot be used together: a node that has left with -k cannot be brought back with --cancel")
 	case o.interval <= 0:
 		return command.Usage("--summary-interval must be a positive number of seconds")
 	case o.timeout <= 0:

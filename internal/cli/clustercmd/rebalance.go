@@ -17,12 +17,15 @@ func newRebalance(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebalance",
 		Short: "Even out the number of clients on the nodes",
-		Long: "Disconnects randomly chosen clients of the nodes that have too many, waits for them to reconnect, and\n" +
-			"repeats this until every node is within the tolerance. No client is disconnected twice. The wills of\n" +
-			"disconnected clients are published. Nodes that are down or cordoned are ignored.\n\n" +
-			"Clients reach other nodes through your load balancer. Without one, use --redirect to send MQTT 5 clients\n" +
-			"the address of a node with too few clients. If the clients keep returning to the same nodes, the command\n" +
-			"stops and exits with 8. --dry-run prints the plan.",
+		Long: "Spreads the clients evenly over the nodes. The command disconnects randomly chosen clients from the\n" +
+			"nodes that have too many, and waits for these clients to reconnect. This step is repeated until the\n" +
+			"number of clients on every node is within --tolerance of the average. No client is disconnected\n" +
+			"twice. The broker publishes the will messages of the disconnected clients. Nodes that are down or\n" +
+			"cordoned are ignored.\n\n" +
+			"The command relies on your load balancer to send reconnecting clients to other nodes. If you have no\n" +
+			"load balancer, use --redirect, which tells MQTT 5 clients the address of a node that has too few\n" +
+			"clients. If the clients keep returning to the same nodes, the command stops and exits with code 8.\n" +
+			"With --dry-run, the command only prints the plan.",
 		Example: "  mqadmin cluster rebalance --dry-run\n" +
 			"  mqadmin cluster rebalance --rate 200 --redirect VerneMQ@192.168.100.124=mqtt2.example.com:1883",
 		Args: kv.NoWords,
@@ -42,7 +45,7 @@ func newRebalance(f *command.Factory) *cobra.Command {
 	}
 	fs := cmd.Flags()
 	fs.Uint32Var(&req.Rate, "rate", 0, "clients to disconnect per second (default 500)")
-	fs.Uint32Var(&req.TolerancePercent, "tolerance", 5, "accepted deviation from the average, in percent")
+	fs.Uint32Var(&req.TolerancePercent, "tolerance", 5, "how far a node's number of clients may differ from the average, in percent")
 	fs.StringSliceVar(&redirects, "redirect", nil, "addresses at which MQTT 5 clients reach the nodes, as NODE=HOST:PORT (comma-separated)")
 	command.AddDryRun(cmd, &req.DryRun)
 	command.MarkDestructive(cmd)
@@ -51,7 +54,7 @@ func newRebalance(f *command.Factory) *cobra.Command {
 
 func rebalance(ctx context.Context, f *command.Factory, req *pb.RebalanceClusterRequest) error {
 	if !req.GetDryRun() {
-		if err := f.Confirm("Clients of the fullest nodes will be disconnected; --dry-run shows how many. Continue?"); err != nil {
+		if err := f.Confirm("Some clients of the nodes with the most clients will be disconnected; --dry-run shows how many. Continue?"); err != nil {
 			return err
 		}
 	}

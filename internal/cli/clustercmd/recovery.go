@@ -31,7 +31,7 @@ func showRecoveryPlan(ctx context.Context, f *command.Factory, node string) (que
 	if plan.GetComplete() {
 		f.Note("the metadata is complete: the remaining nodes have every change that the cluster committed")
 	} else {
-		f.Note("the metadata may lack the latest changes, if only the unreachable nodes had stored them")
+		f.Note("the metadata may lack the latest changes, because those changes may be stored only on the unreachable nodes")
 	}
 	return fmt.Sprintf("The cluster will consist of %s, without %s. Continue?", strings.Join(plan.GetMembers(), ", "), strings.Join(lost, ", ")), nil
 }

@@ -18,11 +18,13 @@ func newRemove(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove",
 		Short: "Remove a node permanently, after showing what would be lost",
-		Long: "Shows what the removal would cost, and asks for confirmation. In a script, --yes is required.\n\n" +
-			"A running node disconnects its clients, moves its queues to the other nodes, and stops. If it is started\n" +
-			"again, it refuses clients until you run \"cluster join\" and \"node uncordon\" on it.\n\n" +
-			"If the node is down, its durable sessions continue on other nodes, without the messages queued on it.\n" +
-			"The command refuses a removal that would leave the cluster without a running majority.",
+		Long: "Removes a node from the cluster permanently. The command first shows which data would be lost, and\n" +
+			"asks for confirmation. In a script, --yes is required.\n\n" +
+			"A running node disconnects its clients, moves its queues to the other nodes, and stops. If a removed\n" +
+			"node is started again, it refuses clients until you run \"cluster join\" and \"node uncordon\" on it.\n\n" +
+			"If the node is down, the other nodes take over its durable sessions, but the messages that were\n" +
+			"queued on it are lost. The command refuses to remove a node if a majority of the remaining nodes\n" +
+			"would not be running.",
 		Example: "  mqadmin cluster remove node=VerneMQ@192.168.100.124 --dry-run\n  mqadmin cluster remove node=VerneMQ@192.168.100.124 --yes",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return remove(cmd.Context(), f, node, dryRun) },
 	}

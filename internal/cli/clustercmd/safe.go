@@ -21,14 +21,17 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 	var isWaiting bool
 	cmd := &cobra.Command{
 		Use:   "safe-to-stop",
-		Short: "Check that the cluster can do without a node",
-		Long: "Exits with 0 if it is safe to stop the connected node, or the node given with --node. Otherwise it\n" +
-			"prints the reason and exits with 8. It changes nothing.\n\n" +
-			"Stopping is safe if the other running nodes are a majority of the voters, and none of them is catching\n" +
-			"up. A node is catching up if it is not ready for clients, is not a voter yet, is behind on metadata\n" +
-			"changes, or has not received all messages that were spooled for it. A node of a cluster of one or two\n" +
-			"nodes is never safe to stop.\n\n" +
-			"The command takes no lock, so check and stop only one node at a time.",
+		Short: "Check whether it is safe to stop a node",
+		Long: "Checks whether it is safe to stop the connected node, or the node given with --node. The command\n" +
+			"exits with code 0 if the node can be stopped safely. If stopping is not safe, the command prints the\n" +
+			"reason and exits with code 8. The command changes nothing.\n\n" +
+			"A node is safe to stop if a majority of the voting nodes would still be running, and no other\n" +
+			"running node is catching up. A node counts as catching up until it is ready for clients, can vote,\n" +
+			"and has applied the latest metadata changes. The node must also have received all messages that\n" +
+			"other nodes stored on disk for it. In a cluster of one or two nodes, it is never safe to stop a\n" +
+			"node.\n\n" +
+			"The command does not prevent others from stopping another node at the same moment, so check and stop\n" +
+			"only one node at a time.",
 		Example: "  mqadmin node safe-to-stop\n  mqadmin node safe-to-stop --wait --timeout 5m",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return checkSafeToStop(cmd.Context(), f, isWaiting) },

@@ -31,15 +31,13 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			"  Lag       number of metadata changes that the node has not applied yet (--wide)\n" +
 			"  Queued    number of messages in the node's queues (--wide)\n" +
 			"  Spooled   bytes of messages that other nodes have stored on disk for the node (--wide)\n\n" +
-			"The cluster is healthy if all of these conditions are met:\n" +
-			"\n" +
+			"The cluster is healthy if all of these conditions are met:\n\n" +
 			"  - A majority of the nodes is reachable.\n" +
-			"  - Every node is running, accepts clients and has not diverged.\n" +
-			"  - All nodes are voters. In a cluster of more than five nodes, five voters are enough.\n" +
-			"\n" +
-			"--check exits with 8 if the cluster is not healthy. --wait-ready waits until the cluster is healthy,\n" +
-			"and exits with 8 if --timeout passes first.\n" +
-			"Neither flag looks at Lag.",
+			"  - Every node is running and accepts clients, and no node is in the state diverged.\n" +
+			"  - All nodes can vote. A cluster of more than five nodes needs only five voting nodes.\n\n" +
+			"With --check, the command exits with code 8 if the cluster is not healthy. With --wait-ready, the\n" +
+			"command waits until the cluster is healthy, and exits with code 8 if --timeout expires first. The\n" +
+			"Lag column does not affect the result of --check or --wait-ready.",
 		Example: "  mqadmin cluster show\n  mqadmin cluster show --check --format json\n  mqadmin cluster show --wait-ready --timeout 60s",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -76,7 +74,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	}
 	for _, m := range resp.GetMembers() {
 		if !m.GetRunning() && m.GetSpooledBytes() > 0 {
-			f.Note("the other nodes keep %d bytes of messages for %s until it comes back or is removed", m.GetSpooledBytes(), m.GetNode())
+			f.Note("the other nodes are storing %d bytes of messages for node %s until it comes back or is removed", m.GetSpooledBytes(), m.GetNode())
 		}
 	}
 	givenUp := false
@@ -100,7 +98,8 @@ func partedLine(p *pb.PartedNode) string {
 		join = "mqadmin cluster join discovery-node=<node>"
 	}
 	if p.GetKind() == pb.PartingKind_PARTING_KIND_DIVERGED {
-		return fmt.Sprintf("warning: %s and this cluster have diverged: each continued without the other; to merge them, run this on that node: %s", p.GetNode(),
+		return fmt.Sprintf("warning: %s and this cluster have diverged: they have been running separately since a forced recovery; "+
+			"to merge them, run this on that node: %s", p.GetNode(),
 			join)
 	}
 	return fmt.Sprintf("warning: %s was removed by a forced recovery and refuses clients until it joins again; run this on that node: %s", p.GetNode(), join)

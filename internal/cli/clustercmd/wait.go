@@ -24,10 +24,12 @@ func newWait(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "wait",
 		Short: "Wait until the cluster is healthy and has enough nodes",
-		Long: "Waits until the cluster has at least --members nodes and is healthy, as \"cluster show --help\" defines\n" +
-			"it. The command also waits for a broker that is not running yet.\n\n" +
-			"The time limit is one minute, unless you set --timeout. When the limit is reached, the command reports\n" +
-			"what is missing and exits with 8. If the broker is still unreachable, the exit code is 5.",
+		Long: "Waits until the cluster has at least --members nodes and is healthy. See \"cluster show --help\" for\n" +
+			"the definition of a healthy cluster. If the broker is not running yet, the command waits for it to\n" +
+			"start.\n\n" +
+			"The time limit is one minute, unless you set --timeout. When the time limit is reached, the command\n" +
+			"reports which condition is not met and exits with code 8. If the broker is still unreachable at the\n" +
+			"time limit, the exit code is 5.",
 		Example: "  mqadmin cluster wait\n  mqadmin cluster wait --members 3 --timeout 5m",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -96,7 +96,8 @@ func (f *Factory) buildConfig() (c client.Config, err error) {
 		return c, Usage("--address requires a client certificate (--cert, --key) or an API key (--token-file, %s)", TokenEnv)
 	case f.isNodeImplied && strings.Contains(c.Address, ","):
 		return c, &Failure{
-			Code: ExitUsage, Reason: "USAGE", Message: "this command acts on one node, but there are several addresses and any of them could be used",
+			Code: ExitUsage, Reason: "USAGE", Message: "this command acts on a single node, but several addresses were given, so it " +
+				"could reach the wrong node",
 			Hint: "select the node with --node, or connect to a single --address",
 		}
 	}

@@ -34,7 +34,7 @@ func (m *Missing) Err() error {
 		reasons = append(reasons, "no answer from "+list(m.silent))
 	}
 	if len(m.outdated) > 0 {
-		reasons = append(reasons, "the version of "+list(m.outdated)+" is too old for this command")
+		reasons = append(reasons, "the broker version on "+list(m.outdated)+" is too old for this command")
 	}
 	if len(reasons) == 0 {
 		return nil

@@ -21,11 +21,13 @@ func New(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check the health of the cluster",
-		Long: "Lists the problems that the console shows, such as nodes that are down, full disks and expiring\n" +
-			"certificates. It also sends a test message between every pair of nodes, and reports clocks that differ by\n" +
-			"more than a second and settings that differ between nodes or from their files.\n\n" +
-			"The command exits with 8 if it finds a problem. With --nagios it prints the format of a Nagios plugin, and\n" +
-			"exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown, because the check could not run).",
+		Long: "Lists the problems that the web console shows, such as nodes that are down, full disks and expiring\n" +
+			"certificates. The command also sends a test message between every pair of nodes. A difference of\n" +
+			"more than one second between the clocks of two nodes is reported as a problem. The command also\n" +
+			"reports settings that differ between nodes, or that differ from a node's configuration file.\n\n" +
+			"The command exits with code 8 if it finds a problem. With --nagios, the command behaves like a\n" +
+			"Nagios plugin. The Nagios exit codes are 0 (OK), 1 (warning), 2 (critical) and 3 (the check could\n" +
+			"not run).",
 		Example: "  mqadmin doctor\n  mqadmin doctor --nagios",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

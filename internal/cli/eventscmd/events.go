@@ -37,11 +37,12 @@ func newEvents(f *command.Factory, runF func(context.Context, *pb.WatchEventsReq
 	cmd := &cobra.Command{
 		Use:   "events",
 		Short: "Show recent events, such as connects and disconnects",
-		Long: "Prints the recent events of all nodes, oldest first. With --follow, it also prints new events until\n" +
-			"you press Ctrl-C. If you give several filters, an event must match all of them.\n\n" +
+		Long: "Prints the recent events of all nodes, oldest first. With --follow, the command also prints new\n" +
+			"events until you press Ctrl-C. If you give several filters, an event must match all of them.\n\n" +
 			"type= accepts a comma-separated list of these types:\n" +
-			"  " + wrapped(typeNames()) + "\n\nEach node keeps its recent events in memory, so they are lost when it stops. The setting events.kept\n" +
-			"controls how many it keeps.",
+			"  " + wrapped(typeNames()) + "\n\n" +
+			"Each node keeps its recent events in memory, so the events are lost when the node stops. The setting\n" +
+			"events.kept controls how many events each node keeps.",
 		Example: "  mqadmin events\n" +
 			"  mqadmin events --follow type=client_refused,client_disconnected\n" +
 			"  mqadmin events client-id=alpha --since 10m --format jsonl",
@@ -61,7 +62,7 @@ func newEvents(f *command.Factory, runF func(context.Context, *pb.WatchEventsReq
 		kv.Arg{Key: "client-id", Usage: "show only events of this client", Value: &o.client},
 		kv.Arg{Key: "mountpoint", Usage: "mountpoint of the client", Value: &o.mountpoint},
 		kv.Arg{Key: "user", Usage: "show only events of this user's clients", Value: &o.user},
-		kv.Arg{Key: "node", Usage: "show only events that this node reported or that concern it", Value: &o.node, Complete: f.NodeNames()})
+		kv.Arg{Key: "node", Usage: "show only events that this node reported or that are about this node", Value: &o.node, Complete: f.NodeNames()})
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.follow, "follow", "f", false, "keep printing new events")
 	fs.Uint32Var(&o.limit, "limit", 0, "maximum number of past events; the newest are shown")
@@ -179,7 +180,7 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 		case r.GetLost() > 0:
 			f.Note("warning: %d events were skipped because they arrived faster than they were read", r.GetLost())
 		case r.GetOutdated() && req.GetFollow():
-			f.Note("warning: the events of %s are missing until it is upgraded", r.GetMissingNode())
+			f.Note("warning: the events of %s are missing until that node is upgraded", r.GetMissingNode())
 		case r.GetMissingNode() != "" && req.GetFollow():
 			f.Note("warning: the events of %s are missing while it is unreachable", r.GetMissingNode())
 		case r.GetMissingNode() != "":

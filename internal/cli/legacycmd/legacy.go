@@ -29,7 +29,7 @@ func newStatus(f *command.Factory) *cobra.Command {
 
 func newClients(f *command.Factory) *cobra.Command {
 	return command.NewGroup("clients", "Show and disconnect connected clients",
-		"These are the emqttd_ctl names for \"session show\" and \"session disconnect\".",
+		"These commands do the same as \"session show\" and \"session disconnect\", with the syntax of EMQ's emqttd_ctl.",
 		"  mqadmin clients list",
 		newSessionList(f, listing{
 			use: "list", short: "List connected clients", is: "\"session show --is_online=true\"",
@@ -50,7 +50,7 @@ func newSessions(f *command.Factory) *cobra.Command {
 		columns: sessionColumns, wide: wideSessionColumns, kinds: true,
 	})
 	return command.NewGroup("sessions", "Show sessions",
-		"These are the emqttd_ctl names for \"session show\".",
+		"These commands do the same as \"session show\", with the syntax of EMQ's emqttd_ctl.",
 		"  mqadmin sessions list",
 		all,
 		newSessionList(f, listing{
@@ -62,13 +62,14 @@ func newSessions(f *command.Factory) *cobra.Command {
 
 func newSubscriptions(f *command.Factory) *cobra.Command {
 	return command.NewGroup("subscriptions", "Show and change subscriptions of clients",
-		"These commands list, add and remove subscriptions, with the syntax of emqttd_ctl.",
+		"These commands list, add and remove subscriptions, with the syntax of EMQ's emqttd_ctl.",
 		"  mqadmin subscriptions list",
 		newSessionList(f, listing{
 			use: "list", short: "List all subscriptions, or those that match a topic",
 			is: "\"session show --client_id --topic --qos '--topic=~.'\".\n\n" +
-				"With topic=, it lists only the subscriptions that match that topic. In a shared subscription, only one\n" +
-				"client of the group receives each message", example: "  mqadmin subscriptions list\n  mqadmin subscriptions list topic=sensors/17/temperature",
+				"With topic=, the command lists only the subscriptions that match that topic. In a shared\n" +
+				"subscription, only one client of the group receives each message",
+			example: "  mqadmin subscriptions list\n  mqadmin subscriptions list topic=sensors/17/temperature",
 			columns: subscriptionColumns, filters: []*pb.Filter{{Field: "topic", Operator: pb.Filter_OPERATOR_MATCH}}, topics: true,
 		}),
 		newSessionList(f, listing{
@@ -173,8 +174,8 @@ func newAdd(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add", Short: "Subscribe a client to a topic",
 		Long: "Adds a subscription as if the client had sent SUBSCRIBE, and delivers the matching retained\n" +
-			"messages. The client can be online or offline. The client's permissions are not checked. vmq-admin\n" +
-			"has no such command.",
+			"messages. The client can be online or offline. The client's permissions are not checked. VerneMQ's\n" +
+			"vmq-admin has no equivalent command.",
 		Example: "  mqadmin subscriptions add sensor-17 commands/# 1",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return sessioncmd.Subscribe(cmd.Context(), f, client, mountpoint, topic, qos)

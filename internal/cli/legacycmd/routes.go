@@ -20,8 +20,9 @@ import (
 func newRoutes(f *command.Factory, use string) *cobra.Command {
 	short := map[string]string{"routes": "Show which nodes have subscribers for each topic filter", "topics": "Show the topic filters that have subscribers"}[use]
 	return command.NewGroup(use, short,
-		"Shows one row for each topic filter and each node that has subscribers for it. Shared subscriptions\n"+
-			"have separate rows for each group. Every node knows the topic filters of the whole cluster.",
+		"Shows which nodes have subscribers for each topic filter, with one row per filter and node. Shared\n"+
+			"subscriptions have separate rows for each group. Every node knows the topic filters of the whole\n"+
+			"cluster.",
 		"  mqadmin "+use+" list",
 		newRouteList(f, use, "list", false), newRouteList(f, use, "show", true))
 }
@@ -37,7 +38,8 @@ func newRouteList(f *command.Factory, noun, use string, one bool) *cobra.Command
 		cmd.Short = "Show which nodes receive the messages of a topic"
 		cmd.Long = "Lists the topic filters that match a topic, and the nodes of their subscribers. In a shared\n" +
 			"subscription, only one client of the group receives each message. To see the clients, use\n" +
-			"\"subscriptions list topic=<topic>\". An argument with wildcards finds only that exact topic filter."
+			"\"subscriptions list topic=<topic>\". If the argument contains wildcards, the command shows only the\n" +
+			"topic filter that is identical to the argument."
 		cmd.Example = "  mqadmin " + noun + " show topic=sensors/17/temperature\n  mqadmin " + noun + " show sensors/#"
 		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic name or topic filter", Value: &topic, Required: true, Bare: true})
 		o.BindPaging(cmd, []string{"topic", "node", "group"})

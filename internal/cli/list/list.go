@@ -31,9 +31,9 @@ const Grammar = "To show a field as a column, give its flag without a value, suc
 	"  'field!=value'   not equal; >, >=, < and <= also work and need quotes in a shell\n"
 
 // Times explains fields with a time in the help of a command.
-const Times = "Write a time as 2027-01-31T23:59:59Z, as a day in UTC such as 2027-01-31, or as an age such as 12h or 30d.\n" +
-	"An age stands for that long ago, so '<30d' means more than 30 days ago. JSON and CSV output has times in\n" +
-	"Unix milliseconds."
+const Times = "In a filter, write a time as a timestamp (2027-01-31T23:59:59Z), as a date in UTC (2027-01-31), or\n" +
+	"as an age (12h or 30d). An age is converted to a time in the past, so '<30d' means \"earlier than 30\n" +
+	"days ago\". In JSON and CSV output, times are in Unix milliseconds."
 
 // Column is one field of a row, its name and usage, in the order in which columns are printed.
 type Column [2]string
@@ -133,7 +133,7 @@ func (o *Options) bindPaging(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.Uint32Var(&o.limit, "limit", defaultLimit, "maximum number of rows")
 	fs.BoolVar(&o.all, "all", false, "print all rows, without a limit")
-	fs.StringVar(&o.token, "page-token", "", "continue a list; the previous command prints this token when there are more rows")
+	fs.StringVar(&o.token, "page-token", "", "token for the next page, as printed at the end of the previous page")
 	fs.StringVar(&o.orderBy, "order-by", "", "comma-separated fields to sort by; prefix a field with - for descending order")
 	names := make([]string, 0, 2*len(o.columns))
 	for _, c := range o.columns {

@@ -125,7 +125,7 @@ func newStop(f *command.Factory, runF func(context.Context, options) error) *cob
 		use: "stop", short: "Stop accepting new connections on a listener",
 		long: "Suspends a listener, so that it accepts no new connections. Existing connections stay open. With -k,\n" +
 			"the command also disconnects the clients and stops the listener. Use \"listener restart\" to resume\n" +
-			"it.",
+			"the listener.",
 		example:  "  mqadmin listener stop address=127.0.0.1 port=1883\n  mqadmin listener stop address=127.0.0.1 port=1883 -k",
 		question: "All connections of the listener on %s will be closed. Continue?", kill: true,
 		call: func(ctx context.Context, f *command.Factory, o options) error {
@@ -138,8 +138,8 @@ func newStop(f *command.Factory, runF func(context.Context, options) error) *cob
 func newRestart(f *command.Factory, runF func(context.Context, options) error) *cobra.Command {
 	return on{
 		use: "restart", short: "Resume a suspended or stopped listener",
-		long: "Resumes a suspended or stopped listener with its previous options. A running listener is not\n" +
-			"affected.",
+		long: "Resumes a suspended or stopped listener with its previous options. The command has no effect on a\n" +
+			"listener that is already running.",
 		example: "  mqadmin listener restart address=127.0.0.1 port=1883",
 		call: func(ctx context.Context, f *command.Factory, o options) error {
 			return command.Do(ctx, f, "Done", pb.NewListenerServiceClient, pb.ListenerServiceClient.RestartListener, &pb.RestartListenerRequest{Address: o.at})
@@ -150,8 +150,9 @@ func newRestart(f *command.Factory, runF func(context.Context, options) error) *
 func newDelete(f *command.Factory, runF func(context.Context, options) error) *cobra.Command {
 	return on{
 		use: "delete", short: "Stop and remove a listener",
-		long: "Closes a listener and its connections and removes it, so that you can start another listener on its\n" +
-			"address. If the configuration file defines the listener, it comes back when the broker restarts.",
+		long: "Closes a listener and its connections, and removes the listener. You can then start another listener\n" +
+			"on the same address. A listener that is defined in the configuration file comes back when the broker\n" +
+			"restarts.",
 		example:  "  mqadmin listener delete address=127.0.0.1 port=1883",
 		question: "The listener on %s and all its connections will be closed. Continue?",
 		call: func(ctx context.Context, f *command.Factory, o options) error {

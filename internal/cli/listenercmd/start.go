@@ -64,9 +64,9 @@ func newStart(f *command.Factory, runF func(context.Context, startOptions) error
 	cmd := &cobra.Command{
 		Use:   "start",
 		Short: "Start a new listener",
-		Long: "Starts a listener that runs until the broker stops. By default it serves MQTT over TCP; use --ssl,\n" +
-			"--websocket and --http for other types. Options that you omit are taken from the broker's settings.\n" +
-			"File paths refer to the broker's host.",
+		Long: "Starts a listener that runs until the broker stops. By default, the listener serves MQTT over TCP.\n" +
+			"Use --ssl, --websocket or --http to start another type of listener. Options that you omit are taken\n" +
+			"from the broker's settings. File paths are paths on the host where the broker runs.",
 		Example: "  mqadmin listener start address=127.0.0.1 port=1884\n" +
 			"  mqadmin listener start address=127.0.0.1 port=8883 --ssl --certfile=/etc/broker/cert.pem --keyfile=/etc/broker/key.pem\n" +
 			"  mqadmin listener start address=127.0.0.1 port=8080 --websocket --max_connections=100 -m tenant1",

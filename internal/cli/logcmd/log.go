@@ -35,7 +35,7 @@ func newShowConfig(f *command.Factory, runF func(context.Context) error) *cobra.
 	cmd := &cobra.Command{
 		Use:     "config",
 		Short:   "List the loggers with their levels",
-		Long:    "Lists each log destination with its level. A logger without a level writes all of its records.",
+		Long:    "Lists each log destination with its level. If no level is shown for a logger, the logger does not filter its records by level.",
 		Example: "  mqadmin log show config",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -71,8 +71,9 @@ func newLevel(f *command.Factory, runF func(context.Context, levelOptions) error
 	cmd := &cobra.Command{
 		Use:   "level",
 		Short: "Change the level of a logger",
-		Long: "Makes a logger write only records of this level or a more severe one. The change lasts until the\n" +
-			"broker stops. For the console logger, this is the same as changing the setting log.console.level.",
+		Long: "Sets the minimum severity of the records that a logger writes. The change lasts until the broker\n" +
+			"stops. Changing the level of the console logger is the same as changing the setting\n" +
+			"log.console.level.",
 		Example: "  mqadmin log level logger=console level=debug",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {

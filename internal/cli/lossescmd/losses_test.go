@@ -56,7 +56,7 @@ func TestLostDiskAndOutdatedMember(t *testing.T) {
 		},
 	}})
 	e := command.Explain(t.Context(), clitest.Execute(t, newShow(f, nil)), "mqadmin", "")
-	if e.Code != command.ExitPartial || e.Message != "no answer from down@h; the version of old@h is too old for this command" {
+	if e.Code != command.ExitPartial || e.Message != "no answer from down@h; the broker version on old@h is too old for this command" {
 		t.Errorf("%+v", e)
 	}
 	if !strings.Contains(stdout.String(), "| disk_lost | unknown number, 1500 sessions |") || !strings.Contains(stderr.String(), "dead@h") {

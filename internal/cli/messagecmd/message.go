@@ -28,8 +28,9 @@ func NewPub(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pub",
 		Short: "Publish a message",
-		Long: "Publishes one message, and returns when it is in the queues of all subscribers. It needs the operator role\n" +
-			"instead of an MQTT login, and ACL rules do not apply. For a binary or empty payload, use --stdin.",
+		Long: "Publishes one message, and returns when the message is in the queues of all subscribers. The command\n" +
+			"requires the operator role. No MQTT login is needed, and ACL rules do not apply. For a binary or\n" +
+			"empty payload, use --stdin.",
 		Example: "  mqadmin pub topic=plant/oven message=21.5\n  mqadmin pub topic=plant/oven/limit message=250 --retain",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if fromStdin == (text != "") {
@@ -69,9 +70,11 @@ func NewSub(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sub",
 		Short: "Print the messages of a topic filter",
-		Long: "Subscribes with a temporary session, and prints the topic and payload of each message, beginning with the\n" +
-			"retained ones. It needs the operator role instead of an MQTT login, and ACL rules do not apply.\n\n" +
-			"With both --count and --for, the command exits with 8 if fewer messages arrive in time.",
+		Long: "Subscribes with a temporary session, and prints the topic and payload of each message, beginning\n" +
+			"with the retained messages. The command requires the operator role. No MQTT login is needed, and ACL\n" +
+			"rules do not apply.\n\n" +
+			"If you give both --count and --for, the command exits with code 8 when the time runs out before\n" +
+			"--count messages have arrived.",
 		Example: "  mqadmin sub topic=plant/#\n  mqadmin sub topic=plant/oven --count 1 --for 10s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if duration != 0 {

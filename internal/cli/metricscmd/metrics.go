@@ -20,7 +20,7 @@ import (
 // New returns the command "metrics".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("metrics", "Print and reset metrics",
-		"Each node has its own counters, gauges and histograms. They use the same names as in VerneMQ.",
+		"Each node has its own counters, gauges and histograms. The metrics have the same names as in VerneMQ.",
 		"  mqadmin metrics show",
 		newShow(f), newReset(f, nil))
 }
@@ -45,14 +45,16 @@ func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show [<name>]...",
 		Short: "Print all metrics, or the named ones",
-		Long: "Prints the metrics of the connected node as \"type.name = value\", sorted by name. In a name, *\n" +
-			"matches any characters; put such a name in quotes.\n\n" +
+		Long: "Prints the metrics of the connected node as \"type.name = value\", sorted by name. You can use * as a\n" +
+			"wildcard in a metric name. Put a name with a wildcard in quotes, so that the shell does not expand\n" +
+			"it.\n\n" +
 			"Series with the same name but different labels are added up, unless you set --aggregate=false. Label\n" +
-			"filters select the series that have all of the given label values. --format prometheus prints the\n" +
-			"same text as the /metrics endpoint and ignores --aggregate.\n\n" +
-			"--all prints the values of each node, and --sum adds them up. If a node does not answer, the command\n" +
-			"names it and exits with 3. Some gauges, such as retain_messages, describe data that every node has a\n" +
-			"copy of, so their sum counts that data once per node. In this command, -a means --aggregate, not --all.",
+			"filters select the series that have all of the given label values. With --format prometheus, the\n" +
+			"command prints the same text as the /metrics endpoint and ignores --aggregate.\n\n" +
+			"Use --all to print the values of each node, or --sum to print the total of all nodes. If a node does\n" +
+			"not respond, the command reports the name of the node and exits with code 3. Some gauges, such as\n" +
+			"retain_messages, count data that is replicated to every node. With --sum, replicated data is counted\n" +
+			"once for each node. In this command, -a means --aggregate, not --all.",
 		Example: "  mqadmin metrics show\n" +
 			"  mqadmin metrics show mqtt_publish_received mqtt_publish_sent\n" +
 			"  mqadmin metrics show 'queue_message_*'\n" +

@@ -93,7 +93,8 @@ var errBadRequest = errors.New("VerneMQ does not support the request")
 
 const apiHint = "give its address with api=http://host:port; by default, VerneMQ listens only on 127.0.0.1:" + apiPort + " (see listener.http.default)"
 
-const slowHint = "VerneMQ aborts requests that take over a minute, and splitting the list did not help; try again when its load is lower, and check api="
+const slowHint = "VerneMQ aborts requests that take over a minute, even though the list was requested in smaller parts; " +
+	"try again when VerneMQ is less busy, and check api="
 
 // table asks for a list and calls fn with each of its rows as they come.
 func table[T any](ctx context.Context, s *source, path string, fields []string, fn func(*T)) error {

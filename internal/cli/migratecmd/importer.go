@@ -219,7 +219,8 @@ func (in *importer) summarize(o *options, sessions []*session) error {
 		return command.Partial("%d items could not be imported; it is safe to repeat the command", failed)
 	}
 	if in.isUnverified {
-		return command.Partial("retained messages may be missing, because VerneMQ's list of them could not be read; repeat the command with access to its HTTP API")
+		return command.Partial("retained messages may be missing, because their list could not be read from VerneMQ; " +
+			"repeat the command with access to VerneMQ's HTTP API")
 	}
 	return nil
 }

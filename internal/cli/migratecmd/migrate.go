@@ -42,15 +42,16 @@ func newMigrate(f *command.Factory, runF func(context.Context, *options) error) 
 	cmd := &cobra.Command{
 		Use:   "migrate",
 		Short: "Import retained messages and sessions from a running VerneMQ",
-		Long: "Copies retained messages, and durable sessions with their subscriptions, from a running VerneMQ.\n" +
-			"This cluster then queues messages for clients that have not moved yet. Nothing is deleted from\n" +
-			"VerneMQ. Messages that are queued in VerneMQ cannot be imported; the summary reports their number.\n\n" +
-			"You can repeat the command. It updates what has changed in VerneMQ, and keeps what clients have\n" +
-			"changed in this cluster.\n\n" +
+		Long: "Copies the retained messages and the durable sessions, including their subscriptions, from a running\n" +
+			"VerneMQ broker. After the import, this cluster queues messages for the clients that are still using\n" +
+			"VerneMQ. Nothing is deleted from VerneMQ. Messages that are queued in VerneMQ cannot be imported.\n" +
+			"The summary reports how many queued messages were left in VerneMQ.\n\n" +
+			"You can run the command more than once. A repeated run imports the data that has changed in VerneMQ\n" +
+			"since the last run. The import never overwrites changes that clients have made in this cluster.\n\n" +
 			"Give the credentials in a file (--credentials) with lines such as \"username = admin\", or in these\n" +
 			"environment variables:\n" +
-			"  " + usernameEnv + ", " + passwordEnv + "  an MQTT user who may subscribe to all topics\n" +
-			"  " + apiKeyEnv + "  an API key, from \"vmq-admin api-key create scope=mgmt\"",
+			"  " + usernameEnv + ", " + passwordEnv + "  an MQTT user who may subscribe to all topics\n  " + apiKeyEnv +
+			"  an API key, from \"vmq-admin api-key create scope=mgmt\"",
 		Example: "  mqadmin migrate vernemq=192.168.100.123:1883 --dry-run\n" +
 			"  mqadmin migrate vernemq=192.168.100.123:1883 api=http://192.168.100.123:8888 --credentials=old.conf\n" +
 			"  mqadmin migrate vernemq=192.168.100.123:1883 --only=retained --topic=sensors/#",

@@ -58,7 +58,8 @@ func (in *importer) importRetained(ctx context.Context, src *source) error {
 	case listErr != nil:
 		in.isUnverified = true
 		in.notes = append(in.notes,
-			fmt.Sprintf("warning: %v; without the API, VerneMQ sends at most max_online_messages (default 1000) messages for each --topic", listErr))
+			fmt.Sprintf("warning: %v; without the API, VerneMQ sends at most max_online_messages (default 1000) retained messages for each --topic",
+				listErr))
 		err = r.fetchFilters(ctx, src.o.topics)
 	default:
 		missing, err = r.fetchTopics(ctx, topics)

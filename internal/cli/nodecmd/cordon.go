@@ -16,8 +16,9 @@ func newCordon(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cordon",
 		Short: "Stop accepting new clients on a node",
-		Long: "Closes the node's MQTT listeners until you run \"node uncordon\", even if the node restarts. Connected\n" +
-			"clients stay connected, and the node stays in the cluster. If the node is down, the command fails.",
+		Long: "Closes the node's MQTT listeners, so that no new clients can connect. The listeners stay closed\n" +
+			"until you run \"node uncordon\", even if the node restarts. Connected clients stay connected, and the\n" +
+			"node stays in the cluster. If the node is down, the command fails.",
 		Example: "  mqadmin node cordon\n  mqadmin node cordon --node VerneMQ@192.168.100.124",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -54,7 +55,7 @@ func newUncordon(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "uncordon",
 		Short:   "Accept new clients on a node again",
-		Long:    "Opens the MQTT listeners of a cordoned node. This also aborts a drain that is in progress.",
+		Long:    "Reopens the MQTT listeners that \"node cordon\" closed. The command also aborts a \"node drain\" that is in progress.",
 		Example: "  mqadmin node uncordon",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -80,10 +81,13 @@ func newDrain(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drain",
 		Short: "Cordon a node and disconnect its clients gradually",
-		Long: "Cordons the node, and disconnects its clients so that they reconnect to other nodes. Their sessions\n" +
-			"follow them, and their wills are published. MQTT 5 clients get the reason code 0x9C (use another\n" +
-			"server). Offline sessions and bridges stay on the node, and the node stays in the cluster.\n\n" +
-			"To abort, press Ctrl-C, which leaves the node cordoned, or run \"node uncordon\".",
+		Long: "Makes the node refuse new clients, like \"node cordon\", and disconnects its clients so that they\n" +
+			"reconnect to other nodes. Each session moves to the node that its client reconnects to. The broker\n" +
+			"publishes the will messages of the disconnected clients. MQTT 5 clients get the reason code 0x9C\n" +
+			"(use another server). Offline sessions and bridges stay on the node, and the node stays in the\n" +
+			"cluster.\n\n" +
+			"To abort the drain, press Ctrl-C or run \"node uncordon\". After Ctrl-C, the node continues to refuse\n" +
+			"new clients.",
 		Example: "  mqadmin node drain\n  mqadmin node drain --rate 100 --redirect mqtt2.example.com:1883",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return drain(cmd.Context(), f, req) },

@@ -35,14 +35,15 @@ func newProfile(f *command.Factory, runF func(context.Context, diagnosis) error)
 	cmd := &cobra.Command{
 		Use:   "profile",
 		Short: "Save a CPU, heap or goroutine profile of the broker",
-		Long: "Saves a profile of the broker's process and prints the file name. cpu shows where CPU time is spent,\n" +
-			"and heap shows what uses memory; read both with \"go tool pprof\". goroutines is a text file with the\n" +
-			"stack of every goroutine. The broker keeps running, slightly slower, while it is profiled.",
+		Long: "Saves a profile of the broker's process and prints the file name. A cpu profile shows where CPU time\n" +
+			"is spent, and a heap profile shows where memory is used. Read cpu and heap profiles with \"go tool\n" +
+			"pprof\". A goroutines profile is a text file with the stack of every goroutine. The broker keeps\n" +
+			"running while it is profiled, but is slightly slower.",
 		Example: "  mqadmin node profile cpu --for 10s\n" +
 			"  mqadmin node profile heap file=heap.pprof",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("for") && o.kind != "cpu" {
-				return command.Usage("--for applies only to cpu profiles; %s is a snapshot", o.kind)
+				return command.Usage("--for applies only to cpu profiles; a %s profile is a snapshot and has no duration", o.kind)
 			}
 			if o.duration <= 0 || o.duration > maxDuration {
 				return command.Usage("--for must be a positive duration of at most 1h")
@@ -87,8 +88,8 @@ func newReport(f *command.Factory, runF func(context.Context, diagnosis) error) 
 		Use:   "report",
 		Short: "Collect diagnostics for a bug report",
 		Long: "Saves an archive with diagnostics of one node and prints its file name. The archive contains the\n" +
-			"settings without secrets, versions, the state of the cluster and its metadata, the last part of each\n" +
-			"log file, metrics and profiles.\n\n" +
+			"settings (without secrets), version numbers, metrics and profiles. The archive also contains the\n" +
+			"state of the cluster and of its metadata, and the last part of each log file.\n\n" +
 			"Review the archive before you share it, because the logs contain client ids, user names, addresses\n" +
 			"and topics.",
 		Example: "  mqadmin node report\n" +

@@ -29,8 +29,8 @@ func newStatus(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Print the main statistics of a node",
-		Long: "Prints the node's numbers of sessions, subscriptions and retained messages, and its message and\n" +
-			"queue counters since it started.",
+		Long: "Prints how many sessions, subscriptions and retained messages the node has. The command also prints\n" +
+			"the node's message and queue counters, which count from the start of the node.",
 		Example: "  mqadmin node status",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -80,8 +80,8 @@ func newPing(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 	cmd := &cobra.Command{
 		Use:   "ping",
 		Short: "Check that the broker is running",
-		Long: "Prints pong if the broker responds, even if it is not ready for clients. Exits with 5 if the broker\n" +
-			"does not respond.",
+		Long: "Prints pong if the broker responds, even if it is not ready for clients. The command exits with code\n" +
+			"5 if the broker does not respond.",
 		Example: "  mqadmin node ping",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -17,8 +17,8 @@ func newStop(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 		Short: "Stop the broker",
 		Long: "Disconnects the node's clients, keeps their queued messages and stops the process, like \"broker\n" +
 			"stop\". To start the node again, run \"broker start\" on its host.\n\n" +
-			"The node stays in the cluster, and the other nodes expect it to come back. To remove it, use\n" +
-			"\"cluster leave\".",
+			"The node stays in the cluster, and the other nodes expect it to come back. To remove the node from\n" +
+			"the cluster, use \"cluster leave\".",
 		Example: "  mqadmin node stop",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -58,8 +58,8 @@ func newStart(f *command.Factory, runF func(context.Context) error) *cobra.Comma
 	cmd := &cobra.Command{
 		Use:   "start",
 		Short: "Confirm that the broker is running (for vmq-admin scripts)",
-		Long: "Succeeds if the broker is already running. This command cannot start a stopped broker; for that, run\n" +
-			"\"broker start\" on its host.",
+		Long: "Succeeds if the broker is already running. This command cannot start a stopped broker. To start a\n" +
+			"broker, run \"broker start\" on its host.",
 		Example: "  mqadmin node start",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -145,8 +145,8 @@ func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOpt
 	var o switchOptions
 	cmd := &cobra.Command{
 		Use: "disable", Short: "Disable a plugin",
-		Long: "Disables a plugin until the broker stops. If no authentication or authorization plugin remains\n" +
-			"enabled, the broker denies everything that allow_anonymous does not permit.",
+		Long: "Disables a plugin until the broker stops. If you disable the last authentication or authorization\n" +
+			"plugin, the broker allows only the access that the setting allow_anonymous grants.",
 		Example: "  mqadmin plugin disable --name=vmq_passwd",
 		Args:    kv.NoWords,
 	}

@@ -16,11 +16,13 @@ import (
 // New returns the command "context".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("context", "Save connection settings under a name",
-		"A context saves the address of a broker and the paths of the credentials, so that you need not\n"+
-			"repeat them. Commands use the current context, or the one given with --context, unless a flag or an\n"+
-			"environment variable selects a broker.\n\n"+
-			"Contexts are stored in mqadmin/config.yaml under $XDG_CONFIG_HOME, or under ~/.config. Keys and\n"+
-			"certificates stay in their own files.",
+		"A context stores the address of a broker and the paths of your credential files, so that you do not\n"+
+			"have to type them for every command. Commands use the current context by default. Use --context to\n"+
+			"choose another context. If a flag or an environment variable selects a broker, the context is not\n"+
+			"used.\n\n"+
+			"Contexts are stored in the file $XDG_CONFIG_HOME/mqadmin/config.yaml, which is\n"+
+			"~/.config/mqadmin/config.yaml by default. Keys and certificates are not copied into the file of\n"+
+			"contexts.",
 		"  mqadmin context list",
 		newAdd(f), newList(f), newShow(f), newUse(f), newRemove(f))
 }
@@ -32,10 +34,11 @@ func newAdd(f *command.Factory) *cobra.Command {
 		Use:   "add",
 		Short: "Add or replace a context",
 		Long: "Saves the socket or address of a broker, and the paths of the credential files. The first context\n" +
-			"that you add becomes the current one. The context stores only the path of an API key file, never the\n" +
-			"key.\n\n" +
-			"With several addresses, a command uses the first one that accepts a connection. Commands that change\n" +
-			"a single node, such as \"node stop\", then require --node, so that they cannot reach the wrong node.",
+			"that you add becomes the current context. The context stores only the path of an API key file, never\n" +
+			"the key.\n\n" +
+			"If a context has several addresses, mqadmin connects to the first address that accepts a connection.\n" +
+			"In such a context, commands that change a single node, such as \"node stop\", require --node. This\n" +
+			"rule prevents a command from changing the wrong node.",
 		Example: "  mqadmin context add prod address=mqtt1.example.com:8443 cacert=/etc/mq/ca.pem token-file=/etc/mq/token\n" +
 			"  mqadmin context add ha address=mqtt1.example.com:8443,mqtt2.example.com:8443 token-file=/etc/mq/token\n" +
 			"  mqadmin context add name=local socket=/run/mqadmin/admin.sock",
@@ -157,7 +160,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	return named(f, &cobra.Command{
 		Use:     "show",
 		Short:   "Print one context, by default the current one",
-		Long:    "Prints the settings of a context. It shows the paths of credential files, not their contents.",
+		Long:    "Prints the settings of a context. The command shows the paths of credential files, not their contents.",
 		Example: "  mqadmin context show\n  mqadmin context show prod",
 	}, false, func(all *command.Profiles, name string) error { return table(f, all, []string{name}) })
 }
@@ -166,8 +169,8 @@ func newUse(f *command.Factory) *cobra.Command {
 	return named(f, &cobra.Command{
 		Use:   "use",
 		Short: "Make a context the current one",
-		Long: "Selects the context for all commands that do not specify a broker. To select a context for one shell\n" +
-			"only, set MQADMIN_CONTEXT instead.",
+		Long: "Selects the default context, which is used by every command that does not specify a broker. To\n" +
+			"select a context for one shell only, set MQADMIN_CONTEXT instead.",
 		Example: "  mqadmin context use prod",
 	}, true, func(all *command.Profiles, name string) error {
 		all.Current = name
@@ -183,8 +186,8 @@ func newRemove(f *command.Factory) *cobra.Command {
 		Use:     "remove",
 		Aliases: []string{"rm"},
 		Short:   "Remove a context",
-		Long: "Removes a context, but not its credential files. If you remove the current context, no context is\n" +
-			"current afterwards.",
+		Long: "Removes a context, but not its credential files. If you remove the current context, mqadmin does not\n" +
+			"select another context in its place.",
 		Example: "  mqadmin context remove prod",
 	}, true, func(all *command.Profiles, name string) error {
 		if err := f.Confirm(fmt.Sprintf("The context %s will be removed. Continue?", name)); err != nil {

@@ -90,8 +90,8 @@ func newPurge(f *command.Factory, runF func(context.Context, *pb.PurgeQueueReque
 		Use:   "purge",
 		Short: "Delete the queued messages of a client",
 		Long: "Deletes the messages that are waiting to be sent to a client. The session and its subscriptions are\n" +
-			"kept, as are messages in flight and messages that arrive during the purge. To delete the whole\n" +
-			"session, use \"session disconnect client-id=<id> --cleanup\".",
+			"kept. Messages that are in flight, and messages that arrive during the purge, are also kept. To\n" +
+			"delete the whole session, use \"session disconnect client-id=<id> --cleanup\".",
 		Example: "  mqadmin queue purge client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {

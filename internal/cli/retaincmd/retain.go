@@ -58,9 +58,11 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowRetainedRequ
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "List retained messages",
-		Long: list.Grammar + "\ntopic= takes a topic filter, which can have wildcards. The default columns are payload and topic. Only\n" +
-			"the default mountpoint is listed; use 'mountpoint=~.*' for all mountpoints. Rows are sorted by\n" +
-			"mountpoint and topic. Expired messages are not shown.\n\n" + list.Times,
+		Long: list.Grammar + "\n" +
+			"The argument topic= takes a topic filter, which can have wildcards. The default columns are payload\n" +
+			"and topic. By default, the command lists only the default mountpoint. To list all mountpoints, add\n" +
+			"the filter 'mountpoint=~.*'. Rows are sorted by mountpoint and topic. Expired messages are not\n" +
+			"shown.\n\n" + list.Times,
 		Example: "  mqadmin retain show\n" +
 			"  mqadmin retain show topic=sensors/#\n" +
 			"  mqadmin retain show --topic=sensors/# --topic --payload --limit=1000\n" +
@@ -109,7 +111,8 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 		Short: "Delete retained messages by topic or topic filter",
 		Long: "Deletes the retained message of a topic, so that new subscribers no longer receive it. Current\n" +
 			"subscribers are not notified. It is not an error if the topic has no retained message.\n\n" +
-			"A topic filter with wildcards deletes all matching messages. In a script, that requires --yes.",
+			"A topic filter with wildcards deletes all matching messages. To use wildcards in a script, you must\n" +
+			"add --yes.",
 		Example: "  mqadmin retain delete --topic=sensors/17\n" +
 			"  mqadmin retain delete -t sensors/# --dry-run\n" +
 			"  mqadmin retain delete -t sensors/# --yes",
@@ -140,7 +143,7 @@ func remove(ctx context.Context, f *command.Factory, o deleteOptions) error {
 	wild := strings.ContainsAny(o.topic, "+#")
 	if !o.dryRun {
 		if wild && !f.Yes && (!f.IO.InTTY || !f.IO.OutTTY) {
-			return command.Usage("%q may match many topics, so --yes is required when there is no terminal to confirm on", o.topic)
+			return command.Usage("the filter %q may match many topics, so --yes is required when there is no terminal for a prompt", o.topic)
 		}
 		if err := f.Confirm(fmt.Sprintf("The retained messages that match %q will be deleted. Continue?", o.topic)); err != nil {
 			return err
@@ -178,8 +181,8 @@ func newDeleteExpired(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete-expired",
 		Short: "Delete expired retained messages",
-		Long: "Deletes the expired retained messages of all mountpoints to free their memory. Expired messages are\n" +
-			"never delivered, even before they are deleted.",
+		Long: "Deletes the expired retained messages of all mountpoints to free their memory. The broker never\n" +
+			"delivers an expired message, whether or not you run this command.",
 		Example: "  mqadmin retain delete-expired",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -14,9 +14,9 @@ import (
 // New returns the command "script".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("script", "Show, load and unload Lua scripts",
-		"Lua scripts can authenticate and authorize clients, and react to events. The broker loads the\n"+
-			"scripts in vmq_diversity.script_dir and vmq_diversity.NAME.file when it starts. Changes made with\n"+
-			"these commands apply to one node and last until it stops.",
+		"Lua scripts can authenticate and authorize clients, and react to events. At startup, the broker\n"+
+			"loads the scripts that the settings vmq_diversity.script_dir and vmq_diversity.NAME.file specify.\n"+
+			"Changes made with the script commands apply to one node and last until that node stops.",
 		"  mqadmin script show",
 		newShow(f, nil), newLoad(f, nil), newReload(f, nil), newUnload(f, nil))
 }
@@ -44,9 +44,9 @@ func newChange(f *command.Factory, cmd *cobra.Command, loaded bool, runF, change
 func newLoad(f *command.Factory, runF func(context.Context, pathOptions) error) *cobra.Command {
 	return newChange(f, &cobra.Command{
 		Use: "load", Short: "Load a script",
-		Long: "Loads a script until the broker stops. Its hooks are called after those of the scripts that are\n" +
-			"already loaded. To load a script at every start, set vmq_diversity.NAME.file in the configuration\n" +
-			"file.",
+		Long: "Loads a script, which stays loaded until the broker stops. The broker calls the hooks of the new\n" +
+			"script after the hooks of the scripts that are already loaded. To load a script at every start, set\n" +
+			"vmq_diversity.NAME.file in the configuration file.",
 		Example: "  mqadmin script load path=/etc/mqadmin/lua/users.lua",
 	}, false, runF, func(ctx context.Context, o pathOptions) error {
 		return command.Do(ctx, f, "Script successfully loaded!", pb.NewScriptServiceClient, pb.ScriptServiceClient.LoadScript, &pb.LoadScriptRequest{Path: o.path})
@@ -68,8 +68,8 @@ func newReload(f *command.Factory, runF func(context.Context, pathOptions) error
 func newUnload(f *command.Factory, runF func(context.Context, pathOptions) error) *cobra.Command {
 	cmd := newChange(f, &cobra.Command{
 		Use: "unload", Short: "Unload a script",
-		Long: "Unloads a script and deletes its kv tables. The requests that it handled go to the next script or\n" +
-			"plugin. If there is none, they are denied.",
+		Long: "Unloads a script and deletes its key-value (kv) tables. Requests that the script used to handle go\n" +
+			"to the next script or plugin. If no other script or plugin handles a request, the request is denied.",
 		Example: "  mqadmin script unload path=/etc/mqadmin/lua/users.lua",
 	}, true, runF, func(ctx context.Context, o pathOptions) error {
 		if err := f.Confirm("Clients that depend on this script for access will be refused. Continue?"); err != nil {

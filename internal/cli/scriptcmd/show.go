@@ -14,9 +14,9 @@ import (
 func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show", Short: "List scripts and the run times of their hooks",
-		Long: "Prints a table for each script, in the order in which the scripts are called. Each hook that has\n" +
-			"been called has a column with its mean run time in microseconds. The mean covers the last 100 calls\n" +
-			"and includes the wait for a free Lua interpreter.\n\n" +
+		Long: "Prints a table for each script, in the order in which the scripts are called. The table shows the\n" +
+			"mean run time of each hook in microseconds. Hooks that have never been called are left out. The mean\n" +
+			"run time covers the last 100 calls and includes the wait for a free Lua interpreter.\n\n" +
 			"With --all, and in machine-readable formats, the output is a single table with one row per hook.",
 		Example: "  mqadmin script show",
 		Args:    kv.NoWords,

@@ -47,10 +47,11 @@ func newBatch(f *command.Factory, runF func(context.Context, *pb.DisconnectSessi
 	cmd := &cobra.Command{
 		Use:   "batch",
 		Short: "Disconnect a given number of clients",
-		Long: "Disconnects up to count clients, so that a load balancer can redistribute them when they reconnect.\n" +
-			"The count is the total for all nodes, or for the nodes given with --node.\n\n" +
-			"The clients of a node are picked at random, beginning with the connected node. Use -f to exclude clients.\n" +
-			"To even out the nodes, use \"cluster rebalance\".",
+		Long: "Disconnects a given number of clients, so that a load balancer can redistribute them when they\n" +
+			"reconnect. The number in count= is the total over all nodes, not a number per node. Use --node to\n" +
+			"disconnect only the clients of certain nodes.\n\n" +
+			"The command starts with the connected node, and picks clients at random on each node. Use -f to\n" +
+			"exclude clients. To spread the clients evenly over the nodes, use \"cluster rebalance\".",
 		Example: "  mqadmin session disconnect batch count=100\n" +
 			"  mqadmin session disconnect batch count=100 -f backend,monitor -n VerneMQ@192.168.100.124\n" +
 			"  mqadmin session disconnect batch count=100 --dry-run",

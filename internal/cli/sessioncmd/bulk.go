@@ -25,9 +25,11 @@ const (
 )
 
 // selectionHelp explains the arguments that select sessions.
-const selectionHelp = "Select sessions with any filters of \"session show\", such as user=ann, peer_host=10.1.0.0/16 or\n" +
-	"client_id=~^sensor-. The argument - reads client ids from standard input, one per line. Filters cover all\n" +
-	"mountpoints, and client ids only the default one, unless you give -m. Bridges are never selected."
+const selectionHelp = "You can select sessions with the same filters as in \"session show\", such as user=ann,\n" +
+	"peer_host=10.1.0.0/16 or client_id=~^sensor-. If you give a dash (-) as the argument, the command\n" +
+	"reads client ids from standard input, one per line. By default, filters search all mountpoints, but\n" +
+	"client ids refer to the default mountpoint. Use -m to select one mountpoint. The sessions of bridges\n" +
+	"are never selected."
 
 // bulkOptions select the sessions of "session disconnect" and "session delete".
 type bulkOptions struct {
@@ -152,9 +154,9 @@ func newDelete(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete [<field>=<value>]... [-]",
 		Short: "Delete offline sessions",
-		Long: "Deletes offline sessions with their subscriptions and queued messages. The node that has a session checks\n" +
-			"the conditions, so a client that has just reconnected keeps its session. To delete the sessions of\n" +
-			"connected clients too, use \"session disconnect -c\".\n\n" + selectionHelp,
+		Long: "Deletes offline sessions with their subscriptions and queued messages. The conditions are checked on\n" +
+			"the node that owns each session, so a client that has just reconnected keeps its session. To delete\n" +
+			"the sessions of connected clients too, use \"session disconnect -c\".\n\n" + selectionHelp,
 		Example: "  mqadmin session delete --offline-for 30d --dry-run\n  mqadmin session delete --offline-for 12h user=ann",
 		Args:    o.parse,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -165,7 +167,7 @@ func newDelete(f *command.Factory) *cobra.Command {
 			case cmd.Flags().Changed("offline-for"):
 				return command.Usage("--offline-for %q is not a positive duration such as 12h or 30d", offlineFor)
 			case o.filters == nil && !o.fromStdin:
-				return command.Usage("give --offline-for, a filter, or - to read client ids")
+				return command.Usage("select sessions with --offline-for or a filter, or give a dash (-) to read client ids from standard input")
 			}
 			return o.run(cmd, f, req, mountpoint)
 		},
@@ -190,9 +192,9 @@ func (o *disconnectOptions) bindSelection(cmd *cobra.Command, bulk *bulkOptions)
 		}
 		switch {
 		case o.clientID == "" && len(others) == 0:
-			return command.Usage("client-id is missing; give a client id, a filter, or - to read client ids")
+			return command.Usage("client-id is missing; give a client id or a filter, or a dash (-) to read client ids from standard input")
 		case o.clientID != "" && slices.Contains(others, stdinWord):
-			return command.Usage("client-id and - cannot be used together")
+			return command.Usage("client-id and - (read client ids from standard input) cannot be used together")
 		}
 		return bulk.parse(cmd, others)
 	}

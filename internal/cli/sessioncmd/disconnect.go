@@ -24,10 +24,11 @@ func newDisconnect(f *command.Factory, runF func(context.Context, disconnectOpti
 	cmd := &cobra.Command{
 		Use:   "disconnect",
 		Short: "Disconnect clients by id or by filter",
-		Long: "Disconnects a client on whichever node it is connected to, and publishes its will. MQTT 5 clients\n" +
-			"get the reason code 0x98 (administrative action). An unknown client id is not an error.\n\n" +
-			"Subscriptions and queued messages are kept for the client's next connection. Use -c to delete them\n" +
-			"on all nodes; this also works for a client that is offline.\n\n" + selectionHelp,
+		Long: "Disconnects a client on whichever node it is connected to, and publishes the client's will message.\n" +
+			"MQTT 5 clients get the reason code 0x98 (administrative action). An unknown client id is not an\n" +
+			"error.\n\n" +
+			"Subscriptions and queued messages are kept for the client's next connection. Use -c to delete the\n" +
+			"subscriptions and queued messages on all nodes. The flag -c also works for a client that is offline.\n\n" + selectionHelp,
 		Example: "  mqadmin session disconnect client-id=sensor-17\n" +
 			"  mqadmin session disconnect client-id=sensor-17 -c\n" +
 			"  mqadmin session disconnect user=ann\n" +

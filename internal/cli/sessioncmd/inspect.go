@@ -28,9 +28,9 @@ func newInspect(f *command.Factory, runF func(context.Context, *inspection) erro
 	cmd := &cobra.Command{
 		Use:   "inspect",
 		Short: "Show the details of one client",
-		Long: "Shows a client's connection, subscriptions, queued and in-flight messages, losses of the last 24\n" +
-			"hours, and recent events. In machine-readable formats, the output is a single table with one row per\n" +
-			"value.",
+		Long: "Shows a client's connection, subscriptions, queued and in-flight messages, and recent events. The\n" +
+			"output also shows the messages that the client has lost in the last 24 hours. In machine-readable\n" +
+			"formats, the output is a single table with one row per value.",
 		Example: "  mqadmin session inspect client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {

@@ -64,9 +64,10 @@ func newReauthorize(f *command.Factory, runF func(context.Context, *pb.Reauthori
 	cmd := &cobra.Command{
 		Use:   "reauthorize",
 		Short: "Check a client's subscriptions against the current permissions",
-		Long: "Calls the auth_on_subscribe hook again for each subscription of a client, with the given user name.\n" +
-			"Subscriptions that the plugins deny are removed, and those that they modify are replaced. Use this\n" +
-			"after you change ACLs, because a change otherwise applies only to new subscriptions.",
+		Long: "Checks again whether each subscription of a client is allowed, by calling the auth_on_subscribe hook\n" +
+			"with the given user name. If the plugins deny a subscription, the broker removes it. If the plugins\n" +
+			"modify a subscription, the broker replaces it with the modified version. Run this command after you\n" +
+			"change ACL rules, because changed rules otherwise apply only to new subscriptions.",
 		Example: "  mqadmin session reauthorize username=ann client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {

@@ -47,11 +47,11 @@ func newConfigShow(f *command.Factory, runF func(context.Context, configOptions)
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "List every setting that has a value",
-		Long: "Lists the settings of the connected node. Each value appears in the column of its source:\n\n" +
+		Long: "Lists the settings of the connected node. The column in which a value appears shows where the value comes from:\n\n" +
 			"  Env     the default, the configuration file, the environment or the command line\n" +
 			"  Node    \"set\" on this node\n" +
 			"  Global  \"set --all\"\n\n" +
-			"The Origin column gives the exact source, such as the file and line.",
+			"The Origin column shows the exact source of each value, such as the file and line.",
 		Example: "  mqadmin config show\n" +
 			"  mqadmin config show app=vmq_acl\n" +
 			"  mqadmin config show app=vmq_server -k max_client_id_size",
@@ -110,9 +110,10 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 		Short: "Undo changes made with \"set\"",
 		Long: "Undoes changes made with \"set\", so that the values from the configuration file, the environment and\n" +
 			"the command line apply again.\n\n" +
-			"By default, only the changes made on one node are reset. --global resets the changes made with \"set\n" +
-			"--all\". --all resets both kinds on every node, and --all --local resets only the per-node changes on\n" +
-			"every node.",
+			"By default, the command resets only the changes that were made on a single node. With --global, the\n" +
+			"command resets the cluster-wide changes that were made with \"set --all\". With --all, the command\n" +
+			"resets both the per-node changes and the cluster-wide changes on every node. With --all --local, the\n" +
+			"command resets the per-node changes on every node and keeps the cluster-wide changes.",
 		Example: "  mqadmin config reset app=vmq_server\n" +
 			"  mqadmin config reset key=max_client_id_size --local\n" +
 			"  mqadmin config reset --global",

@@ -16,11 +16,12 @@ func newConfigDiff(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "diff",
 		Short: "Compare the settings between nodes and with their files",
-		Long: "Lists the settings that differ between nodes, and those that differ from the node's configuration file.\n" +
-			"For the latter, the column needs shows what applies the file's value: \"config reload\", a restart, or\n" +
-			"\"config reset\". The command exits with 8 if there are differences.\n\n" +
-			"Secrets are not compared between nodes. Node names, listener addresses, paths and defaults are compared\n" +
-			"only with --node-specific.",
+		Long: "Lists the settings that differ between nodes, and the settings that differ from a node's\n" +
+			"configuration file. If a setting differs from the file, the column \"needs\" shows how to apply the\n" +
+			"value in the file: with \"config reload\", with a restart, or with \"config reset\". The command exits\n" +
+			"with code 8 if there are differences.\n\n" +
+			"Secrets are not compared between nodes. To also compare node names, listener addresses, paths and\n" +
+			"default values, add --node-specific.",
 		Example: "  mqadmin config diff",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return diffConfig(cmd.Context(), f, req) },
@@ -62,8 +63,8 @@ func newConfigReload(f *command.Factory) *cobra.Command {
 		Use:   "reload",
 		Short: "Apply a node's configuration file without a restart",
 		Long: "Makes a node reload its configuration file, certificates, password files and ACL files. If the\n" +
-			"configuration file has a mistake, the command reports it and nothing changes. It warns about changed\n" +
-			"settings that need a restart. Values changed with \"set\" stay in effect.",
+			"configuration file has a mistake, the command reports it and nothing changes. The command warns you\n" +
+			"if a changed setting needs a restart. Values changed with \"set\" stay in effect.",
 		Example: "  mqadmin config reload --dry-run\n  mqadmin config reload --all",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return reloadConfig(cmd.Context(), f, req) },

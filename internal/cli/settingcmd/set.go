@@ -24,13 +24,14 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 	cmd := &cobra.Command{
 		Use:   "set key=<value>... [flags]",
 		Short: "Change settings of a running broker",
-		Long: "Changes settings without a restart. Values are validated as in the configuration file; if one is\n" +
-			"invalid, nothing is changed. Settings that require a restart are rejected. A note tells you when a\n" +
-			"change applies only to new connections.\n\n" +
-			"By default, a change applies to one node and lasts until that node stops. To make it permanent, also\n" +
-			"edit the configuration file.\n\n" +
-			"With --all, the change is stored in the cluster. It survives restarts, and also reaches nodes that\n" +
-			"are down or join later. It overrides the configuration file until you run \"config reset --global\".",
+		Long: "Changes settings without a restart. The command checks the values in the same way as the\n" +
+			"configuration file. If any value is invalid, no setting is changed. Settings that require a restart\n" +
+			"are rejected. A note tells you when a change applies only to new connections.\n\n" +
+			"By default, a change applies to one node and lasts until that node stops. To make a change\n" +
+			"permanent, also edit the configuration file.\n\n" +
+			"With --all, the change is stored in the cluster. A change made with --all survives restarts, and\n" +
+			"also reaches nodes that are down now or that join later. The stored value overrides the\n" +
+			"configuration file until you run \"config reset --global\".",
 		Example: "  mqadmin set max_client_id_size=50\n" +
 			"  mqadmin set allow_anonymous=off max_message_rate=100 --all\n" +
 			"  mqadmin set log.console.level=debug -n VerneMQ@192.168.100.124",
@@ -157,7 +158,7 @@ func notes(f *command.Factory, nodes []*pb.NodeSettingsChanged) {
 			case c.GetWarning() != "":
 				f.Note("warning: %s has no effect: %s", c.GetKey(), c.GetWarning())
 			case c.GetNewConnectionsOnly() && c.GetFormer() != c.GetValue():
-				f.Note("note: %s applies to new connections; existing connections keep %q", c.GetKey(), c.GetFormer())
+				f.Note("note: %s applies to new connections; existing connections keep the value %q", c.GetKey(), c.GetFormer())
 			}
 			noted[c.GetKey()] = true
 		}

@@ -85,8 +85,8 @@ func newDescribe(f *command.Factory, runF func(context.Context, []string) error)
 	return &cobra.Command{
 		Use:   "describe <key>...",
 		Short: "Explain settings",
-		Long: "Shows a setting's purpose, valid values and default, when a change takes effect, and the current\n" +
-			"value with its source.",
+		Long: "Shows the purpose of a setting, its valid values and its default. The command also shows when a\n" +
+			"change takes effect, the current value, and where the current value comes from.",
 		Example: "  mqadmin describe max_client_id_size\n" +
 			"  mqadmin describe retry_interval allow_anonymous",
 		DisableFlagsInUseLine: true,

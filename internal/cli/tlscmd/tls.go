@@ -16,8 +16,8 @@ import (
 // New returns the command "tls".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("tls", "List, check and reload TLS certificates",
-		"These commands cover the certificates of all listeners of a node, including the cluster port and the\n"+
-			"admin listener. The broker reloads certificate files automatically when they change.",
+		"These commands apply to the certificates of all listeners of a node, including the cluster port and\n"+
+			"the admin listener. The broker reloads certificate files automatically when they change.",
 		"  mqadmin tls show",
 		newShow(f, nil), newCheck(f, nil), newReload(f, nil))
 }
@@ -42,7 +42,7 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 	cmd := &cobra.Command{
 		Use:     "show",
 		Short:   "List the configured certificates",
-		Long:    "Lists each certificate in the configured files, as they are on disk now.",
+		Long:    "Lists the certificates in all configured certificate files. The command reads the files from disk each time it runs.",
 		Example: "  mqadmin tls show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -85,9 +85,10 @@ func newCheck(f *command.Factory, runF func(context.Context, time.Duration) erro
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "Check for certificates that expire soon",
-		Long: "Prints \"All fine\" if every certificate is valid now and stays valid for the period of --validity.\n" +
-			"Otherwise it lists the other certificates, with the seconds until they expire and until they become\n" +
-			"valid, and exits with 8.",
+		Long: "Prints \"All fine\" if every certificate is valid now and will stay valid for the period given with\n" +
+			"--validity. If any certificate fails this check, the command lists it and exits with code 8. For\n" +
+			"each listed certificate, the output shows the seconds until it expires and the seconds until it\n" +
+			"becomes valid.",
 		Example: "  mqadmin tls check\n  mqadmin tls check -v 604800",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -145,9 +146,9 @@ func newReload(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 		Use:     "clear-pem-cache",
 		Aliases: []string{"reload"},
 		Short:   "Reload the certificate files",
-		Long: "Reloads the certificates, keys and revocation lists of all listeners. They apply to new connections.\n" +
-			"If a file is invalid, the broker keeps using its previous contents, and the command reports the file\n" +
-			"and exits with 3.",
+		Long: "Reloads the certificates, keys and revocation lists of all listeners. The reloaded files apply to\n" +
+			"new connections. If a file is invalid, the broker keeps using the previous contents of that file.\n" +
+			"The command reports each invalid file and exits with code 3.",
 		Example: "  mqadmin tls clear-pem-cache\n  mqadmin tls reload",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -33,13 +33,15 @@ func New(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "top",
 		Short: "Watch the busiest nodes, clients and topics",
-		Long: "Shows the load of each node, the clients and topics with the most messages per second, and the longest\n" +
-			"queues. A long queue of an online client means that the client receives messages too slowly. The nodes\n" +
-			"measure clients and topics only while this command runs.\n\n" +
+		Long: "Shows the load of each node, the clients and topics with the most messages per second, and the\n" +
+			"longest queues. If an online client has a long queue, the client is receiving its messages too\n" +
+			"slowly. The nodes measure clients and topics only while this command runs.\n\n" +
 			"On a terminal, the screen is updated every --interval and shows as many rows as fit. Press 1 to 4 to\n" +
-			"show one table, 0 to show all, p to pause, and q to quit. A CPU value of 100 % is one busy processor.\n\n" +
-			"Without a terminal, or with --once, the command measures one interval and exits. Machine-readable\n" +
-			"formats print the table selected with show=. The default is the table of nodes.",
+			"show one table, 0 to show all, p to pause, and q to quit. A CPU value of 100 % means that one\n" +
+			"processor is fully used.\n\n" +
+			"Without a terminal, or with --once, the command measures one interval and exits. In machine-readable\n" +
+			"formats, the command prints only one table, which you select with show=. The default is the table of\n" +
+			"nodes.",
 		Example: "  mqadmin top\n" +
 			"  mqadmin top --once\n" +
 			"  mqadmin top --once show=clients --limit=3 --format=json",

@@ -40,10 +40,11 @@ func newClient(f *command.Factory, runF func(context.Context, clientOptions) err
 	cmd := &cobra.Command{
 		Use:   "client",
 		Short: "Print the packets that a client sends and receives",
-		Long: "Prints every packet that a client sends or receives, on any node. This includes later connections\n" +
-			"and refused ones. Passwords are not shown.\n\n" +
+		Long: "Prints every packet that a client sends or receives, on any node. The trace also covers connections\n" +
+			"that the client opens later, and connections that the broker refuses. Passwords are not shown.\n\n" +
 			"The trace ends when you press Ctrl-C, when --for has passed, or when there are more than --rate-max\n" +
-			"packets within --rate-interval. If it ends with \"Trace rate limit triggered\", increase --rate-max.",
+			"packets within --rate-interval. If the trace ends with \"Trace rate limit triggered\", increase\n" +
+			"--rate-max.",
 		Example: "  mqadmin trace client client-id=alpha\n" +
 			"  mqadmin trace client client-id=alpha --rate-max=100 --trunc-payload=20 --for 30s",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -190,7 +191,7 @@ func newStopAll(f *command.Factory, runF func(context.Context) error) *cobra.Com
 	cmd := &cobra.Command{
 		Use:     "stop_all",
 		Short:   "Stop the running trace",
-		Long:    "Stops the running trace and notifies the user who started it. It is not an error if there is none.",
+		Long:    "Stops the running trace and notifies the user who started it. The command also succeeds if no trace is running.",
 		Example: "  mqadmin trace stop_all",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

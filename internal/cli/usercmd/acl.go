@@ -16,9 +16,9 @@ import (
 
 func newACL(f *command.Factory) *cobra.Command {
 	return command.NewGroup("acl", "Manage the topic permissions of the cluster",
-		"Manages the rules that let MQTT clients publish and subscribe. The cluster stores them, so they apply\n"+
-			"on all nodes. Rules can only grant access. A publish or subscription is refused unless a rule or\n"+
-			"another plugin allows it.",
+		"Manages the rules that let MQTT clients publish and subscribe. The cluster stores the rules, so they\n"+
+			"apply on all nodes. Rules can only grant access. A publish or subscription is refused unless a rule\n"+
+			"or another plugin allows it.",
 		"  mqadmin acl add user=ann topic=plant/# access=readwrite\n  mqadmin acl show",
 		newAddRule(f), newDeleteRule(f), newShowRules(f), newCheck(f))
 }
@@ -43,9 +43,10 @@ func newAddRule(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add",
 		Short: "Allow access to topics",
-		Long: "Lets a user, or all clients, subscribe (read) or publish (write) to the topics that a filter matches.\n" +
-			"In the filter, the levels %u, %c and %m stand for the user name, the client id and the mountpoint.\n" +
-			"If a rule with the same user and filter exists, its access is replaced.",
+		Long: "Adds a rule that allows subscribing (read) or publishing (write) to the topics that match a filter.\n" +
+			"A rule applies to one user or to all clients. In the filter, the placeholders %u, %c and %m stand\n" +
+			"for the user name, the client id and the mountpoint. If a rule with the same user and filter exists,\n" +
+			"the new rule replaces it.",
 		Example: "  mqadmin acl add user=ann topic=plant/# access=readwrite\n" +
 			"  mqadmin acl add --all-clients topic=devices/%u/# access=write",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -57,7 +58,7 @@ func newAddRule(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, userArg(f, &req.User),
 		kv.Arg{Key: "topic", Usage: "topic filter", Value: &req.Topic, Required: true},
-		kv.Arg{Key: "access", Usage: "what the rule allows", Value: &req.Access, Required: true, Enum: []string{"read", "write", "readwrite"}})
+		kv.Arg{Key: "access", Usage: "the access that the rule grants", Value: &req.Access, Required: true, Enum: []string{"read", "write", "readwrite"}})
 	addAllClientsFlag(cmd, &req.AllClients)
 	addDryRunFlag(cmd, &req.DryRun)
 	return cmd
@@ -69,7 +70,8 @@ func newDeleteRule(f *command.Factory) *cobra.Command {
 		Use:   "delete",
 		Short: "Delete a rule",
 		Long: "Deletes the rule with exactly this user and topic filter. Connected clients lose the subscriptions\n" +
-			"that no other rule or plugin allows. If there is no such rule, nothing changes.",
+			"that the rule allowed, unless another rule or plugin also allows them. If there is no such rule,\n" +
+			"nothing changes.",
 		Example: "  mqadmin acl delete user=ann topic=plant/#\n  mqadmin acl delete --all-clients topic=devices/%u/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkSubject(req.GetUser(), req.GetAllClients()); err != nil {
@@ -101,7 +103,7 @@ func newShowRules(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "show",
 		Short:   "List rules",
-		Long:    "Lists the rules that the cluster stores, ordered by user and topic. It does not list the lines of ACL files.",
+		Long:    "Lists the rules that the cluster stores, ordered by user and topic. Rules in ACL files are not listed.",
 		Example: "  mqadmin acl show\n  mqadmin acl show user=ann",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return showRules(cmd.Context(), f, user) },
 	}
@@ -141,9 +143,11 @@ func newCheck(f *command.Factory) *cobra.Command {
 		Use:   "check",
 		Short: "Test whether a user may publish or subscribe",
 		Long: "Reports whether a client may publish to a topic (write) or subscribe to a filter (read), and which\n" +
-			"rule allows it. The exit code is 8 if no rule does. Without user=, the client has no user name.\n\n" +
-			"The command checks the rules of the cluster and the ACL file of the node. It does not ask other\n" +
-			"plugins, such as webhooks, and ignores the authz_plugins of listeners.",
+			"rule allows it. The exit code is 8 if no rule allows the access. If you omit user=, the command\n" +
+			"checks a client that has no user name.\n\n" +
+			"The command checks the rules stored in the cluster and the ACL file of the node. The check does not\n" +
+			"call other plugins, such as webhooks. The check also ignores the authz_plugins option of the\n" +
+			"listeners.",
 		Example: "  mqadmin acl check user=ann topic=plant/7/temperature access=write",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return check(cmd.Context(), f, req) },
 	}
@@ -161,7 +165,7 @@ func check(ctx context.Context, f *command.Factory, req *pb.CheckAccessRequest) 
 		return err
 	}
 	if others := resp.GetUncheckedPlugins(); len(others) > 0 {
-		f.Note("note: these plugins were not asked, and may decide otherwise: %s", strings.Join(others, ", "))
+		f.Note("note: these plugins were not checked, and may change the result for a real client: %s", strings.Join(others, ", "))
 	}
 	if err := printDecision(f, resp); err != nil || resp.GetAllowed() {
 		return err

@@ -74,7 +74,7 @@ func askPassword(f *command.Factory, terminal *os.File) ([]byte, error) {
 		answers[i] = answer
 	}
 	if !bytes.Equal(answers[0], answers[1]) {
-		return nil, errors.New("the two entries differ")
+		return nil, errors.New("the two passwords differ")
 	}
 	return answers[0], nil
 }

@@ -16,9 +16,9 @@ func newExport(f *command.Factory) *cobra.Command {
 	return &cobra.Command{
 		Use:   "export",
 		Short: "Print the users, rules, bans, API keys and settings as YAML",
-		Long: "Prints the users, ACL rules, bans, API keys and cluster-wide settings as a YAML file for \"diff\" and\n" +
-			"\"apply\". The file contains the hashes of passwords and API keys, so keep it private. The command\n" +
-			"needs the admin role.",
+		Long: "Prints the users, ACL rules, bans, API keys and cluster-wide settings as a YAML file. The commands\n" +
+			"\"diff\" and \"apply\" read this file format. The file contains the hashes of passwords and API keys, so\n" +
+			"keep it private. The command needs the admin role.",
 		Example: "  mqadmin export",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return export(cmd.Context(), f) },
@@ -66,7 +66,7 @@ func newDiff(f *command.Factory) *cobra.Command {
 		Use:   "diff -f FILE",
 		Short: "Compare the cluster with a YAML file",
 		Long: "Lists the entries that \"apply\" would add, update or delete, without showing hashes or secrets. The\n" +
-			"exit code is 0 if there are none, and 8 otherwise.",
+			"exit code is 0 if there are no differences, and 8 if there are differences.",
 		Example: "  mqadmin diff -f cluster.yaml\n  mqadmin diff -f cluster.yaml --prune",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return diff(cmd.Context(), f, o) },
 	}
@@ -105,11 +105,12 @@ func newApply(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
 		Short: "Make the cluster match a YAML file",
-		Long: "Adds and updates the users, ACL rules, bans, API keys and cluster-wide settings that a file lists. The\n" +
-			"file has the format of \"export\". Either all changes are made or none; a mistake is reported with\n" +
-			"its line.\n\n" +
-			"With --prune, the command also deletes the entries that the file does not list, but only in the\n" +
-			"sections that the file has. That may include the API key that you are using.",
+		Long: "Adds and updates the users, ACL rules, bans, API keys and cluster-wide settings that a file lists.\n" +
+			"The file has the same format as the output of \"export\". The command makes either all of the changes\n" +
+			"or none of them. If the file has an error, the command reports the line number.\n\n" +
+			"With --prune, the command also deletes entries that exist in the cluster but not in the file. If a\n" +
+			"whole section is missing from the file, the entries of that section are kept. Be careful with\n" +
+			"--prune, because it can delete the API key that you are using.",
 		Example: "  mqadmin apply -f cluster.yaml\n  mqadmin apply -f cluster.yaml --prune --dry-run",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return apply(cmd.Context(), f, o) },
 	}
@@ -147,6 +148,6 @@ func sendManifest(ctx context.Context, f *command.Factory, o applyOptions, parts
 
 func noteUnlisted(f *command.Factory, resp *pb.ApplyManifestResponse) {
 	if n := resp.GetUnlisted(); n > 0 {
-		f.Note("note: the cluster has %s that the file does not list; only --prune deletes such entries", command.Count(n, "entry", "entries"))
+		f.Note("note: the cluster has %s that the file does not list; add --prune to delete such entries", command.Count(n, "entry", "entries"))
 	}
 }

@@ -24,8 +24,9 @@ func New(f *command.Factory) []*cobra.Command {
 
 func newUser(f *command.Factory) *cobra.Command {
 	return command.NewGroup("user", "Manage the MQTT users of the cluster",
-		"Manages the user names and passwords that MQTT clients log in with. The cluster stores them, so they\n"+
-			"apply on all nodes. A user also needs ACL rules to publish or subscribe; see \"acl\".",
+		"Manages the user names and passwords that MQTT clients log in with. The cluster stores the users, so\n"+
+			"they apply on all nodes. A user also needs ACL rules to publish or subscribe. Add the rules with the\n"+
+			"\"acl\" commands.",
 		"  mqadmin user add name=ann --password-stdin\n  mqadmin user show",
 		newAdd(f), newPasswd(f), newDelete(f), newShow(f), newImport(f))
 }
@@ -49,9 +50,9 @@ func newAdd(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add",
 		Short: "Add a user",
-		Long: "Adds a user on all nodes. The command asks for the password, or reads it with --password-stdin.\n" +
-			"If the user exists with the same password, nothing changes. If the user exists with another\n" +
-			"password, the command fails; use \"user passwd\" to change it.",
+		Long: "Adds a user on all nodes. The command asks for the password, or reads it with --password-stdin. If\n" +
+			"the user exists with the same password, nothing changes. If the user exists with another password,\n" +
+			"the command fails. To change a password, use \"user passwd\".",
 		Example: "  mqadmin user add name=ann --password-stdin",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if req.Password, err = readPassword(f, fromStdin); err != nil {
@@ -92,8 +93,8 @@ func newDelete(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete",
 		Short: "Delete a user and disconnect the user's clients",
-		Long: "Deletes a user and the user's ACL rules, and disconnects the user's clients on all nodes. Their\n" +
-			"sessions and queued messages are kept. If there is no such user, nothing changes.",
+		Long: "Deletes a user and the user's ACL rules, and disconnects the user's clients on all nodes. The\n" +
+			"clients' sessions and queued messages are kept. If there is no such user, nothing changes.",
 		Example: "  mqadmin user delete name=ann --dry-run\n  mqadmin user delete name=ann",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			question := fmt.Sprintf("Delete user %s and the user's rules? The user's clients will be disconnected.", req.GetName())
@@ -114,8 +115,8 @@ func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "List users",
-		Long: "Lists the users that the cluster stores, with the number of their ACL rules. It does not list the\n" +
-			"users in password files or databases.",
+		Long: "Lists the users that the cluster stores, with the number of ACL rules for each user. Users in\n" +
+			"password files or databases are not listed.",
 		Example: "  mqadmin user show\n  mqadmin user show name=ann",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return showUsers(cmd.Context(), f, name) },
 	}
@@ -156,10 +157,12 @@ func newImport(f *command.Factory) *cobra.Command {
 		Use:   "import",
 		Short: "Copy a password file and an ACL file into the cluster",
 		Long: "Adds the users of a password file and the rules of an ACL file, in the formats of VerneMQ and\n" +
-			"mosquitto. Passwords stay the same. Entries replace users and rules with the same names, and\n" +
-			"nothing is deleted. If a line is invalid, the command reports it and imports nothing.\n\n" +
-			"The files are read on this host, and - stands for standard input. The password and ACL files in\n" +
-			"the nodes' configuration still apply after the import, until you empty them or disable their plugins.",
+			"mosquitto. The imported users keep their passwords. Imported entries replace existing users and\n" +
+			"rules that have the same names. The import deletes nothing. If a line is invalid, the command\n" +
+			"reports it and imports nothing.\n\n" +
+			"The files are read on the host where mqadmin runs. Give a dash (-) as the path to read a file from\n" +
+			"standard input. After the import, the nodes continue to use their own password files and ACL files.\n" +
+			"To stop using those files, empty them or disable their plugins.",
 		Example: "  mqadmin user import password-file=vmq.passwd acl-file=vmq.acl",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {

@@ -22,8 +22,9 @@ func newCacheShow(f *command.Factory, runF func(context.Context, bool) error) *c
 	var reset bool
 	cmd := &cobra.Command{
 		Use: "show", Short: "Show cache hits, misses and entries",
-		Long: "Prints three statistics for each endpoint: hits are requests answered from the cache, misses are\n" +
-			"requests sent to the endpoint, and entries are the responses in the cache.",
+		Long: "Prints three statistics for each endpoint: hits, misses and entries. Hits are requests that were\n" +
+			"answered from the cache, and misses are requests that were sent to the endpoint. Entries are the\n" +
+			"responses that are currently in the cache.",
 		Example: "  mqadmin webhooks cache show\n  mqadmin webhooks cache show --reset",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -72,10 +73,11 @@ func newCacheClear(f *command.Factory, runF func(context.Context, clearOptions) 
 	var o clearOptions
 	cmd := &cobra.Command{
 		Use: "clear", Short: "Clear cached responses",
-		Long: "Clears the cached responses on all nodes, either all of them or those for one user or client id. The\n" +
-			"broker calls the endpoint again at the next CONNECT, PUBLISH or SUBSCRIBE.\n\n" +
-			"Existing connections and subscriptions are not affected. To end them, use \"session disconnect\" or\n" +
-			"\"session reauthorize\".",
+		Long: "Clears the cached webhook responses on all nodes. You can clear all responses, or only the responses\n" +
+			"for one user or client id. The broker calls the endpoint again at the next CONNECT, PUBLISH or\n" +
+			"SUBSCRIBE.\n\n" +
+			"Existing connections and subscriptions are not affected. To end existing connections or\n" +
+			"subscriptions, use \"session disconnect\" or \"session reauthorize\".",
 		Example: "  mqadmin webhooks cache clear\n  mqadmin webhooks cache clear user=anna\n  mqadmin webhooks cache clear client-id=meter-7",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {

@@ -18,9 +18,10 @@ import (
 // New returns the command "webhooks".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("webhooks", "List, register and deregister webhooks",
-		"Webhooks are HTTP endpoints that authenticate and authorize clients, or receive events. The broker\n"+
-			"registers those in vmq_webhooks.NAME.hook and vmq_webhooks.NAME.endpoint when it starts. Changes\n"+
-			"made with these commands apply to one node and last until it stops.",
+		"Webhooks are HTTP endpoints that authenticate and authorize clients, or receive events. At startup,\n"+
+			"the broker registers the webhooks that the settings vmq_webhooks.NAME.hook and\n"+
+			"vmq_webhooks.NAME.endpoint specify. Changes made with the webhooks commands apply to one node and\n"+
+			"last until that node stops.",
 		"  mqadmin webhooks show",
 		newShow(f, nil), newRegister(f, nil), newDeregister(f, nil), newCache(f))
 }
@@ -42,8 +43,8 @@ func hooks() []string {
 func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show", Short: "List the endpoints",
-		Long: "Prints one row for each endpoint and hook, in the order in which the endpoints are called.\n" +
-			"response_timeout is in milliseconds. Passwords in URLs are hidden.",
+		Long: "Prints one row for each endpoint and hook, in the order in which the endpoints are called. The\n" +
+			"column response_timeout is in milliseconds. Passwords in URLs are hidden.",
 		Example: "  mqadmin webhooks show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -91,9 +92,10 @@ func newRegister(f *command.Factory, runF func(context.Context, registerOptions)
 	var o registerOptions
 	cmd := &cobra.Command{
 		Use: "register", Short: "Register an endpoint for a hook",
-		Long: "Registers an endpoint, which is called after the hook's existing endpoints. For each event, the\n" +
-			"broker sends a POST request with a JSON body. For authentication and authorization hooks, the\n" +
-			"endpoint must respond with JSON. MQTT 5 clients use separate hooks, whose names end in _m5.",
+		Long: "Registers an endpoint for a hook. If the hook already has endpoints, the broker calls the new\n" +
+			"endpoint last. For each event, the broker sends a POST request with a JSON body. For authentication\n" +
+			"and authorization hooks, the endpoint must respond with JSON. MQTT 5 clients use separate hooks,\n" +
+			"whose names end in _m5.",
 		Example: "  mqadmin webhooks register hook=auth_on_register endpoint=http://127.0.0.1:8080/mqtt\n" +
 			"  mqadmin webhooks register hook=on_publish_m5 endpoint=http://127.0.0.1:8080/log --response_timeout=2000",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -128,9 +130,9 @@ func newDeregister(f *command.Factory, runF func(context.Context, deregisterOpti
 	var o deregisterOptions
 	cmd := &cobra.Command{
 		Use: "deregister", Short: "Remove an endpoint from a hook",
-		Long: "Removes an endpoint from a hook. Give the URL as \"webhooks show\" prints it. If this was the only\n" +
-			"endpoint of an authentication or authorization hook, its requests go to the next plugin. If there is\n" +
-			"none, they are denied.",
+		Long: "Removes an endpoint from a hook. Give the URL exactly as \"webhooks show\" prints it. If you remove\n" +
+			"the last endpoint of an authentication or authorization hook, the broker passes these requests to\n" +
+			"the next plugin. If no other plugin handles a request, the request is denied.",
 		Example: "  mqadmin webhooks deregister hook=auth_on_register endpoint=http://127.0.0.1:8080/mqtt",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {
