@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -88,7 +89,7 @@ func (c *conn) openAck(kind packet.Type, pid uint16) *ackSlot {
 func (c *conn) queueAck(s *ackSlot) {
 	o := &c.out
 	o.mu.Lock()
-	for limit := c.maxAcks(); len(o.acks)+o.encodedAcks.all >= limit && o.closeReason == nil; {
+	for limit := c.maxAcks(); (len(o.acks)+o.encodedAcks.all >= limit || o.isRefusing) && o.closeReason == nil; {
 		c.round.Yield()
 		o.space.Wait()
 	}
@@ -179,9 +180,33 @@ func (s *ackSlot) onFormerRouted(err error) {
 // acknowledgement [MQTT-4.8.0-2]: clients repeat packets only after a reconnect. MQTT 5 clients get
 // a reason code, and during shutdown all connections end anyway.
 func (c *conn) closeIfUnanswered(silent bool) {
-	if silent && c.version != packet.V5 && !c.m.shuttingDown.Load() {
-		c.fail(packet.ServerBusy, "the broker is temporarily unable to process the packet")
+	if !silent || c.version == packet.V5 || c.m.shuttingDown.Load() {
+		return
 	}
+	c.out.mu.Lock()
+	isFirst := !c.out.isRefusing
+	c.out.isRefusing = true
+	c.out.mu.Unlock()
+	if isFirst {
+		go c.closeAfterAcks()
+	}
+}
+
+// refusalGrace limits the time for which closeAfterAcks waits.
+const refusalGrace = time.Second
+
+// closeAfterAcks ends the connection when the waiting acknowledgements have been written. Without them the client would
+// resend all its messages, and a limit that has refused the last of them could do so forever.
+func (c *conn) closeAfterAcks() {
+	closeNow := func() { c.fail(packet.ServerBusy, "the broker is temporarily unable to process the packet") }
+	defer time.AfterFunc(refusalGrace, closeNow).Stop()
+	o := &c.out
+	o.mu.Lock()
+	for len(o.acks) > 0 && o.closeReason == nil {
+		o.space.Wait()
+	}
+	o.mu.Unlock()
+	closeNow()
 }
 
 // chooseAckReason returns the reason code for the result of a PUBLISH. silent: send no

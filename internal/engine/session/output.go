@@ -32,6 +32,7 @@ type output struct {
 	encodedAcks ackCount          // acknowledgements in answers
 	attachment  *queue.Attachment // that of conn, from CONNACK on, for other goroutines than the reader
 	connackDue  bool              // a CONNECT has no CONNACK yet
+	isRefusing  bool              // the connection ends when acks is empty, and the reader waits for that
 	closeReason *closeReason      // set when the connection ends: the writer sends the rest, then DISCONNECT, and closes
 }
 
