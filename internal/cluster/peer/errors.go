@@ -48,9 +48,9 @@ var (
 	// so the other node may have the message. Only frames for a clean session, or of QoS 0 for one
 	// session, fail in this way.
 	ErrUnknownOutcome = errors.New("link failed before the node answered")
-	// ErrAbandoned is ErrClosed for a written frame for one session: the other node may have the
-	// message.
-	ErrAbandoned = fmt.Errorf("%w before the node answered", ErrClosed)
+	// ErrAbandoned accompanies ErrClosed or ErrNotSpooled for a frame for one session that had been written: the
+	// other node may have the message.
+	ErrAbandoned = errors.New("the node had not answered yet")
 	// ErrBufferFull: outgoing_clustering_buffer_size is reached. A publish of QoS 0 is dropped and
 	// counted; for other frames the publisher must wait.
 	ErrBufferFull = errors.New("buffer of the link is full")

@@ -1,6 +1,8 @@
 package peer
 
 import (
+	"fmt"
+
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -107,7 +109,7 @@ func (l *link) failAll() {
 	l.closed, l.state = true, linkDown
 	failed := l.filterBuffer(func(e *queuedFrame) (bool, error) {
 		if e.direct != nil && e.seq <= l.writtenSeq {
-			return false, ErrAbandoned
+			return false, fmt.Errorf("%w; %w", ErrClosed, ErrAbandoned)
 		}
 		return false, ErrClosed
 	})

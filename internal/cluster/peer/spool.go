@@ -38,10 +38,14 @@ func (l *link) onSpooled(e queuedFrame, err error) {
 		l.bytes = 0
 	}
 	l.spoolPending--
-	l.mu.Unlock()
 	if err != nil {
 		err = fmt.Errorf("%w for node %s: %w", ErrNotSpooled, l.node, err)
+		if _, wasWritten := l.unconfirmed[e.seq]; wasWritten && e.direct != nil {
+			err = fmt.Errorf("%w; %w", err, ErrAbandoned)
+		}
+		delete(l.unconfirmed, e.seq) // the sender gets the error, so a late refusal needs no second copy
 	}
+	l.mu.Unlock()
 	e.reply.Answer(CodeAccepted, err, wake.Waker{})
 	l.writer.wake(wake.Waker{})
 }

@@ -284,6 +284,26 @@ func TestRefusedFrameSurvivesRestartOnBusyLink(t *testing.T) {
 	})
 }
 
+// The sender of a written frame for one session must not choose another session, even if the frame cannot be spooled.
+func TestWrittenFrameThatCannotBeSpooled(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFabric()
+		one, in := pair(t, f, func(c *testConfig) { c.Spool = &memSpool{t: t, fail: errors.New("disk is full")} })
+		in.mu.Lock()
+		in.answer = func(_ Frame, done func(Code)) {
+			f.cut(true) // before the answer is out
+			done(CodeAccepted)
+		}
+		in.mu.Unlock()
+		var got error
+		one.Send(2, direct("a"), func(_ Code, err error) { got = err })
+		pass(time.Second)
+		if !errors.Is(got, ErrNotSpooled) || !errors.Is(got, ErrAbandoned) {
+			t.Errorf("outcome %v", got)
+		}
+	})
+}
+
 func TestSpoolThatFails(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFabric()

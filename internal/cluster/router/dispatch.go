@@ -337,9 +337,9 @@ func (d *dispatch) onRemoteAnswer(code peer.Code, err error) {
 	}
 }
 
-// onAbandoned ends the dispatch when this node stops or the other node was removed. The message may
-// be stored nowhere, so the error makes its queue keep it, or its publisher send it again. If the
-// copy was removed, another member has the message.
+// onAbandoned ends the dispatch when this node stops, the other node was removed, or an unanswered frame could not be
+// spooled. The member may have the message, so no other member is tried. It may also be stored nowhere, so the error
+// makes its queue keep it, or its publisher send it again. If the copy was removed, another member has the message.
 func (d *dispatch) onAbandoned(err error) {
 	if d.copy != nil && !d.copy.Remove() || min(d.current.sub.qos, d.message.QoS) == 0 {
 		err = nil
