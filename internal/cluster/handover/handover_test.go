@@ -65,23 +65,26 @@ func TestSourceReturnsLater(t *testing.T) {
 }
 
 // A client may give up while its messages are fetched. Then the session is offline, so that it expires, and
-// has all messages when the client returns.
+// has all messages in their order when the client returns.
 func TestClientGivesUp(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.nodes[1], w.nodes[2]
 	a.connect()
 	a.deliver("1", "2", "3")
 	ctx, cancel := context.WithCancel(t.Context())
-	a.onHandOver.Store(new(func() { cancel() }))
+	hasGivenUp := make(chan struct{})
+	a.onHandOver.Store(new(func() { cancel(); <-hasGivenUp }))
 	end := b.receiver.BeginRegistration(sid)
 	_, err := b.receiver.Open(ctx, openRequest(), w.register(b))
 	end()
+	b.deliver("4")
+	close(hasGivenUp)
 	if info, _ := b.queues.Info(sid); !errors.Is(err, context.Canceled) || info.OfflineSince.IsZero() {
 		t.Errorf("error %v, offline since %v", err, info.OfflineSince)
 	}
 	b.await(complete)
 	_, att, c := b.connect()
-	if diff := cmp.Diff([]string{"1", "2", "3"}, c.receive(t, att, 3)); diff != "" {
+	if diff := cmp.Diff([]string{"1", "2", "3", "4"}, c.receive(t, att, 4)); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -47,7 +47,7 @@ func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Regi
 	}
 	if err != nil && result.Queue != nil { // no client attaches
 		result.Queue.SetOfflineSince(time.Now())
-		r.cfg.Queues.EndImport(o.ID)
+		r.endImportAfterFetching(o.ID)
 	}
 	return result, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -23,6 +24,7 @@ func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.So
 	importPart := queue.ImportPart{
 		Source: stay.Node, Epoch: stay.Epoch, Since: s.Since, SeveralSources: len(s.Sources) > 1,
 		Inbound: stay == s.Sources[len(s.Sources)-1] && stay.Node == s.Previous,
+		Earlier: slices.Index(s.Sources, stay) < slices.Index(s.Sources, lastStay(s, r.cfg.Self)),
 	}
 	next, err := r.cfg.Queues.ImportProgress(s.ID, importPart)
 	if err != nil {

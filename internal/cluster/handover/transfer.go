@@ -41,6 +41,8 @@ type transfer struct {
 	// drained are the sources that have handed over all their messages, though further ones may still
 	// reach them.
 	drained []message.NodeID
+	// hasAsked: every source was asked once. isAbandoned: the client gave up before that.
+	hasAsked, isAbandoned bool
 }
 
 // firstAnswers is the result of asking all sources of a session once.
@@ -116,7 +118,7 @@ func (t *transfer) run(ctx context.Context) {
 		}
 		nodeBack := t.r.nextRetry()
 		answers, complete := t.askSources(ctx, s, pause == firstPause)
-		isConnecting := t.r.isRegistering(t.id) // its client attaches, which ends the import
+		isConnecting := t.finishAsking() // its client attaches, which ends the import
 		t.reportAsked(answers)
 		if ctx.Err() != nil { // replaced by another transfer, cancelled, or the node stops
 			return
@@ -136,6 +138,30 @@ func (t *transfer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// finishAsking records that every source was asked, and reports whether a client is waiting for that.
+func (t *transfer) finishAsking() (isConnecting bool) {
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	isConnecting = t.r.registrations[t.id] > 0 && !t.isAbandoned
+	t.hasAsked, t.isAbandoned = true, false
+	return isConnecting
+}
+
+// endImportAfterFetching ends the import of a session whose client has given up. If the sources are still being asked,
+// the transfer ends it later, so that their remaining messages stay ahead of newer ones.
+func (r *Receiver) endImportAfterFetching(id message.SessionID) {
+	r.mu.Lock()
+	t := r.transfers[id]
+	isFetching := t != nil && !t.hasAsked
+	if isFetching {
+		t.isAbandoned = true
+	}
+	r.mu.Unlock()
+	if !isFetching {
+		r.cfg.Queues.EndImport(id)
 	}
 }
 

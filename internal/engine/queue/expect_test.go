@@ -162,7 +162,7 @@ func TestChainedImport(t *testing.T) {
 	from := func(source message.NodeID, seqs ...uint64) {
 		h := Part{}
 		for _, n := range seqs {
-			p := storedMessage(n, fmt.Sprint(n))
+			p := storedMessage(ownBase+n, fmt.Sprint(n))
 			p.Message.ID, p.Message.QoS, p.Entry.QoS = message.ID{Origin: 9, Sequence: n}, 2, 2
 			h.Entries = append(h.Entries, p)
 		}

@@ -22,14 +22,14 @@ func (q *Queue) loadExtent() error {
 	if err != nil {
 		return fmt.Errorf("reading the bounds of a queue: %w", err)
 	}
-	var lastImported uint64
+	var firstImported, lastImported uint64
 	if n > 0 && first < transfer.OwnBase { // an import was interrupted by a restart
 		var last []Stored
 		if last, err = q.m.cfg.Store.ReadQueueBelow(q.id, transfer.OwnBase, 1); len(last) > 0 {
-			lastImported = last[0].Seq
+			firstImported, lastImported = first, last[0].Seq
 		}
 	}
-	q.transfer.RestoreSequence(next, lastImported)
+	q.transfer.RestoreSequence(next, firstImported, lastImported)
 	if err := errors.Join(err, q.loadKeys(), q.loadUnconfirmed()); err != nil {
 		return err
 	}

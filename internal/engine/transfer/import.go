@@ -147,7 +147,7 @@ func (s *State) placeMessages(p Part, env Env, r *Imported) {
 		if m.Entry.QoS == 2 && !s.acceptMessage(p.Pull, m, protectUntil, env, r) {
 			continue
 		}
-		at := Placement{Index: i, Seq: s.sequence.assignImport(m.Seq, s.stage == Importing), Withheld: true}
+		at := Placement{Index: i, Seq: s.sequence.assignImport(p.Pull, m.Seq, s.stage == Importing), Withheld: true}
 		switch {
 		case slices.Contains(p.Unconfirmed, m.Seq):
 			fromEarlierOwner.Seqs = append(fromEarlierOwner.Seqs, at.Seq)

@@ -24,6 +24,8 @@ type Pull struct {
 	// SeveralSources says that the session has more than one source. One of them may have imported messages
 	// from another one that has not received the confirmation, so both hand them over.
 	SeveralSources bool
+	// Earlier says that the session has been on this node since it left the source.
+	Earlier bool
 	// First says that the part is the first of the pull. Another source may have fetched the same part.
 	First bool
 	// Inbound says that the source was the owner directly before this node, so its inbound packet identifiers

@@ -1,5 +1,7 @@
 package transfer
 
+import "github.com/mqadmin/mqadmin/internal/mqtt/message"
+
 // OwnBase is the first sequence number of messages that are delivered on this node. Messages that are imported
 // from former owners get lower numbers during the import, so they are sent first.
 const OwnBase = 1 << 32
@@ -7,25 +9,50 @@ const OwnBase = 1 << 32
 // betweenRoom is the number of messages from other nodes that fit between two stays of a session on this node.
 const betweenRoom = 1 << 32
 
-// sequence assigns the sequence numbers that order a queue on disk. They may have gaps. During an import
-// the order is:
+// Imported messages get numbers from importBase upwards. Each source gets frontRoom numbers below that for the messages
+// that it had imported itself.
+const (
+	importBase = OwnBase / 2
+	frontRoom  = 1 << 24
+)
+
+// sequence assigns the sequence numbers that order a queue on disk. They may have gaps. A node that is interrupted while
+// it imports has the oldest messages of its own source, so during an import the order is:
 //
-//  1. messages that the source had itself imported (below OwnBase),
-//  2. messages from the session's previous stay on this node,
-//  3. messages that were delivered at the source,
-//  4. messages that are delivered on this node now.
+//  1. messages that the sources had themselves imported, those of the latest source first,
+//  2. messages of sources that owned the session before its previous stay on this node,
+//  3. messages that were delivered during that stay (OwnBase and above),
+//  4. messages that were delivered at later sources,
+//  5. messages that are delivered on this node now.
 type sequence struct {
-	next       uint64 // the next number of group 4
-	nextImport uint64 // the next number of group 1
-	// nextBetween is the next number of group 3, and endBetween is the end of that range. Both are 0 if
-	// group 2 is empty; group 3 then continues group 1.
-	nextBetween, endBetween uint64
+	next       uint64 // the next number of group 5
+	nextImport uint64 // the next number of group 2
+	lowest     uint64 // no message has a lower number
+	// front is the range of group 1 that frontSource fills.
+	front       numberRange
+	frontSource message.NodeID
+	// between is the range of group 4. It is empty if group 3 is; group 4 then continues group 2.
+	between numberRange
 }
 
-// RestoreSequence sets the numbers that follow the stored messages. next follows all of them, and lastImported is
-// the highest stored number below OwnBase. Both are 0 if there is no such message.
-func (s *State) RestoreSequence(next, lastImported uint64) {
-	s.sequence.next, s.sequence.nextImport = max(next, OwnBase), lastImported+1
+// numberRange has the unused numbers from next up to, but not including, end.
+type numberRange struct{ next, end uint64 }
+
+func (r *numberRange) isEmpty() bool { return r.next >= r.end }
+
+func (r *numberRange) take() uint64 {
+	r.next++
+	return r.next - 1
+}
+
+// RestoreSequence sets the numbers around the stored messages. next follows all of them. firstImported and
+// lastImported are the lowest and the highest stored number below OwnBase. Each is 0 if there is no such message.
+func (s *State) RestoreSequence(next, firstImported, lastImported uint64) {
+	q := &s.sequence
+	q.next, q.nextImport, q.lowest = max(next, OwnBase), max(lastImported+1, importBase), importBase
+	if lastImported > 0 {
+		q.lowest = firstImported
+	}
 }
 
 // NextSeq returns a number that is higher than those of all messages in the queue.
@@ -38,8 +65,8 @@ func (s *State) AssignSeq() uint64 { return s.sequence.assignNext() }
 // reserves numbers behind them for the messages that other nodes have received since.
 func (s *State) Return() {
 	if q := &s.sequence; q.next > OwnBase {
-		q.nextBetween, q.endBetween = q.next, q.next+betweenRoom
-		q.next = q.endBetween
+		q.between = numberRange{q.next, q.next + betweenRoom}
+		q.next = q.between.end
 	}
 }
 
@@ -48,17 +75,28 @@ func (q *sequence) assignNext() uint64 {
 	return q.next - 1
 }
 
-// assignImport returns the number for a message that has the number atSource at its source. A message that
+// assignImport returns the number for a message that has the number atSource at the source of p. A message that
 // arrives after the import has ended follows all others.
-func (q *sequence) assignImport(atSource uint64, importing bool) uint64 {
+func (q *sequence) assignImport(p Pull, atSource uint64, importing bool) uint64 {
 	switch {
 	case !importing:
-	case q.nextBetween < q.endBetween && atSource >= OwnBase:
-		q.nextBetween++
-		return q.nextBetween - 1
+	case !p.Earlier && atSource < OwnBase && q.reserveFront(p.Source):
+		return q.front.take()
+	case !p.Earlier && atSource >= OwnBase && !q.between.isEmpty():
+		return q.between.take()
 	case q.nextImport < OwnBase:
 		q.nextImport++
 		return q.nextImport - 1
 	}
 	return q.assignNext()
+}
+
+// reserveFront gives a source numbers below those of all messages, unless it has got them already. It reports whether
+// the source has a number left.
+func (q *sequence) reserveFront(source message.NodeID) bool {
+	if source != q.frontSource && q.lowest > frontRoom {
+		q.front, q.frontSource = numberRange{q.lowest - frontRoom, q.lowest}, source
+		q.lowest = q.front.next
+	}
+	return source == q.frontSource && !q.front.isEmpty()
 }

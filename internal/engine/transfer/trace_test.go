@@ -89,7 +89,7 @@ func replay(t *testing.T, script string) string {
 func (tr *trace) node(name string) *node {
 	if tr.nodes[name] == nil {
 		tr.nodes[name] = &node{trace: tr, messages: map[uint64]msgstore.Stored{}, keys: map[slotID]Key{}}
-		tr.nodes[name].state.RestoreSequence(0, 0)
+		tr.nodes[name].state.RestoreSequence(0, 0, 0)
 	}
 	return tr.nodes[name]
 }
@@ -136,7 +136,7 @@ func (n *node) run(command string, args []string) {
 				delete(n.messages, m.Seq)
 			}
 		}
-	case "pull": // SOURCE [limit=N] [continued] [several] [inbound] [as-new]
+	case "pull": // SOURCE [limit=N] [continued] [earlier] [several] [inbound] [as-new]
 		n.pull(args[0], args[1:])
 	case "hand-over": // count=N: the new owner confirms the first N messages
 		for _, m := range n.queue()[:option(args, "count")] {
@@ -184,7 +184,10 @@ func (n *node) pull(name string, args []string) {
 	source.state.Drain()
 	all := source.queue()
 	p := Part{
-		Pull:     Pull{Source: nodeID(name), First: !has("continued"), SeveralSources: has("several"), Inbound: has("inbound"), SendAsNew: has("as-new")},
+		Pull: Pull{
+			Source: nodeID(name), Earlier: has("earlier"), First: !has("continued"), SeveralSources: has("several"),
+			Inbound: has("inbound"), SendAsNew: has("as-new"),
+		},
 		Messages: all[:cmp.Or(option(args, "limit"), uint64(len(all)))],
 	}
 	if p.Last = len(p.Messages) == len(all); p.First || p.Last {
@@ -258,14 +261,14 @@ func (n *node) queue() []msgstore.Stored {
 
 // load returns the state that the disk describes.
 func (n *node) load() (s State) {
-	var next, lastImported uint64
+	var next, firstImported, lastImported uint64
 	stored := map[uint64]bool{}
 	for _, m := range n.queue() {
 		if next, stored[m.Seq] = m.Seq+1, true; m.Seq < OwnBase {
-			lastImported = m.Seq
+			firstImported, lastImported = cmp.Or(firstImported, m.Seq), m.Seq
 		}
 	}
-	s.RestoreSequence(next, lastImported)
+	s.RestoreSequence(next, firstImported, lastImported)
 	for _, id := range slices.SortedFunc(maps.Keys(n.keys), func(a, b slotID) int {
 		return cmp.Or(cmp.Compare(a.ring.Origin, b.ring.Origin), cmp.Compare(a.slot, b.slot))
 	}) {
@@ -359,8 +362,11 @@ func formatKey(k Key) string {
 }
 
 func formatSeq(seq uint64) string {
+	if seq < importBase {
+		return fmt.Sprintf("-%d:%d", importBase/frontRoom-seq/frontRoom, seq%frontRoom)
+	}
 	if seq < OwnBase {
-		return strconv.FormatUint(seq, 10)
+		return strconv.FormatUint(seq-importBase+1, 10)
 	}
 	return fmt.Sprintf("%d:%d", seq/OwnBase, seq%OwnBase)
 }
