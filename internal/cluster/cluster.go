@@ -267,11 +267,7 @@ func (c *Cluster) announceStart() {
 	c.cfg.Queues.RedispatchOffline()
 	c.wg.Go(c.takeOverUnowned)
 	c.wg.Go(c.rerouteLeftovers)
-	if c.cfg.Meta.PendingMerge() != nil {
-		if err := c.mergeFormerState(c.ctx); err != nil && c.ctx.Err() == nil {
-			c.log.Error("could not finish an interrupted join", "error", err)
-		}
-	}
+	c.finishJoin(false)
 }
 
 // Reconciled returns a channel that is closed once the cluster has recorded this start and the

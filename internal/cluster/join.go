@@ -72,7 +72,8 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 	defer cancel()
 	progress(pb.JoinPhase_JOIN_PHASE_MERGE, "merging this node's sessions and retained messages")
 	if err := c.mergeFormerState(ctx); err != nil {
-		return nil, err
+		c.wg.Go(func() { c.finishJoin(returns) })
+		return nil, fmt.Errorf("this node has joined, but its existing sessions are not merged into the cluster yet; it keeps trying: %w", err)
 	}
 	c.holdForMerge(false)
 	c.awaitFullMember(ctx)
@@ -281,6 +282,26 @@ func (c *Cluster) retryAbort() {
 	}
 }
 
+// finishJoin repeats the merge of an interrupted join until it succeeds or the node stops. resume says that the node had
+// stopped serving clients before the join.
+func (c *Cluster) finishJoin(resume bool) {
+	for attempt := 0; c.cfg.Meta.PendingMerge() != nil; attempt++ {
+		err := c.mergeFormerState(c.ctx)
+		if err != nil && attempt == 0 && c.ctx.Err() == nil {
+			c.log.Warn("could not finish an interrupted join; retrying", "error", err)
+		}
+		if err != nil && !cadence.Sleep(c.ctx, time.Second) {
+			return
+		}
+	}
+	if !resume {
+		return
+	}
+	if err := c.resumeService(); err != nil {
+		c.log.Error("could not serve clients again after the join", "error", err)
+	}
+}
+
 // mergeFormerState adds the former sessions and retained messages of this node to the joined
 // cluster. It also runs at a start, for a join whose process ended earlier.
 func (c *Cluster) mergeFormerState(ctx context.Context) error {
@@ -289,7 +310,7 @@ func (c *Cluster) mergeFormerState(ctx context.Context) error {
 	}
 	res, err := c.cfg.Meta.Merge(ctx)
 	if err != nil {
-		return fmt.Errorf("this node has joined, but its existing sessions are not merged into the cluster yet; the merge continues at its next start: %w", err)
+		return err
 	}
 	for id, epoch := range res.Registered {
 		c.cfg.Sessions.SetEpoch(id, epoch)
