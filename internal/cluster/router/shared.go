@@ -66,6 +66,8 @@ type undelivered struct {
 	// deletePrevious is Delivery.DeletePrevious; nil without a previous queue.
 	deletePrevious queue.BatchFunc
 	mode           dispatchMode // modeRedispatch unless set
+	// isForeign: the message was stored before the metadata was wiped, so the members of its group may still join.
+	isForeign bool
 }
 
 // HasOnlineMember reports whether a member of the group other than except is online on a
@@ -100,6 +102,7 @@ func (r *Router) Redispatch(except message.SessionID, d queue.Delivery, stored b
 		done(err)
 	}
 	o := undelivered{message: d.Message, key: groupKey{d.Group, d.Filter}, except: &except, deletePrevious: d.DeletePrevious, mode: modeRedispatch}
+	o.isForeign = d.FormerCluster != 0 && d.FormerCluster != r.cfg.Metadata.Cluster()
 	if d.MayRepeat && d.Message.QoS > 1 {
 		o.mode = modeRedispatchResume
 	}
@@ -148,6 +151,9 @@ func (r *Router) redispatchUntilStored(o undelivered, done func(error)) {
 	})
 }
 
+// errGroupNotBack keeps a message for a group that has had no member since the metadata was wiped.
+var errGroupNotBack = errors.New("no member of the shared group has been registered since the cluster metadata was replaced")
+
 // redispatchOnce tries all members of the group but o.except. done is called once, without an error
 // if a member has stored the message or the group has no other member.
 func (r *Router) redispatchOnce(o undelivered, done func(error)) {
@@ -159,6 +165,8 @@ func (r *Router) redispatchOnce(o undelivered, done func(error)) {
 		d.start(wake.Waker{})
 	case o.mode != modeRecall && !r.quorum.Load(): // the list of members may be outdated
 		done(session.ErrNotReady)
+	case o.isForeign:
+		done(errGroupNotBack)
 	default:
 		d.finishRefused()
 	}

@@ -644,3 +644,18 @@ func TestManyGroupsOfOneSession(t *testing.T) {
 		t.Errorf("50 times 400 groups take %v, 20,000 take %v", few, many)
 	}
 }
+
+// After a wipe of the metadata, a stored message waits until a member of its group has been registered again.
+func TestRedispatchWaitsForGroupAfterWipe(t *testing.T) {
+	w := newWorld(t, nil)
+	d := queue.Delivery{Message: &message.Message{Topic: "t", QoS: 1}, Group: "g", Filter: "t", MayRepeat: true, FormerCluster: 7}
+	done := make(chan error, 1)
+	w.Redispatch(message.SessionID{}, d, true, func(err error) { done <- err })
+	if err := <-done; !errors.Is(err, errGroupNotBack) {
+		t.Fatalf("without members: %v", err)
+	}
+	w.joinGroup(self, true, "back")
+	if w.redispatch(t, "", d); len(w.queues.got["back"]) != 1 {
+		t.Errorf("the member got %v", w.queues.got["back"])
+	}
+}

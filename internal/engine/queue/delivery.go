@@ -32,6 +32,9 @@ type Delivery struct {
 	// DeletePrevious, if not nil, adds to the batch that stores the message the operations that
 	// delete it from its previous queue. A message that is not stored is deleted there after done.
 	DeletePrevious BatchFunc
+	// FormerCluster is set for a redispatched message that was stored before this process started. It is the cluster to
+	// which the node belonged then.
+	FormerCluster message.ClusterID
 	// Clean marks a clean session. No other node has its queue, so a message for a session
 	// that has ended counts as lost.
 	Clean bool

@@ -138,7 +138,7 @@ func (m *Manager) restore() error {
 	var branches []message.SessionID
 	err := m.cfg.Store.Sessions(func(r *message.SessionRecord) bool {
 		if isRedispatchQueue(r.ID) {
-			m.restoreQueue(r.ID)
+			m.restoreQueue(r.ID, r.Epoch.Cluster)
 			return true
 		}
 		if _, branch := splitQueueID(r.ID); branch {

@@ -56,6 +56,7 @@ type redispatchQueue struct {
 	// resumed: the queue is from a previous process, so other members may already have
 	// messages that are still in it. For QoS 2 the other nodes are asked first.
 	resumed bool
+	cluster message.ClusterID // of a resumed queue; see Delivery.FormerCluster
 }
 
 // The name of a redispatch queue is the client id, one of these separators and a number.
@@ -81,12 +82,12 @@ func (r *redispatcher) newQueueID(id message.SessionID, separator string) messag
 
 // restoreQueue adds a queue of a previous process. New names are higher than its name, even
 // if the clock has been set back.
-func (m *Manager) restoreQueue(id message.SessionID) {
+func (m *Manager) restoreQueue(id message.SessionID, cluster message.ClusterID) {
 	name := id.ClientID[strings.Index(id.ClientID, connQueueSeparator)+len(endedSeparator):] // both separators have one length
 	if n, err := strconv.ParseInt(name, 36, 64); err == nil {
 		m.redispatcher.lastName.Store(max(m.redispatcher.lastName.Load(), n))
 	}
-	m.startRedispatch(redispatchQueue{id, true})
+	m.startRedispatch(redispatchQueue{id: id, resumed: true, cluster: cluster})
 }
 
 func isRedispatchQueue(id message.SessionID) bool {
@@ -115,7 +116,7 @@ func (q *Queue) renameForRedispatch(to message.SessionID, b *msgstore.Batch) {
 		}
 	}
 	b.Rename(q.id, to.ClientID)
-	b.PutSession(&message.SessionRecord{ID: to})
+	b.PutSession(&message.SessionRecord{ID: to, Epoch: q.epoch})
 }
 
 // CountRedispatching returns the number of redispatch queues that are not empty, and of running
@@ -186,7 +187,8 @@ func (m *Manager) redispatchPage(rq redispatchQueue, page []Stored) error {
 			continue
 		}
 		d := deliveryOf(s)
-		d.MayRepeat, d.DeletePrevious = rq.resumed, func(b *msgstore.Batch) { b.Dequeue(rq.id, s.Seq) }
+		d.MayRepeat, d.FormerCluster = rq.resumed, rq.cluster
+		d.DeletePrevious = func(b *msgstore.Batch) { b.Dequeue(rq.id, s.Seq) }
 		m.redispatchMessage(ended, d, true, func(err error) {
 			if err == nil {
 				deleteMessage(s)

@@ -159,7 +159,7 @@ func (q *Queue) moveGroupMessages() {
 	var last *msgstore.Batch // that has moved a message
 	err := q.takeMessages(ctx, accept, func(b *msgstore.Batch, s Stored) {
 		if b != last {
-			b.PutSession(&message.SessionRecord{ID: target})
+			b.PutSession(&message.SessionRecord{ID: target, Epoch: q.epoch})
 			last = b
 		}
 		m := s.Message
