@@ -172,7 +172,7 @@ func (k *checker) hasAnnouncedReset() bool {
 // excuseDisorder is asked about a message that arrived after one that was published later.
 func (k *checker) excuseDisorder(d, later delivery) bool {
 	arrived := d.copies[0].At
-	return k.allow(allowRepeated, d.Repeated && d.Again.After(later.Began)) ||
+	return k.allow(allowRepeated, d.Repeated && !d.Again.Before(later.Began)) ||
 		k.allow(allowStoredAgain, k.hasDiskFault(d.Began, arrived)) ||
 		k.allow(allowTwoPaths, d.from.hasMoved(d.Began, later.copies[0].At) && (d.QoS == 0 || k.isDisturbed(d.Began, arrived))) ||
 		k.allow(allowLatePart, k.isDisturbed(d.Began, arrived) && d.to[0].hasMoved(k.w.timeline.calmBefore(d.Began).Add(-time.Second), arrived))

@@ -153,6 +153,7 @@ func (k *checker) checkDelivery(name string, to ...*subscriber) {
 			for _, s := range to {
 				d.copies = append(d.copies, k.received[s][m.Payload]...)
 			}
+			slices.SortStableFunc(d.copies, func(a, b simulation.Received) int { return a.At.Compare(b.At) })
 			once := m.QoS == 0 || m.QoS == 2 && to[0].qos == 2
 			switch {
 			case len(d.copies) == 0 && m.Kept && d.isExpected() && !k.excuseLoss(d):

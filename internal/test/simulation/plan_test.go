@@ -254,7 +254,10 @@ func (p *plan) detectsSlowly() bool {
 	return p.isSet("metadata.leader_timeout", "10s") || p.isSet("link_ack_timeout", "1h") || p.isSet("netsplit_grace", "1h")
 }
 
+// losesLeaders reports whether a lost packet is enough to start an election.
+func (p *plan) losesLeaders() bool { return p.isSet("metadata.leader_timeout", "200ms") }
+
 // isHasty reports whether a timeout is so short that it expires without a fault, when a packet is lost.
 func (p *plan) isHasty() bool {
-	return p.isSet("metadata.leader_timeout", "200ms") || p.isSet("link_ack_timeout", "100") || p.isSet("remote_enqueue_timeout", "0", "1", "100")
+	return p.losesLeaders() || p.isSet("link_ack_timeout", "100") || p.isSet("remote_enqueue_timeout", "0", "1", "100")
 }

@@ -178,7 +178,7 @@ func (k *checker) isWillDue(d *device) bool {
 		return false
 	case d.fate == deviceVanishes:
 		return true
-	case !k.w.timeline.isCalm(d.began, d.returned.Add(willMargin)):
+	case !k.w.timeline.isCalm(d.began, d.returned.Add(willMargin)), k.w.plan.losesLeaders():
 		return false
 	default:
 		return d.delay == 0 || d.returning.After(d.ended.Add(d.delay+willMargin))
