@@ -15,6 +15,7 @@ type allowance string
 const (
 	allowLimit          allowance = "dropped at a configured limit, and counted in losses"
 	allowLostDisk       allowance = "stored only on a disk that was lost"
+	allowUnknownSession allowance = "a node without a majority did not know a session that had joined the cluster during the netsplit"
 	allowCleanSession   allowance = "lost for a clean session during a fault"
 	allowCleanMember    allowance = "lost with a clean member of a group on the publisher's node"
 	allowPublisherMoved allowance = "QoS 2 twice: the publisher repeated it after its session had moved during a fault"
@@ -72,6 +73,16 @@ func (k *checker) wasOnLostDisk(d delivery) bool {
 	})
 }
 
+// mayHaveMissedJoin reports whether a node may have served without a majority during an interval, and has been cut off
+// since the nodes joined after a wipe.
+func (k *checker) mayHaveMissedJoin(from, to time.Time) bool {
+	return k.w.plan.servesAlone() && k.w.timeline.has(from, to, func(cut span) bool {
+		return cut.separates() && slices.ContainsFunc(k.w.timeline.during(time.Time{}, to), func(wipe span) bool {
+			return wipe.is(actionWipeAll) && cut.from.Before(wipe.to) && cut.to.After(wipe.to)
+		})
+	})
+}
+
 func (k *checker) excuseLoss(d delivery) bool {
 	// A message for a clean session is in memory until the client has it.
 	until := d.KeptAt.Add(2 * time.Second)
@@ -79,7 +90,7 @@ func (k *checker) excuseLoss(d delivery) bool {
 	publisherNodeFailed := func(s span) bool {
 		return slices.ContainsFunc(s.nodes, func(n *simulation.Node) bool { return d.from.hasVisited(n, d.KeptAt) }) && !s.separates()
 	}
-	return k.allow(allowLostDisk, k.wasOnLostDisk(d)) ||
+	return k.allow(allowLostDisk, k.wasOnLostDisk(d)) || k.allow(allowUnknownSession, k.mayHaveMissedJoin(d.Began, d.KeptAt)) ||
 		k.allow(allowCleanSession, !d.to[0].Durable && k.isDisturbed(d.Began, until)) ||
 		k.allow(allowCleanMember, d.to[0].Durable && hasCleanMember && k.w.timeline.has(d.Began, until.Add(12*time.Second), publisherNodeFailed))
 }
@@ -162,7 +173,8 @@ func (k *checker) excuseUnreleased(s *subscriber, copies []simulation.Received) 
 // excuseResets is asked about a client that found no session. The brokers leave repeated lines out of their logs, so
 // one announcement covers all clients. A session that is really gone shows as lost messages.
 func (k *checker) excuseResets() bool {
-	return k.allow(allowReset, k.hasAnnouncedReset() && k.isDisturbed(time.Time{}, time.Now()))
+	return k.allow(allowReset, k.hasAnnouncedReset() && k.isDisturbed(time.Time{}, time.Now())) ||
+		k.allow(allowUnknownSession, k.mayHaveMissedJoin(time.Time{}, time.Now()))
 }
 
 func (k *checker) hasAnnouncedReset() bool {
