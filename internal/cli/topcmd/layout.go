@@ -15,8 +15,14 @@ import (
 const (
 	// numberWidth is the least width of a numeric column, so that columns stay in place while values change.
 	numberWidth = 6
+	// numberShare makes numeric columns grow in a wide table: each takes at least 1/numberShare of the width.
+	numberShare = 12
 	// minTextWidth is the width below which a column of names is not truncated.
 	minTextWidth = 12
+	// twoColumnWidth is the terminal width from which on tables are side by side, so that numbers stay near their names.
+	twoColumnWidth = 140
+	// columnGap is the space between tables that are side by side.
+	columnGap = 3
 )
 
 // panel is one table on the screen. Its first columns are names, which are aligned left; the others are numbers.
@@ -138,6 +144,38 @@ func shareRows(panels []panel, height int) []int {
 	return shown
 }
 
+// stackPanels returns the lines of panels that are placed below each other.
+func stackPanels(panels []panel, width, height int) (lines []string) {
+	for i, rows := range shareRows(panels, height) {
+		table := panels[i].render(rows, width)
+		table[0] = ansi.Style{}.Reverse(true).Styled(table[0])
+		if i > 0 {
+			lines = append(lines, "")
+		}
+		lines = append(lines, table...)
+	}
+	return lines
+}
+
+// arrangeInColumns places the first panel at the top, the second one on the left, and the others on the right.
+func arrangeInColumns(panels []panel, width, height int) []string {
+	lines := append(stackPanels(panels[:1], width, height/2), "")
+	leftWidth := (width - columnGap) / 2
+	left := stackPanels(panels[1:2], leftWidth, height-len(lines))
+	right := stackPanels(panels[2:], width-columnGap-leftWidth, height-len(lines))
+	for i := range max(len(left), len(right)) {
+		line := strings.Repeat(" ", leftWidth)
+		if i < len(left) {
+			line = left[i]
+		}
+		if i < len(right) {
+			line += strings.Repeat(" ", columnGap) + right[i]
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
 // render returns the header, the first rows and the total as lines of the given width.
 func (p panel) render(rows, width int) []string {
 	table := slices.Concat([][]string{slices.Clone(p.header)}, p.rows[:rows])
@@ -182,7 +220,7 @@ func (p panel) fitColumns(table [][]string, width int) []int {
 	widths := make([]int, len(p.header))
 	rest := width
 	for i := 1; i < len(widths); i++ {
-		widths[i] = numberWidth
+		widths[i] = max(numberWidth, width/numberShare)
 		for _, row := range table {
 			widths[i] = max(widths[i], ansi.StringWidth(row[i]))
 		}

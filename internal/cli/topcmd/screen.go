@@ -115,16 +115,13 @@ func (s *screen) render(width, height int) []string {
 	lines := []string{s.at.Format(time.TimeOnly) + " " + state + "  q quit  p pause  0 all  1 nodes 2 clients 3 topics 4 queues", problem}
 
 	panels := buildPanels(s.last)
-	if i := slices.Index(names(), s.shown); i >= 0 {
-		panels = panels[i : i+1]
-	}
-	for i, rows := range shareRows(panels, height-len(lines)) {
-		table := panels[i].render(rows, width)
-		table[0] = ansi.Style{}.Reverse(true).Styled(table[0])
-		if i > 0 {
-			lines = append(lines, "")
-		}
-		lines = append(lines, table...)
+	switch i := slices.Index(names(), s.shown); {
+	case i >= 0:
+		lines = append(lines, stackPanels(panels[i:i+1], width, height-len(lines))...)
+	case width >= twoColumnWidth:
+		lines = append(lines, arrangeInColumns(panels, width, height-len(lines))...)
+	default:
+		lines = append(lines, stackPanels(panels, width, height-len(lines))...)
 	}
 	lines = lines[:min(len(lines), height)]
 	for i, line := range lines {

@@ -32,8 +32,12 @@ func TestScreenOf80By24(t *testing.T) {
 	clitest.Golden(t, "80x24.txt", ansi.Strip(strings.Join(busyScreen(3).render(80, 24), "\n"))+"\n")
 }
 
+func TestWideScreenHasTwoColumns(t *testing.T) {
+	clitest.Golden(t, "160x20.txt", ansi.Strip(strings.Join(busyScreen(3).render(160, 20), "\n"))+"\n")
+}
+
 func TestScreenFillsTheTerminal(t *testing.T) {
-	for _, size := range [][2]int{{80, 24}, {160, 48}, {40, 10}, {1, 1}} {
+	for _, size := range [][2]int{{80, 24}, {160, 48}, {140, 24}, {40, 10}, {1, 1}} {
 		for _, nodes := range []int{1, 30} {
 			lines := busyScreen(nodes).render(size[0], size[1])
 			text := strings.Join(lines, "\n")
