@@ -15,6 +15,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
+	"github.com/mqadmin/mqadmin/internal/admin/console"
 	"github.com/mqadmin/mqadmin/internal/admin/trace"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/base/version"
@@ -67,6 +68,7 @@ type Broker struct {
 	metrics *metrics.Registry
 	losses  *loss.Ledger
 	history *metrics.History
+	charts  *console.Recorder
 	events  *event.Log
 	banned  *banned
 	users   *clusterUsers
@@ -149,6 +151,7 @@ func New(o Options) (_ *Broker, err error) {
 		}
 	}()
 	b.history = newHistory(b.metrics)
+	b.charts = console.NewRecorder(chartFile{b}, b.log.With("part", "console"))
 	b.limits = shareFiles(b.sys.OpenFiles)
 	b.settings.store(sessionSettings(o.Config))
 	b.onlineOnly.store(o.Config.String("online_only_topics"))

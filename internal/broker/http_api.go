@@ -26,8 +26,11 @@ func (b *Broker) newHTTPHandler(c *listener.Config) (http.Handler, error) {
 		modules[i] = web.Module{Name: name, APIKey: b.wantsKey(c, name)}
 	}
 	isOpen := slices.Contains(modules, web.Module{Name: web.ModuleConsole})
+	if slices.Contains(c.Modules, web.ModuleConsole) {
+		b.charts.Enable()
+	}
 	pages := console.New(console.Config{
-		Keys: b.keys, IsOpen: isOpen, Secret: b.consoleSecret, MaxAge: b.cfg.Duration("console.login_lifetime"),
+		Keys: b.keys, IsOpen: isOpen, Secret: b.consoleSecret, MaxAge: b.cfg.Duration("console.login_lifetime"), Recorder: b.charts,
 		Connect: b.connectIdentity, OnRefused: func(r admin.Refusal) { b.httpAdmin.AuditRefusal(r) }, Logger: b.log.With("part", "console"),
 	})
 	return web.Handler(web.Config{

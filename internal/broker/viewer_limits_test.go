@@ -90,7 +90,7 @@ func TestRequestsOfViewersAreBounded(t *testing.T) {
 		device.publishPayload("large", []byte(strings.Repeat("b", 9<<20)), true)
 		viewer.expect("GET", "/api/v3/retained?topic_filter=large", "", 429, "admin.max_viewer_bytes")
 		viewer.expect("GET", "/api/v3/retained?topic_filter=large&fields=payload_size", "", 200, "9437184")
-		logIn(t, b, secret).expect("GET", "/console/topics", "", 200, "and 9.0 MiB more")
+		logIn(t, b, secret).expect("GET", "/console/topics?show=retained", "", 200, "and 9.0 MiB more")
 	})
 	t.Run("large messages on disk", func(t *testing.T) {
 		device.publishPayload("r/large", make([]byte, 3<<20), false)

@@ -57,6 +57,16 @@ func (r *request) showCluster() (*pb.ShowClusterResponse, []string, error) {
 	return view, running, err
 }
 
+// listDownNodes returns a failure for each node that is not running.
+func listDownNodes(view *pb.ShowClusterResponse) (failures []*pb.NodeFailure) {
+	for _, m := range view.GetMembers() {
+		if !m.GetRunning() {
+			failures = append(failures, &pb.NodeFailure{Node: m.GetNode(), Message: "the node is down"})
+		}
+	}
+	return failures
+}
+
 // receiveAll calls take with each message of a stream.
 func receiveAll[T any](stream grpc.ServerStreamingClient[T], err error, take func(*T)) error {
 	for err == nil {

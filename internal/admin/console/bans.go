@@ -74,11 +74,10 @@ func (s *Console) addBan(r *request) error {
 	if _, err := pb.NewBanServiceClient(r.conn).AddBan(r.Context(), req); err != nil {
 		return err
 	}
-	http.Redirect(r.w, r.Request, Path+"bans?done=banned", http.StatusSeeOther)
-	return nil
+	return s.confirm(r, pageURL("bans"), "banned", nil)
 }
 
-// deleteBan lets them in again.
+// deleteBan removes a ban.
 func (s *Console) deleteBan(r *request) error {
 	_, err := pb.NewBanServiceClient(r.conn).DeleteBan(r.Context(), &pb.DeleteBanRequest{
 		ClientId: r.formText("client"), User: r.formText("user"), Address: r.formText("address"), Mountpoint: r.formText("mountpoint"),
@@ -86,6 +85,5 @@ func (s *Console) deleteBan(r *request) error {
 	if err != nil {
 		return err
 	}
-	http.Redirect(r.w, r.Request, Path+"bans?done=unbanned", http.StatusSeeOther)
-	return nil
+	return s.confirm(r, pageURL("bans"), "unbanned", nil)
 }

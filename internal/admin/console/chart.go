@@ -5,14 +5,6 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"time"
-)
-
-// Charts are of the last hour, in steps as long as the pause between two samples.
-const (
-	chartSpan = time.Hour
-	chartStep = 10 * time.Second
-	steps     = int(chartSpan / chartStep)
 )
 
 // Units of the coordinates in a chart; the style sheet stretches it.
@@ -21,18 +13,12 @@ const (
 	chartHeight = 100
 )
 
-// line is one line of a chart: a value for each step, NaN where there is none.
+// line is one line of a chart: a value for each point, NaN where there is none.
 type line struct {
 	Name   string
 	Values []float64
-}
-
-// Last is the latest value.
-func (l line) Last() float64 {
-	if len(l.Values) == 0 {
-		return math.NaN()
-	}
-	return l.Values[len(l.Values)-1]
+	// Now is the latest value. The last point differs from it if a point stands for several steps.
+	Now float64
 }
 
 // chart is a chart of some lines with its title.
@@ -43,6 +29,8 @@ type chart struct {
 	// IsWide: it has room for two.
 	IsWide bool
 	Lines  []line
+	// isShaded marks the points at which a node is missing from the totals.
+	isShaded []bool
 }
 
 // Top is the value at the upper edge: a round number above all values.
@@ -58,28 +46,51 @@ func (c chart) Top() float64 {
 	return roundUp(most)
 }
 
-// roundUp returns the next of 1, 1.5, 2, 3, 4, 5, 6, 8, 10, 15 and so on.
+// roundUp returns the next of 2, 4, 6, 8, 10, 20, 30, 40, 60 and so on. Half of it is a whole number too.
 func roundUp(v float64) float64 {
-	if v <= 1 {
-		return 1
-	}
-	unit := math.Pow(10, math.Floor(math.Log10(v)))
-	for _, f := range []float64{1, 1.5, 2, 3, 4, 5, 6, 8} {
-		if v <= f*unit {
+	unit := math.Pow(10, math.Floor(math.Log10(max(v, 1))))
+	for _, f := range []float64{1, 2, 3, 4, 6, 8} {
+		if v <= f*unit && math.Mod(f*unit, 2) == 0 {
 			return f * unit
 		}
 	}
 	return 10 * unit
 }
 
-// SVG draws the lines, the first one over an area.
-func (c chart) SVG() template.HTML {
+// Scale returns the labels of the value axis from top to bottom.
+func (c chart) Scale() []string {
+	top := c.Top()
+	return []string{abbreviate(top), abbreviate(top / 2), "0"}
+}
+
+// abbreviate writes a round number briefly, such as 1.5k.
+func abbreviate(v float64) string {
+	units := []string{"", "k", "M", "G"}
+	for ; v >= 1000 && len(units) > 1; v /= 1000 {
+		units = units[1:]
+	}
+	return decimal(v) + units[0]
+}
+
+// SVG draws the lines, the first one over an area. ticks is the number of labels on the time axis.
+func (c chart) SVG(ticks int) template.HTML {
 	var b strings.Builder
 	b.WriteString(`<svg viewBox="0 0 720 100" preserveAspectRatio="none" aria-hidden="true" focusable="false">`)
-	for _, x := range []string{"180", "360", "540"} {
-		b.WriteString(`<path class="grid" d="M` + x + ` 0V100"/>`)
+	x := func(point int) string {
+		return decimal(float64(max(point, 0)) * chartWidth / float64(max(len(c.isShaded)-1, 1)))
 	}
-	b.WriteString(`<path class="grid" d="M0 50H720"/>`)
+	for i, isShaded := range c.isShaded {
+		if isShaded && (i == 0 || !c.isShaded[i-1]) {
+			b.WriteString(`<path class="shade" d="M` + x(i-1) + ` 0V100`)
+		}
+		if isShaded && (i == len(c.isShaded)-1 || !c.isShaded[i+1]) {
+			b.WriteString(`H` + x(i) + `V0Z"/>`)
+		}
+	}
+	for i := 1; i < ticks-1; i++ {
+		b.WriteString(`<path class="grid" d="M` + strconv.Itoa(i*chartWidth/(ticks-1)) + ` 0V100"/>`)
+	}
+	b.WriteString(`<path class="grid" d="M0 1H720M0 50H720"/>`)
 	draw(&b, c.Lines, c.Top())
 	b.WriteString(`</svg>`)
 	return template.HTML(b.String()) //nolint:gosec // made of numbers
@@ -89,18 +100,8 @@ func (c chart) SVG() template.HTML {
 func (l line) Spark() template.HTML {
 	var b strings.Builder
 	b.WriteString(`<svg class="spark" viewBox="0 0 720 100" preserveAspectRatio="none" aria-hidden="true" focusable="false">`)
-	const thinned = 4 // steps that one point of a small picture stands for
-	small := line{}
-	for i := 0; i < len(l.Values); i += thinned {
-		most := math.NaN()
-		for _, v := range l.Values[i:min(i+thinned, len(l.Values))] {
-			if math.IsNaN(most) || v > most {
-				most = v
-			}
-		}
-		small.Values = append(small.Values, most)
-	}
-	c := chart{Lines: []line{small}}
+	const points = 90 // at most, in such a small picture
+	c := chart{Lines: []line{{Values: thin(l.Values, max(len(l.Values)/points, 1), peak)}}}
 	draw(&b, c.Lines, c.Top())
 	b.WriteString(`</svg>`)
 	return template.HTML(b.String()) //nolint:gosec // made of numbers
@@ -156,22 +157,4 @@ func (l line) Points() string {
 		}
 	}
 	return strings.Join(out, ";")
-}
-
-// sum adds lines step by step. Where none has a value there is none.
-func sum(name string, lines ...line) line {
-	out := line{Name: name, Values: make([]float64, steps)}
-	for i := range out.Values {
-		out.Values[i] = math.NaN()
-		for _, l := range lines {
-			switch {
-			case i >= len(l.Values) || math.IsNaN(l.Values[i]):
-			case math.IsNaN(out.Values[i]):
-				out.Values[i] = l.Values[i]
-			default:
-				out.Values[i] += l.Values[i]
-			}
-		}
-	}
-	return out
 }

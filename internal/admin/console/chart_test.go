@@ -5,61 +5,16 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
-
-// history is one counter, sampled every ten seconds.
-func history(kind pb.MetricType, values ...int64) *pb.MetricHistory {
-	h := &pb.MetricHistory{Series: []*pb.MetricSeries{{Name: "m", Type: kind, Values: values}}}
-	for i := range values {
-		h.Times = append(h.Times, int64(i)*chartStep.Milliseconds())
-	}
-	return h
-}
-
-func TestLinesOfCounters(t *testing.T) {
-	l := linesOf(history(pb.MetricType_METRIC_TYPE_COUNTER, 100, 200, 400, 50, 50))["m"] // it was set to zero
-	if len(l.Values) != steps {
-		t.Fatalf("%d values", len(l.Values))
-	}
-	want := []float64{math.NaN(), 10, 20, 5, 0}
-	for i, w := range want {
-		if got := l.Values[steps-len(want)+i]; got != w && !(math.IsNaN(got) && math.IsNaN(w)) {
-			t.Errorf("step %d: %v, want %v", i, got, w)
-		}
-	}
-	if got := (state{lines: map[string]line{"m": l}}).recent("m", 2); got != 50 {
-		t.Errorf("%d in the last two steps", got)
-	}
-}
-
-func TestLinesOfGauges(t *testing.T) {
-	l := linesOf(history(pb.MetricType_METRIC_TYPE_GAUGE, 7, 9, 3))["m"]
-	if l.Last() != 3 || l.Values[steps-2] != 9 || l.Values[steps-3] != 7 || !math.IsNaN(l.Values[steps-4]) {
-		t.Errorf("%v", l.Values[steps-4:])
-	}
-	if got := linesOf(&pb.MetricHistory{}); len(got) != 0 {
-		t.Errorf("lines of nothing: %v", got)
-	}
-}
-
-func TestSumOfLines(t *testing.T) {
-	nan := math.NaN()
-	got := sum("s", line{Values: []float64{nan, 1, 2}}, line{Values: []float64{nan, nan, 3}})
-	if !math.IsNaN(got.Values[0]) || got.Values[1] != 1 || got.Values[2] != 5 {
-		t.Errorf("%v", got.Values[:3])
-	}
-}
 
 func TestChart(t *testing.T) {
 	nan := math.NaN()
-	c := chart{Lines: []line{{Values: []float64{nan, 3, 3, 3, 4, nan, 0}}}}
+	c := chart{Lines: []line{{Values: []float64{nan, 3, 3, 3, 4, nan, 0}}}, isShaded: []bool{false, false, false, false, false, true, false}}
 	if c.Top() != 4 {
 		t.Errorf("top %v", c.Top())
 	}
-	svg := string(c.SVG())
-	for _, want := range []string{`d="M120 25.5L360 25.5L480 1"`, `V100H120Z`, `M720 99`} {
+	svg := string(c.SVG(5))
+	for _, want := range []string{`d="M120 25.5L360 25.5L480 1"`, `V100H120Z`, `M720 99`, `class="shade" d="M480 0V100H600V0Z"`} {
 		if !strings.Contains(svg, want) {
 			t.Errorf("%s is not in %s", want, svg)
 		}
@@ -78,6 +33,7 @@ func TestFormats(t *testing.T) {
 		delay(250): "250 µs", delay(1500): "1.5 ms", delay(25_000): "25 ms", shellWord("VerneMQ@10.0.0.1"): "VerneMQ@10.0.0.1", shellWord("$(reboot) it's"): `'$(reboot) it'\''s'`, plural(1, "day"): "1 day", plural(2000, "day"): "2,000 days",
 		name("a\u200bb\tc"): "a⟨U+200B⟩b⟨U+0009⟩c", name("größe 7"): "größe 7",
 		preview([]byte("21.5 °C"), 0).Text: "21.5 °C", preview([]byte{0, 1, 0xfe}, 0).Text: "0001 fe", preview([]byte(strings.Repeat("é", 200)), 0).Text: strings.Repeat("é", 128),
+		formatSeconds(90): "90 seconds", formatSeconds(7200): "2 hours", abbreviate(roundUp(2500) / 2): "1.5k", abbreviate(roundUp(2.5)): "4",
 		protocolName(4): "MQTT 3.1.1", protocolName(131): "MQTT 3.1, bridge",
 	} {
 		if got != want {

@@ -52,6 +52,8 @@ type Config struct {
 	MaxAge time.Duration
 	// Connect returns the admin API for a caller with the address remote, host:port.
 	Connect func(id admin.Identity, remote string) grpc.ClientConnInterface
+	// Recorder has the data of the charts.
+	Recorder *Recorder
 	// OnRefused is called for refused logins and forms; optional.
 	OnRefused func(admin.Refusal)
 	Logger    *slog.Logger
@@ -72,9 +74,16 @@ func New(c Config) *Console {
 	s.mux.HandleFunc("GET "+Path+"login", s.showLogin)
 	s.mux.HandleFunc("POST "+Path+"login", s.login)
 	for pattern, page := range map[string]func(*request) error{
-		"GET {$}": s.overview, "GET clients": s.clients, "GET client": s.client, "GET topics": s.topics, "GET nodes": s.nodes, "GET audit": s.audit, "GET losses": s.losses, "GET events": s.events, "GET bans": s.bans,
-		"POST logout": s.logout, "POST client/disconnect": s.disconnect, "POST client/purge": s.purge,
-		"POST bans/add": s.addBan, "POST bans/delete": s.deleteBan,
+		"GET {$}": s.overview, "GET nodes": s.nodes, "GET losses": s.losses, "GET events": s.events, "GET audit": s.audit, "POST logout": s.logout,
+		"GET clients": s.clients, "POST clients/disconnect": s.disconnectSelected,
+		"GET client": s.client, "POST client/disconnect": s.disconnect, "POST client/purge": s.purge,
+		"GET topics": s.topics, "GET messages": s.messages, "POST messages/publish": s.publish, "POST messages/subscribe": s.subscribe,
+		"GET bridges": s.bridges, "POST bridges/start": s.startBridge, "POST bridges/stop": s.stopBridge,
+		"GET users": s.users, "GET user": s.user, "POST users/add": s.addUser, "POST users/password": s.setPassword, "POST users/delete": s.deleteUser,
+		"GET permissions": s.permissions, "POST permissions/add": s.addRule, "POST permissions/delete": s.deleteRule,
+		"GET keys": s.keys, "POST keys/create": s.createKey, "POST keys/revoke": s.revokeKey,
+		"GET bans": s.bans, "POST bans/add": s.addBan, "POST bans/delete": s.deleteBan,
+		"GET settings": s.settings, "GET setting": s.setting, "POST settings/set": s.changeSetting, "POST settings/reset": s.resetSetting,
 	} {
 		method, path, _ := strings.Cut(pattern, " ")
 		s.mux.Handle(method+" "+Path+path, s.page(page))
@@ -132,6 +141,11 @@ type request struct {
 	conn grpc.ClientConnInterface
 	// token is part of every form, as pages of other sites cannot read it.
 	token string
+}
+
+// newInternalRequest returns a request that can call the admin API, but has no browser to respond to.
+func newInternalRequest(ctx context.Context, conn grpc.ClientConnInterface) *request {
+	return &request{Request: new(http.Request).WithContext(ctx), conn: conn}
 }
 
 // page shows a page to users who have logged in, and the login page to others.

@@ -78,9 +78,14 @@ func newConsole(a services, keys ring, secret byte) *Console {
 	pb.RegisterLossServiceServer(c, a)
 	pb.RegisterEventServiceServer(c, a)
 	pb.RegisterBanServiceServer(c, a)
+	pb.RegisterUserServiceServer(c, a)
+	pb.RegisterApiKeyServiceServer(c, a)
+	pb.RegisterBridgeServiceServer(c, a)
+	pb.RegisterActivityServiceServer(c, a)
+	pb.RegisterMessageServiceServer(c, a)
 	return New(Config{
 		Keys: keys, Secret: func() [32]byte { return [32]byte{secret} }, MaxAge: time.Hour, Logger: slog.New(slog.DiscardHandler),
-		Connect: func(admin.Identity, string) grpc.ClientConnInterface { return c },
+		Connect: func(admin.Identity, string) grpc.ClientConnInterface { return c }, Recorder: newRecorder(&memoryFile{}),
 	})
 }
 
@@ -260,7 +265,11 @@ func TestActions(t *testing.T) {
 }
 
 func everyPage() []string {
-	return []string{"", "clients?q=x", "client?id=x", "topics", "topics?topic=x", "nodes", "losses", "losses?by=client", "losses?by=topic", "events", "bans", "audit", "login", "nothing"}
+	return []string{
+		"", "?range=24h", "clients?q=x", "client?id=x", "topics", "topics?topic=x", "topics?show=busiest", "topics?show=retained", "messages", "nodes", "bridges",
+		"losses", "losses?by=client", "losses?by=topic", "events", "users", "user?name=x", "permissions?topic=x", "keys", "bans", "settings", "setting?key=x",
+		"audit", "login", "nothing",
+	}
 }
 
 // Names from strangers stay text on all pages, and no page violates its own policy.
@@ -270,7 +279,8 @@ func TestStrangeNames(t *testing.T) {
 	for _, id := range []string{`<script>alert(1)</script>`, `"><img src=x onerror=alert(1)>`, `' onclick='x`, `{{.}}`, strings.Repeat("é<", 500), "a\u202eb\x00\n", "</title></textarea>"} {
 		c := newConsole(&api{id: id}, keyRing(), 1)
 		v := enter(t, c, "boss")
-		for _, path := range everyPage() {
+		quoted := url.QueryEscape(id)
+		for _, path := range append(everyPage(), "user?name="+quoted, "clients?node="+quoted, "permissions?topic=x&user="+quoted, "settings?q="+quoted) {
 			resp := v.send(http.MethodGet, Path+path, nil)
 			b, err := io.ReadAll(resp.Body)
 			if err != nil {
@@ -328,8 +338,8 @@ func TestProblems(t *testing.T) {
 	_, text := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "boss").page("")
 	last := -1
 	for _, want := range []string{
-		"n2 has been down for 1 h 0 min", "mqadmin cluster leave node=n2", "The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
-		"n1 dropped 20 messages in the last ten minutes", "A certificate expires in 7 days: c1 in cert.pem, on n1", "The queue of c1 is full: 5 messages wait",
+		"n2 has been down for 1 h 0 min", "mqadmin cluster remove node=n2", "The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
+		"n1 dropped 20 messages in the last ten minutes", "The queue of c1 is full: 5 messages wait", "A certificate expires in 7 days: c1 in cert.pem, on n1",
 	} {
 		i := strings.Index(text, want)
 		if i < last {
@@ -353,7 +363,10 @@ func TestSearch(t *testing.T) {
 		"q=10.0.&by=address":        `peer_host MATCH 10\.0\.`,
 		"q=lab/t&by=topic":          `lab/t`,
 		"q=x&by=nonsense&order=bad": `client_id MATCH x`,
-		"order=waiting":             `queue_size`,
+		"order=waiting":             `queue_size descending`,
+		"order=waiting&dir=asc":     `queue_size`,
+		"dir=desc":                  `client_id descending`,
+		"order=user&node=n1":        `node EQUAL n1; user`,
 	} {
 		a.sessions = nil
 		if code, text := v.page("clients?" + query); code != http.StatusOK || !strings.Contains(text, "page=c1") {
@@ -365,7 +378,9 @@ func TestSearch(t *testing.T) {
 			got = append(got, f.GetField()+" "+strings.TrimPrefix(f.GetOperator().String(), "OPERATOR_")+" "+f.GetValue())
 		}
 		for _, o := range r.GetOrderBy() {
-			got = append(got, o.GetField())
+			if got = append(got, o.GetField()); o.GetDescending() {
+				got[len(got)-1] += " descending"
+			}
 		}
 		if r.GetReceives() != "" {
 			got = append(got, r.GetReceives())

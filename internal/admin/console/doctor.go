@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"net/http"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -12,7 +11,7 @@ import (
 
 // ListProblems returns the problems that the overview page would show for this state of the cluster.
 func ListProblems(ctx context.Context, conn grpc.ClientConnInterface, view *pb.ShowClusterResponse) []*pb.Problem {
-	s, r := &Console{}, &request{Request: new(http.Request).WithContext(ctx), conn: conn}
+	s, r := &Console{}, newInternalRequest(ctx, conn)
 	var running []string
 	var queued int64
 	for _, m := range view.GetMembers() {
@@ -23,7 +22,7 @@ func ListProblems(ctx context.Context, conn grpc.ClientConnInterface, view *pb.S
 	states := askAll(ctx, running, func(ctx context.Context, name string) (state, error) { return s.stateOf(ctx, r, name) })
 	var out []*pb.Problem
 	for _, p := range problemsOf(view, states, s.queuesNearLimit(r, queued)) {
-		out = append(out, &pb.Problem{Check: "status", Critical: p.IsBad, Text: p.Text, Help: strings.TrimSpace(p.Help + " " + p.Command)})
+		out = append(out, &pb.Problem{Check: "status", Critical: p.IsCritical(), Text: p.Text, Help: strings.TrimSpace(p.Help + " " + p.Command)})
 	}
 	return out
 }

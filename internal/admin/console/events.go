@@ -97,7 +97,7 @@ func (r *request) latestEvents(req *pb.WatchEventsRequest) (events []*pb.Event, 
 // eventText is the kind of an event for people.
 func eventText(t pb.EventType) string {
 	text := strings.TrimPrefix(strings.TrimPrefix(t.String(), "EVENT_TYPE_"), "CLIENT_")
-	return strings.ReplaceAll(strings.ToLower(text), "_", " ")
+	return strings.NewReplacer("member_lost", "node unreachable", "member_reached", "node reachable", "member", "node", "_", " ").Replace(strings.ToLower(text))
 }
 
 // eventState is the colour of an event.

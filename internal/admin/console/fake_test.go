@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -25,6 +26,11 @@ type services interface {
 	pb.LossServiceServer
 	pb.EventServiceServer
 	pb.BanServiceServer
+	pb.UserServiceServer
+	pb.ApiKeyServiceServer
+	pb.BridgeServiceServer
+	pb.ActivityServiceServer
+	pb.MessageServiceServer
 }
 
 // api answers the calls of the pages.
@@ -43,6 +49,11 @@ type api struct {
 	pb.UnimplementedLossServiceServer
 	pb.UnimplementedEventServiceServer
 	pb.UnimplementedBanServiceServer
+	pb.UnimplementedUserServiceServer
+	pb.UnimplementedApiKeyServiceServer
+	pb.UnimplementedBridgeServiceServer
+	pb.UnimplementedActivityServiceServer
+	pb.UnimplementedMessageServiceServer
 
 	id       string // of a client
 	err      error
@@ -51,6 +62,9 @@ type api struct {
 	purged   []string
 	banned   []*pb.AddBanRequest
 	unbanned []*pb.DeleteBanRequest
+	changed  proto.Message // the last request of any other change
+
+	isCountSlow bool
 }
 
 func (a *api) ShowCluster(context.Context, *pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) {
@@ -64,6 +78,7 @@ func (a *api) row() *pb.SessionRow {
 	return &pb.SessionRow{
 		ClientId: &a.id, User: &a.id, Node: new("n1"), IsOnline: new(true), PeerHost: new("192.0.2.1"), PeerPort: new(uint32(5)), Protocol: new(uint32(5)),
 		Topic: &a.id, Qos: new(uint32(1)), RoutingKey: &a.id, Payload: []byte(a.id), MsgQos: new(uint32(1)), WaitingAcks: new(int64(2)), OnlineMessages: new(int64(5)),
+		KeepAlive: new(uint32(90)), SessionExpiry: new(uint32(7200)),
 	}
 }
 
@@ -71,12 +86,18 @@ func (a *api) ShowSessions(r *pb.ShowSessionsRequest, s grpc.ServerStreamingServ
 	if a.err != nil {
 		return a.err
 	}
+	if !r.GetPageOnly() && r.GetOrderBy() == nil { // a count
+		if a.isCountSlow {
+			return context.DeadlineExceeded
+		}
+		return s.Send(&pb.ShowSessionsResponse{Summary: &pb.ShowSessionsSummary{Total: 1234}})
+	}
 	a.sessions = append(a.sessions, r)
 	var rows []*pb.SessionRow
 	if a.id != "" {
 		rows = append(rows, a.row())
 	}
-	return s.Send(&pb.ShowSessionsResponse{Rows: rows, Summary: &pb.ShowSessionsSummary{NextPageToken: a.id}})
+	return s.Send(&pb.ShowSessionsResponse{Rows: rows, Summary: &pb.ShowSessionsSummary{Shown: uint64(len(rows)), NextPageToken: a.id}})
 }
 
 func (a *api) DisconnectSession(_ context.Context, r *pb.DisconnectSessionRequest) (*pb.DisconnectSessionResponse, error) {
@@ -105,7 +126,9 @@ func (a *api) ShowCertificates(context.Context, *pb.ShowCertificatesRequest) (*p
 }
 
 func (a *api) ShowSettings(context.Context, *pb.ShowSettingsRequest) (*pb.ShowSettingsResponse, error) {
-	return &pb.ShowSettingsResponse{Nodes: []*pb.NodeSettings{{Settings: []*pb.Setting{{Value: "5"}, {Value: "-1"}}}}}, nil
+	return &pb.ShowSettingsResponse{Nodes: []*pb.NodeSettings{{Node: "n1", Settings: []*pb.Setting{
+		{Key: "a", Value: "5", Place: a.id, Runtime: true, Origin: pb.SettingOrigin_SETTING_ORIGIN_SET}, {Key: a.id, Value: a.id},
+	}}}}, nil
 }
 
 func (a *api) ShowRoutes(_ *pb.ShowRoutesRequest, s grpc.ServerStreamingServer[pb.ShowRoutesResponse]) error {

@@ -22,7 +22,11 @@ var functions = template.FuncMap{
 	"asset": assetURL, "count": count, "size": size, "rate": rate, "name": name, "ago": ago, "moment": moment, "span": span,
 	"hidden": hiddenField, "clientURL": clientURL, "preview": preview, "plural": plural, "delay": delay, "share": share, "at": at,
 	"tab": tabOf, "options": optionsOf, "who": targetOf, "inner": innerFilter, "group": groupOf, "protocol": protocolName, "role": roleName,
-	"hasTopics": hasTopics, "method": shortMethod, "shell": shellWord, "words": words, "title": func(s string) string { return strings.ToUpper(s[:1]) + s[1:] }, "eventText": eventText, "eventState": eventState, "int64": func(n uint64) int64 { return int64(n) }, "labels": func(texts ...string) []string { return texts },
+	"hasTopics": hasTopics, "method": shortMethod, "shell": shellWord, "words": words, "eventText": eventText, "eventState": eventState,
+	"clientQuery": clientQuery, "userURL": userURL, "access": describeAccess, "seconds": formatSeconds, "sentence": sentence, "join": strings.Join,
+	"title": func(s string) string { return strings.ToUpper(s[:1]) + s[1:] },
+	"lines": func(s string) string { return escapeHidden(s, layoutControls) },
+	"int64": func(n uint64) int64 { return int64(n) },
 }
 
 // plainWord are characters that a shell leaves as they are.
@@ -120,6 +124,20 @@ func span(d time.Duration) string {
 	return strconv.Itoa(int(d/(24*time.Hour))) + " days"
 }
 
+// formatSeconds writes an interval of the protocol exactly, in the largest unit that divides it.
+func formatSeconds(seconds uint32) string {
+	n := int64(seconds)
+	for _, unit := range []struct {
+		name    string
+		seconds int64
+	}{{"day", 86400}, {"hour", 3600}, {"minute", 60}} {
+		if n%unit.seconds == 0 {
+			return plural(n/unit.seconds, unit.name)
+		}
+	}
+	return plural(n, "second")
+}
+
 // ago writes how long a time is over, or how far away it is.
 func ago(t time.Time) string {
 	switch d := time.Since(t); {
@@ -176,7 +194,10 @@ func escapeHidden(s, keep string) string {
 const longestID = 1000
 
 // clientURL is the address of a client's page.
-func clientURL(mountpoint, id string) string {
+func clientURL(mountpoint, id string) string { return Path + "client?" + clientQuery(mountpoint, id) }
+
+// clientQuery returns the parameters that identify a client.
+func clientQuery(mountpoint, id string) string {
 	v := url.Values{}
 	if mountpoint != "" {
 		v.Set("mountpoint", mountpoint)
@@ -186,10 +207,10 @@ func clientURL(mountpoint, id string) string {
 	} else {
 		v.Set("id", id)
 	}
-	return Path + "client?" + v.Encode()
+	return v.Encode()
 }
 
-// clientOf parses the parameters of clientURL.
+// clientOf parses the parameters of clientQuery.
 func clientOf(v url.Values) (mountpoint, id string) {
 	id = v.Get("id")
 	if b, err := base64.RawURLEncoding.DecodeString(v.Get("id64")); err == nil && len(b) > 0 {

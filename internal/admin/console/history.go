@@ -3,42 +3,89 @@ package console
 import (
 	"math"
 	"slices"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// linesOf returns the metrics of a node by name, as lines that end now: counters per second, and
-// the values of gauges. The members' clocks do not matter.
-func linesOf(h *pb.MetricHistory) map[string]line {
-	out := map[string]line{}
-	times := h.GetTimes()
-	if len(times) == 0 {
-		return out
-	}
-	for _, s := range h.GetSeries() {
-		if len(s.GetValues()) != len(times) {
-			continue
-		}
-		l := line{Name: s.GetName(), Values: make([]float64, steps)}
-		samples := samplesOf(s, times)
-		if s.GetType() == pb.MetricType_METRIC_TYPE_GAUGE {
-			for i := range l.Values {
-				l.Values[i] = samples.at(stepTime(i + 1))
-			}
-		} else {
-			for i := range l.Values {
-				l.Values[i] = samples.rate(stepTime(i), stepTime(i+1))
-			}
-		}
-		out[s.GetName()] = l
-	}
-	return out
+// The charts are recorded in steps, which are as long as the interval between the samples of a node.
+const (
+	chartStep = 10 * time.Second
+	keptSteps = int64(24 * time.Hour / chartStep)
+)
+
+// stepOf returns the number of the step that contains a time.
+func stepOf(t time.Time) int64 { return t.UnixMilli() / chartStep.Milliseconds() }
+
+// track is the recorded history of one node. Its fields are exported because they are saved with encoding/gob.
+type track struct {
+	// First and Last are the steps in which the recording began and ended.
+	First, Last int64
+	// Values has, for each metric, one value per step up to Last: the rate per second of a counter, or the value of
+	// a gauge. Unknown values are NaN.
+	Values map[string][]float32
 }
 
-// stepTime is the time in seconds, before now, at which a step of a chart begins.
-func stepTime(i int) float64 { return float64(i-steps) * chartStep.Seconds() }
+// newTrack returns an empty track that begins with the oldest sample of a history.
+func newTrack(h *pb.MetricHistory, now time.Time) *track {
+	times := h.GetTimes()
+	first := stepOf(now.Add(time.Duration(times[0]-times[len(times)-1]) * time.Millisecond))
+	return &track{First: first, Last: first - 1}
+}
 
-// samples are values at times, which are seconds before now.
+// add records the steps from the last recorded one until now. The history ends now, so the node's clock does not matter.
+func (t *track) add(h *pb.MetricHistory, now time.Time, keepsGauges bool) {
+	previous, current := t.Last, stepOf(now)
+	if t.Values == nil {
+		t.Values = map[string][]float32{}
+	}
+	for _, s := range h.GetSeries() {
+		if t.Values[s.GetName()] == nil {
+			t.Values[s.GetName()] = []float32{}
+		}
+	}
+	t.moveEnd(current)
+	for _, s := range h.GetSeries() {
+		if len(s.GetValues()) != len(h.GetTimes()) {
+			continue
+		}
+		samples, values := samplesOf(s, h.GetTimes()), t.Values[s.GetName()]
+		for i := len(values) - 1; i >= 0; i-- {
+			step := current - int64(len(values)-1-i)
+			if step < min(previous, current) {
+				break
+			}
+			end := min(float64((step+1)*chartStep.Milliseconds()-now.UnixMilli())/1000, 0)
+			v := samples.rate(end-chartStep.Seconds(), end)
+			if s.GetType() == pb.MetricType_METRIC_TYPE_GAUGE {
+				if step == previous && (keepsGauges || step < current) {
+					break
+				}
+				v = samples.at(end)
+			}
+			if !math.IsNaN(v) {
+				values[i] = float32(v)
+			}
+		}
+	}
+}
+
+// moveEnd makes a step the last one, and drops the steps that are too old. The end moves back if the clock was set back.
+func (t *track) moveEnd(last int64) {
+	added := min(last-t.Last, keptSteps)
+	for name, values := range t.Values {
+		if added < 0 {
+			values = values[:max(int64(len(values))+added, 0)]
+		}
+		for i := int64(0); i < added || len(values) == 0; i++ {
+			values = append(values, float32(math.NaN()))
+		}
+		t.Values[name] = values[max(int64(len(values))-keptSteps, 0):]
+	}
+	t.First, t.Last = min(t.First, last), last
+}
+
+// samples are values at times, which are seconds relative to now.
 type samples struct{ times, values []float64 }
 
 // samplesOf reads a series. A counter that was set to zero goes on from where it was.
@@ -79,4 +126,15 @@ func (s samples) rate(from, to float64) float64 {
 		return math.NaN()
 	}
 	return (s.at(to) - s.at(from)) / (to - from)
+}
+
+// countRecent returns by how much a counter has grown in the last period of a history.
+func countRecent(h *pb.MetricHistory, metric string, period time.Duration) int64 {
+	for _, series := range h.GetSeries() {
+		if series.GetName() == metric && len(h.GetTimes()) > 0 && len(series.GetValues()) == len(h.GetTimes()) {
+			s := samplesOf(series, h.GetTimes())
+			return int64(math.Round(s.at(0) - s.at(max(-period.Seconds(), s.times[0]))))
+		}
+	}
+	return 0
 }

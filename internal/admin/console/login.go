@@ -102,8 +102,8 @@ func (s *Console) sendToLogin(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, target, http.StatusSeeOther)
 }
 
-// pageAfterLogin returns a page of the console; never another site.
-func pageAfterLogin(next string) string {
+// ownPage returns an address if it is a page of the console, and otherwise the overview. It never returns another site.
+func ownPage(next string) string {
 	if u, err := url.Parse(next); err == nil && u.Scheme == "" && u.Host == "" && strings.HasPrefix(u.Path, Path) && !strings.ContainsAny(next, "\\\r\n") {
 		return next
 	}
@@ -111,7 +111,7 @@ func pageAfterLogin(next string) string {
 }
 
 func (s *Console) showLogin(w http.ResponseWriter, r *http.Request) {
-	next := pageAfterLogin(r.URL.Query().Get("next"))
+	next := ownPage(r.URL.Query().Get("next"))
 	if _, ok := s.identify(r); ok {
 		http.Redirect(w, r, next, http.StatusSeeOther)
 		return
@@ -129,7 +129,7 @@ func (s *Console) writeLogin(w http.ResponseWriter, r *http.Request, status int,
 // login takes an API key and answers with a cookie that stands for it.
 func (s *Console) login(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
-	next := pageAfterLogin(r.PostFormValue("next"))
+	next := ownPage(r.PostFormValue("next"))
 	key, err := s.Keys.Check(r.RemoteAddr, strings.TrimSpace(r.PostFormValue("key")), apikey.Management)
 	if err != nil {
 		s.reportRefusal(r, admin.Identity{}, err)

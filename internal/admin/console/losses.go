@@ -29,7 +29,7 @@ var (
 func (p lossPage) Tabs() []tab {
 	var out []tab
 	for _, key := range []string{"reason", "client", "topic", "node"} {
-		out = append(out, tab{"by " + key, Path + "losses?" + url.Values{"by": {key}, "since": {p.Since}}.Encode(), key == p.By})
+		out = append(out, tab{"By " + key, Path + "losses?" + url.Values{"by": {key}, "since": {p.Since}}.Encode(), key == p.By})
 	}
 	return out
 }
@@ -71,4 +71,4 @@ func (r *request) lossesOf(mountpoint, id string) ([]*pb.Loss, error) {
 }
 
 // words writes a reason such as queue_full for people.
-func words(reason string) string { return strings.ReplaceAll(cmp.Or(reason, "not known"), "_", " ") }
+func words(reason string) string { return strings.ReplaceAll(cmp.Or(reason, "unknown"), "_", " ") }

@@ -28,6 +28,8 @@ type node struct {
 // facts are the description that a node returns.
 type facts struct {
 	Memory, DiskFree, DiskSize, Stored int64
+	// CPU is a percentage of the processors that the broker may use.
+	CPU int64
 	// Spooled are bytes on its disk for members that cannot be reached.
 	Spooled      int64
 	Links        []link
@@ -74,7 +76,7 @@ func (c certificate) IsEnding() bool { return c.DaysLeft() < soon }
 func factMetrics() []string {
 	return []string{
 		"vm_memory_total", "disk_free_bytes", "disk_size_bytes", "message_store_disk_bytes", "cluster_spool_bytes",
-		"cluster_link_delay_microseconds", "cluster_link_buffered_bytes",
+		"cluster_link_delay_microseconds", "cluster_link_buffered_bytes", "system_utilization",
 	}
 }
 
@@ -92,6 +94,8 @@ func (f *facts) take(list []*pb.Metric) {
 		switch m.GetName() {
 		case "vm_memory_total":
 			f.Memory = m.GetValue()
+		case "system_utilization":
+			f.CPU = m.GetValue()
 		case "disk_free_bytes":
 			f.DiskFree = m.GetValue()
 		case "disk_size_bytes":

@@ -2,8 +2,8 @@ package console
 
 import (
 	"context"
-	"math"
 	"net/http"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
@@ -11,9 +11,14 @@ import (
 // overviewPage is the cluster at a glance.
 type overviewPage struct {
 	Cluster  *pb.ShowClusterResponse
-	Problems []problem
+	Problems problemList
+	Range    timeRange
 	Charts   []chart
-	Nodes    []nodeLines
+	// Start is the time of the first point of the charts and Step the distance between points, in milliseconds.
+	Start, Step int64
+	// Missing are the nodes without data in a part of the range.
+	Missing []string
+	Nodes   []nodeLines
 	// Sessions and Queued are of all members that answer.
 	Sessions, Queued int64
 }
@@ -31,12 +36,20 @@ func (p overviewPage) Running() (n int) {
 	return n
 }
 
+// Ranges are links to the charts of each time range.
+func (p overviewPage) Ranges() (links []tab) {
+	for _, r := range timeRanges() {
+		links = append(links, tab{r.Label, Path + "?range=" + r.Key, r.Key == p.Range.Key})
+	}
+	return links
+}
+
 // nodeLines are the figures of one node.
 type nodeLines struct {
 	Node  string
 	Lines []line
-	// Error is why there are none.
-	Error string
+	// Trouble says why the node has no current values.
+	Trouble string
 }
 
 // overview shows problems and charts.
@@ -45,85 +58,80 @@ func (s *Console) overview(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := overviewPage{Cluster: view}
+	now := time.Now()
+	answers := askAll(r.Context(), running, func(ctx context.Context, name string) (state, error) { return s.stateOf(ctx, r, name) })
+	histories, troubles := map[string]*pb.MetricHistory{}, map[string]string{}
+	for _, a := range answers {
+		if histories[a.Node] = a.Value.history; a.Err != nil {
+			troubles[a.Node] = "no response"
+		} else if a.Value.history == nil {
+			troubles[a.Node] = "version too old for charts"
+		}
+	}
+	s.Recorder.record(now, histories)
+	p := overviewPage{Cluster: view, Range: chooseRange(r.URL.Query().Get("range"), s.Recorder.countSteps(view.GetNode(), now))}
+	w := s.Recorder.read(view, p.Range, now)
+	p.Charts, p.Missing = w.drawCharts(), w.missing
+	p.Start, p.Step = w.first*chartStep.Milliseconds(), int64(w.perPoint)*chartStep.Milliseconds()
 	for _, m := range view.GetMembers() {
 		p.Sessions += m.GetSessions()
 		p.Queued += m.GetQueued()
-	}
-	answers := askAll(r.Context(), running, func(ctx context.Context, name string) (state, error) { return s.stateOf(ctx, r, name) })
-	byName := map[string][]line{}
-	for _, m := range view.GetMembers() {
-		n := nodeLines{Node: m.GetNode(), Error: "The node is down."}
-		for _, a := range answers {
-			if a.Node != m.GetNode() {
-				continue
-			}
-			if n.Error = a.Error(); n.Error == "" && len(a.Value.lines) == 0 {
-				n.Error = "The node's version does not record a history."
-			}
-			for _, l := range a.Value.lines {
-				byName[l.Name] = append(byName[l.Name], l)
-			}
-			if n.Error == "" {
-				n.Lines = a.Value.small()
-			}
+		if !m.GetRunning() {
+			troubles[m.GetNode()] = "down"
 		}
-		p.Nodes = append(p.Nodes, n)
+		p.Nodes = append(p.Nodes, nodeLines{m.GetNode(), w.drawSparks(m.GetNode()), troubles[m.GetNode()]})
 	}
-	p.Charts = charts(byName)
 	p.Problems = problemsOf(view, answers, s.queuesNearLimit(r, p.Queued))
 	s.render(r, http.StatusOK, "overview", "Overview", p)
 	return nil
 }
 
-// charts are those of the cluster.
-func charts(byName map[string][]line) []chart {
-	total := func(label string, names ...string) line {
-		var all []line
-		for _, n := range names {
-			all = append(all, byName[n]...)
-		}
-		return sum(label, all...)
-	}
-	return []chart{
-		{ID: "messages", Title: "Messages", Unit: "/s", IsWide: true, Lines: []line{total("in", "mqtt_publish_received"), total("out", "mqtt_publish_sent")}},
-		{ID: "online", Title: "Clients", Lines: []line{total("connected", "total_active_connections")}},
-		{
-			ID: "connects", Title: "Connection attempts", Unit: "/s",
-			Lines: []line{total("attempts", "mqtt_connect_received"), total("refused", "mqtt_connack_refused")},
-		},
-		{ID: "waiting", Title: "Waiting messages", Lines: []line{total("in queues", "queue_message_waiting")}},
+// The metrics in a node's history.
+const (
+	receivedMetric  = "mqtt_publish_received"
+	sentMetric      = "mqtt_publish_sent"
+	clientsMetric   = "total_active_connections"
+	connectsMetric  = "mqtt_connect_received"
+	refusedMetric   = "mqtt_connack_refused"
+	waitingMetric   = "queue_message_waiting"
+	droppedMetric   = "queue_message_drop"
+	expiredMetric   = "queue_message_expired"
+	unhandledMetric = "queue_message_unhandled"
+)
+
+// drawCharts returns the charts of the whole cluster.
+func (w *window) drawCharts() []chart {
+	rate := func(label string, metrics ...string) line { return w.sum(label, "", mean, metrics...) }
+	charts := []chart{
+		{ID: "messages", Title: "Messages", Unit: "/s", IsWide: true, Lines: []line{rate("in", receivedMetric), rate("out", sentMetric)}},
+		{ID: "online", Title: "Clients", Lines: []line{w.sum("connected", "", peak, clientsMetric)}},
+		{ID: "connects", Title: "Connection attempts", Unit: "/s", Lines: []line{rate("attempts", connectsMetric), rate("refused", refusedMetric)}},
+		{ID: "waiting", Title: "Waiting messages", Lines: []line{w.sum("in queues", "", peak, waitingMetric)}},
 		{
 			ID: "dropped", Title: "Dropped messages", Unit: "/s",
-			Lines: []line{total("queue full", "queue_message_drop"), total("expired or session ended", "queue_message_expired", "queue_message_unhandled")},
+			Lines: []line{rate("queue full", droppedMetric), rate("expired or client offline", expiredMetric, unhandledMetric)},
 		},
+	}
+	for i := range charts {
+		charts[i].isShaded = w.isIncomplete
+	}
+	return charts
+}
+
+// drawSparks returns the small lines next to the name of a node.
+func (w *window) drawSparks(node string) []line {
+	return []line{
+		w.sum("in/s", node, mean, receivedMetric), w.sum("out/s", node, mean, sentMetric), w.sum("clients", node, peak, clientsMetric),
+		w.sum("waiting", node, peak, waitingMetric), w.sum("dropped/s", node, mean, droppedMetric, expiredMetric, unhandledMetric),
 	}
 }
 
 // state is the part of a node's description for the overview.
 type state struct {
 	facts
-	lines map[string]line
+	history *pb.MetricHistory
 	// gauges show problems, see alarms.
 	gauges map[string]int64
-}
-
-// small are the lines that a node has beside its name.
-func (s state) small() []line {
-	drops := sum("", s.lines["queue_message_drop"], s.lines["queue_message_expired"], s.lines["queue_message_unhandled"])
-	return []line{s.lines["mqtt_publish_received"], s.lines["mqtt_publish_sent"], s.lines["total_active_connections"], s.lines["queue_message_waiting"], drops}
-}
-
-// recent is how many events a node counted within the last steps.
-func (s state) recent(name string, steps int) int64 {
-	n := 0.0
-	values := s.lines[name].Values
-	for _, v := range values[max(len(values)-steps, 0):] {
-		if !math.IsNaN(v) {
-			n += v * chartStep.Seconds()
-		}
-	}
-	return int64(math.Round(n))
 }
 
 func (s *Console) stateOf(ctx context.Context, r *request, name string) (st state, err error) {
@@ -136,7 +144,7 @@ func (s *Console) stateOf(ctx context.Context, r *request, name string) (st stat
 		return st, err
 	}
 	st.take(resp.GetMetrics())
-	st.lines, st.gauges = linesOf(resp.GetHistory()), map[string]int64{}
+	st.history, st.gauges = resp.GetHistory(), map[string]int64{}
 	for _, m := range resp.GetMetrics() {
 		st.gauges[m.GetName()] += m.GetValue()
 	}

@@ -24,11 +24,13 @@ func TestPicturesOfDocs(t *testing.T) {
 	}
 	c := newConsole(&sample{}, keyRing(), 1)
 	c.IsOpen = true
+	const lastSeen = 8.6 // minutes ago
+	c.Recorder.record(minutesAgo(lastSeen).AsTime(), histories{host125: makeHistory(host125, lastSeen)})
 	srv := httptest.NewServer(c)
 	t.Cleanup(srv.Close)
 	b := browser.Start(t, srv.URL+Path)
 	for _, p := range []struct{ name, path, last string }{ // last is the lowest part that is in the picture
-		{"overview", "", "#charts"}, {"refused", "events?kind=refused", "#events"}, {"client", "client?id=oven", "#messages"}, {"losses", "losses?by=client", "#losses"},
+		{"overview", "", "#history"}, {"refused", "events?kind=refused", "#events"}, {"client", "client?id=oven", "#messages"}, {"losses", "losses?by=client", "#losses"},
 	} {
 		b.Picture("sample-"+p.name, p.path)
 		file := filepath.Join("..", "..", "..", "docs", "guides", "console", p.name+".png")

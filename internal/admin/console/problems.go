@@ -12,14 +12,65 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
+// severity ranks problems by their effect on clients and messages.
+type severity int
+
+// The severities, from the least to the most severe. The last three are critical.
+const (
+	// minor problems may be intended, or may be the fault of one client.
+	minor severity = iota
+	// upcoming problems have no effect yet.
+	upcoming
+	// losing problems drop messages because of a configured limit.
+	losing
+	// faulty means that a part of a node does not work.
+	faulty
+	// unavailable means that a node does not serve clients.
+	unavailable
+	// outage means that the whole cluster is affected.
+	outage
+)
+
 // problem is something that an operator should look at.
 type problem struct {
-	// IsBad: clients notice it now, or soon.
-	IsBad bool
-	Text  string
+	severity severity
+	// amount orders problems of the same severity, the largest first.
+	amount int64
+	Text   string
 	// Help explains the remedy. Command is for a shell, Link is a page with the text Label; each
 	// may be empty.
 	Help, Command, Link, Label string
+}
+
+// IsCritical reports whether clients notice the problem now, or will soon.
+func (p problem) IsCritical() bool { return p.severity >= faulty }
+
+// problemList has problems, the most severe first.
+type problemList []problem
+
+// shownProblems is the number of problems that the overview shows without a click.
+const shownProblems = 3
+
+// Worst returns the problems that are shown without a click.
+func (l problemList) Worst() problemList { return l[:min(len(l), shownProblems)] }
+
+// Others returns the problems that are not among the worst.
+func (l problemList) Others() problemList { return l[len(l.Worst()):] }
+
+// Summary counts the problems.
+func (l problemList) Summary() string {
+	var parts []string
+	critical := slices.IndexFunc(l, func(p problem) bool { return !p.IsCritical() })
+	if critical < 0 {
+		critical = len(l)
+	}
+	if critical > 0 {
+		parts = append(parts, plural(int64(critical), "critical problem"))
+	}
+	if critical < len(l) {
+		parts = append(parts, plural(int64(len(l)-critical), "warning"))
+	}
+	return strings.Join(parts, " and ")
 }
 
 // alarm is a gauge that is above 0 when something is wrong.
@@ -40,11 +91,11 @@ func alarms() []alarm {
 }
 
 // problemsOf lists problems, the worst first.
-func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []longQueue) []problem {
+func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []longQueue) problemList {
 	out := clusterProblems(view)
 	for _, n := range nodes {
 		if n.Err != nil {
-			out = append(out, problem{Text: n.Node + " did not report its status", Help: n.Error()})
+			out = append(out, problem{severity: upcoming, Text: n.Node + " did not report its status", Help: n.Error()})
 			continue
 		}
 		out = append(out, n.Value.problems(n.Node)...)
@@ -52,19 +103,17 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []lo
 	out = append(out, certificateProblems(nodes)...)
 	for _, q := range queues {
 		p := problem{
-			Text: fmt.Sprintf("The queue of %s is nearly full: %s of %s messages", name(q.ID), count(q.Waiting), count(q.Limit)),
+			severity: upcoming, Text: fmt.Sprintf("The queue of %s is nearly full: %s of %s messages", name(q.ID), count(q.Waiting), count(q.Limit)),
 			Help: "When it is full, messages are dropped.", Link: clientURL(q.Mountpoint, q.ID), Label: "Show the client",
 		}
 		if q.Waiting >= q.Limit {
+			p.severity = losing
 			p.Text, p.Help = fmt.Sprintf("The queue of %s is full: %s waiting", name(q.ID), plural(q.Waiting, "message")), "Further messages are dropped."
 		}
 		out = append(out, p)
 	}
 	slices.SortStableFunc(out, func(a, b problem) int {
-		if a.IsBad == b.IsBad {
-			return 0
-		}
-		return cmp.Compare(strconv.FormatBool(b.IsBad), strconv.FormatBool(a.IsBad))
+		return cmp.Or(cmp.Compare(b.severity, a.severity), cmp.Compare(b.amount, a.amount))
 	})
 	return out
 }
@@ -73,7 +122,7 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 	var out []problem
 	if !view.GetHasQuorum() {
 		out = append(out, problem{
-			IsBad: true, Text: "The cluster has no quorum: a majority of the nodes is unreachable",
+			severity: outage, Text: "The cluster has no quorum: a majority of the nodes is unreachable",
 			Help: "Clients with durable sessions cannot connect, and no changes can be made. Start the nodes that are down.", Command: "mqadmin cluster show",
 		})
 	}
@@ -81,12 +130,13 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 		switch {
 		case !m.GetRunning():
 			out = append(out, problem{
-				IsBad: true, Text: m.GetNode() + " " + absence(m), Help: "Start the broker on that node. If the node is permanently lost, remove it from the cluster:",
-				Command: "mqadmin cluster leave node=" + shellWord(m.GetNode()),
+				severity: unavailable, Text: m.GetNode() + " " + absence(m),
+				Help:    "Start the broker on that node. If the node is permanently lost, remove it from the cluster:",
+				Command: "mqadmin cluster remove node=" + shellWord(m.GetNode()),
 			})
 		case m.GetDiverged():
 			out = append(out, problem{
-				IsBad: true, Text: m.GetNode() + " continued without the other nodes, and its data has diverged",
+				severity: unavailable, Text: m.GetNode() + " continued without the other nodes, and its data has diverged",
 				Help: "docs/guides/clustering.md explains how to rejoin it.",
 			})
 		case m.GetCordoned():
@@ -96,16 +146,17 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 			})
 		case m.Ready != nil && !m.GetReady():
 			out = append(out, problem{
-				IsBad: true, Text: m.GetNode() + " is not accepting clients yet",
+				severity: unavailable, Text: m.GetNode() + " is not accepting clients yet",
 				Help: "It is catching up with the other nodes, or cannot reach a majority of them.",
 			})
 		}
 	}
 	for _, p := range view.GetParted() {
 		out = append(out, problem{
-			Text:    p.GetNode() + " was removed in a forced recovery",
-			Help:    "It must join the cluster again. Run this on that node:",
-			Command: "mqadmin cluster join discovery-node=" + shellWord(cmp.Or(p.GetDiscoveryNode(), view.GetNode())),
+			severity: upcoming,
+			Text:     p.GetNode() + " was removed in a forced recovery",
+			Help:     "It must join the cluster again. Run this on that node:",
+			Command:  "mqadmin cluster join discovery-node=" + shellWord(cmp.Or(p.GetDiscoveryNode(), view.GetNode())),
 		})
 	}
 	return out
@@ -124,40 +175,38 @@ const (
 	veryLittleDisk = 3
 )
 
-// trouble is how many steps of the charts events stay a problem: ten minutes.
-const trouble = int(10 * time.Minute / chartStep)
+// recentPeriod is how long a refused connection or a dropped message stays a problem.
+const recentPeriod = 10 * time.Minute
 
 // problems are those of one node.
 func (s state) problems(node string) []problem {
 	var out []problem
 	for _, a := range alarms() {
 		if s.gauges[a.metric] > 0 {
-			out = append(out, problem{IsBad: true, Text: node + " " + a.text, Help: a.help, Command: a.command})
+			out = append(out, problem{severity: faulty, Text: node + " " + a.text, Help: a.help, Command: a.command})
 		}
 	}
 	if s.DiskSize > 0 && s.DiskFree*100 < s.DiskSize*littleDisk {
+		rank := upcoming
+		if s.DiskFree*100 < s.DiskSize*veryLittleDisk {
+			rank = faulty
+		}
 		out = append(out, problem{
-			IsBad: s.DiskFree*100 < s.DiskSize*veryLittleDisk, Text: fmt.Sprintf("The disk of %s is nearly full: %s free of %s", node, size(s.DiskFree), size(s.DiskSize)),
+			severity: rank, Text: fmt.Sprintf("The disk of %s is nearly full: %s free of %s", node, size(s.DiskFree), size(s.DiskSize)),
 			Help: "Publishes are refused when the free space falls below message_store.min_free_space.", Link: Path + "nodes", Label: "Nodes",
 		})
 	}
-	for _, e := range []struct{ metric, text, help, link, label string }{
-		{
-			"mqtt_connack_refused", "refused %s in the last ten minutes",
-			"The event list shows the reason for each one.", Path + "events?kind=refused", "Refused clients",
-		},
-		{
-			"queue_message_drop", "dropped %s in the last ten minutes because queues were full",
-			"Some clients read too slowly.", Path + "losses?by=client", "Affected clients",
-		},
-	} {
-		noun := "message"
-		if e.metric == "mqtt_connack_refused" {
-			noun = "connection"
-		}
-		if n := s.recent(e.metric, trouble); n > 0 {
-			out = append(out, problem{Text: node + " " + fmt.Sprintf(e.text, plural(n, noun)), Help: e.help, Link: e.link, Label: e.label})
-		}
+	if n := countRecent(s.history, droppedMetric, recentPeriod); n > 0 {
+		out = append(out, problem{
+			severity: losing, amount: n, Text: node + " dropped " + plural(n, "message") + " in the last ten minutes because queues were full",
+			Help: "Some clients read too slowly or have been offline for too long.", Link: Path + "losses?by=client", Label: "Affected clients",
+		})
+	}
+	if n := countRecent(s.history, refusedMetric, recentPeriod); n > 0 {
+		out = append(out, problem{
+			severity: minor, amount: n, Text: node + " refused " + plural(n, "connection") + " in the last ten minutes",
+			Help: "The event list shows the reason for each one.", Link: Path + "events?kind=refused", Label: "Refused clients",
+		})
 	}
 	return out
 }
@@ -186,12 +235,12 @@ func certificateProblems(nodes []answer[state]) []problem {
 
 // problem returns the problem of a certificate that ends soon, has ended, or cannot be read.
 func (c certificate) problem() (problem, bool) {
-	p := problem{Help: "Replace the file; the broker reloads it automatically.", Link: Path + "nodes#certificates", Label: "Certificates"}
+	p := problem{severity: upcoming, Help: "Replace the file; the broker reloads it automatically.", Link: Path + "nodes#certificates", Label: "Certificates"}
 	switch {
 	case c.Bad != "":
-		p.IsBad, p.Text = true, fmt.Sprintf("%s cannot be read: %s", name(c.GetFile()), name(c.Bad))
+		p.severity, p.Text = faulty, fmt.Sprintf("%s cannot be read: %s", name(c.GetFile()), name(c.Bad))
 	case c.DaysLeft() < 0:
-		p.IsBad, p.Text = true, fmt.Sprintf("A certificate has expired: %s in %s", name(c.GetCn()), name(c.GetFile()))
+		p.severity, p.Text = faulty, fmt.Sprintf("A certificate has expired: %s in %s", name(c.GetCn()), name(c.GetFile()))
 	case c.IsEnding():
 		p.Text = fmt.Sprintf("A certificate expires in %s: %s in %s", plural(c.DaysLeft(), "day"), name(c.GetCn()), name(c.GetFile()))
 	default:

@@ -8,6 +8,7 @@ import (
 	"html/template"
 	"mime"
 	"net/http"
+	"net/url"
 	"path"
 	"strings"
 
@@ -46,7 +47,10 @@ func serveAsset(w http.ResponseWriter, r *http.Request) {
 }
 
 // pages are the templates by name, each in the layout.
-var pages = parsePages("login", "error", "overview", "clients", "client", "topics", "nodes", "losses", "events", "bans", "audit")
+var pages = parsePages(
+	"login", "error", "result", "overview", "clients", "client", "topics", "messages", "nodes", "bridges", "losses", "events",
+	"users", "user", "permissions", "keys", "bans", "settings", "setting", "audit",
+)
 
 func parsePages(names ...string) map[string]*template.Template {
 	out := map[string]*template.Template{}
@@ -109,9 +113,16 @@ func (b *pageBuffer) Write(p []byte) (int, error) {
 	return b.page.Write(p)
 }
 
+// errorPage says why a request failed. Back is the page with the form that was sent, if there was one.
+type errorPage struct{ Text, Back string }
+
 // fail shows that a request cannot be served.
 func (s *Console) fail(r *request, code int, text string) {
-	s.render(r, code, "error", http.StatusText(code), text)
+	p := errorPage{Text: text}
+	if from, err := url.Parse(r.Referer()); err == nil && r.Method == http.MethodPost {
+		p.Back = ownPage(from.RequestURI())
+	}
+	s.render(r, code, "error", http.StatusText(code), p)
 }
 
 // statusOf maps errors of the admin API to the HTTP status. All others are 500.
@@ -132,9 +143,18 @@ func statusOfError(err error) int {
 // messageOf is the text of an error of the admin API; empty for none.
 func messageOf(err error) string { return status.Convert(err).Message() }
 
+// separateMistake returns the text of an error that the user's input has caused, so that the page can show it next to
+// the form. It returns any other error unchanged.
+func separateMistake(err error) (string, error) {
+	if status.Code(err) == codes.InvalidArgument {
+		return name(sentence(messageOf(err))), nil
+	}
+	return "", err
+}
+
 // explain shows an error of the admin API.
 func (s *Console) explain(r *request, err error) {
-	s.fail(r, statusOfError(err), sentence(messageOf(err)))
+	s.fail(r, statusOfError(err), name(sentence(messageOf(err))))
 }
 
 // sentence writes an error's text as one. A name at its beginning stays as it is.
@@ -146,5 +166,5 @@ func sentence(text string) string {
 	if !strings.ContainsFunc(word, func(r rune) bool { return r < 'a' || r > 'z' }) {
 		text = strings.ToUpper(text[:1]) + text[1:]
 	}
-	return text + "."
+	return strings.TrimSuffix(text, ".") + "."
 }

@@ -41,22 +41,19 @@ func (s *sample) ShowCluster(context.Context, *pb.ShowClusterRequest) (*pb.ShowC
 	}}, nil
 }
 
-// ShowMetrics makes up the last hour, the same each time.
-func (s *sample) ShowMetrics(ctx context.Context, _ *pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) {
-	md, _ := metadata.FromIncomingContext(ctx)
-	share, seed := 1.0, uint64(1)
-	if slices.Contains(md.Get(nodeKey), host124) {
-		share, seed = 0.94, 2
-	}
+// makeHistory makes up the hour of a node that ended some minutes ago, the same each time.
+func makeHistory(node string, ended float64) *pb.MetricHistory {
+	seed := uint64(slices.Index([]string{host123, host124, host125}, node) + 1) //nolint:gosec // at most 3
+	share := []float64{1, 0.94, 0.97}[seed-1]
 	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // a picture
-	h := &pb.MetricHistory{}
+	h, steps := &pb.MetricHistory{}, int(time.Hour/chartStep)
 	for i := range steps + 1 {
 		h.Times = append(h.Times, int64(i)*chartStep.Milliseconds())
 	}
 	add := func(name string, kind pb.MetricType, value func(minutes float64) float64) {
 		series, sum := &pb.MetricSeries{Name: name, Type: kind}, 0.0
 		for i := range steps + 1 {
-			v := max(value(float64(steps-i)/6), 0)
+			v := max(value(ended+float64(steps-i)/6), 0)
 			if sum += v * chartStep.Seconds(); kind == pb.MetricType_METRIC_TYPE_COUNTER {
 				v = sum
 			}
@@ -87,8 +84,12 @@ func (s *sample) ShowMetrics(ctx context.Context, _ *pb.ShowMetricsRequest) (*pb
 	add("queue_message_waiting", gauge, func(m float64) float64 { return share * (after(m, 9, 20) + 5*wave(m)) })
 	add("queue_message_drop", counter, func(float64) float64 { return 0 })
 	add("queue_message_unhandled", counter, func(m float64) float64 { return after(m, 0, after(m+1.5, 2.6, 0)) * random.Float64() })
+	return h
+}
+
+func (s *sample) ShowMetrics(ctx context.Context, _ *pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) {
 	const gib = 1 << 30
-	return &pb.ShowMetricsResponse{History: h, Metrics: []*pb.Metric{
+	return &pb.ShowMetricsResponse{History: makeHistory(metadata.ValueFromIncomingContext(ctx, nodeKey)[0], 0), Metrics: []*pb.Metric{
 		{Name: "disk_size_bytes", Value: 200 * gib}, {Name: "disk_free_bytes", Value: 131 * gib}, {Name: "vm_memory_total", Value: 212 << 20},
 	}}, nil
 }
@@ -107,6 +108,7 @@ func (s *sample) ShowSessions(r *pb.ShowSessionsRequest, stream grpc.ServerStrea
 	rows := []*pb.SessionRow{{
 		ClientId: new("oven"), Node: new(host124), IsOnline: new(false), OfflineMessages: new(int64(1)), QueueSize: new(int64(1)), OfflineSince: millis(21),
 		OfflineReason: new("keep-alive timeout: no packet received for 1.5 times 1m0s"), QueueStartedAt: millis(9 * 24 * 60), Topic: new("plant/7/#"), Qos: new(uint32(1)),
+		SessionExpiry: new(uint32(7 * 86400)),
 	}}
 	if r.GetFilters() == nil {
 		for i, id := range []string{"gateway-1", "press-4", "press-5", "robot-7", "scanner-11", "thermo-16"} {

@@ -3,20 +3,22 @@ package console
 import (
 	"context"
 	"net/http"
-	"net/url"
+
+	"golang.org/x/sync/errgroup"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 )
 
-// topicPage describes a topic or a filter.
+// topicPage describes a topic or a filter, or has one of the lists of all topics.
 type topicPage struct {
-	// Topic is the requested topic or filter.
-	Topic string
+	// Topic is the requested topic or filter. Without it, Show selects the list: routes, busiest or retained.
+	Topic, Show string
 	// Receivers are the sessions that receive its messages.
 	Receivers sessionPage
 	Routes    []route
 	RoutesSum *pb.ShowRoutesSummary
+	Activity  *pb.ShowActivityResponse
 	Retained  []*pb.RetainedRow
 	// RetainedSum counts them.
 	RetainedSum *pb.ShowRetainedSummary
@@ -29,6 +31,8 @@ type topicPage struct {
 type route struct {
 	*pb.RouteRow
 	Nodes []string
+	// Subscribers is 0 if they could not be counted in time.
+	Subscribers int64
 }
 
 // addRoute adds a row, or its node to the same filter's.
@@ -39,45 +43,78 @@ func (p *topicPage) addRoute(row *pb.RouteRow) {
 			return
 		}
 	}
-	p.Routes = append(p.Routes, route{row, []string{row.GetNode()}})
+	p.Routes = append(p.Routes, route{RouteRow: row, Nodes: []string{row.GetNode()}})
 }
 
-// topics shows the receivers of a topic, filters with subscribers, and retained messages.
+// topics shows the receivers and retained messages of a topic, or one of the lists.
 func (s *Console) topics(r *request) error {
 	q := r.URL.Query()
 	p := topicPage{Topic: q.Get("topic")}
+	var err error
+	switch {
+	case p.Topic != "":
+		p.Receivers, err = r.showSessions(&pb.ShowSessionsRequest{
+			Fields: []string{"client_id", "mountpoint", "node", "is_online", "topic", "qos"}, Receives: p.Topic, Limit: pageRows, PageOnly: true, PageToken: q.Get("receivers"),
+		})
+		if err == nil {
+			err = p.showRetained(r, q.Get("retained"))
+		}
+	case q.Get("show") == "busiest":
+		p.Show = "busiest"
+		p.Activity, err = pb.NewActivityServiceClient(r.conn).ShowActivity(r.Context(), &pb.ShowActivityRequest{Limit: pageRows})
+	case q.Get("show") == "retained" || q.Has("retained"):
+		p.Show, err = "retained", p.showRetained(r, q.Get("retained"))
+	default:
+		p.Show = "routes"
+		if err = p.showRoutes(r, q.Get("routes")); err == nil {
+			err = p.countSubscribers(r)
+		}
+	}
+	if p.Error, err = separateMistake(err); err != nil {
+		return err
+	}
 	more := func(list, token string) string {
 		if token == "" {
 			return ""
 		}
-		v := url.Values{list: {token}}
-		if p.Topic != "" {
-			v.Set("topic", p.Topic)
-		}
-		return Path + "topics?" + v.Encode() + "#" + list
+		return pageURL("topics", list, token, "topic", p.Topic) + "#" + list
 	}
-	var err error
-	if p.Topic != "" {
-		p.Receivers, err = r.showSessions(&pb.ShowSessionsRequest{
-			Fields: []string{"client_id", "mountpoint", "node", "is_online", "topic", "qos"}, Receives: p.Topic, Limit: pageRows, PageOnly: true, PageToken: q.Get("receivers"),
-		})
-		p.MoreReceivers = more("receivers", p.Receivers.Summary.GetNextPageToken())
-	} else {
-		err = p.showRoutes(r, q.Get("routes"))
-		p.MoreRoutes = more("routes", p.RoutesSum.GetNextPageToken())
-	}
-	if err == nil {
-		err = p.showRetained(r, q.Get("retained"))
-		p.MoreRetained = more("retained", p.RetainedSum.GetNextPageToken())
-	}
-	if err != nil && statusOfError(err) != http.StatusBadRequest {
-		return err
-	}
-	if err != nil {
-		p.Error = sentence(messageOf(err))
-	}
+	p.MoreReceivers = more("receivers", p.Receivers.Summary.GetNextPageToken())
+	p.MoreRoutes = more("routes", p.RoutesSum.GetNextPageToken())
+	p.MoreRetained = more("retained", p.RetainedSum.GetNextPageToken())
 	s.render(r, http.StatusOK, "topics", "Topics", p)
 	return nil
+}
+
+// parallelCounts is how many filters a page counts at the same time.
+const parallelCounts = 4
+
+// countSubscribers counts the subscribers of as many routes as it can within countTimeout.
+func (p *topicPage) countSubscribers(r *request) error {
+	view, running, err := r.showCluster()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), countTimeout)
+	defer cancel()
+	var group errgroup.Group
+	group.SetLimit(parallelCounts)
+	for i, route := range p.Routes {
+		filter := route.GetTopic()
+		if route.GetGroup() != "" {
+			filter = "$share/" + route.GetGroup() + "/" + filter
+		}
+		group.Go(func() error {
+			if n, ok := r.countSessions(ctx, route.GetTopic(), []*pb.Filter{
+				{Field: "topic", Operator: pb.Filter_OPERATOR_EQUAL, Value: filter},
+				{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: route.GetMountpoint()},
+			}, len(view.GetMembers())-len(running)); ok {
+				p.Routes[i].Subscribers = n
+			}
+			return nil
+		})
+	}
+	return group.Wait()
 }
 
 func (p *topicPage) showRoutes(r *request, token string) error {

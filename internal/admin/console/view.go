@@ -1,6 +1,7 @@
 package console
 
 import (
+	"slices"
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -13,9 +14,9 @@ type tab struct {
 	IsCurrent  bool
 }
 
-// tabOf makes a tab. A client's page belongs to the clients.
-func tabOf(label, url, page, current string) tab {
-	return tab{label, url, page == current || page == "clients" && current == "client"}
+// tabOf makes a tab that is current on each of the given pages.
+func tabOf(label, url, current string, pages ...string) tab {
+	return tab{label, url, slices.Contains(pages, current)}
 }
 
 // option is a choice in a form.
@@ -31,6 +32,18 @@ func optionsOf(chosen string, texts ...string) []option {
 		out = append(out, option{texts[i], texts[i+1], texts[i] == chosen})
 	}
 	return out
+}
+
+// listNodeOptions returns the choices of a node filter. The chosen node is among them even if it has left the cluster.
+func listNodeOptions(view *pb.ShowClusterResponse, chosen string) []option {
+	choices := []option{{"", "All nodes", chosen == ""}}
+	for _, m := range view.GetMembers() {
+		choices = append(choices, option{m.GetNode(), m.GetNode(), m.GetNode() == chosen})
+	}
+	if !slices.ContainsFunc(choices, func(o option) bool { return o.IsChosen }) {
+		choices = append(choices, option{chosen, name(chosen), true})
+	}
+	return choices
 }
 
 // target is the client that a form acts on.

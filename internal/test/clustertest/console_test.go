@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -93,29 +95,25 @@ func TestConsole(t *testing.T) {
 	}
 	b.Do("finding the client", browser.Press("bot-7"+browser.Enter), browser.WaitVisible(`input[value="bot-7"]`),
 		browser.Focus(`//a[.='robot-7']`), browser.Press(browser.Enter), browser.WaitVisible("#client"))
+	expectPart(t, b, "client?id=robot-7", `//dt[.='Keep-alive'] and //dt[.='Expires']`)
 	b.Picture("client", "client?id=robot-7")
 	b.Do("disconnecting it", browser.Focus(`//button[.='Disconnect']`), browser.Press(browser.Enter), browser.WaitVisible(".note[role=status]"))
 	if reason := target.awaitEnd(t); reason != 0x98 {
 		t.Errorf("the client was told 0x%02X", reason)
 	}
-	b.Open("audit", "#entries")
-	b.Do("reading the audit log", browser.WaitVisible(`//tr[contains(.,'Session.DisconnectSession') and contains(.,'robot-7')]`))
+	expectPart(t, b, "audit", `//tr[contains(.,'Session.DisconnectSession') and contains(.,'robot-7')]`)
 
 	for _, id := range strangeNames() {
-		b.Open("clients", "#found")
-		links := browser.Value[[]string](b, `Array.from(document.querySelectorAll('#found th a'), (a) => a.textContent)`)
-		at := -1
-		for i, text := range links {
-			if text == id {
-				at = i
+		await(t, func() error { // a node may not respond in time on a busy machine
+			b.Open("clients", "#found")
+			links := browser.Value[[][2]string](b, `Array.from(document.querySelectorAll('#found tbody th a'), (a) => [a.textContent, a.search])`)
+			at := slices.IndexFunc(links, func(link [2]string) bool { return link[0] == id })
+			if at < 0 {
+				return fmt.Errorf("%.40q is not among %.300q", id, links)
 			}
-		}
-		if at < 0 {
-			t.Errorf("%.40q is not among %.300q", id, links)
-			continue
-		}
-		browser.Value[bool](b, fmt.Sprintf(`document.querySelectorAll('#found th a')[%d].click(); true`, at))
-		b.Do("opening its page", browser.WaitVisible("#client"))
+			expectPart(t, b, "client"+links[at][1], `//div[@id='client']`)
+			return nil
+		})
 		if got := browser.Value[string](b, `document.querySelector('h1').textContent`); got != id {
 			t.Errorf("the page of %.40q is that of %.40q", id, got)
 		}
@@ -124,7 +122,12 @@ func TestConsole(t *testing.T) {
 		}
 	}
 
+	useClientList(t, b, nodes[1])
+	manageUser(t, b)
+	changeSetting(t, b)
+
 	for name, path := range map[string]string{
+		"permissions": "permissions", "settings": "settings",
 		"overview": "", "clients": "clients", "client-offline": "client?id=oven-2", "client-unknown": "client?id=nobody", "topics": "topics", "topic": "topics?topic=plant/4/state", "nodes": "nodes", "losses": "losses", "events": "events", "bans": "bans", "audit": "audit",
 	} {
 		b.Picture(name, path)
@@ -139,6 +142,86 @@ func TestConsole(t *testing.T) {
 		}
 		return nil
 	})
+	checkOverviewControls(t, b)
 	b.Picture("overview-down", "")
 	b.Do("logging out", browser.Click(`//button[.='Log out']`), browser.WaitVisible("#key"))
+}
+
+// expectPart reloads a page until it has an element, because a node may not respond in time on a busy machine.
+func expectPart(t *testing.T, b *browser.Browser, path, xpath string) {
+	t.Helper()
+	await(t, func() error {
+		b.Open(path, "main")
+		if !browser.Value[bool](b, fmt.Sprintf(`document.evaluate(%q, document, null, XPathResult.BOOLEAN_TYPE).booleanValue`, xpath)) {
+			return fmt.Errorf("%s lacks %s: %.2000s", path, xpath, browser.Value[string](b, `document.querySelector('main').innerText`))
+		}
+		return nil
+	})
+}
+
+// submitForm fills in a form of a page and sends it, until the console confirms the action.
+func submitForm(t *testing.T, b *browser.Browser, path string, steps ...browser.Step) {
+	t.Helper()
+	await(t, func() error {
+		b.Open(path, "main")
+		b.Do("sending the form of "+path, append(steps, browser.WaitVisible("[role=status], .page-error"))...)
+		if text := browser.Value[string](b, `document.querySelector('.page-error main')?.innerText ?? ''`); text != "" {
+			return errors.New(text)
+		}
+		return nil
+	})
+}
+
+// useClientList expects press-4, scanner-11 and one of the strange names on the node n.
+func useClientList(t *testing.T, b *browser.Browser, n *clustertest.Node) {
+	t.Helper()
+	onNode := "clients?node=" + url.QueryEscape(n.Name)
+	expectPart(t, b, onNode, `//p[.='3 matching clients']`)
+	reversed := browser.Value[string](b, `document.querySelector('[aria-sort=ascending] a').search`)
+	expectPart(t, b, "clients"+reversed, `//tbody[count(tr)=3 and tr[1]/th='scanner-11' and tr[2]/th='press-4']`)
+	expectPart(t, b, "topics", `//tr[td='loggers' and td='6']`) // the members of the shared group on both nodes
+
+	connect(t, who{Addr: n.MQTT, ID: "selected", Version: 5, Durable: true})
+	expectPart(t, b, "clients?q=selected", `//tr[th='selected' and td='online']`)
+	b.Do("disconnecting the selected client", browser.Click("#select-all"), browser.Click(`//button[.='Disconnect the selected clients']`),
+		browser.WaitVisible("[role=status]"))
+}
+
+// manageUser adds a user whose name looks like markup, and gives the user a rule.
+func manageUser(t *testing.T, b *browser.Browser) {
+	t.Helper()
+	const user = "<i>ann</i>"
+	submitForm(t, b, "users", browser.Type("#new-user", user), browser.Type("[type=password]", "a password"+browser.Enter))
+	submitForm(t, b, "user?name="+url.QueryEscape(user), browser.Type("#rule-topic", "lab/#"+browser.Enter))
+	expectPart(t, b, "users", `//tr[th='`+user+`' and td='1']`)
+	expectPart(t, b, "permissions?access=read&topic=lab/1&user="+url.QueryEscape(user), `//p[@id='decision']/b[.='Allowed']`)
+}
+
+// changeSetting sets a value on all nodes, and finds the change in the audit log.
+func changeSetting(t *testing.T, b *browser.Browser) {
+	t.Helper()
+	const page = "setting?key=max_inflight_messages"
+	submitForm(t, b, page, browser.Type("[name=value]", "77"+browser.Enter))
+	expectPart(t, b, page, `count(//td[.='77'])=2`)
+	expectPart(t, b, "audit", `//tr[contains(.,'max_inflight_messages=77')] and not(//b[contains(.,'ShowAudit')])`)
+}
+
+// checkOverviewControls needs the overview with at least one problem.
+func checkOverviewControls(t *testing.T, b *browser.Browser) {
+	t.Helper()
+	when := browser.Value[string](b, `(() => {
+		const plot = document.querySelector('.plot');
+		plot.dispatchEvent(new PointerEvent('pointermove', { bubbles: true, clientX: plot.getBoundingClientRect().right }));
+		return document.querySelector('.when').textContent;
+	})()`)
+	if _, err := time.Parse("15:04:05 UTC", when); err != nil {
+		t.Errorf("the time under the pointer: %v", err)
+	}
+	const toggleProblems = `document.querySelector('#all-problems-toggle').click(); true` // in one step, as a refresh may replace the element
+	browser.Value[bool](b, toggleProblems)
+	b.Open("?range=6h", `//a[@aria-current and .='6 hours']`)
+	if browser.Value[bool](b, `document.querySelector('#all-problems').open`) {
+		t.Error("the list of problems did not stay collapsed")
+	}
+	browser.Value[bool](b, toggleProblems)
 }

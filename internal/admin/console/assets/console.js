@@ -7,9 +7,29 @@ const longest = 60; // seconds between two attempts while the broker does not an
 
 function isInUse(part) {
   const selection = document.getSelection();
-  return part.contains(document.activeElement) || part.querySelector('details[open]') || part.querySelector('.cursor:not([hidden])') ||
+  const hasFocus = part.contains(document.activeElement) && !document.activeElement.matches('[data-fold] > summary');
+  return hasFocus || part.querySelector('details[open]:not([data-fold]), input:checked, .cursor:not([hidden])') ||
     (selection && !selection.isCollapsed && part.contains(selection.anchorNode));
 }
+
+// restoreFolds opens or closes the lists with data-fold as the user last left them in this tab.
+function restoreFolds(root) {
+  for (const fold of root.querySelectorAll('[data-fold]')) {
+    const state = sessionStorage.getItem(fold.id);
+    if (state) fold.open = state === 'open';
+  }
+}
+
+document.addEventListener('click', (event) => {
+  if (!event.target.matches('[data-fold] > summary')) return;
+  const fold = event.target.parentNode;
+  sessionStorage.setItem(fold.id, fold.open ? 'closed' : 'open'); // the browser toggles it after this event
+});
+
+document.addEventListener('change', (event) => {
+  if (event.target.id !== 'select-all') return;
+  for (const box of event.target.closest('table').querySelectorAll('tbody input[type=checkbox]')) box.checked = event.target.checked;
+});
 
 // refresh replaces what has changed, but nothing that somebody is using.
 async function refresh() {
@@ -20,10 +40,13 @@ async function refresh() {
   }
   if (!answer.ok && answer.status !== 404) throw new Error(answer.statusText);
   const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
+  const focused = document.activeElement;
+  restoreFolds(page);
   for (const part of document.querySelectorAll('[data-live]')) {
     const next = page.getElementById(part.id);
     if (next && !isInUse(part) && next.outerHTML !== part.outerHTML) part.replaceWith(next);
   }
+  if (!focused.isConnected) document.getElementById(focused.id)?.focus({ preventScroll: true });
 }
 
 function keepCurrent() {
@@ -47,25 +70,35 @@ function keepCurrent() {
   setTimeout(next, pause * 1000);
 }
 
-// tell shows the values of a chart at a place between 0 and 1, or the latest ones.
-function tell(figure, place) {
+// showValues shows the time and the values of a chart at a place between 0 and 1, or the latest values for null.
+function showValues(figure, place) {
   const cursor = figure.querySelector('.cursor');
+  const when = figure.querySelector('.when');
   cursor.hidden = place === null;
-  if (place !== null) cursor.style.left = `${place * 100}%`;
+  when.textContent = '';
   for (const value of figure.querySelectorAll('.value')) {
+    const number = value.querySelector('b');
+    if (place === null) {
+      number.textContent = value.dataset.now;
+      continue;
+    }
     const points = value.dataset.points.split(';');
-    value.querySelector('b').textContent = points[Math.round((place === null ? 1 : place) * (points.length - 1))] || '–';
+    const i = Math.round(place * (points.length - 1));
+    const { start, step } = figure.closest('.charts').dataset;
+    number.textContent = points[i] || '–';
+    when.textContent = `${new Date(Number(start) + i * Number(step)).toISOString().slice(11, 19)} UTC`;
+    cursor.style.left = `${100 * i / (points.length - 1)}%`;
   }
 }
 
 document.addEventListener('pointermove', (event) => {
   const plot = event.target.closest && event.target.closest('.plot');
   for (const other of document.querySelectorAll('.cursor:not([hidden])')) {
-    if (other.parentNode !== plot) tell(other.closest('figure'), null);
+    if (other.parentNode !== plot) showValues(other.closest('figure'), null);
   }
   if (!plot) return;
   const box = plot.getBoundingClientRect();
-  tell(plot.closest('figure'), Math.min(Math.max((event.clientX - box.left) / box.width, 0), 1));
+  showValues(plot.closest('figure'), Math.min(Math.max((event.clientX - box.left) / box.width, 0), 1));
 });
 
 document.addEventListener('keydown', (event) => {
@@ -81,4 +114,5 @@ const bar = document.querySelector('.top nav');
 const current = bar && bar.querySelector('[aria-current]');
 if (current) bar.scrollLeft = current.offsetLeft - (bar.clientWidth - current.offsetWidth) / 2 - bar.offsetLeft;
 
+restoreFolds(document);
 keepCurrent();

@@ -1,0 +1,172 @@
+package console
+
+import (
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/testing/protocmp"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+// post sends a form with a valid token, and returns the status and either the target of the redirect or the page.
+func (v *visitor) post(path string, form url.Values) (int, string) {
+	v.t.Helper()
+	form.Set("token", v.token("bans"))
+	resp := v.send(http.MethodPost, Path+path, form)
+	b, err := io.ReadAll(resp.Body)
+	if err != nil {
+		v.t.Fatal(err)
+	}
+	return resp.StatusCode, resp.Header.Get("Location") + string(b)
+}
+
+func TestFormsCallTheAPI(t *testing.T) {
+	for _, tc := range []struct {
+		path, form, result string
+		want               proto.Message // nil if the API must not be called
+	}{
+		{"users/add", "name=ann&password=p", "user?name=ann&done=user-added", &pb.AddUserRequest{Name: "ann", Password: "p"}},
+		{"users/password", "name=ann&password=p", "done=unchanged", &pb.SetPasswordRequest{Name: "ann", Password: "p"}},
+		{"users/delete", "name64=YQpi", "The plugin is turned off.", &pb.DeleteUserRequest{Name: "a\nb"}},
+		{"permissions/add", "user=ann&topic=a/%23&access=read&from=user", "user?name=ann&done=rule-added", &pb.AddRuleRequest{User: "ann", Topic: "a/#", Access: "read"}},
+		{"permissions/add", "topic=a&access=read", "permissions?done=", &pb.AddRuleRequest{Topic: "a", Access: "read"}},
+		{"permissions/add", "all=1&topic=a&access=read", "permissions?done=", &pb.AddRuleRequest{AllClients: true, Topic: "a", Access: "read"}},
+		{"permissions/delete", "topic=a", "done=rule-deleted", &pb.DeleteRuleRequest{AllClients: true, Topic: "a"}},
+		{"keys/create", "role=viewer&life=never", "the-secret", &pb.CreateApiKeyRequest{KeyRole: "viewer"}},
+		{"keys/create", "life=never", "Choose a role", nil},
+		{"keys/revoke", "id=ab&scope=metrics", "done=key-revoked", &pb.DeleteApiKeyRequest{Key: "ab", Scope: "metrics"}},
+		{"bridges/stop", "name=b&node=n1", "done=bridge-stopped", &pb.StopBridgeRequest{Name: "b"}},
+		{"bridges/start", "name=b&node=n1", "done=bridge-started", &pb.StartBridgeRequest{Name: "b"}},
+		{"settings/set", "key=k&value=5", "n2 is unreachable", &pb.SetSettingsRequest{Changes: []*pb.SettingChange{{Key: "k", Value: "5"}}, All: true}},
+		{"settings/set", "key=k&value=5&node=n1", "done=setting-set", &pb.SetSettingsRequest{Changes: []*pb.SettingChange{{Key: "k", Value: "5"}}, Node: "n1"}},
+		{"settings/reset", "key=k", "done=setting-reset", &pb.ResetSettingsRequest{Key: "k", All: true}},
+		{"settings/reset", "", "name of the setting is missing", nil},
+		{"messages/publish", "topic=t&payload=p&qos=2&retain=1", "was published", &pb.PublishMessageRequest{Topic: "t", Payload: []byte("p"), Qos: 2, Retain: true}},
+		{"messages/publish", "topic=t&qos=x", "The QoS must be", nil},
+		{"messages/subscribe", "filter=t", "&lt;b&gt;</code>", &pb.WatchMessagesRequest{Topic: "t", Count: listenMessages, Duration: durationpb.New(listenTime)}},
+	} {
+		a := &api{id: "<b>"}
+		form, err := url.ParseQuery(tc.form)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, result := enter(t, newConsole(a, keyRing(), 1), "boss").post(tc.path, form)
+		if d := cmp.Diff(tc.want, a.changed, protocmp.Transform()); d != "" || !strings.Contains(result, tc.result) {
+			t.Errorf("%s %s: %s\n%s", tc.path, tc.form, d, result)
+		}
+	}
+}
+
+func TestViewersSeeNoFormsThatChangeAnything(t *testing.T) {
+	v := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "guest")
+	for _, path := range everyPage() {
+		if _, text := v.page(path); strings.Count(text, `method="post"`) > 1 && path != "keys" { // one logs out; the API refuses to list keys
+			t.Errorf("%s has a form", path)
+		}
+	}
+}
+
+func TestSelectedClients(t *testing.T) {
+	a := &api{id: "c1"}
+	v := enter(t, newConsole(a, keyRing(), 1), "boss")
+	form := url.Values{"client": {clientQuery("m", "a\nb"), clientQuery("", "c1")}, "back": {Path + "clients?node=n1"}}
+	_, target := v.post("clients/disconnect", form)
+	if _, text := v.page(strings.TrimPrefix(target, Path)); !strings.Contains(target, "node=n1") || !strings.Contains(text, "Disconnected 2 clients.") {
+		t.Errorf("%s: %s", target, text)
+	}
+	if len(a.ended) != 2 || a.ended[0].GetClientId() != "a\nb" || a.ended[0].GetMountpoint() != "m" || a.ended[0].GetCleanup() {
+		t.Errorf("%v", a.ended)
+	}
+	form.Set("cleanup", "1")
+	form.Set("back", "https://example.org/console/")
+	if _, target := v.post("clients/disconnect", form); target != Path+"?deleted=2" || !a.ended[2].GetCleanup() {
+		t.Errorf("%s, %v", target, a.ended)
+	}
+	if code, _ := v.post("clients/disconnect", url.Values{}); code != http.StatusBadRequest {
+		t.Errorf("%d without a selection", code)
+	}
+}
+
+func TestTotalOfClients(t *testing.T) {
+	a := &api{id: "c1"}
+	v := enter(t, newConsole(a, keyRing(), 1), "guest")
+	for query, want := range map[string]string{"": ">3 clients", "node=n1": ">3 matching clients", "state=online": ">1,234 matching clients"} {
+		if _, text := v.page("clients?" + query); !strings.Contains(text, want) {
+			t.Errorf("%q lacks %q: %s", query, want, text)
+		}
+	}
+	a.isCountSlow = true
+	if _, text := v.page("clients?state=online"); !strings.Contains(text, "More than 1 matching client") || !strings.Contains(text, "count=all") {
+		t.Error(text)
+	}
+}
+
+func TestProblemsAreSortedBySeverityAndAmount(t *testing.T) {
+	node := func(name, metric string, n int64) answer[state] {
+		h := history(pb.MetricType_METRIC_TYPE_COUNTER, 0, n)
+		h.Series[0].Name = metric
+		return answer[state]{Node: name, Value: state{history: h}}
+	}
+	view := &pb.ShowClusterResponse{Members: []*pb.Member{{Node: "cordoned", Running: true, Cordoned: true}, {Node: "down"}}}
+	list := problemsOf(view, []answer[state]{node("refusing", refusedMetric, 1000), node("few", droppedMetric, 2), node("many", droppedMetric, 402)}, nil)
+	var got []string
+	for _, p := range list {
+		got = append(got, strings.Fields(p.Text)[0])
+	}
+	if want := []string{"The", "down", "many", "few", "refusing", "cordoned"}; !slices.Equal(got, want) || list.Summary() != "2 critical problems and 4 warnings" {
+		t.Errorf("%v: %s", got, list.Summary())
+	}
+}
+
+func TestOneChangeOnAllNodesIsOneAction(t *testing.T) {
+	entry := func(ms int, node, caller, onBehalfOf, code string) *pb.AuditEntry {
+		return &pb.AuditEntry{
+			Time: timestamppb.New(time.UnixMilli(int64(ms))), Node: node, Caller: caller, For: onBehalfOf, Method: "SettingService/SetSettings", Code: code,
+			Arguments: `{"changes":[{"key":"a","value":"1"}], "all":true}`,
+		}
+	}
+	actions := mergeForwarded([]*pb.AuditEntry{
+		entry(100, "n1", "uid 0", "", "OK"), entry(300, "n1", "uid 0", "", "OK"),
+		entry(99, "n2", "node n1", "uid 0", "OK"), entry(299, "n2", "node n1", "uid 0", "OK"), entry(99, "n3", "node n1", "uid 0", "OK"),
+		entry(299, "n3", "node n1", "uid 0", "Internal"), entry(60_000, "n4", "node n1", "uid 0", "OK"), entry(99, "n5", "node n1", "uid 7", "OK"),
+	})
+	var got []string
+	for _, a := range actions {
+		got = append(got, strings.Join(a.Nodes, " "))
+	}
+	if want := []string{"n1 n2 n3", "n1 n2", "n3", "n4", "n5"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+	if got := actions[0].Fields(); !slices.Equal(got, []argument{{"all", "true"}, {"changes", "a=1"}}) {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestSettingsThatDifferBetweenNodes(t *testing.T) {
+	value := func(key, value string, origin pb.SettingOrigin) *pb.Setting {
+		return &pb.Setting{Key: key, Value: value, Origin: origin}
+	}
+	const file, byDefault = pb.SettingOrigin_SETTING_ORIGIN_FILE, pb.SettingOrigin_SETTING_ORIGIN_DEFAULT
+	settings, failures := groupSettings([]*pb.NodeSettings{
+		{Node: "n1", Settings: []*pb.Setting{value("a", "1", byDefault), value("b", "1", file), value("c", "1", file), value("d", "1", file)}},
+		{Node: "n2", Settings: []*pb.Setting{value("a", "1", byDefault), value("b", "1", byDefault), value("c", "2", file)}},
+		{Node: "n3", Error: "down"},
+	})
+	var differs, isDefault []bool
+	for _, s := range settings {
+		differs, isDefault = append(differs, s.Differs), append(isDefault, s.isDefault())
+	}
+	if !slices.Equal(differs, []bool{false, false, true, true}) || !slices.Equal(isDefault, []bool{true, false, false, false}) || len(failures) != 1 {
+		t.Errorf("differ: %v, default: %v, failures: %v", differs, isDefault, failures)
+	}
+}
