@@ -213,7 +213,8 @@ func (k *container) addListener(key string, port uint16, everywhere bool) {
 	}
 	k.setDefault(key, address.String())
 	if isWritten && written != address {
-		k.warn(key, former.at, fmt.Sprintf("%s is %s: as in VerneMQ's image, only an environment variable can change the address of this listener", key,
+		k.warn(key, former.at, fmt.Sprintf("%s is %s: as in VerneMQ's container image, only an environment variable can change the "+
+			"address of this listener", key,
 			address))
 	}
 }

@@ -35,9 +35,9 @@ func (k *container) configureCluster() {
 	if e := k.c.entries["nodename"]; e == nil || e.at.Kind == FromFile && strings.HasPrefix(e.value, "VerneMQ@") {
 		k.setDefault("nodename", "VerneMQ@"+host)
 		if e := k.c.entries[seedsKey]; e != nil && host == k.address.String() {
-			k.warn("nodename", e.at, "the node is named after its IP address. If the container restarts with its data and gets "+
-				"an address that another node used before, the node cannot start; "+
-				"give the containers fixed addresses, or set "+dockerPrefix+"NODENAME to each container's DNS name")
+			k.warn("nodename", e.at, "the node is named after its IP address. "+
+				"The node cannot start if its container restarts with the former address of another node. "+
+				"To avoid this, give the containers fixed addresses, or set "+dockerPrefix+"NODENAME to each container's DNS name")
 		}
 	}
 	k.openClusterPort()
@@ -92,9 +92,10 @@ func (k *container) discoverPods(at Origin) string {
 			seeds = append(seeds, fmt.Sprintf("%s-%d.%s?", set[1], i, domain))
 		}
 		k.setVerbatim(seedsKey, strings.Join(seeds, ", "), at)
-		k.warn(at.Name, at, "the cluster consists of the pods of the StatefulSet "+set[1]+", found by DNS; label selectors have no effect. "+
-			"If the readiness probe is /health, the headless service needs publishNotReadyAddresses. "+
-			"A pod that has lost its data can rejoin only while a majority of the pods is running, so use persistent volumes, or at least three replicas")
+		k.warn(at.Name, at, "the cluster consists of the pods of the StatefulSet "+set[1]+", found by DNS; "+
+			"label selectors have no effect. If the readiness probe is /health, the headless service needs publishNotReadyAddresses. "+
+			"A pod that has lost its data can rejoin only while a majority of the pods is running. "+
+			"Use persistent volumes, or run at least three replicas")
 	}
 	return pod + "." + domain
 }

@@ -134,8 +134,9 @@ func (b *builder) warnOfUnreachableNode() {
 			host = h
 		}
 		if a, err := netip.ParseAddr(host); host != "localhost" && (err != nil || !a.IsLoopback()) {
-			b.warn(seedsKey, seeds.at, "this node cannot form a cluster with "+host+" while its cluster port is on loopback: "+
-				"set listener.vmq.clustering and nodename to an address that other machines can reach, and set distributed_cookie")
+			b.warn(seedsKey, seeds.at, "this node cannot form a cluster with "+host+" while this node's cluster port is on "+
+				"loopback: set listener.vmq.clustering and nodename to an address that other machines can reach, and set "+
+				"distributed_cookie")
 			return
 		}
 	}

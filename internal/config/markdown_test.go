@@ -71,7 +71,7 @@ func (s *Setting) meaning() string {
 		text += " Alias: `" + strings.Join(s.Aliases, "`, `") + "`."
 	}
 	if s.Needs != "" {
-		text += " Applies only while `" + s.Needs + "` is on."
+		text += " This setting applies only while `" + s.Needs + "` is on."
 	}
 	return text
 }
@@ -148,16 +148,19 @@ func cell(s string) string { return strings.ReplaceAll(s, "|", `\|`) }
 const listenerHead = `
 ### Options of listeners
 
-A listener option can be set at up to three levels, and the most specific one applies: for one listener as listener.TYPE.NAME.OPTION (n),
-for all listeners of a type as listener.TYPE.OPTION (t), or for all listeners as listener.OPTION (a). The first table shows which levels
-exist for each type of listener.
+You can set a listener option for one listener, for all listeners of one type, or for all listeners. If an option is set in several of
+these ways, the most specific setting applies. The first table uses a letter for each way in which an option can be set:
+
+- n: for one listener, as listener.TYPE.NAME.OPTION
+- t: for all listeners of a type, as listener.TYPE.OPTION
+- a: for all listeners, as listener.OPTION
 
 `
 
 const missingHead = `
 ## Settings of VerneMQ that do nothing
 
-The broker starts with a file that contains these settings, unless the status says otherwise.
+A configuration file may contain these settings. A setting prevents the broker from starting only if its status in the table says so.
 
 `
 

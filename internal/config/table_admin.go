@@ -16,7 +16,7 @@ func authSettings() []Setting {
 		},
 		{
 			Key: "vmq_passwd.password_file", Type: TypeFile, Default: "<etc>/vmq.passwd", Runtime: true,
-			Doc: "The password file. If it does not exist, the plugin accepts no client.",
+			Doc: "The password file. If the file does not exist, the plugin vmq_passwd accepts no clients.",
 		},
 		{
 			Key: "vmq_passwd.password_reload_interval", Type: TypeDuration, Unit: Seconds, Default: "10", Runtime: true,
@@ -24,17 +24,18 @@ func authSettings() []Setting {
 		},
 		{
 			Key: "vmq_passwd.max_checks_per_address", Type: TypeInt, Min: 0, Max: atLeast, Default: "1000", Runtime: true,
-			Doc: "The maximum number of running and waiting password checks for one IP address; 0 means no limit. " +
-				"Further clients are told that the server is busy. Clients whose password was verified earlier do not count toward the limit.",
+			Doc: "The maximum number of password checks for one IP address that may be running or waiting at the same time; " +
+				"0 means no limit. When the limit is reached, further clients are refused with the reason that the server is busy. " +
+				"Clients whose password was verified earlier do not count toward the limit.",
 		},
 		{
 			Key: "vmq_passwd.max_checks_per_user", Type: TypeInt, Min: 0, Max: atLeast, Default: "20", Runtime: true,
-			Doc: "The maximum number of running and waiting checks of different passwords for one user name; 0 means no limit. " +
-				"Further clients are told that the server is busy.",
+			Doc: "The maximum number of different passwords for one user name that the broker checks or queues at the same time; " +
+				"0 means no limit. When the limit is reached, further clients are refused with the reason that the server is busy.",
 		},
 		{
 			Key: "vmq_acl.acl_file", Type: TypeFile, Default: "<etc>/vmq.acl", Runtime: true,
-			Doc: "The ACL file. If it does not exist, the plugin allows no topic.",
+			Doc: "The ACL file. If the file does not exist, the plugin vmq_acl allows no topics.",
 		},
 		{
 			Key: "vmq_acl.acl_reload_interval", Type: TypeDuration, Unit: Seconds, Default: "10", Runtime: true,
@@ -43,13 +44,15 @@ func authSettings() []Setting {
 		{
 			Key: "authentication_methods", Type: TypeList, Runtime: true, Connect: true,
 			Doc: "The methods that MQTT 5 clients may use for enhanced authentication (AUTH packets). " +
-				"SCRAM-SHA-256 uses password file entries written by broker passwd --scram. OAUTH2-JWT and CUSTOM-JWT are handled by vmq_jwt, and other " +
-				"methods are passed to plugins. A client that requests a method not listed here is refused with reason code 0x8C.",
+				"The method SCRAM-SHA-256 needs password file entries that were written with `broker passwd --scram`. " +
+				"The plugin vmq_jwt handles the methods OAUTH2-JWT and CUSTOM-JWT. " +
+				"The broker passes all other methods to the plugins. " +
+				"A client that requests a method not listed here is refused with reason code 0x8C.",
 		},
 		{
 			Key: "authentication_max_rounds", Type: TypeInt, Min: 1, Max: 1000, Default: "10", Runtime: true, Connect: true,
-			Doc: "The maximum number of packets that a client may send during one enhanced authentication. " +
-				"The whole exchange must finish within mqtt_connect_timeout.",
+			Doc: "The maximum number of packets that a client may send during one MQTT 5 enhanced authentication. " +
+				"The whole authentication must finish within mqtt_connect_timeout.",
 		},
 		{
 			Key: "crl_refresh_interval", Type: TypeDuration, Default: "60000",
@@ -58,7 +61,7 @@ func authSettings() []Setting {
 		{
 			Key: "logging.obfuscation_secret", Secret: true, Default: "random", Status: NoEffect,
 			Reason: "credentials are neither logged nor kept after authentication",
-			Doc:    "Secret that hides credentials in memory and logs.",
+			Doc:    "The secret with which VerneMQ hides credentials in memory and in logs.",
 		},
 	}
 }
@@ -67,63 +70,74 @@ func adminSettings() []Setting {
 	return append([]Setting{
 		{
 			Key: "admin.socket", Type: TypeFile, Default: "<run>/admin.sock",
-			Doc: "The Unix socket through which mqadmin connects to the broker. root and the broker's own user have the admin role on it.",
+			Doc: "The Unix socket through which mqadmin connects to the broker. " +
+				"The root user and the user that runs the broker have the admin role on this socket.",
 		},
 		{Key: "admin.socket.group", Doc: "A system group whose members also have the admin role on admin.socket."},
 		{
 			Key: "admin.listener", Type: TypeAddress,
-			Doc: "The address (ip:port) on which mqadmin can connect over the network, using TLS and either a client certificate or an API key. " +
-				"By default there is no such listener.",
+			Doc: "The address (ip:port) on which mqadmin can connect over the network. " +
+				"Connections to this address use TLS, and authenticate with a client certificate or an API key. " +
+				"By default, the admin API does not listen on the network.",
 		},
 		{
 			Key: "admin.cafile", Type: TypeFile, MustExist: true,
-			Doc: "The CA certificates (PEM) that verify client certificates on admin.listener. If this is not set, clients need an API key.",
+			Doc: "The CA certificates (PEM) that verify client certificates on admin.listener. " +
+				"If no CA certificates are set, clients must use an API key.",
 		},
 		{Key: "admin.certfile", Type: TypeFile, MustExist: true, Doc: "The server certificate (PEM) for admin.listener."},
 		{Key: "admin.keyfile", Type: TypeFile, MustExist: true, Doc: "The private key (PEM) for admin.certfile."},
 		{
 			Key: "admin.max_concurrent_calls", Type: TypeInt, Min: 1, Max: 65536, Default: "64",
-			Doc: "The maximum number of concurrent admin API calls; further calls wait. The limit applies separately to admin.socket, to each role on " +
-				"admin.listener, and to each role over HTTP.",
+			Doc: "The maximum number of concurrent admin API calls; further calls wait. " +
+				"Calls on admin.socket are counted separately from calls on admin.listener and calls over HTTP. " +
+				"On admin.listener and over HTTP, each role has its own limit.",
 		},
 		{
 			Key: "admin.max_streams", Type: TypeInt, Min: 1, Max: 65536, Default: "64",
-			Doc: "The maximum number of open event and trace streams; further streams are refused. The limit applies per role, like admin.max_concurrent_calls.",
+			Doc: "The maximum number of open event and trace streams; further streams are refused. " +
+				"Each role has its own limit, as with admin.max_concurrent_calls.",
 		},
 		{
 			Key: "admin.max_regexp_size", Type: TypeInt, Min: 1, Max: 1 << 24, Default: "100000",
 			Doc: "The maximum total size of the regular expressions in the filters of one request. " +
-				"The size of an expression is its length with all repetitions expanded. A character class or range outside ASCII " +
-				"adds 1000 to the size, or 10,000 if the expression ignores case with (?i).",
+				"The size of a regular expression is its length after repetitions such as a{3} have been written out. " +
+				"Each character class or range with non-ASCII characters adds 1000 to the size. " +
+				"In a case-insensitive expression (?i), each non-ASCII class or range adds 10,000 instead.",
 		},
 		{
 			Key: "admin.max_list_entries", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "2000",
-			Doc: "The maximum number of entries in each list of a read request to the admin API, such as its fields, filters or metric names. " +
-				"A request with more entries is refused.",
+			Doc: "The maximum number of fields, filters, metric names or other list entries in a read request to the admin API. " +
+				"The limit applies to each list separately. A request with a longer list is refused.",
 		},
 		{
 			Key: "admin.max_viewer_message_size", Type: TypeBytes, Default: "24MB",
-			Doc: "The largest queued message that the broker reads from disk for a viewer; 0 means no limit. Listing a message takes up to three times " +
-				"its size in memory, even if the payload is not shown. A request is refused if the broker would have to read a larger message to answer it.",
+			Doc: "The size of the largest queued message that a caller with the viewer role may list from disk; 0 means no limit. " +
+				"Listing a message takes up to three times its size in memory, even if the payload is not shown. " +
+				"The broker refuses a viewer's request if the response would require reading a message above this limit.",
 		},
 		{
 			Key: "admin.max_viewer_bytes", Type: TypeBytes, Default: "8MB",
-			Doc: "A memory limit for callers with the viewer role; 0 means no limit. The limit applies to each payload in a " +
-				"list. It also applies to the total size of the rows that one call holds in memory for sorting or merging. The complete " +
-				"response may be larger.",
+			Doc: "A memory limit for callers with the viewer role; 0 means no limit. " +
+				"No single payload in a list may exceed this limit. " +
+				"The limit also applies to the total size of the rows that one call holds in memory for sorting or merging. " +
+				"The complete response may be larger than the limit.",
 		},
 		{
 			Key: "admin.max_connections", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "1000",
-			Doc: "The maximum number of connections to admin.socket, and separately to admin.listener. Further connections wait.",
+			Doc: "The maximum number of connections to admin.socket. The same limit applies separately to admin.listener. Further connections wait.",
 		},
 		{
 			Key: "admin.max_failed_logins", Type: TypeInt, Min: 0, Max: 1 << 20, Default: "10",
-			Doc: "The maximum number of invalid or expired API keys per minute from one address, on admin.listener and over HTTP; 0 means no limit. " +
-				"Further attempts are refused, but valid keys of at least 16 characters are still accepted.",
+			Doc: "The maximum number of failed logins per minute from one address; 0 means no limit. " +
+				"A failed login is a request with an invalid or expired API key, on admin.listener or over HTTP. " +
+				"When an address reaches the limit, the broker refuses its further attempts. " +
+				"A valid API key of at least 16 characters is accepted even from an address that has reached the limit.",
 		},
 		{
 			Key: "admin.max_failed_addresses", Type: TypeInt, Min: 2, Max: 1 << 24, Default: "4096",
-			Doc: "The maximum number of addresses that are tracked for admin.max_failed_logins. When there are more, the older half is forgotten.",
+			Doc: "The maximum number of addresses that are tracked for admin.max_failed_logins. " +
+				"When the limit is exceeded, the broker forgets the older half of the tracked addresses.",
 		},
 		{Key: "max_api_keys", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "1000", Doc: "The maximum number of API keys."},
 	}, httpSettings()...)
@@ -133,50 +147,57 @@ func httpSettings() []Setting {
 	return []Setting{
 		{
 			Key: "http_modules", Type: TypeList, Default: "[vmq_metrics_http,vmq_http_mgmt_api,vmq_status_http,vmq_health_http,vmq_http_v2_api]",
-			Doc: "The modules that HTTP listeners serve, unless a listener has its own list. vmq_http_pub, rest_api and console are served only if " +
-				"they are listed.",
+			Doc: "The modules that HTTP listeners serve, unless a listener has its own list. " +
+				"The modules vmq_http_pub, rest_api and console are served only if they are listed.",
 		},
 		{
 			Key: "http_module.$name.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "noauth",
-			Doc: "Authentication for the HTTP module vmq_metrics_http, vmq_health_http or vmq_status_http. noauth allows all requests. " +
-				"apikey requires an API key with the scope metrics, health or status, sent as the HTTP Basic user name or in the header x-api-key. " +
-				"These three modules expose no data about individual clients. The API modules have their own settings.",
+			Doc: "Authentication for the HTTP module vmq_metrics_http, vmq_health_http or vmq_status_http. " +
+				"With `noauth`, all requests are allowed. " +
+				"With `apikey`, each request needs an API key with the scope of the module: metrics, health or status. " +
+				"Send the API key as the HTTP Basic user name, or in the header x-api-key. " +
+				"The metrics, health and status modules expose no data about individual clients. " +
+				"The HTTP APIs have their own authentication settings.",
 		},
 		{
 			Key: "http_module.vmq_http_mgmt_api.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "apikey",
-			Doc: "Authentication for /api/v1: apikey requires an API key with the scope mgmt, and noauth allows all requests. " +
-				"On a listener that other machines can reach, noauth applies only if it is set for that listener, as " +
-				"listener.http.NAME.http_module.vmq_http_mgmt_api.auth.mode. The same rule applies to the other APIs.",
+			Doc: "Authentication for /api/v1. With `apikey`, each request needs an API key with the scope mgmt. " +
+				"With `noauth`, all requests are allowed. " +
+				"If other machines can reach a listener, the global value `noauth` does not apply to that listener. " +
+				"To turn off authentication on such a listener, set listener.http.NAME.http_module.vmq_http_mgmt_api.auth.mode. " +
+				"The other HTTP APIs also ignore a global `noauth` on listeners that other machines can reach.",
 		},
 		{
 			Key: "http_module.vmq_http_pub.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "apikey",
-			Doc: "Authentication for publishing over HTTP: apikey requires an API key with the scope httppub, and noauth does not. " +
-				"In both cases the plugins also check the MQTT client named in the request.",
+			Doc: "Authentication for publishing over HTTP. With `apikey`, each request needs an API key with the scope httppub. " +
+				"With `noauth`, no API key is needed. In both modes, the plugins also check the MQTT client that the request names.",
 		},
 		{
 			Key: "http_module.vmq_http_v2_api.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "apikey",
-			Doc: "Authentication for /api/v2: apikey requires an API key with the scope api2, and noauth allows all requests.",
+			Doc: "Authentication for /api/v2. With `apikey`, each request needs an API key with the scope api2. With `noauth`, all requests are allowed.",
 		},
 		{
 			Key: "http_module.rest_api.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "apikey",
-			Doc: "Authentication for /api/v3: apikey requires an API key with the scope mgmt, and noauth allows all requests.",
+			Doc: "Authentication for /api/v3. With `apikey`, each request needs an API key with the scope mgmt. With `noauth`, all requests are allowed.",
 		},
 		{
 			Key: "http_module.console.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "apikey",
-			Doc: "Authentication for the web console at /console. With apikey, users log in with a client certificate or an API key that has the scope " +
-				"mgmt. With noauth, everyone has administrator access.",
+			Doc: "Authentication for the web console at /console. " +
+				"With `apikey`, users log in with a client certificate or an API key that has the scope mgmt. " +
+				"With `noauth`, everyone has administrator access.",
 		},
 		{
 			Key: "console.login_lifetime", Type: TypeDuration, Unit: Seconds, Default: "43200",
-			Doc: "How long a login to the web console is valid. It also ends when its API key is deleted or expires.",
+			Doc: "How long a login to the web console is valid. A login also ends when its API key is deleted or expires.",
 		},
 		{
 			Key: "min_apikey_length", Type: TypeInt, Min: 0, Max: 1024, Default: "16",
-			Doc: "The minimum length of a key for api-key add. Generated keys have 32 characters, or this length if it is greater.",
+			Doc: "The minimum length of a key that is added with `mqadmin api-key add`. " +
+				"Generated keys have 32 characters, unless this setting requires more.",
 		},
 		{
 			Key: "max_apikey_expiry_days", Type: TypeInt, Min: 0, Max: atLeast, Words: []string{"undefined"}, Default: "undefined",
-			Doc: "The maximum lifetime of an API key, in days. If this is set, api-key create requires expires=.",
+			Doc: "The maximum lifetime of an API key, in days. If a maximum lifetime is set, `mqadmin api-key create` requires the argument expires=.",
 		},
 		{
 			Key: "vmq_web_ui.$section.$option", Status: NoEffect, Reason: "the status page has no settings of its own",
@@ -197,35 +218,36 @@ func metricSettings() []Setting {
 	return []Setting{
 		{
 			Key: "systree_enabled", Type: TypeFlag, Default: on, Runtime: true,
-			Doc: "Publish this node's metrics under $SYS/<node>/. Each _ in a metric name starts a new topic level, as in " +
-				"$SYS/VerneMQ@10.0.0.1/mqtt/publish/received. Clients can subscribe to these topics but cannot publish to them.",
+			Doc: "Publish this node's metrics under $SYS/<node>/. " +
+				"Each underscore in a metric name becomes a slash in the topic, as in $SYS/VerneMQ@10.0.0.1/mqtt/publish/received. " +
+				"Clients can subscribe to the $SYS topics but cannot publish to them.",
 		},
 		{
 			Key: "systree_interval", Type: TypeDuration, Form: "0, or at least 100 ms, as a number of milliseconds or a duration such as 90s",
 			check: checkPause, Default: "20000", Runtime: true, Needs: "systree_enabled",
-			Doc: "How often the $SYS topics are published; 0 disables them. The first update is published one second after " +
-				"startup. An update is skipped if the previous one is still being delivered, which is counted in " +
+			Doc: "How often the $SYS topics are published; 0 disables them. The first update is published one second after startup. " +
+				"If the previous update is still being delivered, the broker skips the next update and counts it in the metric " +
 				"systree_rounds_skipped.",
 		},
 		{
 			Key: "systree_mountpoint", Runtime: true, Needs: "systree_enabled",
-			Doc: "The mountpoint of $SYS messages. Clients on other mountpoints do not receive them.",
+			Doc: "The mountpoint of $SYS messages. Clients on other mountpoints do not receive $SYS messages.",
 		},
 		{Key: "systree_qos", Type: TypeInt, Min: 0, Max: 2, Default: "0", Runtime: true, Needs: "systree_enabled", Doc: "The QoS of $SYS messages."},
 		{
 			Key: "systree_retain", Type: TypeFlag, Default: off, Runtime: true, Needs: "systree_enabled",
-			Doc: "Retain $SYS messages, so that new subscribers receive values immediately. Every value of every node is then replicated to all nodes " +
-				"once per systree_interval.",
+			Doc: "Retain $SYS messages, so that new subscribers receive values immediately. If $SYS messages are retained, every node " +
+				"replicates all of its $SYS values to the other nodes once per systree_interval.",
 		},
 		{
 			Key: "systree_reg_view", Default: "vmq_reg_trie", Status: NoEffect, Reason: "the broker has a single routing index",
-			Doc: "Routing view of $SYS messages.",
+			Doc: "The routing table implementation that VerneMQ uses for $SYS messages.",
 		},
 		{Key: "prometheus_namespace", Default: "vernemq_", Doc: `The prefix of all metric names on /metrics. Use "" for no prefix.`},
 		{
 			Key: "graphite_enabled", Type: TypeFlag, Default: off, Runtime: true,
 			Doc: "Push this node's metrics to Graphite, using its plaintext protocol over TCP. " +
-				"Each _ in a metric name becomes a dot, as in mqtt.publish.received.",
+				"Each underscore in a metric name becomes a dot, as in mqtt.publish.received.",
 		},
 		{Key: "graphite_host", Default: "localhost", Runtime: true, Needs: "graphite_enabled", Doc: "The host of the Graphite server."},
 		{
@@ -245,17 +267,17 @@ func metricSettings() []Setting {
 		{
 			Key: "graphite_reconnect_timeout", Type: TypeDuration, Form: "at least 100 ms, as a number of milliseconds or a duration such as 90s",
 			check: checkInterval, Default: "15000", Runtime: true, Needs: "graphite_enabled",
-			Doc: "How long to wait before reconnecting after an error, randomized by up to 25 %. " +
+			Doc: "How long to wait before reconnecting to Graphite after an error. The broker varies the wait randomly by up to 25 %. " +
 				"The wait doubles with each failed attempt, up to eight times this value.",
 		},
 		{
 			Key: "graphite_prefix", Runtime: true, Needs: "graphite_enabled",
-			Doc: "The prefix of all metric paths. Give each node its own prefix if several nodes push to the same Graphite server; " +
-				"otherwise their values are mixed.",
+			Doc: "The prefix of all metric paths. " +
+				"If several nodes push to the same Graphite server, give each node its own prefix, so that their values are not mixed.",
 		},
 		{
 			Key: "graphite_api_key", Secret: true, Runtime: true, Needs: "graphite_enabled",
-			Doc: "The API key for a hosted Graphite service. It is placed before the prefix.",
+			Doc: "The API key for a hosted Graphite service. The broker puts the key at the start of every metric path, before the prefix.",
 		},
 		{
 			Key: "graphite_include_labels", Type: TypeFlag, Default: off, Runtime: true, Needs: "graphite_enabled",

@@ -6,8 +6,10 @@ import "slices"
 // connects again.
 func bridgeSettings() []Setting {
 	out := []Setting{
-		{Key: "vmq_bridge.clique_lead_line", Status: NoEffect, Reason: "the usage is built in", Doc: "Line in the usage of vmq-admin."},
-		{Key: "vmq_bridge.registry_mfa", Status: NoEffect, Reason: "it refers to an Erlang function", Doc: "Erlang function; VerneMQ removed it."},
+		{Key: "vmq_bridge.clique_lead_line", Status: NoEffect, Reason: "the help text of mqadmin is built in",
+			Doc: "A line in the help text of vmq-admin."},
+		{Key: "vmq_bridge.registry_mfa", Status: NoEffect, Reason: "it refers to an Erlang function", Doc: "An Erlang function. " +
+			"VerneMQ has removed this setting."},
 	}
 	for _, t := range []string{"tcp", "ssl"} {
 		for _, s := range bridgeOptions(t) {
@@ -22,16 +24,18 @@ func bridgeSettings() []Setting {
 func bridgeOptions(bridgeType string) []Setting {
 	const stored = "messages for the remote broker are always queued in the message store"
 	rows := []Setting{
-		{Key: "", Doc: "The address (host:port) of the remote broker for this " + bridgeType + " bridge. All nodes of a cluster can have the same bridge " +
-			"configured; one of them runs it. " +
+		{Key: "", Doc: "The address (host:port) of the remote broker for this " + bridgeType + " bridge. " +
+			"You can configure the same bridge on all nodes of a cluster, and only one node at a time runs the bridge. " +
 			"Removing a bridge deletes its queued messages."},
 		{
 			Key: ".cleansession", Type: TypeFlag, Default: off,
-			Doc: "Connect with a clean session. The remote broker then discards the bridge's subscriptions and queued messages when the connection ends.",
+			Doc: "Connect with a clean session. With a clean session, the remote broker discards the bridge's subscriptions and " +
+				"queued messages when the connection ends.",
 		},
 		{
 			Key: ".client_id", Default: "auto",
-			Doc: "The client id at the remote broker. With auto, it is derived from the cluster id and the name of the bridge.",
+			Doc: "The client id that the bridge uses on the remote broker. " +
+				"With the value `auto`, the client id is derived from the cluster id and the name of the bridge.",
 		},
 		{Key: ".mountpoint", Doc: "The mountpoint that the bridge uses on this broker."},
 		{
@@ -39,18 +43,20 @@ func bridgeOptions(bridgeType string) []Setting {
 			Doc: "The keep-alive interval. The bridge reconnects if the remote broker sends nothing for 1.5 times this interval.",
 		},
 		{Key: ".persistent_queue", Type: TypeFlag, Default: off, Status: NoEffect, Reason: stored, Doc: "Keep outgoing messages on disk."},
-		{Key: ".queue_dir", Type: TypeDir, Status: NoEffect, Reason: stored, Doc: "Directory of that queue."},
+		{Key: ".queue_dir", Type: TypeDir, Status: NoEffect, Reason: stored, Doc: "The directory in which VerneMQ stores the bridge's outgoing messages."},
 		{Key: ".username", Doc: "The user name for the remote broker."},
 		{Key: ".password", Secret: true, Doc: "The password for the remote broker."},
-		{Key: ".segment_size", Type: TypeBytes, Default: "4096", Status: NoEffect, Reason: stored, Doc: "Size of a segment of the queue on disk."},
+		{Key: ".segment_size", Type: TypeBytes, Default: "4096", Status: NoEffect, Reason: stored, Doc: "The size of one segment of " +
+			"VerneMQ's on-disk bridge queue."},
 		{
 			Key: ".outgoing_batch_size", Type: TypeInt, Min: 1, Max: atLeast, Default: "100", Status: NoEffect, Reason: stored,
-			Doc: "Messages that are taken from the queue at once.",
+			Doc: "How many messages VerneMQ takes from the bridge queue at once.",
 		},
 		{
 			Key: ".topic.$topic_id",
 			Doc: "A forwarding rule: PATTERN [out|in|both] [QOS] [retain] [LOCAL_PREFIX REMOTE_PREFIX]. " +
-				"Give both prefixes or neither, and write $empty for an empty prefix. A * at the end of the pattern means #.",
+				"Give both prefixes or neither, and write $empty for an empty prefix. " +
+				"An asterisk (*) at the end of the pattern is treated as the MQTT wildcard #.",
 		},
 		{
 			Key: ".restart_timeout", Type: TypeDuration, Unit: Seconds, Default: "10",
@@ -58,7 +64,8 @@ func bridgeOptions(bridgeType string) []Setting {
 		},
 		{
 			Key: ".try_private", Type: TypeFlag, Default: on,
-			Doc: "With MQTT 3, first try the protocol levels for bridges, which tell the remote broker not to send the bridge's own messages back.",
+			Doc: "If the bridge uses MQTT 3, first try to connect with the bridge variant of the protocol. " +
+				"The bridge variant tells the remote broker not to send the bridge's own messages back.",
 		},
 		{
 			Key: ".mqtt_version", Type: TypeEnum, Words: []string{"3", "4", "5"}, Default: "3",
@@ -71,9 +78,10 @@ func bridgeOptions(bridgeType string) []Setting {
 		},
 		{
 			Key: ".max_inflight_messages", Type: TypeInt, Min: 0, Max: 32767, Default: "0",
-			Doc: "The maximum number of QoS 1 and 2 messages in flight to the remote broker. With 0, the bridge uses 20 for MQTT 3, and the remote " +
-				"broker's Receive Maximum (at most 1000) for MQTT 5. The bridge halves this automatic value if one of its rules " +
-				"forwards messages with QoS 2.",
+			Doc: "The maximum number of QoS 1 and 2 messages in flight to the remote broker. " +
+				"With the value 0, the bridge chooses the limit automatically. The automatic limit is 20 for MQTT 3. " +
+				"For MQTT 5, the automatic limit is the remote broker's Receive Maximum, but at most 1000. " +
+				"If any rule of the bridge forwards messages with QoS 2, the automatic limit is halved.",
 		},
 		{
 			Key: ".max_message_rate", Type: TypeInt, Min: 0, Max: atLeast, Default: "0",
@@ -82,17 +90,17 @@ func bridgeOptions(bridgeType string) []Setting {
 		{
 			Key: ".answer_timeout", Type: TypeDuration, Unit: Seconds, Min: 1000, Max: 3_600_000, Default: "10",
 			Doc: "How long the bridge waits for a response to PUBLISH or SUBSCRIBE before it reconnects and sends the packet again. " +
-				"One second is added for every 8 KB in flight.",
+				"The bridge waits one extra second for every 8 KB of unacknowledged messages.",
 		},
 		{
 			Key: ".max_attempts", Type: TypeInt, Min: 3, Max: 1000, Default: "5",
-			Doc: "The number of attempts after which the bridge drops a message, if the remote broker accepts other messages but not this one. " +
-				"The number is doubled if the remote broker reports an exceeded quota. Nothing is dropped while the remote broker " +
-				"accepts no messages at all.",
+			Doc: "How often the bridge tries to send a message that the remote broker refuses, before it drops the message. " +
+				"If the remote broker reports an exceeded quota, the bridge makes twice as many attempts. " +
+				"The bridge drops a refused message only if the remote broker is accepting other messages.",
 		},
 		{
 			Key: ".pubrel_queue_ratio", Type: TypePercent, Min: 0, Max: 100, Default: "0", Status: NoEffect, Reason: stored,
-			Doc: "Share of the queue that is kept for PUBREL.",
+			Doc: "The share of VerneMQ's bridge queue that is reserved for PUBREL packets.",
 		},
 		{Key: ".inet_version", Type: TypeEnum, Words: []string{"inet", "inet6"}, Default: "inet", Doc: "Whether to connect over IPv4 (inet) or IPv6 (inet6)."},
 	}
@@ -101,7 +109,8 @@ func bridgeOptions(bridgeType string) []Setting {
 	}
 	psk := "TLS with pre-shared keys is not supported; use certificates"
 	return slices.Concat(rows, []Setting{
-		{Key: ".sni", Doc: "The host name expected in the remote broker's certificate, if it differs from the host in the address."},
+		{Key: ".sni", Doc: "The host name expected in the remote broker's certificate. " +
+			"Set this name if it differs from the host in the bridge's address."},
 		{Key: ".alpn", Doc: "The application protocol (ALPN) to request in the TLS handshake, for services that offer MQTT on port 443."},
 		{
 			Key: ".cafile", Type: TypeFile,

@@ -4,75 +4,81 @@ func clusterSettings() []Setting {
 	return append([]Setting{
 		{
 			Key: "distributed_cookie", Secret: true,
-			Doc: "The shared secret with which the nodes of a cluster authenticate each other. It is required unless the cluster port is on loopback. " +
-				"Use at least 16 random characters.",
+			Doc: "The shared secret with which the nodes of a cluster authenticate each other. " +
+				"The secret is required unless the cluster port is on loopback. Use at least 16 random characters.",
 		},
 		{
 			Key: "allow_register_during_netsplit", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
-			Doc: "Accept new connections while this node has no quorum.",
+			Doc: "Accept new connections while this node cannot reach a majority of the cluster.",
 		},
 		{
 			Key: "allow_publish_during_netsplit", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
-			Doc: "Accept published messages while this node has no quorum.",
+			Doc: "Accept published messages while this node cannot reach a majority of the cluster.",
 		},
 		{
 			Key: "allow_subscribe_during_netsplit", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
-			Doc: "Accept new subscriptions while this node has no quorum.",
+			Doc: "Accept new subscriptions while this node cannot reach a majority of the cluster.",
 		},
 		{
 			Key: "allow_unsubscribe_during_netsplit", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
-			Doc: "Accept requests to unsubscribe while this node has no quorum.",
+			Doc: "Accept requests to unsubscribe while this node cannot reach a majority of the cluster.",
 		},
 		{
 			Key: "cluster.announced_address", Form: "host:port, where the host is a name or an IP address",
-			Doc: "The address at which other nodes reach this node's cluster port, if it differs from the listening address, for example behind NAT or " +
-				"in a container with a mapped port. By default, a cluster port that listens on all addresses is announced with the host from nodename.",
+			Doc: "The address at which other nodes reach this node's cluster port. Set this address if it differs from the listening " +
+				"address, for example behind NAT or in a container with a mapped port. By default, if the cluster port listens on all " +
+				"addresses, the node announces the host from nodename to the other nodes.",
 		},
 		{
 			Key: "cluster.seeds", Form: "names or addresses, separated by commas, each as host, host:port or name@host", check: checkSeeds,
 			Doc: "The nodes that this node contacts at its first start to find its cluster, so that `cluster join` is not needed. " +
-				"List all nodes, including this one, and use the same list on every node. If none of the nodes is in a cluster yet, " +
-				"they form one as soon as all of " +
-				"them are running; until then this node accepts no clients. A node that restarts with an empty disk takes its former place in the " +
-				"cluster. Each entry must resolve to a single node. An entry that ends in ? is skipped while its name is not in DNS.",
+				"List all nodes, including this one, and use the same list on every node. " +
+				"If none of the listed nodes is in a cluster yet, they form a new cluster as soon as all of them are running. " +
+				"The node accepts no clients until the cluster has formed. " +
+				"A node that restarts with an empty disk automatically rejoins the cluster as the same member. " +
+				"Each entry in the list must resolve to a single node. " +
+				"If an entry ends with a question mark, the node skips that entry as long as its name cannot be found in DNS.",
 		},
 		{
 			Key: "netsplit_grace", Type: TypeDuration, Default: "3s",
-			Doc: "How long a node may be without a quorum before the allow_*_during_netsplit settings apply. Operations wait during this time.",
+			Doc: "How long a node waits for a majority of the cluster to become reachable before the allow_*_during_netsplit settings " +
+				"apply. During this time, client operations wait instead of failing.",
 		},
 		{
 			Key: "metadata.leader_timeout", Type: TypeDuration, Min: 200, Max: 60_000, Default: "1500",
-			Doc: "How long the metadata leader may be silent before the other nodes elect a new one. " +
-				"A leader also steps down if it does not hear from a majority for this long. Time during which this node's own process was paused is not " +
-				"counted. Raise this setting on machines with long pauses, and use the same value on all nodes.",
+			Doc: "How long the nodes wait to hear from the Raft leader before they elect a new leader. " +
+				"The leader also steps down if it does not hear from a majority of the nodes for this long. " +
+				"If a node's own process is paused, the node does not count the pause toward this timeout. " +
+				"Raise this setting on machines with long pauses, and use the same value on all nodes.",
 		},
 		{
 			Key: "remote_enqueue_timeout", Type: TypeDuration, Words: []string{infinity}, Default: "5000", Runtime: true,
-			Doc: "How long a client that reconnects to another node waits for its queue from the previous node. " +
-				"After this time the connection proceeds without the queue.",
+			Doc: "How long a client that reconnects to a different node waits for its queued messages to arrive from the previous " +
+				"node. If the messages do not arrive in time, the client is connected without them.",
 		},
 		{
 			Key: "link_ack_timeout", Type: TypeDuration, Default: "2s",
-			Doc: "A link to another node is considered down if it receives no acknowledgement for this long. " +
-				"Its messages are then written to the spool on disk.",
+			Doc: "How long a node waits for an acknowledgement from another node before it considers the connection between them down. " +
+				"While the connection is down, messages for the other node are stored on disk.",
 		},
 		{
 			Key: "outgoing_clustering_buffer_size", Type: TypeBytes, Default: "67108864",
-			Doc: "The size of the memory buffer for each slow or unreachable node. When it is full, messages that only clean sessions need are dropped " +
-				"and counted.",
+			Doc: "The size of the memory buffer for each slow or unreachable node. " +
+				"When the buffer is full, the broker drops and counts the messages that are addressed only to clean sessions.",
 		},
 		{
 			Key: "incoming_clustering_buffer_size", Type: TypeBytes, Default: "268500992",
-			Doc: "The maximum size of a frame from another node, in bytes. It must be large enough for the largest message.",
+			Doc: "The maximum size of one network frame that this node accepts from another node, in bytes. " +
+				"The limit must be large enough for the largest MQTT message.",
 		},
 		{
 			Key: "outgoing_clustering_flush_threshold", Type: TypeBytes, Default: "65536", Status: NoEffect,
-			Reason: "each write starts as soon as the previous one has finished, and includes all pending data",
+			Reason: "the broker sends all pending data to another node as soon as the previous write has finished",
 			Doc:    "The maximum number of bytes in one write to another node.",
 		},
 		{
 			Key: "outgoing_cluster_handshake_ack_timeout", Type: TypeDuration, Default: "5000",
-			Doc: "The time limit for another node to authenticate when a link is established.",
+			Doc: "The time limit for another node to authenticate after it has connected to this node.",
 		},
 		{
 			Key: "cluster_ready_rpc_timeout", Type: TypeDuration, Default: "5000", Runtime: true,
@@ -80,12 +86,13 @@ func clusterSettings() []Setting {
 		},
 		{
 			Key: "cluster_spool_full", Type: TypeEnum, Words: []string{"refuse", "drop"}, Default: "refuse", Runtime: true,
-			Doc: "What happens to a message for an unreachable node when that node's spool is full. With refuse, the publisher gets no acknowledgement. " +
-				"With drop, the message is dropped and counted.",
+			Doc: "What happens to a message for an unreachable node when the disk buffer (spool) for that node is full. " +
+				"With `refuse`, the publisher gets no acknowledgement. With `drop`, the message is dropped and counted in a metric.",
 		},
 		{
 			Key: "cluster_spool_max_bytes", Type: TypeBytes, Words: []string{"auto"}, Default: "auto",
-			Doc: "The maximum size of the spool, the disk buffer for one unreachable node. auto means a quarter of the disk space that was free at startup.",
+			Doc: "The maximum size of the spool, which is the disk buffer that holds the messages for one unreachable node. " +
+				"With the value `auto`, the limit is a quarter of the disk space that was free at startup.",
 		},
 		{Key: "max_joining_time", Type: TypeDuration, Default: "60s", Doc: "How long `cluster join` waits for the new node to catch up with the cluster."},
 	}, metadataSettings()...)
@@ -95,42 +102,49 @@ func metadataSettings() []Setting {
 	return []Setting{
 		{
 			Key: "metadata.max_pending_commands", Type: TypeInt, Min: 1, Max: atLeast, Default: "65536",
-			Doc: "The maximum number of changes that are waiting to be written to the metadata log. Further operations are refused as not ready.",
+			Doc: "The maximum number of changes that are waiting to be written to the metadata log. " +
+				"When the limit is reached, the node refuses further changes and reports that it is not ready.",
 		},
 		{
 			Key: "metadata.max_overlay_commands", Type: TypeInt, Min: 1, Max: atLeast, Default: "1000000",
-			Doc: "The maximum number of metadata changes that a node accepts while it has no quorum. Further operations are refused as not ready.",
+			Doc: "The maximum number of metadata changes that a node accepts while it cannot reach a majority of the cluster. " +
+				"When the limit is reached, the node refuses further changes and reports that it is not ready.",
 		},
 		{
 			Key: "metadata.max_tombstones", Type: TypeInt, Min: 1, Max: atLeast, Default: "1000000",
-			Doc: "The maximum number of deletions, including ended sessions, that the cluster remembers while a node is unreachable. " +
-				"Above this limit the oldest deletions are forgotten. A deleted entry may then reappear if the unreachable node " +
-				"changed that entry before the deletion.",
+			Doc: "The maximum number of deleted metadata entries, such as ended sessions, that the cluster remembers while a node is " +
+				"unreachable. The cluster remembers deletions so that the node cannot restore deleted entries when it comes back. " +
+				"When the limit is exceeded, the cluster forgets the oldest deletions. If the unreachable node had changed an entry " +
+				"before its deletion, the entry can reappear once the deletion is forgotten.",
 		},
 		{
 			Key: "metadata.log_store", Type: TypeEnum, Words: []string{"raft-wal", "bbolt"}, Default: "raft-wal", Status: NoEffect,
-			Reason: "the metadata log always uses the same storage engine as the message store, and older logs are converted",
+			Reason: "the metadata log always uses the same storage engine as the message store, and logs in an older format are converted automatically",
 			Doc:    "The storage engine of the metadata log.",
 		},
 		{
 			Key: "metadata.snapshot_min_bytes", Type: TypeBytes, Default: "16MB",
-			Doc: "A node takes a snapshot when the metadata log has grown by this size, or by half the size of the last snapshot if that is more. " +
-				"The nodes take their snapshots one after another, but a node stops waiting for its turn once the log has grown by twice that amount.",
+			Doc: "How much the metadata log must grow before a node takes a snapshot. " +
+				"If half the size of the last snapshot is more than this value, the node uses that larger threshold. " +
+				"The nodes normally take their snapshots one after another. " +
+				"If the log has grown by twice the threshold, a node takes its snapshot without waiting for the other nodes.",
 		},
 		{
 			Key: "metadata_plugin", Type: TypeEnum, Words: []string{"vmq_plumtree", "vmq_swc"}, Default: "vmq_swc", Status: NoEffect,
 			Reason: "metadata is replicated with Raft",
 			Doc:    "Replicated metadata store.",
 		},
-		{Key: "outgoing_connect_options", Status: NoEffect, Reason: "it contains Erlang socket options", Doc: "Socket options of links to other nodes."},
-		{Key: "plumtree.directory", Type: TypeDir, Status: NoEffect, Reason: "metadata is replicated with Raft", Doc: "Directory of Plumtree's metadata."},
+		{Key: "outgoing_connect_options", Status: NoEffect, Reason: "it contains Erlang socket options", Doc: "The socket options for " +
+			"connections to other nodes."},
+		{Key: "plumtree.directory", Type: TypeDir, Status: NoEffect, Reason: "metadata is replicated with Raft", Doc: "The directory " +
+			"for the metadata of Plumtree, VerneMQ's replication protocol."},
 		{
 			Key: "plumtree.outstanding_limit", Type: TypeInt, Status: NoEffect, Reason: "metadata is replicated with Raft",
-			Doc: "Plumtree's limit on outstanding broadcasts.",
+			Doc: "The limit on outstanding broadcasts in Plumtree, VerneMQ's replication protocol.",
 		},
 		{
 			Key: "plumtree.drop_i_have_threshold", Type: TypeInt, Status: NoEffect, Reason: "metadata is replicated with Raft",
-			Doc: "Plumtree's limit on lazy pushes.",
+			Doc: "The limit on lazy pushes in Plumtree, VerneMQ's replication protocol.",
 		},
 		swc("directory", TypeDir), swc("dkm_directory", TypeDir), swc("db_backend", TypeString), swc("swc_groups", TypeInt),
 		swc("sync_interval", TypeDuration), swc("sync_interval.leeway", TypeDuration), swc("gc_interval", TypeDuration),
@@ -144,7 +158,7 @@ func metadataSettings() []Setting {
 func swc(option string, t Type) Setting {
 	return Setting{
 		Key: "vmq_swc." + option, Type: t, Status: NoEffect, Reason: "metadata is replicated with Raft",
-		Doc: "Setting of the metadata store of VerneMQ.",
+		Doc: "A setting of VerneMQ's metadata store.",
 	}
 }
 
@@ -152,9 +166,9 @@ func storeSettings() []Setting {
 	return append([]Setting{
 		{
 			Key: "message_store.sync", Type: TypeEnum, Words: []string{"always", "interval", "never"}, Default: "always",
-			Doc: "When messages are flushed to disk (fsync). With `always`, a message is flushed before it is acknowledged. With " +
-				"`interval`, messages are flushed periodically. With `never`, the operating system decides when to flush. If the whole " +
-				"machine fails, and not just the process, only `always` preserves all acknowledged messages.",
+			Doc: "When messages are flushed to disk (fsync). With `always`, a message is flushed before it is acknowledged. " +
+				"With `interval`, messages are flushed periodically. With `never`, the operating system decides when to flush. " +
+				"Only `always` preserves all acknowledged messages when the whole machine fails, as in a power failure.",
 		},
 		{
 			Key: "message_store.sync_interval", Type: TypeDuration, Default: "1s",
@@ -167,34 +181,37 @@ func storeSettings() []Setting {
 		},
 		{
 			Key: "message_store.max_pending_bytes", Type: TypeBytes, Default: "64MB",
-			Doc: "The maximum size of the data that is waiting to be written to disk. At this limit, publishers have to wait.",
+			Doc: "The maximum size of the data that is waiting to be written to disk. When the limit is reached, publishers have to wait.",
 		},
 		{
 			Key: "message_store.min_free_space", Type: TypeBytes, Default: "64MB",
-			Doc: "If the disk of the message store has less free space than this, the broker refuses messages that it would have to store (in MQTT 5 " +
-				"with reason code 0x97). This leaves room to deliver and delete messages. With 0, the broker writes until the disk is full.",
+			Doc: "The minimum free space on the disk of the message store. If less space is free, the broker refuses messages that it " +
+				"would have to store, and MQTT 5 publishers get reason code 0x97. " +
+				"The reserved space lets the broker continue to deliver and delete stored messages. " +
+				"With the value 0, the broker writes until the disk is full.",
 		},
 		{
 			Key: "leveldb.maximum_memory.percent", Type: TypePercent, Min: 1, Max: 100, Default: "70",
-			Doc: "The size of the message store's cache, as a percentage. 100 means one eighth of the machine's memory, or one " +
-				"eighth of the container's memory limit. In VerneMQ, 100 means the whole memory.",
+			Doc: "The size of the message store's cache, as a percentage. " +
+				"A value of 100 gives the cache one eighth of the machine's memory, or one eighth of the container's memory limit. " +
+				"In VerneMQ, a value of 100 gives the cache all of the memory.",
 		},
 		{
 			Key: "leveldb.maximum_memory", Type: TypeBytes,
-			Doc: "The size of the message store's cache, in bytes. It takes precedence over leveldb.maximum_memory.percent.",
+			Doc: "The size of the message store's cache, in bytes. This setting takes precedence over leveldb.maximum_memory.percent.",
 		},
 		{
 			Key: "message_store_plugin", Default: "vmq_generic_msg_store", Status: NoEffect, Reason: "the message store is built in",
-			Doc: "Plugin of the message store.",
+			Doc: "The plugin that implements VerneMQ's message store.",
 		},
 		{
 			Key: "vmq_generic_msg_store.db_backend", Default: "leveldb", Status: NoEffect, Reason: "the message store is built in",
-			Doc: "Back end of the message store.",
+			Doc: "The storage engine of VerneMQ's message store.",
 		},
 		{
 			Key: "vmq_generic_msg_store.nr_of_buckets", Type: TypeInt, Min: 1, Max: atLeast, Default: "12", Status: NoEffect,
-			Reason: "the message store is one database",
-			Doc:    "Number of databases of the message store.",
+			Reason: "the message store always uses a single database",
+			Doc:    "The number of databases in VerneMQ's message store.",
 		},
 	}, leveldbSettings()...)
 }

@@ -30,7 +30,7 @@ func (d database) settings() []Setting {
 		{Key: "auth_" + d.name + ".enabled", Type: TypeFlag, Default: off, Doc: "Authenticate clients and read their topic permissions from " + d.name + "."},
 		{
 			Key: "auth_" + d.name + ".script", Type: TypeFile, Default: "<share>/lua/auth/" + d.name + ".lua",
-			Doc: "A custom Lua script that replaces the built-in login for this database.",
+			Doc: "A custom Lua script that replaces the built-in authentication script for this database.",
 		},
 		{Key: d.name + ".host", Default: "localhost", Doc: "The host of" + server},
 		{Key: d.name + ".port", Type: TypeInt, Min: 1, Max: 65535, Default: d.port, Doc: "The port of" + server},
@@ -50,13 +50,14 @@ func (d database) settings() []Setting {
 			Setting{Key: "mongodb.login", Doc: "The user name for" + server},
 			Setting{
 				Key: "mongodb.srv",
-				Doc: "The host name of a DNS SRV record that lists the servers. It replaces host and port, and it enables TLS unless ssl is " +
-					"explicitly set to off.",
+				Doc: "The host name of a DNS SRV record that lists the servers. " +
+					"If an SRV record is set, the settings host and port are not used. " +
+					"An SRV record also enables TLS, unless the setting ssl is explicitly off.",
 			},
 			Setting{Key: "mongodb.auth_source", Default: "admin", Doc: "The MongoDB database in which the login user is defined."},
 			Setting{Key: "mongodb.database", Doc: "The name of the database on" + server},
-			Setting{Key: "mongodb.w_mode", Default: "safe", Doc: "The MongoDB write concern. With unsafe, writes are not acknowledged."},
-			Setting{Key: "mongodb.r_mode", Status: NoEffect, Reason: "VerneMQ has removed it; see read_preference", Doc: "Read mode."},
+			Setting{Key: "mongodb.w_mode", Default: "safe", Doc: "The MongoDB write concern. With the value `unsafe`, writes are not acknowledged."},
+			Setting{Key: "mongodb.r_mode", Status: NoEffect, Reason: "VerneMQ has removed this setting; use read_preference instead", Doc: "Read mode."},
 			Setting{
 				Key: "mongodb.read_preference", Type: TypeEnum, Words: []string{"primary", "primaryPreferred", "secondary", "secondaryPreferred", "nearest"},
 				Default: "primaryPreferred",
@@ -101,13 +102,14 @@ func databaseSettings() []Setting {
 	out := []Setting{
 		{
 			Key: "vmq_diversity.database_timeout", Type: TypeDuration, Default: "5000",
-			Doc: "The time limit for a database query, including the time to connect. If it is exceeded, the client is refused.",
+			Doc: "The time limit for a database query, including the time to connect. If a query takes too long, the client is refused.",
 		},
 		{
 			Key: "vmq_diversity.max_rights_age", Type: TypeDuration, Words: []string{"infinity"}, Default: "infinity",
-			Doc: "How long the permissions of a connected client are cached. After this time, the permissions are reloaded when " +
-				"the client publishes or subscribes. " +
-				"With infinity, a change in the database applies only when the client reconnects, or after session reauthorize.",
+			Doc: "How long the permissions of a connected client are cached. " +
+				"When the cached permissions have expired, the broker reloads them the next time the client publishes or subscribes. " +
+				"With the value `infinity`, a change in the database takes effect only when the client reconnects, or when you run " +
+				"`mqadmin session reauthorize`.",
 		},
 		{
 			Key: "vmq_diversity.max_acl_size", Type: TypeBytes, Default: "256KB",

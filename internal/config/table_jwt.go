@@ -13,7 +13,8 @@ func jwtSettings() []Setting {
 		{
 			Key: "key_file", Type: TypeFile,
 			Doc: "A file with the public keys of the token issuers: PEM blocks (public keys or certificates), a JWK, or a JWK set. " +
-				"RSA keys verify the RS and PS algorithms, ECDSA keys the ES algorithms, and Ed25519 keys EdDSA.",
+				"RSA keys verify tokens that use the RS and PS algorithms. " +
+				"ECDSA keys verify the ES algorithms, and Ed25519 keys verify EdDSA.",
 		},
 		{Key: "secret_file", Type: TypeFile, Doc: "A file with the shared secrets for tokens signed with HS256, HS384 or HS512, one secret per line."},
 		{
@@ -26,8 +27,9 @@ func jwtSettings() []Setting {
 		},
 		{
 			Key: "jwks_url", Form: "a URL that begins with https:// or http://", check: checkKeyURL,
-			Doc: "The URL at which the issuer publishes its keys as a JWK set. While it is unreachable, the previously fetched keys remain in use. " +
-				"Use https: anyone who can modify an unencrypted response can forge tokens.",
+			Doc: "The URL at which the issuer publishes its keys as a JWK set. " +
+				"While the URL is unreachable, the broker keeps using the keys that it fetched earlier. " +
+				"Use an https URL, because anyone who can modify an unencrypted response can forge tokens.",
 		},
 		{
 			Key: "jwks_cafile", Type: TypeFile,
@@ -39,8 +41,8 @@ func jwtSettings() []Setting {
 		},
 		{
 			Key: "jwks_retry_interval", Type: TypeDuration, Unit: Seconds, Min: 1000, Max: maxPause, Default: "5s",
-			Doc: "The minimum time between two requests to vmq_jwt.jwks_url. It applies after a failed request, and when tokens with an unknown " +
-				"key id arrive.",
+			Doc: "The minimum time between two requests to vmq_jwt.jwks_url. This minimum applies when the broker retries a failed " +
+				"request, and when it fetches the keys because a token has an unknown key id.",
 		},
 		{
 			Key: "jwks_timeout", Type: TypeDuration, Unit: Seconds, Min: 100, Max: maxPause, Default: "5s",
@@ -49,46 +51,51 @@ func jwtSettings() []Setting {
 		{Key: "issuer", Form: list, Doc: "The accepted issuers (claim iss). By default, any token with a valid signature is accepted."},
 		{
 			Key: "audience", Form: list,
-			Doc: "The accepted audiences (claim aud). A token must contain at least one of them. By default, any audience is accepted.",
+			Doc: "The accepted audiences (claim aud). A token must contain at least one of the accepted audiences. By default, any audience is accepted.",
 		},
 		{
 			Key: "audience_claim", Default: "aud",
-			Doc: "The claim that is compared with vmq_jwt.audience. Some issuers put the audience of access tokens into client_id or azp.",
+			Doc: "The claim that is compared with vmq_jwt.audience. Some issuers put the audience of access tokens into the claim client_id or azp.",
 		},
 		{
 			Key: "token_type", Form: list,
-			Doc: "The accepted token types (header typ), such as at+jwt. By default, the broker accepts at+jwt and every type " +
-				"that does not end in +jwt. The other +jwt types mark tokens that were issued for other purposes.",
+			Doc: "The accepted token types (header typ), such as at+jwt. " +
+				"By default, the broker refuses token types that end in +jwt, except at+jwt, and accepts all other types. " +
+				"Types that end in +jwt, other than at+jwt, mark tokens that are not access tokens.",
 		},
 		{
 			Key: "leeway", Type: TypeDuration, Unit: Seconds, Min: 0, Max: maxPause, Default: "30s",
-			Doc: "The tolerated clock difference between the issuer and the broker when exp, nbf and iat are checked.",
+			Doc: "The allowed difference between the clocks of the token issuer and the broker. " +
+				"The broker applies this tolerance when it checks the claims exp, nbf and iat.",
 		},
 		{Key: "require_expiry", Type: TypeFlag, Default: off, Doc: "Refuse tokens that have no expiry time (claim exp)."},
 		{Key: "disconnect_expired", Type: TypeFlag, Default: on, Doc: "Disconnect a client when its token expires."},
-		{Key: "username_claim", Default: "sub", Doc: `The claim that is used as the client's user name, for example in vmq_acl and for %u. ` +
-			`Use a dot for a nested claim, as in realm_access.user. With "", the broker uses the name that the client sends, which is not verified.`},
+		{Key: "username_claim", Default: "sub", Doc: "The claim that is used as the client's user name, for example in the ACL file " +
+			"and for the placeholder %u. Use a dot for a nested claim, as in realm_access.user. " +
+			"If the value is empty, the broker uses the user name that the client sends, and does not verify that name."},
 		{
 			Key: "client_id_claim",
 			Doc: "The claim that is used as the client id, regardless of the id that the client sends. By default, the client chooses its id.",
 		},
 		{
 			Key: "publish_claim", Form: list, Default: "publish_acl",
-			Doc: "The claims that contain the topic patterns to which the client may publish, as a list or as a space-separated string. " +
-				"The topic levels %u, %c and %m are replaced by the user name, client id and mountpoint. " +
-				"List entries can also be objects as in VerneMQ's databases, with the keys pattern, max_qos, max_payload_size, allowed_retain and modifiers.",
+			Doc: "The claims that contain the topic patterns to which the client may publish. " +
+				"Each claim can be a list or a space-separated string. " +
+				"The placeholders %u, %c and %m are replaced by the user name, client id and mountpoint. " +
+				"A list entry can also be an object in the format of VerneMQ's database ACLs. " +
+				"Such an object can have the keys pattern, max_qos, max_payload_size, allowed_retain and modifiers.",
 		},
 		{Key: "subscribe_claim", Form: list, Default: "subscribe_acl", Doc: "The claims that contain the topic patterns to which the client may subscribe."},
 		{
 			Key: "publish", Form: topicPatterns, check: checkPatterns,
-			Doc: "Topic patterns to which every client with a valid token may publish. A topic level %{claim} is replaced by the value of that claim, as " +
-				"in tenants/%{tenant}/#.",
+			Doc: "Topic patterns to which every client with a valid token may publish. " +
+				"A placeholder of the form %{claim} is replaced by the value of that claim, as in tenants/%{tenant}/#.",
 		},
 		{Key: "subscribe", Form: topicPatterns, check: checkPatterns, Doc: "Topic patterns to which every client with a valid token may subscribe."},
 		{
 			Key: "max_patterns", Type: TypeInt, Min: 1, Max: 100_000, Default: "200",
 			Doc: "The maximum number of topic patterns per client. A token with more patterns is refused and counted in jwt_refused. " +
-				"The limit exists because every message is matched against these patterns.",
+				"The number of patterns is limited because the broker checks every message against them.",
 		},
 	}
 	for i := range rows {

@@ -79,23 +79,26 @@ func listenerAddresses() []Setting {
 		{
 			Key: "tcp",
 			Doc: "The address of a plain MQTT listener. Without a configuration file, listener.tcp.default listens on 127.0.0.1:1883. " +
-				"With a file, only the listeners in the file are opened.",
+				"With a configuration file, the broker opens only the listeners that the file defines.",
 		},
 		{Key: "ssl", Doc: "The address of a listener for MQTT over TLS, for example 0.0.0.0:8883."},
 		{Key: "ws", Doc: "The address of a listener for MQTT over WebSocket."},
 		{Key: "wss", Doc: "The address of a listener for MQTT over WebSocket with TLS."},
 		{
 			Key: "http",
-			Doc: "The address of an HTTP listener, which serves the modules in http_modules. Without a configuration file, listener.http.default listens " +
-				"on 127.0.0.1:8888. With a file, only the listeners in the file are opened.",
+			Doc: "The address of an HTTP listener, which serves the modules in http_modules. " +
+				"Without a configuration file, listener.http.default listens on 127.0.0.1:8888. " +
+				"With a configuration file, the broker opens only the listeners that the file defines.",
 		},
 		{Key: "https", Doc: "The address of an HTTPS listener, which serves the modules in http_modules over TLS."},
 		{
 			Key: "vmq",
-			Doc: "The address of the cluster port, which carries all traffic between nodes. If none is configured, listener.vmq.clustering is " +
-				"127.0.0.1:44053, so that the port is not exposed by accident. Any address other than loopback requires distributed_cookie.",
+			Doc: "The address of the cluster port, which carries all traffic between nodes. " +
+				"By default, listener.vmq.clustering is 127.0.0.1:44053, so that the cluster port is not exposed by accident. " +
+				"If the cluster port is not on loopback, you must also set distributed_cookie.",
 		},
-		{Key: "vmqs", Doc: "The address of a cluster port that uses your own certificates (mutual TLS) in addition to the cookie."},
+		{Key: "vmqs", Doc: "The address of a cluster port that uses your own certificates (mutual TLS) in addition to the shared " +
+			"secret in distributed_cookie."},
 	}
 }
 
@@ -104,38 +107,45 @@ func listenerOptions() []option {
 	return slices.Concat(tlsOptions(), []option{
 		{Setting{
 			Key: "max_connections", Type: TypeInt, Min: 0, Max: math.MaxInt64, Words: []string{infinity}, Default: "10000",
-			Doc: "the maximum number of open connections; 0 and infinity mean no limit, and -1 inherits the value. Further connections are refused: " +
-				"on plain listeners with CONNACK code 3 (0x9F in MQTT 5) or HTTP status 503, and on TLS listeners before the handshake. " +
-				"The process's open file limit also restricts the total for all MQTT listeners.",
+			Doc: "the maximum number of open connections. " +
+				"The values 0 and `infinity` mean no limit, and -1 inherits the more general setting. " +
+				"When the limit is reached, the listener refuses further connections. " +
+				"A listener without TLS refuses them with CONNACK code 3 (0x9F in MQTT 5) or HTTP status 503. " +
+				"A TLS listener closes the excess connections before the handshake. " +
+				"The open file limit of the process also limits the total number of connections on all MQTT listeners.",
 		}, allTypes, all},
 		{Setting{
 			Key: "max_connection_refusals", Type: TypeInt, Min: 0, Max: 65536, Default: "64",
-			Doc: "the maximum number of refusals that a listener sends at the same time when max_connections is exceeded. " +
-				"Further connections are closed without a response and counted in listener_refusals_unanswered.",
+			Doc: "the maximum number of connections above max_connections to which the listener sends a refusal at the same time. " +
+				"Any further connections are closed without a response, and counted in the metric listener_refusals_unanswered.",
 		}, allTypes, global},
 		{Setting{
 			Key: "max_tls_handshakes", Type: TypeInt, Min: 0, Max: 65536, Default: "0",
-			Doc: "the maximum number of client TLS handshakes that are computed at the same time, so that a wave of new connections leaves CPU time for " +
-				"messages. 0 means one per two CPUs. Further handshakes wait and are counted in listener_tls_handshakes_waited.",
+			Doc: "the maximum number of TLS handshakes with clients that the broker computes at the same time. " +
+				"The limit leaves CPU time for messages when many clients connect at once. " +
+				"The value 0 allows one handshake for every two CPUs. " +
+				"Further handshakes wait, and are counted in the metric listener_tls_handshakes_waited.",
 		}, allTypes, global},
 		{Setting{
 			Key: "max_tls_handshake_wait", Type: TypeDuration, Min: 1, Default: "30s",
-			Doc: "how long a client's TLS handshake may wait for its turn. After this time the connection is closed and counted in " +
-				"listener_tls_handshakes_dropped. tls_handshake_timeout starts after the wait.",
+			Doc: "how long a client's TLS handshake may wait while the broker is busy with other handshakes. " +
+				"If the wait is longer, the broker closes the connection and counts it in the metric listener_tls_handshakes_dropped. " +
+				"The time spent waiting does not count toward tls_handshake_timeout.",
 		}, allTypes, global},
 		{Setting{
 			Key: "nr_of_acceptors", Type: TypeInt, Min: 1, Max: 1024, Default: "10", Status: NoEffect,
 			Reason: "each listener accepts connections in a single goroutine",
-			Doc:    "how many goroutines accept connections. -1 inherits.",
+			Doc:    "how many processes accept connections in VerneMQ. The value -1 inherits the more general setting.",
 		}, allTypes, all},
 		{Setting{
 			Key: "mountpoint", Default: off,
 			Doc: "the topic namespace of the listener's clients. Clients on different mountpoints are isolated from each other. " +
-				"off selects the default mountpoint.",
+				"The value `off` selects the default mountpoint.",
 		}, []string{"tcp", "ssl", "ws", "wss", "vmq", "vmqs"}, all},
 		{Setting{
 			Key: "max_connection_lifetime", Type: TypeDuration, Unit: Seconds, Default: "0",
-			Doc: "close each connection after this time (in MQTT 5 with reason code 0x98); 0 means no limit.",
+			Doc: "the maximum lifetime of a connection; 0 means no limit. " +
+				"When the lifetime ends, the broker closes the connection, and MQTT 5 clients get reason code 0x98.",
 		}, mqttTypes, all},
 		{Setting{
 			Key: "allowed_protocol_versions", Type: TypeList, Default: "3,4,5,131,132", Form: "a list of the values 3, 4, 5, 131 and 132",
@@ -153,18 +163,18 @@ func listenerOptions() []option {
 		{Setting{
 			Key: "proxy_protocol_use_cn_as_username", Type: TypeFlag, Default: on,
 			Doc: "use the certificate's common name from the PROXY version 2 header as the user name. " +
-				"If this is explicitly set to on, a client whose header has no common name is refused. " +
-				"By default, such a client keeps the user name that it sends.",
+				"If you explicitly turn this option on, a client is refused if its PROXY header has no common name. " +
+				"By default, a client without a common name keeps the user name that it sends.",
 		}, []string{"tcp", "ws", "http"}, perName | perType},
 		{Setting{
 			Key: "buffer_sizes", Type: TypeList, Form: "three sizes in bytes, sndbuf,recbuf,buffer", check: checkBufferSizes,
-			Doc: "three comma-separated sizes in bytes: the socket's send buffer, its receive buffer, and Erlang's user buffer, which is ignored. " +
-				"By default, the operating system chooses the sizes.",
+			Doc: "three comma-separated sizes in bytes: the socket's send buffer, the socket's receive buffer, and Erlang's user " +
+				"buffer. The broker ignores the third size. By default, the operating system chooses the sizes.",
 		}, []string{"tcp", "ssl"}, perName | perType},
 		{Setting{
 			Key: "buffer_sizes", Type: TypeList, Form: "three sizes in bytes, sndbuf,recbuf,buffer", check: checkBufferSizes,
-			Doc: "three comma-separated sizes in bytes: the socket's send buffer, its receive buffer, and Erlang's user buffer, which is ignored. " +
-				"By default, the operating system chooses the sizes.",
+			Doc: "three comma-separated sizes in bytes: the socket's send buffer, the socket's receive buffer, and Erlang's user " +
+				"buffer. The broker ignores the third size. By default, the operating system chooses the sizes.",
 		}, []string{"vmq"}, perName},
 		{Setting{
 			Key: "max_request_line_length", Type: TypeInt, Min: 64, Max: 1 << 20, Default: "8000",
@@ -176,7 +186,7 @@ func listenerOptions() []option {
 		}, []string{"http", "https", "ws", "wss"}, perName},
 		{Setting{
 			Key: "http_modules", Type: TypeList,
-			Doc: "the modules that the listener serves. If it is empty, the global setting http_modules applies.",
+			Doc: "the modules that the listener serves. If the list is empty, the global setting http_modules applies.",
 		}, httpTypes, perName},
 		{Setting{
 			Key: "forward_connection_opts", Type: TypeFlag, Default: off,
@@ -184,20 +194,21 @@ func listenerOptions() []option {
 		}, mqttTypes, perName | perType},
 		{Setting{
 			Key: "auth_plugins", Type: TypeList, Form: "a list of enabled plugins",
-			Doc: "the plugins that authenticate the clients of this listener, in order. If it is empty, all enabled plugins are used.",
+			Doc: "the plugins that authenticate the clients of this listener, in order. If the list is empty, all enabled plugins are used.",
 		}, mqttTypes, perName},
 		{Setting{
 			Key: "authz_plugins", Type: TypeList, Form: "a list of enabled plugins",
-			Doc: "the plugins that authorize the clients of this listener, in order. If it is empty, all enabled plugins are used.",
+			Doc: "the plugins that authorize the clients of this listener, in order. If the list is empty, all enabled plugins are used.",
 		}, mqttTypes, perName},
 		{Setting{
 			Key: "active_n", Type: TypeInt, Min: 1, Max: 32767, Status: NoEffect, Reason: "Erlang's active socket mode does not exist in this broker",
-			Doc: "socket messages that are read before the socket turns passive.",
+			Doc: "how many packets Erlang reads from a socket before the socket becomes passive.",
 		}, []string{"tcp", "ssl"}, perName | perType},
-		{Setting{Key: "config_mod", Status: NoEffect, Reason: "it refers to an Erlang module", Doc: "module that provides the routes."}, httpTypes, perName},
+		{Setting{Key: "config_mod", Status: NoEffect, Reason: "it refers to an Erlang module", Doc: "the Erlang module that provides " +
+			"the HTTP routes."}, httpTypes, perName},
 		{Setting{
 			Key: "config_fun", Status: NoEffect, Reason: "it refers to an Erlang function",
-			Doc: "function that provides the routes.",
+			Doc: "the Erlang function that provides the HTTP routes.",
 		}, httpTypes, perName},
 		{Setting{
 			Key: "http_module.$module.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "noauth",
@@ -205,7 +216,8 @@ func listenerOptions() []option {
 		}, httpTypes, perName},
 		{Setting{
 			Key: "proxy_xff_support", Type: TypeFlag, Default: off,
-			Doc: "take the client's address from X-Forwarded-For. Requests that do not come from proxy_xff_trusted_intermediate are refused.",
+			Doc: "take the client's address from X-Forwarded-For. " +
+				"Requests are refused unless they come from a proxy that is listed in proxy_xff_trusted_intermediate.",
 		}, webTypes, perName | perType},
 		{Setting{
 			Key: "proxy_xff_trusted_intermediate", Form: "IP addresses or networks (10.0.0.0/8) separated by commas", check: checkPrefixes,
@@ -213,11 +225,11 @@ func listenerOptions() []option {
 		}, webTypes, perName | perType},
 		{Setting{
 			Key: "proxy_xff_use_cn_as_username", Type: TypeFlag, Default: off,
-			Doc: "take the user name from the header in proxy_xff_cn_header. Requests without that header are refused.",
+			Doc: "take the user name from the HTTP header that proxy_xff_cn_header names. Requests without that header are refused.",
 		}, webTypes, perName},
 		{Setting{
 			Key: "proxy_xff_cn_header", Default: "x-ssl-client-cn",
-			Doc: "the name of the header that proxy_xff_use_cn_as_username reads.",
+			Doc: "the name of the HTTP header that contains the user name when proxy_xff_use_cn_as_username is on.",
 		}, webTypes, perName},
 	})
 }
@@ -236,22 +248,25 @@ func tlsOptions() []option {
 		{Setting{Key: "crlfile", Type: TypeFile, MustExist: true, Doc: "the certificate revocation list (PEM) for client certificates."}, tlsTypes, both},
 		{Setting{
 			Key: "depth", Type: TypeInt, Min: 0, Max: 100, Default: "1",
-			Doc: "the maximum number of intermediate certificates in a client's chain. With 0, the client certificate must be signed directly by a " +
-				"CA in cafile.",
+			Doc: "the maximum number of intermediate certificates in a client's chain. " +
+				"With the value 0, the client certificate must be signed directly by a CA in cafile.",
 		}, tlsTypes, both},
 		{Setting{
 			Key: "ciphers", Type: TypeList,
-			Doc: "the cipher suites for TLS 1.2, separated by commas or colons. If it is empty, the default set is used. " +
-				"Suites that are insecure or do not use elliptic curves are ignored. The suites of TLS 1.3 cannot be configured.",
+			Doc: "the cipher suites for TLS 1.2, separated by commas or colons. " +
+				"If the list is empty, the default cipher suites are used. " +
+				"The broker ignores insecure cipher suites, and cipher suites that do not use elliptic curves. " +
+				"The suites of TLS 1.3 cannot be configured.",
 		}, tlsTypes, both},
 		{Setting{
 			Key: "eccs", Type: TypeList, Form: "a list with at least one of secp256r1, secp384r1, secp521r1, x25519 and x25519mlkem768", check: checkCurves,
-			Doc: "the accepted elliptic curves; curves that Go does not support are ignored. If it is empty, Go's defaults apply: " +
-				"X25519, P-256, P-384 and P-521, with post-quantum key exchange if the peer supports it.",
+			Doc: "the accepted elliptic curves; curves that Go does not support are ignored. " +
+				"If the list is empty, the broker accepts Go's default curves: X25519, P-256, P-384 and P-521. " +
+				"With the default curves, the broker also uses post-quantum key exchange if the peer supports it.",
 		}, []string{"ssl", "wss", "https"}, both},
 		{Setting{
 			Key: "eccs", Type: TypeList, Status: NoEffect, Reason: "nodes negotiate the best curve that both support",
-			Doc: "elliptic curves that are accepted.",
+			Doc: "the accepted elliptic curves.",
 		}, []string{"vmqs"}, both},
 		{Setting{
 			Key: "tls_version", Type: TypeList, Default: "tlsv1.2,tlsv1.3", Form: "tlsv1.2, tlsv1.3 or both (older versions are insecure and not supported)",
@@ -264,11 +279,11 @@ func tlsOptions() []option {
 		}, tlsTypes, both},
 		{Setting{
 			Key: "use_identity_as_username", Type: TypeFlag, Default: off,
-			Doc: "use the common name of the client certificate as the user name. This requires require_certificate.",
+			Doc: "use the common name of the client certificate as the user name. This option works only if require_certificate is on.",
 		}, []string{"ssl", "wss"}, both},
 		{Setting{
 			Key: "tls_handshake_timeout", Type: TypeDuration, Words: []string{infinity}, Default: "5000", minusOneIsDefault: true,
-			Doc: "the time limit for the TLS handshake. -1 is the same as not setting it.",
+			Doc: "the time limit for the TLS handshake. The value -1 has the same effect as leaving the option unset.",
 		}, tlsTypes, both},
 	}
 }
@@ -276,41 +291,41 @@ func tlsOptions() []option {
 // listenerSpecials are options that fit no pattern of levels.
 func listenerSpecials() []Setting {
 	psk := "Go's TLS library does not support pre-shared keys (TLS-PSK); use client certificates"
-	watermark := "Erlang's socket watermarks do not exist in this broker"
+	watermark := "the broker does not use Erlang's socket buffer thresholds (watermarks)"
 	return []Setting{
 		{Key: "listener.ssl.psk_support", Type: TypeFlag, Default: off, Status: Refused, Reason: psk, Doc: "TLS with pre-shared keys on all ssl listeners."},
 		{
 			Key: "listener.ssl.$name.psk_support", Type: TypeFlag, Default: off, Status: Refused, Reason: psk,
 			Doc: "TLS with pre-shared keys on one ssl listener.",
 		},
-		{Key: "listener.ssl.psk_identity_hint", Default: "VMQ_PSK", Status: NoEffect, Reason: psk, Doc: "Identity hint of pre-shared keys."},
+		{Key: "listener.ssl.psk_identity_hint", Default: "VMQ_PSK", Status: NoEffect, Reason: psk, Doc: "The identity hint for TLS pre-shared keys."},
 		{
 			Key: "listener.ssl.$name.psk_identity_hint", Inherits: "listener.ssl.psk_identity_hint", Status: NoEffect, Reason: psk,
-			Doc: "Identity hint of pre-shared keys of one listener.",
+			Doc: "The identity hint for TLS pre-shared keys on one listener.",
 		},
 		{
 			Key: "listener.ssl.pskfile", Type: TypeFile, Default: "<etc>/vmq.psk", Needs: "listener.ssl.psk_support", Status: NoEffect, Reason: psk,
-			Doc: "File of identities and keys.",
+			Doc: "The file with the identities and their pre-shared keys.",
 		},
 		{
 			Key: "listener.ssl.pskfile_separator", Default: ":", Needs: "listener.ssl.psk_support", Status: NoEffect, Reason: psk,
-			Doc: "Character between identity and key in the pskfile.",
+			Doc: "The character that separates the identity from the key in the pskfile.",
 		},
 		{
 			Key: "listener.vmq.$name.high_watermark", Type: TypeInt, Default: "8192", Status: NoEffect, Reason: watermark,
-			Doc: "Bytes at which an incoming link counts as busy.",
+			Doc: "The number of buffered bytes at which VerneMQ considers a connection from another node busy.",
 		},
 		{
 			Key: "listener.vmq.$name.low_watermark", Type: TypeInt, Default: "4096", Status: NoEffect, Reason: watermark,
-			Doc: "Bytes at which an incoming link is no longer busy.",
+			Doc: "The number of buffered bytes at which VerneMQ no longer considers a connection from another node busy.",
 		},
 		{
 			Key: "listener.vmq.$name.high_msgq_watermark", Type: TypeInt, Default: "8192", Status: NoEffect, Reason: watermark,
-			Doc: "Message queue length at which an incoming link counts as busy.",
+			Doc: "The message queue length at which VerneMQ considers a connection from another node busy.",
 		},
 		{
 			Key: "listener.vmq.$name.low_msgq_watermark", Type: TypeInt, Default: "4096", Status: NoEffect, Reason: watermark,
-			Doc: "Message queue length at which an incoming link is no longer busy.",
+			Doc: "The message queue length at which VerneMQ no longer considers a connection from another node busy.",
 		},
 	}
 }

@@ -12,8 +12,10 @@ func logSettings() []Setting {
 	out := []Setting{
 		{
 			Key: "log.console", Type: TypeEnum, Words: []string{off, "file", "console", "both"}, Default: "file",
-			Doc: "The destination of the main log: `file` selects log.console.file, `console` selects standard output, and " +
-				"`both` selects the two together. `off` disables the log. `broker console` always writes to standard output as well.",
+			Doc: "The destination of the main log. With `file`, the log goes to log.console.file. " +
+				"With `console`, the log goes to standard output. With `both`, the log goes to the file and to standard output. " +
+				"The value `off` disables the log. " +
+				"The command `broker console` always writes the log to standard output, regardless of this setting.",
 		},
 		{Key: "log.console.level", Type: TypeEnum, Words: levels, Default: "info", Runtime: true, Doc: "The minimum severity of messages in the main log."},
 		{Key: "log.console.file", Type: TypeFile, Default: "<log>/console.log", Doc: "The file of the main log."},
@@ -22,7 +24,8 @@ func logSettings() []Setting {
 		{Key: "log.error", Type: TypeFlag, Default: on, Doc: "Also write errors to a separate file."},
 		{Key: "log.error.file", Type: TypeFile, Default: "<log>/error.log", Doc: "The file of the error log."},
 		{Key: "log.error.file.format", Type: TypeEnum, Words: formats, Default: "text", Doc: "The format of the error log."},
-		{Key: "log.crash", Type: TypeFlag, Default: on, Doc: "Write recovered panics to a separate file. Each such panic closes one connection."},
+		{Key: "log.crash", Type: TypeFlag, Default: on, Doc: "Write internal errors (Go panics) that the broker survives to a separate file. " +
+			"Each of these errors closes one connection."},
 		{Key: "log.crash.file", Type: TypeFile, Default: "<log>/crash.log", Doc: "The file of the crash log."},
 		{
 			Key: "log.crash.maximum_message_size", Type: TypeBytes, Default: "64KB",
@@ -30,15 +33,18 @@ func logSettings() []Setting {
 		},
 		{
 			Key: "log.crash.size", Type: TypeBytes, Words: []string{infinity}, Default: "10MB",
-			Doc: "Rotate the crash log when it reaches this size; 0 disables this. log.crash.rotation.size takes precedence. " +
-				"VerneMQ removed this setting in 2.0.",
+			Doc: "Rotate the crash log when it reaches this size; 0 disables rotation by size. " +
+				"If log.crash.rotation.size is also set, it overrides this setting. VerneMQ removed this setting in 2.0.",
 		},
 		{
 			Key: "log.crash.rotation", Default: "$D0", Form: "a schedule such as $D0, $W0D23, $M1D5 or $H30, or off", check: checkRotation,
-			Doc: "The schedule for rotating the crash log. For example, $D0 is daily at 00:00, $W0D23 is every Sunday at 23:00, $M1D5 is the first day " +
-				"of each month at 05:00, and $H30 is every hour at minute 30. off disables the schedule. VerneMQ removed this setting in 2.0.",
+			Doc: "The schedule for rotating the crash log. " +
+				"For example, $D0 means every day at 00:00, and $W0D23 means every Sunday at 23:00. " +
+				"The schedule $M1D5 means the first day of each month at 05:00, and $H30 means every hour at minute 30. " +
+				"The value `off` disables scheduled rotation. VerneMQ removed this setting in 2.0.",
 		},
-		{Key: "log.audit", Type: TypeFlag, Default: on, Doc: "Record admin API calls and their callers in the audit log, which mqadmin audit show reads."},
+		{Key: "log.audit", Type: TypeFlag, Default: on, Doc: "Record admin API calls and their callers in the audit log. " +
+			"Use `mqadmin audit show` to read the audit log."},
 		{Key: "log.audit.file", Type: TypeFile, Default: "<log>/audit.log", Doc: "The file of the audit log. Each line is a JSON object."},
 		{Key: "log.audit.reads", Type: TypeFlag, Default: off, Doc: "Also record read-only calls in the audit log."},
 		{
@@ -47,44 +53,49 @@ func logSettings() []Setting {
 		},
 		{
 			Key: "log.clients.limit", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
-			Doc: "The maximum number of log lines about clients per minute, so that a flood of clients cannot fill the disk; 0 means no limit. " +
-				"Lines about connects and disconnects are counted separately from all other lines about clients, and each group has " +
-				"this limit. The number of suppressed lines is logged.",
+			Doc: "The maximum number of log lines about clients per minute; 0 means no limit. " +
+				"The limit prevents a flood of clients from filling the disk. " +
+				"The limit applies separately to lines about connects and disconnects, and to all other lines about clients. " +
+				"The broker logs how many lines it has suppressed.",
 		},
 		{
 			Key: "log.level", Type: TypeEnum, Words: append([]string{"all"}, levels...), Default: "all",
-			Doc: "The minimum severity for all logs. If an individual log has a lower level, this level applies instead.",
+			Doc: "The minimum severity for all logs. Messages below this severity are never logged, even if an individual log is set to a lower level.",
 		},
 		{
 			Key: "log.template", Type: TypeEnum, Words: []string{"simple", "extended"}, Default: "extended", Status: NoEffect,
 			Reason: "log lines are key=value or JSON",
-			Doc:    "Layout of a line of text.",
+			Doc:    "The layout of a line in VerneMQ's text log.",
 		},
 		{
 			Key: "logging.keepalive_as_warning", Type: TypeFlag, Default: on, Runtime: true,
 			Doc: "Log keep-alive timeouts at the level warning instead of info.",
 		},
-		{Key: "log.sasl", Type: TypeFlag, Default: off, Status: NoEffect, Reason: "there are no SASL reports", Doc: "Write Erlang's progress reports."},
+		{Key: "log.sasl", Type: TypeFlag, Default: off, Status: NoEffect, Reason: "the broker does not produce Erlang's SASL reports",
+			Doc: "Write Erlang's progress reports."},
 		{
-			Key: "log.sasl.file", Type: TypeFile, Default: "<log>/sasl.log", Needs: "log.sasl", Status: NoEffect, Reason: "there are no SASL reports",
-			Doc: "File of Erlang's progress reports.",
+			Key: "log.sasl.file", Type: TypeFile, Default: "<log>/sasl.log", Needs: "log.sasl", Status: NoEffect, Reason: "the broker " +
+				"does not produce Erlang's SASL reports",
+			Doc: "The file for Erlang's progress reports.",
 		},
-		{Key: "sasl", Type: TypeFlag, Default: off, Status: NoEffect, Reason: "there are no SASL reports", Doc: "Erlang's progress reports."},
+		{Key: "sasl", Type: TypeFlag, Default: off, Status: NoEffect, Reason: "the broker does not produce Erlang's SASL reports",
+			Doc: "Erlang's progress reports."},
 		{
 			Key: "log.error.redirect", Type: TypeFlag, Default: on, Status: NoEffect, Reason: "the broker has no separate Erlang error logger",
-			Doc: "Send Erlang's error logger to the log. VerneMQ removed it in 2.0.",
+			Doc: "Send Erlang's error logger to the log. VerneMQ removed this setting in 2.0.",
 		},
 		{
 			Key: "log.error.messages_per_second", Type: TypeInt, Min: 0, Max: atLeast, Default: "100", Status: NoEffect,
 			Reason: "the broker has no separate Erlang error logger",
-			Doc:    "Rate limit of Erlang's error logger. VerneMQ removed it in 2.0.",
+			Doc:    "The rate limit of Erlang's error logger. VerneMQ removed this setting in 2.0.",
 		},
 	}
 	for _, name := range []string{"console", "error", "crash"} {
 		out = append(out, rotationSettings(name, Setting{})...)
 	}
 	out = append(out, rotationSettings("audit", Setting{})...)
-	out = append(out, rotationSettings("sasl", Setting{Needs: "log.sasl", Status: NoEffect, Reason: "there are no SASL reports"})...)
+	out = append(out, rotationSettings("sasl", Setting{Needs: "log.sasl", Status: NoEffect, Reason: "the broker does not produce " +
+		"Erlang's SASL reports"})...)
 	return append(out, syslogSettings()...)
 }
 
@@ -129,7 +140,7 @@ func syslogSettings() []Setting {
 		{Key: "remote.port", Type: TypeInt, Min: 1, Max: 65535, Default: "514", Doc: "The port of the remote syslog server."},
 		{
 			Key: "remote.protocol", Type: TypeEnum, Words: []string{"udp", "tcp", "tls"}, Default: "udp",
-			Doc: "The protocol for the remote syslog server. tls requires log.syslog.format = rfc5424 and log.syslog.remote.tls.cafile.",
+			Doc: "The protocol for the remote syslog server. The protocol `tls` requires log.syslog.format = rfc5424 and log.syslog.remote.tls.cafile.",
 		},
 		{Key: "remote.tls.cafile", Type: TypeFile, MustExist: true, Doc: "The CA certificates (PEM) that verify the remote syslog server."},
 	}

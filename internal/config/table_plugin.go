@@ -16,7 +16,7 @@ func pluginSettings() []Setting {
 		{Key: "plugins.vmq_bridge", Type: TypeFlag, Default: off, Doc: "Enable bridges to other MQTT brokers."},
 		{
 			Key: "plugins.vmq_http_pub", Type: TypeFlag, Default: off,
-			Doc: "Enable publishing over HTTP, at /restmqtt/api/v1/publish on the HTTP listeners that serve the module vmq_http_pub.",
+			Doc: "Enable publishing over HTTP. The endpoint is /restmqtt/api/v1/publish, on every HTTP listener that serves the module vmq_http_pub.",
 		},
 		{Key: "plugins.$name", Type: TypeFlag, Default: off, Status: Refused, Reason: foreign, Doc: "Enable a plugin."},
 		{Key: "plugins.$name.path", Type: TypeDir, Needs: "plugins.$name", Status: Refused, Reason: foreign, Doc: "Directory of a plugin."},
@@ -27,13 +27,15 @@ func pluginSettings() []Setting {
 		},
 		{
 			Key: "max_plugin_events", Type: TypeInt, Min: 1, Max: 10_000_000, Default: "10000",
-			Doc: "The maximum number of queue and session events that are waiting for plugins, such as dropped messages, messages stored for offline " +
-				"clients, expired sessions and published wills. Further events are dropped and counted in plugin_events_dropped.",
+			Doc: "The maximum number of events that may wait to be passed to plugins. The limit covers events about queues and " +
+				"sessions, such as dropped messages, messages stored for offline clients, expired sessions and published wills. " +
+				"When the limit is reached, further events are dropped and counted in the metric plugin_events_dropped.",
 		},
-		{Key: "wait_for_proc", Default: "vmq_server_sup", Status: NoEffect, Reason: "it refers to an Erlang process", Doc: "Process that plugins wait for."},
+		{Key: "wait_for_proc", Default: "vmq_server_sup", Status: NoEffect, Reason: "it refers to an Erlang process", Doc: "The " +
+			"Erlang process that VerneMQ waits for before it starts plugins."},
 		{
 			Key: "default_schema_dir", Type: TypeDir, Words: []string{off}, Default: off, Status: NoEffect, Reason: "the settings are built in",
-			Doc: "Directory of further schema files.",
+			Doc: "The directory with additional schema files for VerneMQ's configuration.",
 		},
 	}
 }
@@ -46,16 +48,17 @@ func httpPubSettings() []Setting {
 	rows := []Setting{
 		{
 			Key: "mqtt_auth.mode", Type: TypeEnum, Words: []string{"on-behalf-of", "predefined"}, Default: "on-behalf-of",
-			Doc: "The MQTT identity used for publishing over HTTP. on-behalf-of uses the user, password and client_id from the request, and predefined " +
-				"uses those from the mqtt_auth settings.",
+			Doc: "The MQTT identity used for publishing over HTTP. " +
+				"With `on-behalf-of`, the broker takes the user, password and client_id from the request. " +
+				"With `predefined`, the broker takes the user, password and client id from the mqtt_auth settings.",
 		},
 		{
 			Key: "mqtt_auth.auth_plugin", Default: "mqtt",
-			Doc: "The plugin that authenticates the publisher. With mqtt, all enabled plugins are used, as for MQTT clients.",
+			Doc: "The plugin that authenticates the publisher. With the value `mqtt`, the broker uses all enabled plugins, as it does for MQTT clients.",
 		},
-		{Key: "mqtt_auth.user", Doc: "The user name if mqtt_auth.mode is predefined."},
-		{Key: "mqtt_auth.password", Secret: true, Doc: "The password if mqtt_auth.mode is predefined."},
-		{Key: "mqtt_auth.client_id", Doc: "The client id if mqtt_auth.mode is predefined."},
+		{Key: "mqtt_auth.user", Doc: "The user name for publishing over HTTP when mqtt_auth.mode is `predefined`."},
+		{Key: "mqtt_auth.password", Secret: true, Doc: "The password for publishing over HTTP when mqtt_auth.mode is `predefined`."},
+		{Key: "mqtt_auth.client_id", Doc: "The client id for publishing over HTTP when mqtt_auth.mode is `predefined`."},
 		{Key: "mountpoint", Doc: "The mountpoint of messages published over HTTP."},
 	}
 	var out []Setting

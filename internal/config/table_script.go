@@ -3,31 +3,37 @@ package config
 // scriptSettings are about the Lua scripts of vmq_diversity.
 func scriptSettings() []Setting {
 	auto := []string{"auto"}
-	workers := "there is no worker pool; each call computes its own hash"
+	workers := "the broker computes each bcrypt hash in the call that needs it, without a worker pool"
 	rows := []Setting{
 		{
 			Key: "vmq_diversity.script_dir", Type: TypeDir, Default: "<share>/lua",
-			Doc: "The directory from which all *.lua files are loaded at startup, in alphabetical order, and in which require looks for modules. " +
-				"A file such as auth/redis.lua in this directory replaces the built-in login for that database. The directory does not have to exist.",
+			Doc: "The directory of the Lua scripts. " +
+				"At startup, the broker loads all *.lua files in this directory in alphabetical order. " +
+				"Lua's `require` function also looks for modules in this directory. " +
+				"To replace the built-in authentication script of a database, put a file such as auth/redis.lua in this directory. " +
+				"The directory does not have to exist.",
 		},
 		{
 			Key: "vmq_diversity.$script.file", Type: TypeFile,
-			Doc: "An additional Lua script to load at startup. These scripts are loaded after those in script_dir, sorted by the name in their key.",
+			Doc: "An additional Lua script to load at startup. Additional scripts are loaded after the scripts in script_dir, in the " +
+				"alphabetical order of the names in their setting keys.",
 		},
 		{
 			Key: "vmq_diversity.nr_lua_states", Type: TypeInt, Min: 1, Max: 1024, Default: "1", Runtime: true,
-			Doc: "The number of Lua states per script, which is the number of calls that it can handle concurrently. " +
-				"A script can override this with num_states. Each state has its own memory.",
+			Doc: "The number of Lua interpreters (states) per script, which determines how many calls the script can handle " +
+				"concurrently. A script can override this setting with num_states. Each Lua interpreter has its own memory.",
 		},
 		{
 			Key: "vmq_diversity.keep_state", Type: TypeFlag, Default: off, Runtime: true,
-			Doc: "Keep the variables of a script between calls. Otherwise each call starts with the values that they had after loading. " +
-				"A script can override this with keep_state. A change applies only to scripts that are loaded afterwards.",
+			Doc: "Keep the variables of a script between calls. If this setting is off, the variables are reset before each call to " +
+				"the values that they had after the script was loaded. A script can override this setting with keep_state. " +
+				"A change of this setting applies only to scripts that are loaded after the change.",
 		},
 		{
 			Key: "vmq_diversity.call_timeout", Type: TypeDuration, Min: 1, Max: 86_400_000, Default: "10s", Runtime: true,
-			Doc: "The time limit for a call to a script, including the wait for a free Lua state. " +
-				"A call that exceeds it is aborted, and the operation is refused. The same limit applies to loading a script.",
+			Doc: "The time limit for a call to a script, including the wait for a free Lua interpreter. " +
+				"If a call takes too long, the broker aborts the call and refuses the client's request. " +
+				"The same limit applies to loading a script.",
 		},
 		{
 			Key: "vmq_diversity.max_waiting_calls", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
@@ -35,10 +41,12 @@ func scriptSettings() []Setting {
 		},
 		{
 			Key: "vmq_diversity.max_state_memory", Type: TypeBytes, Default: "256MB", Runtime: true,
-			Doc: "The approximate memory limit for one Lua state. A call that exceeds it is aborted. " +
-				"The same limit applies to each table of the kv module. An HTTP response may use a quarter of the limit.",
+			Doc: "The approximate memory limit for one Lua interpreter. A call that exceeds the limit is aborted. " +
+				"The same memory limit applies to each table of the kv module. " +
+				"An HTTP response that a script receives may use up to a quarter of the memory limit.",
 		},
-		{Key: "vmq_diversity.clique_lead_line", Status: NoEffect, Reason: "mqadmin has a help page for each command", Doc: "Line in the usage of vmq-admin."},
+		{Key: "vmq_diversity.clique_lead_line", Status: NoEffect, Reason: "mqadmin has a help page for each command", Doc: "A line in " +
+			"the help text of vmq-admin."},
 		{
 			Key: "vmq_bcrypt.default_log_rounds", Type: TypeInt, Min: 4, Max: 31, Default: "12", Runtime: true,
 			Doc: "The bcrypt cost for hashes that scripts create with bcrypt.gen_salt. Each increment doubles the computing time.",
@@ -49,15 +57,15 @@ func scriptSettings() []Setting {
 		},
 		{
 			Key: "vmq_bcrypt.nif_pool_size", Type: TypeInt, Min: 1, Max: 1024, Words: auto, Default: "4", Status: NoEffect, Reason: workers,
-			Doc: "Native workers for bcrypt.",
+			Doc: "The number of native bcrypt workers in VerneMQ.",
 		},
 		{
 			Key: "vmq_bcrypt.nif_pool_max_overflow", Type: TypeInt, Min: 0, Max: 1024, Default: "10", Status: NoEffect, Reason: workers,
-			Doc: "Further native workers for bcrypt.",
+			Doc: "The number of additional native bcrypt workers in VerneMQ.",
 		},
 		{
 			Key: "vmq_bcrypt.mechanism", Type: TypeEnum, Words: []string{"nif", "port"}, Default: "port", Status: NoEffect, Reason: workers,
-			Doc: "How bcrypt is called.",
+			Doc: "How VerneMQ calls the bcrypt library.",
 		},
 	}
 	for i := range rows {

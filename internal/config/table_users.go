@@ -5,22 +5,24 @@ func userSettings() []Setting {
 	return []Setting{
 		{
 			Key: "plugins.vmq_users", Type: TypeFlag, Default: on,
-			Doc: "Authenticate and authorize clients with the users and ACL rules that the cluster stores (`mqadmin user`, `mqadmin acl`). " +
+			Doc: "Authenticate and authorize clients with the users and ACL rules that the cluster stores. " +
+				"Manage the users with `mqadmin user` and the rules with `mqadmin acl`. " +
 				"The plugin has no effect while the cluster has no users and no rules.",
 		},
 		{
 			Key: "vmq_users.allow_stale", Type: TypeFlag, Default: off, Runtime: true,
-			Doc: "Let the users that the cluster stores log in on a node that has no quorum or has not caught up with the " +
-				"cluster. Such a node may accept a deleted user " +
-				"or a former password. During a netsplit, logins also need allow_register_during_netsplit.",
+			Doc: "Accept logins of the cluster's users even when this node's copy of the users may be out of date. " +
+				"The copy may be out of date if the node cannot reach a majority of the cluster, or is still catching up. " +
+				"A node with an outdated copy may accept a deleted user or an old password. " +
+				"During a netsplit, clients can log in only if allow_register_during_netsplit is also on.",
 		},
 		{
 			Key: "vmq_users.max_users", Type: TypeInt, Min: 0, Max: atLeast, Default: "1000000", Runtime: true,
-			Doc: "The maximum number of users that the cluster stores. Every node keeps all of them in memory.",
+			Doc: "The maximum number of users that the cluster stores. Every node keeps all users in memory.",
 		},
 		{
 			Key: "vmq_users.max_rules", Type: TypeInt, Min: 0, Max: atLeast, Default: "5000000", Runtime: true,
-			Doc: "The maximum number of ACL rules that the cluster stores. Every node keeps all of them in memory.",
+			Doc: "The maximum number of ACL rules that the cluster stores. Every node keeps all rules in memory.",
 		},
 		{
 			Key: "admin.max_upload_size", Type: TypeBytes, Default: "64MB",

@@ -20,7 +20,7 @@ func webhookSettings() []Setting {
 		},
 		{
 			Key: "$name.endpoint", Form: "http://host:port/path or https://…", check: checkEndpoint,
-			Doc: "The URL of the endpoint. It may contain user:password@ and a query.",
+			Doc: "The URL of the endpoint. The URL may contain a user name and password (user:password@) and a query string.",
 		},
 		{Key: "$name.base64encode", Type: TypeFlag, Words: bools, Default: on, Doc: "Encode payloads in base64, in both requests and responses."},
 		{Key: "$name.no_payload", Type: TypeFlag, Words: bools, Default: off, Doc: "Omit the payload from auth_on_publish requests."},
@@ -28,10 +28,10 @@ func webhookSettings() []Setting {
 			Key: "$name.response_timeout", Type: TypeDuration, Min: 1, Max: 86_400_000, Default: "5000",
 			Doc: "The time limit for a call to the endpoint, from connecting to the end of the response.",
 		},
-		{Key: "clique_lead_line", Status: NoEffect, Reason: "mqadmin has a help page for each command", Doc: "Line in the usage of vmq-admin."},
+		{Key: "clique_lead_line", Status: NoEffect, Reason: "mqadmin has a help page for each command", Doc: "A line in the help text of vmq-admin."},
 		{
 			Key: "pool_max_connections", Type: TypeInt, Min: 1, Max: atLeast, Default: "100", Runtime: true,
-			Doc: "The maximum number of connections to one host. Further requests wait for a free connection, within their response_timeout.",
+			Doc: "The maximum number of connections to one host. Further requests wait for a free connection until their response_timeout expires.",
 		},
 		{Key: "pool_timeout", Type: TypeDuration, Default: "60000", Runtime: true, Doc: "How long an idle connection to an endpoint is kept open."},
 		{
@@ -44,7 +44,7 @@ func webhookSettings() []Setting {
 		},
 		{
 			Key: "verify_peer", Type: TypeFlag, Default: on, Runtime: true,
-			Doc: "Verify the certificates of endpoints. If this is off, an attacker on the network path can impersonate an endpoint.",
+			Doc: "Verify the certificates of endpoints. If verification is off, an attacker on the network path can impersonate an endpoint.",
 		},
 		{
 			Key: "depth", Type: TypeInt, Min: 0, Max: 1000, Default: "100", Runtime: true,
@@ -52,7 +52,7 @@ func webhookSettings() []Setting {
 		},
 		{
 			Key: "certfile", Type: TypeFile, Runtime: true,
-			Doc: "The client certificate for endpoints that require one. Its private key is in keyfile or in the same file.",
+			Doc: "The client certificate for endpoints that require one. The private key can be in the same file as the certificate, or in keyfile.",
 		},
 		{
 			Key: "use_crls", Type: TypeFlag, Words: bools, Default: on,
@@ -67,15 +67,16 @@ func webhookSettings() []Setting {
 		},
 		{
 			Key: "cache_size", Type: TypeInt, Min: 0, Max: atLeast, Default: "500000", Runtime: true,
-			Doc: "The maximum number of cached responses; 0 disables the cache. Responses are cached if they have Cache-Control: " +
-				"max-age, and each uses about 300 bytes. When the cache is full, the least recently used entries are evicted.",
+			Doc: "The maximum number of cached responses; 0 disables the cache. " +
+				"The broker caches a response if it has the header Cache-Control: max-age. Each cached response uses about 300 bytes. " +
+				"When the cache is full, the least recently used entries are evicted.",
 		},
 		{
 			Key: "max_failures", Type: TypeInt, Min: 0, Max: atLeast, Default: "5", Runtime: true,
 			Doc: "The number of consecutive connection failures or timeouts after which an endpoint is considered down. " +
-				"The broker then tries the endpoint only once per retry_interval. Clients that need the endpoint are refused " +
-				"immediately, instead of after response_timeout. " +
-				"With 0, the endpoint is always called.",
+				"The broker tries an endpoint that is down only once per retry_interval. " +
+				"While an endpoint is down, clients that need it are refused immediately, without waiting for response_timeout. " +
+				"With the value 0, an endpoint is never considered down.",
 		},
 		{
 			Key: "retry_interval", Type: TypeDuration, Min: 10, Max: 60_000, Default: "250", Runtime: true,
@@ -84,12 +85,14 @@ func webhookSettings() []Setting {
 		{
 			Key: "outage_timeout", Type: TypeDuration, Default: "8000", Runtime: true,
 			Doc: "How long the broker holds the PUBLISH and SUBSCRIBE requests of connected clients while an endpoint is down. " +
-				"After this time, the requests are refused. " +
-				"The time is counted from the endpoint's first failure. This keeps clients connected while an endpoint restarts.",
+				"If the endpoint is still down after this time, the broker refuses the held requests. " +
+				"The time is counted from the endpoint's first failure. " +
+				"Holding the requests keeps clients connected while an endpoint restarts.",
 		},
 		{
 			Key: "max_notifications", Type: TypeInt, Min: 1, Max: atLeast, Default: "100000", Runtime: true,
-			Doc: "The maximum number of queued notifications, which are calls that need no response, such as on_publish and on_client_gone. " +
+			Doc: "The maximum number of queued notifications. " +
+				"A notification is a webhook call that needs no response, such as on_publish and on_client_gone. " +
 				"Further notifications are dropped and counted in webhooks_notifications_dropped.",
 		},
 		{

@@ -129,7 +129,8 @@ func (b *builder) applyVMCookie(cookie string, at Origin) {
 	switch {
 	case e != nil && e.value == cookie:
 	case cookie == publicCookie || strings.Contains(cookie, "${"):
-		b.warn(cookieKey, at, "-setcookie has no effect: its value is VerneMQ's public default or an unexpanded variable; a cluster uses distributed_cookie")
+		b.warn(cookieKey, at, "-setcookie has no effect: its value is VerneMQ's public default or an unexpanded variable; "+
+			"for a cluster, set distributed_cookie")
 	case e != nil && e.value != publicCookie:
 		b.warn(cookieKey, at, "-setcookie has no effect, because distributed_cookie in "+e.at.String()+" takes precedence; VerneMQ would use this line")
 	default:
