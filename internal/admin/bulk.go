@@ -122,7 +122,8 @@ func (b bulkService) CloseSessions(req *pb.CloseSessionsRequest, stream grpc.Ser
 	}}
 	t.add(0, 0) // another node waits only briefly for the first message
 	if isDeleting(req) && !req.GetDryRun() && !b.s.cfg.Cluster.Show().GetHasQuorum() {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "sessions cannot be deleted without a majority, because their clients may have connected to other nodes")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "sessions cannot be deleted without a majority of the cluster, "+
+			"because their clients may have connected to other nodes")
 	}
 	list, err := b.selectSessions(ctx, req) // also validates the filters before other nodes get them
 	if err != nil {
@@ -173,7 +174,7 @@ func checkClose(req *pb.CloseSessionsRequest) error {
 	case !isKnown || req.GetAction() == pb.CloseAction_CLOSE_ACTION_UNSPECIFIED:
 		return missing("action", "the action is missing or unknown")
 	case len(req.GetFilters()) == 0 && len(req.GetClientIds()) == 0 && req.GetOfflineFor() == nil:
-		return missing("filters", "give a filter, client ids or an offline time; a request without a condition would select every session")
+		return missing("filters", "give a filter, client ids or a minimum offline time; a request without a condition would select every session")
 	case req.GetOfflineFor() != nil && req.GetOfflineFor().AsDuration() <= 0:
 		return invalidArgument("offline-for", "the offline time must be positive")
 	}

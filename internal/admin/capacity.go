@@ -135,11 +135,11 @@ func (s *Server) checkLists(req proto.Message) (err error) {
 		}
 		if v.List().Len() > s.cfg.MaxListEntries {
 			s.overLimit.Inc()
-			refuse("%s has more than %d entries; send fewer, or raise admin.max_list_entries", s.cfg.MaxListEntries)
+			refuse("the list %s has more than %d entries; send fewer, or raise admin.max_list_entries", s.cfg.MaxListEntries)
 		}
 		for i := 0; err == nil && fd.Kind() == protoreflect.StringKind && i < v.List().Len(); i++ {
 			if len(v.List().Get(i).String()) > maxNameLength {
-				refuse("an entry of %s is longer than %d bytes", maxNameLength)
+				refuse("an entry in the list %s is longer than %d bytes", maxNameLength)
 			}
 		}
 		return err == nil

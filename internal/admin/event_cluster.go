@@ -135,7 +135,7 @@ func (w *eventWatch) addPastEvent(e *pb.Event) error {
 		w.held[0], w.held = nil, w.held[1:]
 	}
 	if w.limits.MaxBytes > 0 && w.heldBytes > w.limits.MaxBytes {
-		return w.limits.Refuse("the latest events", "request fewer events, or all of them without a limit")
+		return w.limits.Refuse("the latest events", "request fewer events, or omit the limit to get all events")
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (h handshake) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, 
 }
 
 func (h handshake) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return nil, nil, errors.New("these credentials are for servers only")
+	return nil, nil, errors.New("these transport credentials can be used only by a server, not by a client")
 }
 
 func (h handshake) Info() credentials.ProtocolInfo {

@@ -106,7 +106,8 @@ func (m maintenanceService) checkListenersClosed() error {
 	for _, l := range m.s.cfg.Node.Status().GetListeners() {
 		if strings.HasPrefix(l.GetType(), "mqtt") && l.GetState() == "running" {
 			return apierror.New(pb.ErrorReason_ERROR_REASON_SESSIONS_ONLINE,
-				fmt.Sprintf("the listener on %s, port %d, was started during the drain; repeat the drain to close it", l.GetAddress(), l.GetPort()))
+				fmt.Sprintf("the listener on %s, port %d, was started during the drain; repeat the drain to close that listener",
+					l.GetAddress(), l.GetPort()))
 		}
 	}
 	return nil

@@ -76,7 +76,8 @@ func (m messageService) WatchMessages(req *pb.WatchMessagesRequest, stream grpc.
 		return err
 	}
 	if strings.HasPrefix(req.GetTopic(), "$share/") {
-		return invalidArgument("topic", "a shared subscription would take messages away from its clients; subscribe to the filter without $share/GROUP/")
+		return invalidArgument("topic", "a shared subscription would take messages away from its real subscribers; "+
+			"subscribe to the filter without $share/GROUP/")
 	}
 	ctx := stream.Context()
 	if d := req.GetDuration(); d != nil {

@@ -102,7 +102,7 @@ func (r *rebalance) checkRequest() error {
 	case r.req.GetTolerancePercent() > 100:
 		return invalidArgument("tolerance", "the tolerance must be at most 100 percent")
 	case r.req.GetStep() != nil && r.req.GetDryRun():
-		return invalidArgument("step", "a step cannot be a dry run")
+		return invalidArgument("step", "a request for a single rebalance step cannot be a dry run")
 	}
 	names := clusterService{s: r.s}.memberNames()
 	for _, to := range r.req.GetRedirects() {
@@ -139,7 +139,8 @@ func (r *rebalance) run(ctx context.Context) (*pb.RebalanceResult, error) {
 			if r.req.GetDryRun() {
 				counts[m.from], counts[m.to] = counts[m.from]-moved, counts[m.to]+moved
 			} else if moved, err = r.moveBetween(ctx, m); err != nil {
-				return nil, fmt.Errorf("moving clients from %s, after %d were disconnected: %w", r.nodes[m.from].GetNode(), result.GetDisconnected(), err)
+				return nil, fmt.Errorf("moving clients from node %s failed after %d were disconnected: %w",
+					r.nodes[m.from].GetNode(), result.GetDisconnected(), err)
 			}
 			r.nodes[m.from].Disconnected += moved
 			result.Disconnected += moved
@@ -168,7 +169,8 @@ func (r *rebalance) findNodes(ctx context.Context) error {
 		return err
 	}
 	if !view.GetHasQuorum() {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "clients cannot be moved without a majority, because they could not connect again")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "clients cannot be moved without a majority of the cluster, "+
+			"because they would be unable to reconnect")
 	}
 	for _, m := range view.GetMembers() {
 		if m.GetRunning() && m.GetReady() && !m.GetCordoned() {

@@ -46,7 +46,8 @@ func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeR
 	view := m.s.cfg.Cluster.Show()
 	if !view.GetHasQuorum() {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM,
-			"a node cannot be removed without a majority; start the other nodes or, if they are lost, see \"cluster leave --accept-risk\"")
+			"a node cannot be removed without a majority of the cluster; "+
+				"start the other nodes, or see \"cluster leave --accept-risk\" if they are permanently lost")
 	}
 	plan := &pb.RemoveResult{Node: req.GetNode(), DurableSessions: uint64(durable), DryRun: req.GetDryRun()}
 	voters, running := 0, 0
@@ -73,7 +74,7 @@ func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeR
 	case !plan.GetRunning():
 		return plan, nil
 	case slices.Contains(plan.GetMembers(), plan.GetNode()): // calls between nodes are addressed by name
-		return nil, invalidArgument("node", "another node is also named "+plan.GetNode()+"; first remove the one that is down")
+		return nil, invalidArgument("node", "another node is also named "+plan.GetNode()+"; first remove the node of that name that is down")
 	}
 	answers, err := members[*pb.GetNodeStatusResponse]{
 		s:     m.s,

@@ -157,8 +157,8 @@ func New(cfg Config) (*Server, error) {
 		crowded: cfg.Registry.Counter("admin_connections_waited", "Admin API connections that had to wait because admin.max_connections was reached."),
 		unkept:  cfg.Registry.Counter("audit_failed", "Admin API calls that could not be written to the audit log."),
 		summed: cfg.Registry.Counter("audit_refusals_summed",
-			"Refused admin API calls that got no entry of their own in the audit log. If a caller is refused too often within a "+
-				"minute, the further refusals share one summary entry."),
+			"Refused admin API calls that were not logged individually in the audit log. "+
+				"If a caller is refused too often within a minute, the broker writes one summary entry for the remaining refusals."),
 		calls:  cfg.Registry.Counter("admin_calls", "Admin API calls."),
 		failed: cfg.Registry.Counter("admin_calls_failed", "Admin API calls that failed."),
 		refused: cfg.Registry.Counter("admin_calls_refused",

@@ -42,7 +42,8 @@ func (s *Server) receiveUpload(stream grpc.ServerStream, whole proto.Message) er
 			case isFirst:
 				out.Set(fd, v)
 			case !v.Equal(out.Get(fd)): // to ignore a late dry_run would change the cluster
-				return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("%s must be set in the first message", fd.Name()))
+				return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("the field %s must be set in the first "+
+					"message of the stream", fd.Name()))
 			}
 		}
 	}

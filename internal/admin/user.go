@@ -131,7 +131,7 @@ func parseAccountPage(token string, limit uint32) (from string, size int, err er
 		return "", 0, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "invalid page token", "argument", "page_token")
 	case limit > maxAccountPage:
 		return "", 0, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
-			fmt.Sprintf("the limit must be at most %d; get the rest with page_token", maxAccountPage), "argument", "limit")
+			fmt.Sprintf("the limit must be at most %d; use page_token to get the remaining rows", maxAccountPage), "argument", "limit")
 	case limit == 0:
 		limit = defaultAccountPage
 	}

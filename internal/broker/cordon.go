@@ -34,7 +34,7 @@ func (c cordon) readCause() (string, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", nil
 	case err != nil:
-		return "", fmt.Errorf("reading the cordon of this node: %w", err)
+		return "", fmt.Errorf("reading whether this node is cordoned: %w", err)
 	case strings.TrimSpace(string(text)) == causeRemoval:
 		return causeRemoval, nil
 	}
@@ -77,7 +77,7 @@ func (c cordon) Set(forRemoval, dryRun bool) (changed bool, err error) {
 			cause = causeRemoval
 		}
 		if err := atomicfile.Replace(c.b.sys.Disk.FS(), c.path(), []byte(cause+"\n")); err != nil {
-			return fmt.Errorf("storing the cordon of this node: %w", err)
+			return fmt.Errorf("recording that this node is cordoned: %w", err)
 		}
 		c.b.log.Info("this node is cordoned and accepts no new clients", "cause", cause)
 		return nil
@@ -111,7 +111,8 @@ func (c cordon) checkNotRemoved() error {
 	if cause != causeRemoval || len(c.b.meta.Members()) > 1 {
 		return err
 	}
-	return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, c.b.name+" was removed from its cluster and would serve clients on its own; join a cluster first",
+	return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, c.b.name+" was removed from its cluster and would serve "+
+		"clients on its own if it were uncordoned; join a cluster first",
 		"command", "mqadmin node uncordon --standalone")
 }
 
@@ -134,7 +135,7 @@ func (c cordon) Resume() error {
 		err = atomicfile.SyncDir(disk, filepath.Dir(c.path()))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("deleting the cordon of this node: %w", err)
+		return fmt.Errorf("recording that this node is no longer cordoned: %w", err)
 	}
 	c.b.cordonMu.Lock()
 	defer c.b.cordonMu.Unlock()

@@ -122,7 +122,8 @@ func (b *Broker) describeConn(info *listener.Info) *session.ListenerInfo {
 	if len(info.AuthPlugins)+len(info.AuthzPlugins) > 0 {
 		var err error
 		if chain, err = b.hooks.Chain(info.AuthPlugins, info.AuthzPlugins); err != nil {
-			b.log.Error("the plugins of a listener cannot be used, so its clients are refused", "listener", info.Key.String(), "error", err)
+			b.log.Error("the plugins that are configured for a listener cannot be used, so the listener refuses its clients",
+				"listener", info.Key.String(), "error", err)
 			chain = nil
 		}
 	}

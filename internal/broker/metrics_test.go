@@ -182,8 +182,8 @@ func metricsDoc(reference []theirs, kinds map[string]string, labels map[string][
 		fmt.Fprintf(&own, "| `%s` | %s | %s | %s |\n", name, kinds[name], labelNames(labels[name]), help[name])
 	}
 	return "\n## VerneMQ's names\n\n| name | kind | labels | what it counts |\n|---|---|---|---|\n" + same.String() +
-		"\n## What stands for Erlang's virtual machine\n\n| name | kind | answered by |\n|---|---|---|\n" + by.String() +
-		"\n## What has no meaning here\n\n| name | kind | reason |\n|---|---|---|\n" + not.String() +
+		"\n## Metrics of the Erlang virtual machine\n\n| name | kind | value in this broker |\n|---|---|---|\n" + by.String() +
+		"\n## Metrics of VerneMQ that do not apply\n\n| name | kind | reason |\n|---|---|---|\n" + not.String() +
 		"\n## Metrics that VerneMQ does not have\n\n| name | kind | labels | what it counts |\n|---|---|---|---|\n" + own.String()
 }
 

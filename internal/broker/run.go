@@ -171,7 +171,7 @@ func (b *Broker) drain() {
 	}
 	b.cluster.AwaitRecordedEnds(ctx)
 	if err := b.meta.Resign(ctx); err != nil && !b.hasLeft() {
-		b.log.Warn("cannot notify the cluster of this shutdown; the other nodes will briefly wait for this node", "error", err)
+		b.log.Warn("cannot notify the cluster of this shutdown; the other nodes will pause briefly until they notice that this node is down", "error", err)
 	}
 	b.admin.Shutdown(ctx)
 	b.httpAdmin.Shutdown(ctx)

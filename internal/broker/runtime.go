@@ -37,7 +37,7 @@ func runtimeMetrics() []runtimeMetric {
 	return []runtimeMetric{
 		{metrics.KindCounter, "system_gc_count", "Completed garbage collections.", []string{"/gc/cycles/total:gc-cycles"}, nil, 1},
 		{
-			metrics.KindCounter, "system_words_reclaimed_by_gc", "Memory freed by the garbage collector, in 8-byte words.",
+			metrics.KindCounter, "system_words_reclaimed_by_gc", "Memory freed by the garbage collector, measured in words of 8 bytes.",
 			[]string{"/gc/heap/frees:bytes"},
 			nil, wordSize,
 		},
@@ -61,8 +61,9 @@ func runtimeMetrics() []runtimeMetric {
 			objects, stacks,
 			threads,
 		}, nil, 1},
-		{metrics.KindGauge, "vm_memory_system", "Memory that the Go runtime keeps free or uses for its own data, in bytes. " +
-			"It excludes the heap and stacks in use.", []string{total}, []string{released, objects, unused, stacks, threads}, 1},
+		{metrics.KindGauge, "vm_memory_system", "Memory that the Go runtime keeps in reserve or uses for its own data, in bytes. " +
+			"The value does not include the heap and stack memory that is in use.",
+			[]string{total}, []string{released, objects, unused, stacks, threads}, 1},
 
 		{
 			metrics.KindGauge, "go_gc_heap_live_bytes", "Heap memory that was in use at the last garbage collection, in bytes.",
@@ -70,13 +71,15 @@ func runtimeMetrics() []runtimeMetric {
 			nil, 1,
 		},
 		{
-			metrics.KindGauge, "go_gc_heap_goal_bytes", "Target heap size for the end of the next garbage collection, in bytes.",
+			metrics.KindGauge, "go_gc_heap_goal_bytes", "The heap size that the Go runtime aims for at the end of the next garbage collection, in bytes.",
 			[]string{"/gc/heap/goal:bytes"},
 			nil, 1,
 		},
-		{metrics.KindGauge, "go_gc_heap_objects_objects", "Objects in the heap, garbage included.", []string{"/gc/heap/objects:objects"}, nil, 1},
+		{metrics.KindGauge, "go_gc_heap_objects_objects", "Number of objects in the heap, including garbage that has not been collected yet.",
+			[]string{"/gc/heap/objects:objects"}, nil, 1},
 		{metrics.KindCounter, "go_gc_heap_allocs_bytes", "Bytes allocated on the heap since startup.", []string{"/gc/heap/allocs:bytes"}, nil, 1},
-		{metrics.KindGauge, "go_memory_classes_heap_objects_bytes", "Bytes of objects in the heap, garbage included.", []string{objects}, nil, 1},
+		{metrics.KindGauge, "go_memory_classes_heap_objects_bytes", "Size of the objects in the heap in bytes, including garbage that " +
+			"has not been collected yet.", []string{objects}, nil, 1},
 		{
 			metrics.KindGauge, "go_memory_classes_heap_released_bytes", "Heap memory that was returned to the operating system, in bytes.",
 			[]string{released},

@@ -28,7 +28,7 @@ func (b *Broker) openSecrets(name string, t listener.TLS) (*listener.Secrets, er
 		return nil, err
 	}
 	b.secrets = append(b.secrets, otherSecrets{name, s})
-	b.metrics.Gauge("listener_tls_error", "1 while the certificate files of a listener cannot be loaded, otherwise 0.", func() int64 {
+	b.metrics.Gauge("listener_tls_error", "The value is 1 while the certificate files of a listener cannot be loaded, and 0 otherwise.", func() int64 {
 		if s.Failed() {
 			return 1
 		}

@@ -77,7 +77,8 @@ func (u *clusterUsers) RuleWarnings() []string {
 	}
 	if acl := findRunning[*authfile.ACL](u.b); acl != nil {
 		if line, isOpen := acl.FindLine(&hook.Client{}, false, "#"); isOpen {
-			return []string{fmt.Sprintf("line %d of the ACL file %s gives all clients access to all topics; remove it to restrict them", line.Number, acl.File())}
+			return []string{fmt.Sprintf("line %d of the ACL file %s gives all clients access to all topics; remove that line to restrict access",
+				line.Number, acl.File())}
 		}
 	}
 	return nil

@@ -62,7 +62,7 @@ func TestUploadOverREST(t *testing.T) {
 		{name: "role", secret: operator, want: "ROLE_TOO_LOW"},
 		{name: "too large", secret: admin, padding: 2 << 20, want: "admin.max_upload_size"},
 		{name: "cut short", secret: admin, padding: 1 << 20, cut: 1000, want: "reading the form"},
-		{name: "option in the form", secret: admin, option: "dry_run", want: "options belong in the query"},
+		{name: "option in the form", secret: admin, option: "dry_run", want: "put options in the query string"},
 		{name: "valid", secret: admin, padding: 1 << 20, want: `"changed":true`, rules: 1},
 	} {
 		var body bytes.Buffer

@@ -61,7 +61,8 @@ func (b *Bans) List() (out []ban.Ban) {
 
 func banError(err error) error {
 	if errors.Is(err, state.ErrOldMember) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, "some members run an older version that does not support bans; upgrade them first")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, "some members run an older version that does not support bans; "+
+			"upgrade those members first")
 	}
 	return err
 }

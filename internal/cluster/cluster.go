@@ -203,8 +203,10 @@ func New(cfg Config) *Cluster {
 	c.seeking.Store(cfg.Seeking)
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.initHandover()
-	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as leader, declared another node down.")
-	c.counters.ended = cfg.Metrics.Counter("cluster_spool_ended", "Messages spooled for an unreachable node that were deleted because their sessions had ended.")
+	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node declared another node down while "+
+		"this node was the leader.")
+	c.counters.ended = cfg.Metrics.Counter("cluster_spool_ended", "Messages stored on disk for an unreachable node that were deleted "+
+		"because the receiving sessions had ended.")
 	return c
 }
 

@@ -69,7 +69,7 @@ func (c *Cluster) removeExpired() {
 		c.removeExpiredSessions(v, now, &g)
 		g.Go(func() error { return c.cfg.RemoveExpired(c.ctx, now) })
 		if err := g.Wait(); err != nil && c.ctx.Err() == nil {
-			c.log.Warn("could not delete all expired sessions and retained messages from the cluster; retrying", "error", err)
+			c.log.Warn("could not delete all expired sessions and expired retained messages from the cluster; retrying", "error", err)
 		}
 	}
 }

@@ -55,7 +55,8 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 	defer conn.Close()
 	progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("reached %s of cluster %s", remote.Name, remote.Cluster))
 	if c.hasMoved(remote) { // the handshake has exchanged the new addresses
-		progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("%s is already a member; it was found at its new address %s", remote.Name, remote.Address))
+		progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("node %s is already a member of this cluster, and was found at its new address %s",
+			remote.Name, remote.Address))
 		return nil, nil
 	}
 	other, err := c.checkJoin(ctx, conn, remote)
@@ -90,7 +91,7 @@ func (c *Cluster) checkSessionsRead() error {
 		return nil
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING,
-		c.cfg.Name+" has not yet been able to read all sessions from its disk; check its log, then repeat the command")
+		"node "+c.cfg.Name+" has not yet been able to read all sessions from its disk; check the log of that node, then repeat the command")
 }
 
 // voteTimeout limits awaitFullMember.
@@ -148,7 +149,8 @@ func (c *Cluster) checkJoin(ctx context.Context, conn *grpc.ClientConn, remote p
 		return nil, err
 	}
 	if len(members) > 1 && !c.cfg.Meta.IsGivenUp() {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_MEMBERS, fmt.Sprintf("%s already has other members (%s); only a standalone node can run `cluster join`, so leave the current cluster first: mqadmin cluster leave node=%s -k",
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_MEMBERS, fmt.Sprintf("node %s is already in a cluster with other members (%s); "+
+			"only a standalone node can run `cluster join`, so leave the current cluster first: mqadmin cluster leave node=%s -k",
 			c.cfg.Name, memberNames(members, c.cfg.Self), c.cfg.Name))
 	}
 	err = c.checkMembers(ctx, other)
@@ -193,11 +195,13 @@ func (c *Cluster) dialMember(ctx context.Context, m *clusterpb.Member) (*grpc.Cl
 		return conn, nil
 	case err == nil:
 		conn.Close()
-		err = fmt.Errorf("%s answers at that address", remote.Name)
+		err = fmt.Errorf("a different node, %s, answers at that address", remote.Name)
 	case errors.Is(err, peer.ErrSelf):
-		err = errors.New("this node itself answers at that address")
+		err = errors.New("the announced address leads back to this node itself")
 	}
-	return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("%s announces the address %s, but %s cannot reach it there (%s); set listener.vmq.clustering of %s (behind NAT or in a container, cluster.announced_address) to an address that all nodes can reach, restart that node, and join again",
+	return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("node %s announces the address %s, but node %s "+
+		"cannot reach it there (%s); on node %s, set listener.vmq.clustering to an address that all nodes can reach (behind NAT or in "+
+		"a container, set cluster.announced_address instead), then restart that node and join again",
 		m.GetName(), m.GetAddress(), c.cfg.Name, dialCause(err), m.GetName()))
 }
 
@@ -224,7 +228,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		if !errors.Is(err, meta.ErrJoining) && c.cfg.Meta.Status().Joining {
 			c.wg.Go(c.retryAbort)
 		}
-		return fmt.Errorf("setting this node's metadata aside: %w", err)
+		return fmt.Errorf("saving this node's current metadata before the join: %w", err)
 	}
 	admitted := false
 	client := clusterpb.NewClusterServiceClient(conn)
@@ -236,8 +240,8 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		defer cancel()
 		if admitted {
 			if _, e := client.Withdraw(undo, &clusterpb.WithdrawRequest{Node: uint64(c.cfg.Self)}); e != nil {
-				c.log.Warn("the cluster still counts this node as a member; to remove this node, run this on another member: "+
-					"`mqadmin cluster leave`", "node", c.cfg.Name, "error", e)
+				c.log.Warn("the cluster still lists this node as a member; "+
+					"to remove this node, run `mqadmin cluster leave` on another member", "node", c.cfg.Name, "error", e)
 			}
 		}
 		c.cfg.Port.SetIdentity(before)
@@ -258,7 +262,8 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		return fromStatus(other.GetSelf().GetName(), err)
 	}
 	admitted = true
-	progress(pb.JoinPhase_JOIN_PHASE_CATCH_UP, fmt.Sprintf("admitted; receiving the cluster's metadata up to index %d", resp.GetCommit()))
+	progress(pb.JoinPhase_JOIN_PHASE_CATCH_UP, fmt.Sprintf("the cluster has admitted this node; receiving the cluster's metadata up to index %d",
+		resp.GetCommit()))
 	c.holdForMerge(true)
 	if err := c.cfg.Meta.CommitJoin(ctx, meta.JoinInfo{Cluster: message.ClusterID(resp.GetCluster()), Commit: resp.GetCommit()}); err != nil {
 		return fmt.Errorf("catching up with the cluster: %w", err)

@@ -118,9 +118,9 @@ func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r
 	waiting, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	if !c.awaitLeader(waiting) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s cannot be reached, and the remaining nodes lack the "+
-			"majority needed to remove a member. Start that node again or, if it is permanently lost, force its removal: mqadmin "+
-			"cluster leave node=%s --accept-risk=quorum-loss", target.Name, target.Name))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("node %s cannot be reached, and the remaining "+
+			"nodes lack the majority needed to remove a member. Start that node again. "+
+			"If the node is permanently lost, force its removal: mqadmin cluster leave node=%s --accept-risk=quorum-loss", target.Name, target.Name))
 	}
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: target.Name + " cannot be reached; removing it"})
 	if err := c.changeMembers(waiting, func() error { return c.endConnectionsOf(ctx, target.ID) }); err != nil {
@@ -156,7 +156,7 @@ func (c *Cluster) RecordLostQueues(node message.NodeID, name string) int {
 	n := c.countDurableOn(node)
 	if n > 0 {
 		c.cfg.Losses.AddDisk(name, n)
-		c.log.Warn("an unknown number of queued messages was lost with the disk of a node", "node", name, "sessions", n)
+		c.log.Warn("the disk of a node was lost, and with it an unknown number of queued messages", "node", name, "sessions", n)
 	}
 	return n
 }
@@ -224,7 +224,7 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 				return
 			}
 			if e := c.resumeService(); e != nil {
-				c.log.Error("the leave failed, and this node could not resume accepting connections", "error", e)
+				c.log.Error("this node failed to leave the cluster, and could not resume accepting connections afterwards", "error", e)
 				err = fmt.Errorf("%w; %w", err, e)
 			}
 		}()
@@ -320,10 +320,11 @@ func (c *Cluster) cancelLeave(ctx context.Context, target *state.Member) error {
 // resumeService accepts connections again, after a cancelled or failed leave.
 func (c *Cluster) resumeService() error {
 	if c.cfg.Meta.IsGivenUp() {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_DIVERGED, "the cluster went on without "+c.cfg.Name+", which refuses clients until it joins again; see mqadmin cluster show")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_DIVERGED, "a forced recovery removed node "+c.cfg.Name+" from the "+
+			"cluster, so the node refuses clients until it joins again; see mqadmin cluster show")
 	}
 	if err := c.cfg.Listeners.Resume(); err != nil {
-		return fmt.Errorf("%s cannot open its listeners again: %w", c.cfg.Name, err)
+		return fmt.Errorf("node %s cannot open its listeners again: %w", c.cfg.Name, err)
 	}
 	c.cordoned.Store(false)
 	c.log.Info("accepting connections again")

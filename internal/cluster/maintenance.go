@@ -53,7 +53,8 @@ func (c *Cluster) DeleteIf(ctx context.Context, id message.SessionID, epoch mess
 	case s.Owner != c.cfg.Self || !s.HasEpoch(epoch):
 		return false, nil
 	case !c.cfg.Meta.Status().Quorum:
-		return false, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "the node has lost its majority, so it deletes no further sessions")
+		return false, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "the node can no longer reach a majority of the cluster, so "+
+			"it has stopped deleting sessions")
 	}
 	switch _, err := c.cfg.Meta.DeleteSession(ctx, id, s.Epoch); {
 	case err == nil, errors.Is(err, state.ErrNoSession):
@@ -92,7 +93,8 @@ func (c *Cluster) Remove(ctx context.Context, r *pb.LeaveClusterRequest, isRunni
 	case isRunning:
 		return c.leaveRemote(ctx, target, r, progress)
 	case c.cfg.Port.IsUp(target.ID):
-		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, target.Name+" has just come back; repeat the command to move its queues")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "node "+target.Name+" has just become reachable again; "+
+			"repeat the command to move its queues")
 	}
 	return c.removeUnreachable(ctx, target, r, progress)
 }

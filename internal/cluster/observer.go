@@ -192,7 +192,7 @@ func (c *Cluster) resolveStored(id message.SessionID) error {
 	defer cancel()
 	if elsewhere {
 		if err := c.cfg.Meta.ImportStored(ctx, rec); err != nil {
-			return fmt.Errorf("offering the messages of %s to the node that owns the session: %w", id, err)
+			return fmt.Errorf("offering the queued messages of session %s to the node that now owns the session: %w", id, err)
 		}
 		return nil
 	}
@@ -203,7 +203,8 @@ func (c *Cluster) resolveStored(id message.SessionID) error {
 	if err != nil && !isSessionGone(err) {
 		return fmt.Errorf("registering the session %s again: %w", id, err)
 	}
-	c.log.Info("a session on this node's disk was registered again", "client", id.String(), "messages", c.countMessages(id))
+	c.log.Info("a session that is stored on this node's disk was registered with the cluster again",
+		"client", id.String(), "messages", c.countMessages(id))
 	return nil
 }
 

@@ -55,7 +55,7 @@ func (c *Cluster) reassignSessions(ctx context.Context, sessions []*state.Sessio
 			for i := int(next.Add(1)) - 1; i < len(sessions); i = int(next.Add(1)) - 1 {
 				n, err := c.moveToAny(moving, targets, i, sessions[i])
 				if err != nil {
-					return fmt.Errorf("moving the queue of %s: %w", sessions[i].ID, err)
+					return fmt.Errorf("moving the queue of session %s: %w", sessions[i].ID, err)
 				}
 				queues.Add(1)
 				messages.Add(n)
@@ -111,7 +111,7 @@ func (c *Cluster) takeOverUnowned() {
 	}
 	defer c.membershipMu.Unlock()
 	if err := c.reassignSessions(c.ctx, c.unownedSessions(), emptyMoves, time.Minute, func(*pb.LeaveProgress) {}); err != nil && c.ctx.Err() == nil {
-		c.log.Warn("some sessions of a removed node have no new owner yet; retrying in a minute", "error", err)
+		c.log.Warn("some sessions of a removed node have not been assigned to another node yet; retrying in a minute", "error", err)
 	}
 }
 
@@ -166,7 +166,8 @@ func (c *Cluster) awaitEmpty(ctx context.Context, limit time.Duration) error {
 	}
 	if !cadence.Await(ctx, electionPoll, func() bool { return c.cfg.Queues.CountRedispatching() == 0 }) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE,
-			c.cfg.Name+" still has messages for shared groups whose other members are unreachable or have full queues; repeat the command")
+			"node "+c.cfg.Name+" still has messages for shared subscriptions, because the other subscribers are unreachable or "+
+				"have full queues; repeat the command")
 	}
 	return c.awaitSpoolsSent(ctx)
 }
@@ -184,7 +185,8 @@ func (c *Cluster) awaitFetched(ctx context.Context, s *state.Session) error {
 	}
 	_, _ = c.moveTo(ctx, s.Owner, s.ID) // the transfer on the owner may be waiting for a retry
 	if !cadence.Await(ctx, electionPoll, isFetched) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("%s has not fetched the messages of %s that are still on this node; start that node or remove it from the cluster, then repeat the command", c.nameOf(s.Owner), s.ID))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("node %s has not fetched the messages of "+
+			"session %s that are still on this node; start that node or remove it from the cluster, then repeat the command", c.nameOf(s.Owner), s.ID))
 	}
 	return nil
 }

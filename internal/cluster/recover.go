@@ -65,8 +65,8 @@ func (c *Cluster) findLost(ctx context.Context, name string) (gone, remaining []
 	}
 	up, later := c.probeMembers(ctx, members)
 	if later != "" {
-		return nil, nil, notNeeded("%s has already recovered the cluster without the lost members, and this node is about to "+
-			"adopt that recovery; see mqadmin cluster show", later)
+		return nil, nil, notNeeded("node %s has already recovered the cluster without the lost members, and this node is about to "+
+			"join the recovered cluster; see mqadmin cluster show", later)
 	}
 	if up[target.ID] {
 		return nil, nil, notNeeded("%s is running and reachable, so there is no need to force its removal; to remove it: mqadmin cluster leave node=%s -k", target.Name, target.Name)
@@ -77,7 +77,8 @@ func (c *Cluster) findLost(ctx context.Context, name string) (gone, remaining []
 		cadence.Sleep(ctx, electionPoll/10)
 	}
 	if st.Quorum || majority {
-		return nil, nil, notNeeded("a majority of the members is reachable and can agree on the removal, so there is no need to force it: mqadmin cluster leave node=%s -k", target.Name)
+		return nil, nil, notNeeded("a majority of the members is reachable and can agree on the removal, so there is no need to force it; "+
+			"run: mqadmin cluster leave node=%s -k", target.Name)
 	}
 	for _, m := range members {
 		if up[m.ID] {
@@ -149,7 +150,7 @@ func (c *Cluster) startRecovery(ctx context.Context, r *pb.LeaveClusterRequest, 
 	}
 	stream, err := c.clientOf(first).Recover(ctx, &clusterpb.RecoverRequest{Node: r.GetNode(), IntervalMs: milliseconds(r.GetSummaryInterval())})
 	if err != nil {
-		return fmt.Errorf("asking %s to recover the cluster: %w", c.nameOf(first), err)
+		return fmt.Errorf("asking node %s to recover the cluster: %w", c.nameOf(first), err)
 	}
 	return relayProgress(c.nameOf(first), stream, progress)
 }
@@ -166,10 +167,11 @@ func (c *Cluster) findMostRecent(ctx context.Context, members []*state.Member) (
 			return 0, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, m.Name+" runs a version that cannot recover a cluster without a majority; upgrade it first")
 		}
 		if err != nil {
-			return 0, fmt.Errorf("asking %s for the position of its metadata log: %w", m.Name, fromStatus(m.Name, err))
+			return 0, fmt.Errorf("asking node %s how far its metadata log has advanced: %w", m.Name, fromStatus(m.Name, err))
 		}
 		if r.GetStanding() != clusterpb.Standing_STANDING_SAME {
-			return 0, notNeeded("%s has already recovered the cluster, and this node is about to adopt that recovery; see mqadmin cluster show", m.Name)
+			return 0, notNeeded("node %s has already recovered the cluster, and this node is about to join the recovered cluster; "+
+				"see mqadmin cluster show", m.Name)
 		}
 		theirs := meta.Position{Term: r.GetLast().GetTerm(), Index: r.GetLast().GetIndex()}
 		if n := theirs.Compare(end); n > 0 || n == 0 && m.ID < best {

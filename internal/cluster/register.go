@@ -224,7 +224,7 @@ func (c *Cluster) Disconnect(ctx context.Context, r *pb.DisconnectSessionRequest
 func (c *Cluster) disconnectOn(ctx context.Context, owner message.NodeID, id message.SessionID) (*pb.DisconnectSessionResponse, error) {
 	if name := c.nameOf(owner); !c.cfg.Port.IsUp(owner) {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
-			fmt.Sprintf("%s, which owns the session of %s, cannot be reached", name, id), "client_id", id.ClientID, "node", name)
+			fmt.Sprintf("node %s, which owns the session of %s, cannot be reached", name, id), "client_id", id.ClientID, "node", name)
 	}
 	return pb.NewSessionServiceClient(memberConn{c.cfg.Port, owner}).DisconnectSession(ctx,
 		&pb.DisconnectSessionRequest{ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true})

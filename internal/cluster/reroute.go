@@ -37,7 +37,7 @@ const (
 func (c *Cluster) rerouteLeftovers() {
 	nodes, err := c.cfg.Spool.Nodes()
 	for ; err != nil && cadence.Sleep(c.ctx, reroutePause); nodes, err = c.cfg.Spool.Nodes() {
-		c.log.Warn("listing the spools failed; trying again", "error", err)
+		c.log.Warn("could not list the disk buffers (spools) that hold messages for other nodes; trying again", "error", err)
 	}
 	for _, node := range nodes {
 		c.wg.Go(func() { c.rerouteSpool(node) })
@@ -62,11 +62,11 @@ func (c *Cluster) rerouteSpool(gone message.NodeID) {
 		case c.ctx.Err() != nil:
 			return
 		case err != nil:
-			c.log.Debug("spooled messages for a former member cannot be delivered yet", "node", gone.String(), "reason", err)
+			c.log.Debug("messages that were stored on disk for a removed node cannot be delivered yet", "node", gone.String(), "reason", err)
 		case pass == reroutePass{} && wasEmpty: // the second look finds frames that the closing link was still spooling
 			return
 		case pass.delivered > 0, pass.waiting > 0 && (isFirst || pass.waiting != last.waiting):
-			c.log.Info("sending spooled messages for a former member to the current owners of their sessions",
+			c.log.Info("forwarding the messages that were stored on disk for a removed node to the nodes that now own its sessions",
 				"node", gone.String(), "delivered", pass.delivered, "waiting", pass.waiting)
 		}
 		if wasEmpty = err == nil && pass.waiting == 0; err == nil {
@@ -88,10 +88,10 @@ type reroutePass struct{ delivered, waiting int }
 // checkReroutable returns an error if the metadata does not say yet where the sessions of a former member are.
 func (c *Cluster) checkReroutable(gone message.NodeID) error {
 	if st := c.cfg.Meta.Status(); !st.Quorum || st.Provisional || st.Merging {
-		return errors.New("a leader has not confirmed that this node's metadata is current")
+		return errors.New("the leader has not yet confirmed that this node's metadata is up to date")
 	}
 	if _, isMember := c.cfg.Meta.Member(gone); isMember {
-		return errors.New("the node is a member again")
+		return errors.New("the removed node has joined the cluster again")
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func (c *Cluster) rerouteOnce(gone message.NodeID) (pass reroutePass, err error)
 			return pass, err
 		}
 		if from == 0 && c.ownsSessions(gone) { // later messages would overtake those for a session without an owner
-			return pass, errors.New("some sessions have no new owner yet")
+			return pass, errors.New("some sessions have not been assigned to another node yet")
 		}
 		if err := c.reroutePage(gone, page, &pass); err != nil {
 			return pass, err
@@ -160,7 +160,7 @@ func (c *Cluster) reroutePage(gone message.NodeID, page []peer.Spooled, pass *re
 	}
 	errs, err := collect(c.ctx, stored, replaced)
 	if err := errors.Join(append(errs, err)...); err != nil {
-		return fmt.Errorf("removing delivered messages from the spool: %w", err)
+		return fmt.Errorf("removing delivered messages from the disk buffer (spool): %w", err)
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func (c *Cluster) deliverSpooled(gone message.NodeID, page []peer.Spooled) ([]re
 	for _, s := range page {
 		f, err := peer.DecodeSpooled(s)
 		if err != nil {
-			c.log.Error("a spooled message cannot be read and is lost", "node", gone.String(), "error", err)
+			c.log.Error("a message that was stored on disk for another node cannot be read and is lost", "node", gone.String(), "error", err)
 			outcomes <- rerouted{seq: s.Seq}
 			continue
 		}
@@ -189,10 +189,11 @@ func (c *Cluster) awaitSpoolsSent(ctx context.Context) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("reading the spools of %s: %w", c.cfg.Name, err)
+		return fmt.Errorf("reading the messages that node %s has stored on disk for other nodes: %w", c.cfg.Name, err)
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf(
-		"%s still has messages for %s; start that node or remove it from the cluster, and repeat the command", c.cfg.Name, c.nameOf(node)))
+		"node %s still has undelivered messages for %s; start the destination node or remove it from the cluster, and repeat the command",
+		c.cfg.Name, c.nameOf(node)))
 }
 
 // findSpooled returns a member for which a message is spooled, or 0.

@@ -51,7 +51,7 @@ func (c *Cluster) Seek(ctx context.Context, found func() error, waiting func(rea
 			return err
 		}
 		if text := err.Error(); text != lastReason {
-			c.log.Warn("this node waits for its cluster and does not accept clients yet", "seeds", strings.Join(c.cfg.Seeds, ", "), "reason", text)
+			c.log.Warn("this node is waiting for its cluster and does not accept clients yet", "seeds", strings.Join(c.cfg.Seeds, ", "), "reason", text)
 			waiting(text)
 			lastReason = text
 		}
@@ -82,11 +82,11 @@ func (c *Cluster) seekOnce(ctx context.Context, found func() error) error {
 	}
 	for _, s := range answers {
 		if s.err != nil {
-			return fmt.Errorf("none of the reachable seeds belongs to a cluster, and %s does not answer: %w", s.address, s.err)
+			return fmt.Errorf("none of the reachable nodes in cluster.seeds belongs to a cluster, and %s does not answer: %w", s.address, s.err)
 		}
 	}
 	if len(answers) == 0 {
-		return errors.New("none of the seed names resolves in DNS")
+		return errors.New("none of the names in cluster.seeds resolves in DNS")
 	}
 	first := slices.MinFunc(answers, func(a, b seedAnswer) int {
 		return cmp.Or(strings.Compare(a.name, b.name), cmp.Compare(a.node, b.node))
@@ -94,7 +94,7 @@ func (c *Cluster) seekOnce(ctx context.Context, found func() error) error {
 	if first.node != c.cfg.Self {
 		return fmt.Errorf("waiting for %s to create the cluster", first.name)
 	}
-	c.log.Info("no seed belongs to a cluster yet; this node creates the cluster")
+	c.log.Info("none of the nodes in cluster.seeds belongs to a cluster yet, so this node creates the cluster")
 	return c.endSearch(found)
 }
 
@@ -162,7 +162,7 @@ func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error 
 	}
 	if m.ID == c.cfg.Self || m.Up || c.cfg.Port.IsUp(m.ID) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running, or was running a moment ago; "+
-			"if that member is another machine, give this node a different nodename", m.Name))
+			"if that member runs on another machine, give this node a different nodename", m.Name))
 	}
 	c.log.Warn("a node has restarted with an empty data directory and replaces the previous member of the same name",
 		"node", m.Name, "former", m.ID, "new", by.Node)

@@ -209,14 +209,15 @@ func (c *Cluster) applyStanding(remote peer.Identity, r *clusterpb.RecognizeResp
 	case r.GetStanding() == clusterpb.Standing_STANDING_BEHIND:
 		// The cluster was recovered with this node as a member. Its leader accepts this node, and sends the
 		// missing metadata, once this node has the same generation.
-		c.log.Warn("the cluster was recovered; this node adopts the new generation", "generation", theirs.Number, "node", remote.Name)
+		c.log.Warn("another node has recovered the cluster by force; this node joins the recovered cluster",
+			"generation", theirs.Number, "node", remote.Name)
 		id := c.cfg.Port.Identity()
 		id.Generation = theirs
 		c.cfg.Port.SetIdentity(id)
 	case r.GetStanding() == clusterpb.Standing_STANDING_STRANGER && !c.cfg.Meta.View().HasFormerGeneration(theirs):
 		if c.separated.add(remote, pb.PartingKind_PARTING_KIND_DIVERGED) {
-			c.log.Warn("a former member went through its own forced recovery and now forms a second cluster; the two clusters "+
-				"stay separate until one joins the other", "node", remote.Name, "generation", remote.Generation.Number)
+			c.log.Warn("a former member was recovered by force on its own, and now forms a second cluster; "+
+				"the two clusters stay separate until you merge them with `cluster join`", "node", remote.Name, "generation", remote.Generation.Number)
 		}
 	}
 }
@@ -233,10 +234,10 @@ func (c *Cluster) endService(by peer.Identity, r *clusterpb.RecognizeResponse) {
 		return
 	}
 	if err := c.cfg.Meta.GiveUp(); err != nil {
-		c.log.Error("could not record that the cluster was recovered without this node", "error", err)
+		c.log.Error("could not record that a forced recovery removed this node from the cluster", "error", err)
 		return
 	}
-	c.log.Error("the cluster went on without this node, which refuses clients until it joins again",
+	c.log.Error("a forced recovery removed this node from the cluster, so the node refuses clients until it joins again",
 		"generation", r.GetGeneration(), "join", "mqadmin cluster join discovery-node="+discoveryName(by.Name, by.Address))
 	c.refuseClients()
 }
@@ -278,7 +279,8 @@ func (s *service) Recognize(ctx context.Context, req *clusterpb.RecognizeRequest
 	default:
 		resp.Standing = clusterpb.Standing_STANDING_GIVEN_UP
 		if c.separated.add(remote, pb.PartingKind_PARTING_KIND_GIVEN_UP) {
-			c.log.Info("a node that was removed by a forced recovery has returned; fetching its messages for sessions on this node", "node", remote.Name)
+			c.log.Info("a node that was removed by a forced recovery has returned; fetching the messages that it still holds for sessions on this node",
+				"node", remote.Name)
 			c.cfg.Port.AllowCalls(peer.Member{ID: remote.Node, Name: remote.Name, Address: remote.Address})
 			c.addTask(func() { c.receiver.FetchFrom(remote.Node) })
 		}
@@ -298,11 +300,12 @@ func (c *Cluster) checkGeneration(ctx context.Context, client clusterpb.ClusterS
 	case theirs == own:
 		return apierror.New(pb.ErrorReason_ERROR_REASON_ALREADY_MEMBER, fmt.Sprintf("%s and %s are already members of the same cluster", c.cfg.Name, remote.Name))
 	case v.HasFormerGeneration(theirs):
-		return apierror.New(pb.ErrorReason_ERROR_REASON_DIVERGED, fmt.Sprintf("this cluster went on without %s; run the join on that node: mqadmin cluster join discovery-node=%s", remote.Name, discoveryName(c.cfg.Name, c.cfg.Address)))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_DIVERGED, fmt.Sprintf("a forced recovery removed node %s from this cluster; "+
+			"run the join on that node instead: mqadmin cluster join discovery-node=%s", remote.Name, discoveryName(c.cfg.Name, c.cfg.Address)))
 	}
 	r, err := c.askStanding(ctx, client)
 	if err != nil {
-		return fmt.Errorf("asking %s for this node's status in its cluster: %w", remote.Name, fromStatus(remote.Name, err))
+		return fmt.Errorf("asking node %s whether this node is a member of its cluster: %w", remote.Name, fromStatus(remote.Name, err))
 	}
 	c.applyStanding(remote, r)
 	return nil

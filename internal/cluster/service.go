@@ -71,7 +71,7 @@ const dialBackTimeout = 5 * time.Second
 func (s *service) Admit(ctx context.Context, req *clusterpb.AdmitRequest) (*clusterpb.AdmitResponse, error) {
 	remote, m := caller(ctx), req.GetMember()
 	if message.NodeID(m.GetId()) != remote.Node {
-		return nil, status.Error(codes.PermissionDenied, "a node can only admit itself")
+		return nil, status.Error(codes.PermissionDenied, "a node can ask to join only on its own behalf")
 	}
 	if req.GetValidateOnly() {
 		return &clusterpb.AdmitResponse{}, toStatus(s.c.checkAdmission(ctx, m))
@@ -109,20 +109,22 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 		return err
 	}
 	if level := c.cfg.Meta.View().Level(); m.GetLevel() < level {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("%s runs version %s, which does not support everything that this cluster's metadata may contain; upgrade it first", m.GetName(), m.GetVersion()))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("node %s runs version %s, which is too old for "+
+			"this cluster's metadata; upgrade that node first", m.GetName(), m.GetVersion()))
 	}
 	if old, ok := c.cfg.Meta.Member(message.NodeID(m.GetId())); ok && old.Name != m.GetName() && !old.Joining {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf(
-			"%s has the id of the member %s, so its data directory is a copy; delete the content of its data_dir and start it again", m.GetName(), old.Name))
+			"node %s has the same id as the member %s, so its data directory is a copy; "+
+				"delete the content of data_dir on the joining node and start that node again", m.GetName(), old.Name))
 	}
 	if old := c.findSameName(m.GetName(), message.NodeID(m.GetId())); old != nil {
 		if old.Up && (old.ID == c.cfg.Self || c.cfg.Port.IsUp(old.ID)) {
 			return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running; set another nodename on the "+
 				"joining node and restart that node", old.Name))
 		}
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("the cluster already has a member named %s that is not "+
-			"running. This node is not that member: either the disk was wiped, or this is another machine. To remove the old "+
-			"member, run this on a running member: mqadmin cluster leave node=%s", old.Name, old.Name))
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("the cluster already has a member named %s that is not running. "+
+			"The joining node has the same name but different data, either because its disk was wiped or because it is another "+
+			"machine. To remove the old member, run this on a running member: mqadmin cluster leave node=%s", old.Name, old.Name))
 	}
 	conn, err := c.dialMember(ctx, m)
 	if err == nil {
@@ -163,7 +165,8 @@ func (s *service) Pull(ctx context.Context, req *clusterpb.PullRequest) (*cluste
 	if s.c.cfg.Meta.IsGivenUp() { // only the cluster that was recovered without this node may have the queue
 		remote, own := caller(ctx), s.c.cfg.Port.Identity()
 		if remote.Cluster != own.Cluster || remote.Generation.Number <= own.Generation.Number {
-			return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of the cluster that was recovered without this node", remote.Name)
+			return nil, status.Errorf(codes.PermissionDenied, "node %s is not a member of the cluster that removed this node in a forced recovery",
+				remote.Name)
 		}
 		return s.c.sender.HandOverGivenUp(ctx, req, s.c.cfg.Meta.IsGivenUp)
 	}
@@ -172,7 +175,8 @@ func (s *service) Pull(ctx context.Context, req *clusterpb.PullRequest) (*cluste
 		return nil, err
 	}
 	if !s.c.canApply(ctx, req.GetEpoch()) {
-		return nil, status.Errorf(codes.Unavailable, "%s cannot reach the leader and has not learned that the session moved", s.c.cfg.Name)
+		return nil, status.Errorf(codes.Unavailable, "node %s cannot reach the leader, so it does not know yet that the session moved to another node",
+			s.c.cfg.Name)
 	}
 	return s.c.sender.HandOver(ctx, remote.Node, req)
 }

@@ -199,11 +199,12 @@ func (c *Cluster) isWillFinished(id message.SessionID, w *queue.Will, err error)
 		return true
 	case errors.Is(err, peer.ErrTooLarge):
 		c.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: id, Topic: w.Message.Topic})
-		c.log.Error("a will is too large for the links between nodes; raise incoming_clustering_buffer_size", "client", id.String(), "topic", w.Message.Topic)
+		c.log.Error("a will message is too large to be sent between nodes; raise incoming_clustering_buffer_size",
+			"client", id.String(), "topic", w.Message.Topic)
 		return true
 	}
 	if c.ctx.Err() == nil {
-		c.log.Warn("publishing a will failed; trying again", "client", id.String(), "topic", w.Message.Topic, "error", err)
+		c.log.Warn("could not publish a will message; trying again", "client", id.String(), "topic", w.Message.Topic, "error", err)
 	}
 	return false
 }

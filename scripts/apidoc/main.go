@@ -30,14 +30,14 @@ Generated from the comments in ` + "`proto/`" + ` by ` + "`make proto`" + `; do 
 | HTTP listeners with the module ` + "`rest_api`" + ` | An API key with the scope mgmt. Each call below shows its HTTP method and path. [The OpenAPI document](../../internal/admin/rest/openapi.json) lists all of them, and is also served as ` + "`/api/v3/openapi.json`" + `. |
 | ` + "`admin.listener`" + `, TLS 1.3 | A client certificate that is signed by a CA in ` + "`admin.cafile`" + ` and whose organizational unit is a role, or an API key with the scope mgmt in the metadata ` + "`authorization: Bearer KEY`" + `. |
 
-Every call requires a role. The roles are viewer, operator and admin, and each includes the permissions of those before it.
+Every call requires a role. The roles are viewer, operator and admin, in order of increasing permissions.
 To have another node handle a call, send the metadata ` + "`mqadmin-node: NAME`" + `. The broker also serves gRPC reflection, which
 requires the role viewer, and the gRPC health service.
 
 Errors carry a google.rpc.ErrorInfo with the domain ` + "`mqadmin`" + ` and a reason from [ErrorReason](#errorreason). Each call lists
 its specific status codes, with the reasons in parentheses. In addition, any call can fail because of authentication, a missing
-role, a limit or a timeout. The REST API returns errors as JSON, except when the request line and headers together exceed
-about 28 KB: the HTTP server then answers 431 in plain text before it has parsed the path.
+role, a limit or a timeout. The REST API returns errors as JSON, with one exception. If the request line and the headers together
+exceed about 28 KB, the HTTP server responds with status 431 in plain text.
 `
 
 func main() {

@@ -44,7 +44,7 @@ func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*p
 		p.report.Warnings = s.findWarnings(len(users) > 0, len(rules) > 0)
 		if slices.ContainsFunc(users, isSCRAM) {
 			p.report.Warnings = append(p.report.Warnings,
-				"users with SCRAM entries can log in with their password, but the authentication method SCRAM-SHA-256 still needs the password file")
+				"users with SCRAM entries can log in with their password, but to use the method SCRAM-SHA-256 they must also remain in the password file")
 		}
 		return nil
 	})
@@ -93,8 +93,8 @@ func readACLFile(data []byte) ([]account.Rule, error) {
 		for level := range strings.SplitSeq(l.Filter, "/") {
 			if !l.IsPattern && (level == "%u" || level == "%c" || level == "%m") { // the rule would allow more than the line
 				return nil, invalidFile(aclFile, l.Number, fmt.Sprintf(
-					"%s is literal text in a topic line, but would be a placeholder in the rules of the cluster; change the line to a "+
-						"pattern line, or remove it", level))
+					"%s is literal text in a topic line of an ACL file, but the cluster's rules would treat it as a placeholder; "+
+						"change the line to a pattern line, or remove the line", level))
 			}
 		}
 		r := account.Rule{User: l.User, Topic: l.Filter}

@@ -126,7 +126,7 @@ func (s *Service) logChange(ctx context.Context, r *pb.ChangeReport) {
 	add("bans", r.GetBans())
 	add("api_keys", r.GetApiKeys())
 	add("settings", r.GetSettings())
-	s.Log.LogAttrs(ctx, slog.LevelInfo, "an operator changed entries of the cluster", attrs...)
+	s.Log.LogAttrs(ctx, slog.LevelInfo, "an operator changed users, ACL rules or other entries that the cluster stores", attrs...)
 }
 
 // action is the change that a plan makes to one entry, such as a user or a rule.

@@ -82,7 +82,8 @@ func (s *Service) AddRule(ctx context.Context, r *pb.AddRuleRequest) (*pb.Change
 		p.report.Rules, p.report.Warnings = &pb.ChangeCount{}, s.Node.RuleWarnings()
 		if p.putRule(rule) == actionAdd && rule.User != "" && p.view.Accounts().Hash(rule.User) == "" {
 			p.report.Warnings = append(p.report.Warnings,
-				fmt.Sprintf("the cluster has no user %q; the rule applies once that user is added, or if another plugin authenticates the name", rule.User))
+				fmt.Sprintf("the cluster has no user %q; "+
+					"the rule applies once that user is added, or if another plugin authenticates a user with that name", rule.User))
 		}
 		return nil
 	})

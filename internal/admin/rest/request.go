@@ -79,7 +79,7 @@ func (e *endpoint) readQuery(raw string, req proto.Message) error {
 		}
 	}
 	if e.Method == http.MethodDelete && empty != "" && !hasText { // such as an unset variable in a script
-		return &badRequest{fmt.Sprintf("the parameter %q is empty, and no other parameter selects what to delete", empty)}
+		return &badRequest{fmt.Sprintf("the parameter %q is empty, and no other parameter selects the items to delete", empty)}
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func (e *endpoint) sendFiles(stream grpc.ClientStream, r *http.Request) error {
 		fd := e.Call.Input().Fields().ByName(protoreflect.Name(name))
 		switch {
 		case fd == nil || fd.Kind() != protoreflect.BytesKind:
-			return &badRequest{fmt.Sprintf("this call has no file named %q; options belong in the query", name)}
+			return &badRequest{fmt.Sprintf("this call has no file named %q; put options in the query string", name)}
 		case seen[name]:
 			return &badRequest{fmt.Sprintf("the file %q is given more than once", name)}
 		}

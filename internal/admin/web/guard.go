@@ -56,11 +56,12 @@ func newCounters(r *metrics.Registry) counters {
 	return counters{
 		requests: r.Counter("http_requests", "Requests to HTTP listeners."),
 		refused:  r.Counter("http_requests_refused", "Requests to HTTP listeners that were refused because they lacked a valid API key."),
-		tooLarge: r.Counter("http_requests_too_large", "Requests to HTTP listeners that were refused because their body was unexpected or too long."),
+		tooLarge: r.Counter("http_requests_too_large", "Requests to HTTP listeners that were refused because the body was too long, "+
+			"or because the endpoint accepts no body."),
 
 		published:      r.Counter("http_pub_published", "Messages published over HTTP."),
 		publishInvalid: r.Counter("http_pub_api_error", "HTTP publish requests that were malformed."),
-		publishRefused: r.Counter("http_pub_auth_error", "HTTP publish requests for which a plugin refused the client or the topic."),
+		publishRefused: r.Counter("http_pub_auth_error", "HTTP publish requests that a plugin refused because the client or the topic was not allowed."),
 	}
 }
 

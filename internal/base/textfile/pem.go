@@ -43,11 +43,11 @@ func Blocks(data []byte) ([]Block, error) {
 			switch {
 			case strings.HasPrefix(text, pemBegin):
 				if first > 0 {
-					return nil, fmt.Errorf("the PEM block that begins at line %d has no %s…-----", first, pemEnd)
+					return nil, fmt.Errorf("the PEM block that begins at line %d has no closing line %s…-----", first, pemEnd)
 				}
 				first = n
 			case strings.HasPrefix(text, pemEnd) && first == 0:
-				return nil, fmt.Errorf("line %d ends a PEM block that has no %s…-----", n, pemBegin)
+				return nil, fmt.Errorf("line %d ends a PEM block that has no opening line %s…-----", n, pemBegin)
 			case damagedMarker().MatchString(text) && !strings.HasPrefix(text, pemEnd):
 				return nil, fmt.Errorf("line %d is damaged: expected five hyphens on both sides, as in %sCERTIFICATE-----", n, pemBegin)
 			}
@@ -110,7 +110,7 @@ func Certificates(data []byte) ([]*x509.Certificate, error) {
 		}
 		c, err := x509.ParseCertificate(b.Bytes)
 		if err != nil {
-			return nil, fmt.Errorf("the certificate that begins at line %d: %w", b.Line, err)
+			return nil, fmt.Errorf("reading the certificate that begins at line %d: %w", b.Line, err)
 		}
 		out = append(out, c)
 	}

@@ -48,7 +48,7 @@ func TestBlocks(t *testing.T) {
 	for damage, want := range map[string]string{
 		one + strings.Replace(two, "-----BEGIN", "----BEGIN", 1): "line 5 is damaged",
 		strings.Replace(one, "-----END", "----END", 1) + two:     "line 4 is damaged",
-		one[:60] + "\n" + two: "at line 1 has no -----END",
+		one[:60] + "\n" + two: "at line 1 has no closing line -----END",
 		one + two[:30]:        "at line 5 has no END line",
 		one[30:] + two:        "line 3 ends a PEM block",
 		strings.Replace(one, "b25", "b*5", 1) + two:                      "at line 1 is damaged",

@@ -70,7 +70,7 @@ func New(sources func() []Source, log *slog.Logger) *Watcher {
 	w := &Watcher{sources: sources, log: log, dirs: map[string]bool{}, seen: map[string]fileMark{}, settle: settleTime, others: make(chan struct{}, 1)}
 	var err error
 	if w.fs, err = fsnotify.NewWatcher(); err != nil {
-		w.log.Warn("cannot watch files for changes; they are reloaded only periodically and on SIGHUP", "error", err)
+		w.log.Warn("cannot watch files for changes; the files are reloaded only periodically and on SIGHUP", "error", err)
 		return w
 	}
 	w.look(nil)
@@ -158,7 +158,8 @@ func (w *Watcher) watch(sources []Source) bool {
 	for _, dir := range slices.Sorted(maps.Keys(wanted)) {
 		// Again even if it is watched: the directory may be another one by now.
 		if err := w.fs.Add(dir); err != nil && !w.dirs[dir] && !errors.Is(err, fs.ErrNotExist) {
-			w.log.Warn("cannot watch a directory for changes; its files are reloaded only periodically and on SIGHUP", "directory", dir, "error", err)
+			w.log.Warn("cannot watch a directory for changes; the files in that directory are reloaded only periodically and on SIGHUP",
+				"directory", dir, "error", err)
 		}
 	}
 	for dir := range w.dirs {

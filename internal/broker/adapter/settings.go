@@ -220,7 +220,8 @@ func (a Settings) Unshare(ctx context.Context, r admin.ResetRequest) error {
 
 func notShared(err error) error {
 	if errors.Is(err, meta.ErrNoQuorum) || errors.Is(err, state.ErrOldMember) {
-		return fmt.Errorf("the change was applied only on the reachable nodes, and is lost when they restart; repeat the command later: %w", err)
+		return fmt.Errorf("the change was applied only on the reachable nodes, and will be lost when those nodes restart; repeat the command later: %w",
+			err)
 	}
 	return err
 }

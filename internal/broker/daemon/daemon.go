@@ -17,5 +17,5 @@ var (
 	// ErrTimeout is returned by Stop for a process that does not end in time.
 	ErrTimeout = errors.New("still running")
 	// ErrUnsupported is the error of operations that the operating system does not support.
-	ErrUnsupported = errors.New("not supported on this operating system; run the broker in the foreground with console")
+	ErrUnsupported = errors.New("not supported on this operating system; run the broker in the foreground with \"broker console\"")
 )

@@ -40,7 +40,7 @@ func Install(args []string, stopTimeout time.Duration) error {
 		DisplayName: "mqadmin MQTT broker", Description: "Clustered MQTT broker", StartType: mgr.StartAutomatic, DelayedAutoStart: true,
 	}, args...)
 	if errors.Is(err, windows.ERROR_SERVICE_EXISTS) {
-		return fmt.Errorf("the service %s already exists; remove it first with uninstall", ServiceName)
+		return fmt.Errorf("the service %s already exists; remove it first with \"broker uninstall\"", ServiceName)
 	}
 	if err != nil {
 		return fmt.Errorf("registering the service %s: %w", ServiceName, err)
@@ -81,7 +81,7 @@ func Uninstall(ctx context.Context) error {
 		return err
 	}
 	if err := eventlog.Remove(ServiceName); err != nil && !errors.Is(err, windows.ERROR_FILE_NOT_FOUND) {
-		return fmt.Errorf("removing the source %s from the event log: %w", ServiceName, err)
+		return fmt.Errorf("removing the event source %s from the Windows event log: %w", ServiceName, err)
 	}
 	return nil
 }
@@ -102,7 +102,8 @@ func StartService(ctx context.Context) error {
 			return fmt.Errorf("waiting for the service to start: %w", err)
 		}
 		if state == svc.Stopped {
-			return fmt.Errorf("the service %s stopped during startup; see the event log for the reason, or check the configuration with chkconfig", ServiceName)
+			return fmt.Errorf("the service %s stopped during startup; "+
+				"see the event log for the reason, or check the configuration with \"broker chkconfig\"", ServiceName)
 		}
 		return nil
 	})

@@ -125,8 +125,8 @@ func New(cfg Config) *Keyring {
 	return &Keyring{
 		cfg: cfg,
 		failures: newFailures(cfg.MaxFailures, cfg.MaxAddresses,
-			cfg.Registry.Counter("api_key_addresses_forgotten", "Addresses whose count of failed logins was reset early because "+
-				"admin.max_failed_addresses was reached.")),
+			cfg.Registry.Counter("api_key_addresses_forgotten", "Number of addresses whose count of failed logins was reset early, "+
+				"because the broker was already tracking admin.max_failed_addresses addresses.")),
 		failed:  cfg.Registry.Counter("api_key_failed", "Logins with an invalid or expired API key."),
 		limited: cfg.Registry.Counter("api_key_limited", "API key logins that were refused because too many logins from the same address had failed."),
 		full:    cfg.Registry.Counter("api_key_full", "API keys that were not created because max_api_keys was reached."),

@@ -46,12 +46,12 @@ func (r *Receiver) setHalf(ctx context.Context, q *queue.Queue, epoch message.Ep
 	_, err := r.cfg.Metadata.SetHalf(ctx, id, epoch, upper, forget)
 	if err == nil && forget {
 		r.forgotten.Inc()
-		r.cfg.Logger.Warn("the client gets session present = 0, because its in-flight messages could not be fetched from two "+
-			"nodes that previously owned its session; the client's subscriptions and messages are kept", "client", id.String())
+		r.cfg.Logger.Warn("a client gets session present = 0 (no stored session), because two nodes that owned the session earlier "+
+			"did not return its in-flight messages; the client's subscriptions and messages are kept", "client", id.String())
 		err = q.ResetInFlight()
 	}
 	if err != nil {
-		return fmt.Errorf("changing the packet identifiers of %s: %w", id, err)
+		return fmt.Errorf("changing the packet identifiers of session %s: %w", id, err)
 	}
 	q.SetUpperHalf(upper)
 	return nil

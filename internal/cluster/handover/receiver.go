@@ -36,15 +36,16 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 		cfg: cfg, ctx: ctx,
 		registrations: map[message.SessionID]int{}, opening: map[message.SessionID]bool{},
 		transfers: map[message.SessionID]*transfer{},
-		moved:     cfg.Metrics.Counter("cluster_messages_moved", "Queued messages that this node fetched from other nodes when their sessions moved here."),
-		failures:  cfg.Metrics.Counter("cluster_move_errors", "Failed attempts to fetch the queue of a session from another node. Failed attempts are retried."),
-		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Clients that got session present = 0 although their "+
-			"session still exists, because the in-flight messages could not be fetched from two nodes that previously owned the "+
-			"session."),
+		moved: cfg.Metrics.Counter("cluster_messages_moved", "Queued messages that this node fetched from other nodes when "+
+			"sessions moved to this node."),
+		failures: cfg.Metrics.Counter("cluster_move_errors", "Failed attempts to fetch the queue of a session from another node. Failed attempts are retried."),
+		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Clients that were told that they have no stored session "+
+			"(session present = 0), although the session still exists. "+
+			"This happens when the in-flight messages of a session cannot be fetched from two nodes that owned the session earlier."),
 	}
 	r.opened = sync.NewCond(&r.mu)
-	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions on this node that may still have messages on a node that "+
-		"owned them before. That previous owner either does not answer or is itself waiting for another node.", r.countIncomplete)
+	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions on this node that may still have queued messages on another node. "+
+		"Such messages are delayed because the node that holds them does not respond, or is itself waiting for a third node.", r.countIncomplete)
 	return r
 }
 
@@ -65,7 +66,7 @@ func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error
 	defer r.cfg.Queues.EndImport(id)
 	missing, err := r.awaitSources(ctx, r.Start(id, s.Epoch), nil)
 	if i := slices.IndexFunc(missing, r.cfg.isReachable); i >= 0 {
-		return fmt.Errorf("%s has not handed over all messages of %s", r.cfg.NameOf(missing[i]), id)
+		return fmt.Errorf("node %s has not handed over all messages of session %s", r.cfg.NameOf(missing[i]), id)
 	}
 	return err
 }

@@ -33,11 +33,11 @@ func sessionID(req *clusterpb.PullRequest) message.SessionID {
 func (s *Sender) HandOver(ctx context.Context, owner message.NodeID, req *clusterpb.PullRequest) (*clusterpb.PullResponse, error) {
 	id := sessionID(req)
 	if err := s.awaitRegistration(ctx, req.GetEpoch()); err != nil {
-		return nil, status.Errorf(codes.Unavailable, "this node has not yet learned that the session moved: %v", err)
+		return nil, status.Errorf(codes.Unavailable, "this node has not yet learned that the session moved to another node: %v", err)
 	}
 	session, ok := s.cfg.Metadata.Session(id)
 	if !ok || session.Owner != owner {
-		return nil, status.Errorf(codes.FailedPrecondition, "%s does not own the session", s.cfg.NameOf(owner))
+		return nil, status.Errorf(codes.FailedPrecondition, "node %s does not own the session", s.cfg.NameOf(owner))
 	}
 	if err := s.cfg.Ending.Await(ctx, id); err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func (s *Sender) HandOver(ctx context.Context, owner message.NodeID, req *cluste
 	a, err := s.nextAnswer(ctx, req, ownedUntil(session, s.cfg.Self), s.isCurrent(session))
 	switch {
 	case errors.Is(err, queue.ErrNotOwner):
-		return nil, status.Errorf(codes.FailedPrecondition, "%s does not own the session any more", s.cfg.NameOf(owner))
+		return nil, status.Errorf(codes.FailedPrecondition, "node %s does not own the session any more", s.cfg.NameOf(owner))
 	case err != nil:
 		return nil, err
 	}

@@ -218,14 +218,14 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 			a.missing = append(a.missing, src.Node)
 			t.r.failures.Inc()
 			if first && ctx.Err() == nil && !errors.Is(err, errSourceRemoved) {
-				t.r.cfg.Logger.Warn("part of a session's queue cannot be fetched now from the node that previously owned the session; "+
+				t.r.cfg.Logger.Warn("some queued messages of a session cannot be fetched now from the node that previously owned the session; "+
 					"retrying", "client", t.id.String(), "node", t.r.cfg.NameOf(src.Node), "error", err)
 			}
 		}
 	}
 	if err := t.r.deliverWithheld(t.id, a.missing); err != nil {
-		t.r.cfg.Logger.Error("could not store messages handed over by another node; the messages wait until they can be "+
-			"stored", "client", t.id.String(), "error", err)
+		t.r.cfg.Logger.Error("could not store messages handed over by another node; "+
+			"the transfer waits until the messages can be stored", "client", t.id.String(), "error", err)
 		complete, a.onlyRemoved = false, false
 	}
 	return a, complete

@@ -149,7 +149,7 @@ func (l *leadership) controlResponse(member bool) *metapb.ControlResponse {
 func (l *leadership) addMember(ctx context.Context, m *state.Member) (*metapb.ControlResponse, error) {
 	s := l.store
 	if m.ID == 0 || m.Address == "" {
-		return nil, errors.New("a member needs an id and an address")
+		return nil, errors.New("a cluster member must have a node id and an address")
 	}
 	st := s.committed()
 	if m.Level < st.Level() {

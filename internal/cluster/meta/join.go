@@ -40,7 +40,7 @@ func (s *Store) resumeJoin() error {
 		return fmt.Errorf("recovering a join: %w", err)
 	}
 	if string(b) != joinCommitted {
-		s.log.Warn("a join was not completed; restoring the previous metadata")
+		s.log.Warn("this node did not finish joining a cluster; restoring the metadata that it had before the join")
 		return s.restorePreJoinDir()
 	}
 	dir := s.path(preJoinDir)
@@ -48,7 +48,7 @@ func (s *Store) resumeJoin() error {
 		return s.removeFile(joinFile) // merged already
 	}
 	if s.preJoinState, err = readDirectory(s.cfg.Disk, dir, s.log.With("part", "former")); err != nil {
-		return fmt.Errorf("reading the previous metadata: %w", err)
+		return fmt.Errorf("reading the metadata that this node had before the join: %w", err)
 	}
 	return s.clearGivenUp()
 }
@@ -57,10 +57,10 @@ func (s *Store) resumeJoin() error {
 func (s *Store) restorePreJoinDir() error {
 	if fs := s.cfg.Disk.FS(); atomicfile.Exists(fs, s.path(preJoinDir)) {
 		if err := fs.RemoveAll(s.path(raftDir)); err != nil {
-			return fmt.Errorf("restoring the previous metadata: %w", err)
+			return fmt.Errorf("restoring the metadata that this node had before the join: %w", err)
 		}
 		if err := fs.Rename(s.path(preJoinDir), s.path(raftDir)); err != nil {
-			return fmt.Errorf("restoring the previous metadata: %w", err)
+			return fmt.Errorf("restoring the metadata that this node had before the join: %w", err)
 		}
 	}
 	return s.removeFile(joinFile)
@@ -114,7 +114,7 @@ func (s *Store) prepareJoin() error {
 	s.applyMu.Unlock()
 	err := s.restartNode(func() error { return s.cfg.Disk.FS().Rename(s.path(raftDir), s.path(preJoinDir)) })
 	if err != nil {
-		return errors.Join(fmt.Errorf("setting the previous metadata aside: %w", err), s.abortJoin())
+		return errors.Join(fmt.Errorf("saving this node's current metadata before the join: %w", err), s.abortJoin())
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (s *Store) CommitJoin(ctx context.Context, info JoinInfo) error {
 func (s *Store) commitJoin(info JoinInfo) error {
 	st := s.committed()
 	if st.ClusterID() != info.Cluster {
-		return fmt.Errorf("caught up with cluster %s instead of %s: %w", st.ClusterID(), info.Cluster, errOtherCluster)
+		return fmt.Errorf("this node received the metadata of cluster %s, but was joining cluster %s: %w", st.ClusterID(), info.Cluster, errOtherCluster)
 	}
 	if _, ok := st.Member(s.self()); !ok {
 		return state.ErrNoMember

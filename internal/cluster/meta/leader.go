@@ -187,7 +187,7 @@ func (l *leadership) demoteSilentVoter(servers []server) (demoted bool) {
 		return false
 	}
 	l.node.raft.Barrier(0) // see updateServer
-	l.store.log.Warn("a voting member does not answer; a non-voting member becomes a voter in its place", "member", silent.node)
+	l.store.log.Warn("a voting member does not respond, so a non-voting member replaces it as a voter", "member", silent.node)
 	return true
 }
 
@@ -219,9 +219,9 @@ func (l *leadership) updateServer(sv server, members *state.View, mayVote bool) 
 	promote := sv.Suffrage != raft.Voter && caughtUp && mayVote
 	switch {
 	case isSilent && sv.Suffrage != raft.Voter && (!isMember || m.Joining):
-		l.store.log.Warn("a join was not completed, removing the node", "node", id, "address", sv.Address)
+		l.store.log.Warn("a node did not finish joining the cluster; removing that node", "node", id, "address", sv.Address)
 		if _, err := l.removeMember(l.ctx, id); err != nil && !errors.Is(err, state.ErrNoMember) {
-			l.store.log.Warn("could not remove a node whose join was not completed", "node", id, "error", err)
+			l.store.log.Warn("could not remove a node that did not finish joining the cluster", "node", id, "error", err)
 		}
 		return false
 	case !promote && addr == sv.Address:

@@ -28,7 +28,7 @@ const incarnationGap = 64
 type OldCopyError struct{ Incarnation uint32 }
 
 func (e *OldCopyError) Error() string {
-	return "this node was started from an old copy of its data directory; it catches up with the cluster at its next start"
+	return "this node was started from an old copy of its data directory; the node will catch up with the cluster the next time it starts"
 }
 
 // verifyIncarnation lets this node propose, once it has caught up for the first time and the committed state does not
@@ -77,9 +77,10 @@ func (n *node) checkHistory(req *raft.AppendEntriesRequest) error {
 		isApplied := theirs.Index <= n.store.indexes.raftApplied.load()
 		isSameTerm := own.Term == theirs.Term
 		if isSameTerm && !bytes.Equal(own.Data, theirs.Data) || !isSameTerm && isApplied {
-			return fmt.Errorf("%w at index %d, because members were restored from copies of different ages. "+
-				"Start this node again. If the error repeats, remove the node from the cluster and delete the directory meta in its "+
-				"data_dir. Then start the node and join it to the cluster again; its queues are kept",
+			return fmt.Errorf("%w at index %d, because the members were restored from backups of different ages. "+
+				"Start this node again. "+
+				"If the error repeats, remove the node from the cluster and delete the subdirectory \"meta\" of its data_dir. "+
+				"Then start the node and join it to the cluster again. The node keeps its queued messages",
 				ErrOtherHistory, theirs.Index)
 		}
 	}

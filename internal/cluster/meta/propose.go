@@ -83,7 +83,7 @@ func (s *Store) proposeOp(ctx context.Context, o *op) (state.Result, error) {
 // enqueue proposes an operation of which no caller awaits the result.
 func (s *Store) enqueue(operation proto.Message, o Options) {
 	if err := s.proposer.enqueue(newOp(operation, o)); err != nil {
-		s.log.Warn("could not propose a metadata command", "command", fmt.Sprintf("%T", operation), "error", err)
+		s.log.Warn("could not submit a metadata change to the cluster", "command", fmt.Sprintf("%T", operation), "error", err)
 	}
 }
 

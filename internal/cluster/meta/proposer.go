@@ -201,7 +201,8 @@ func (p *proposer) encode(o *op) {
 	if err == nil {
 		return
 	}
-	p.log.Error("a metadata command cannot be proposed and is dropped", "command", fmt.Sprintf("%T", o.cmd.GetOp()), "bytes", proto.Size(o.cmd), "error", err)
+	p.log.Error("a metadata change cannot be submitted to the cluster and is dropped",
+		"command", fmt.Sprintf("%T", o.cmd.GetOp()), "bytes", proto.Size(o.cmd), "error", err)
 	p.finish(o, state.Result{Err: err})
 	o.cmd.Op = &metapb.Command_TrimTombstones{TrimTombstones: &metapb.TrimTombstones{}}
 	o.data, _ = proto.Marshal(o.cmd)

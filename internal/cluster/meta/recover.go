@@ -73,7 +73,7 @@ func (s *Store) beginRecovery(g message.Generation, gone []message.NodeID) error
 	if serr != nil {
 		s.fatal(serr)
 	} else if err == nil {
-		s.log.Warn("the metadata was recovered without a majority of the previous members", "generation", g.Number, "given_up", gone)
+		s.log.Warn("the cluster's metadata was recovered by force, without a majority of the previous members", "generation", g.Number, "given_up", gone)
 	}
 	return errors.Join(err, serr)
 }

@@ -38,7 +38,7 @@ func (s *Store) Resign(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, memberLease)
 	defer cancel()
 	if err := s.lease.returned.wait(ctx, s.ctx.Done(), 1); err != nil {
-		return fmt.Errorf("no leader confirmed that this node is stopping, so the other members wait until this node's lease expires: %w", err)
+		return fmt.Errorf("could not tell the leader that this node is stopping, so the other nodes must wait for a timeout before they continue: %w", err)
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ func (s *Store) TransferLeadership(ctx context.Context) error {
 		return nil
 	}
 	if err := l.node.awaitFutureWithin(ctx, l.node.raft.LeadershipTransferToServer(next[0].id, next[0].address)); err != nil {
-		return fmt.Errorf("handing leadership over to %s: %w", next[0].id, err)
+		return fmt.Errorf("handing leadership over to node %s: %w", next[0].id, err)
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func (s *Store) yieldLeadership() {
 				s.log.Warn("this node cannot write its Raft log; asking another member to become leader", "member", string(m.id), "error", cause)
 				return
 			}
-			s.log.Info("could not ask a member to become leader", "member", string(m.id), "error", err)
+			s.log.Info("could not ask another member to become the leader", "member", string(m.id), "error", err)
 		}
 	})
 }

@@ -29,8 +29,8 @@ func (l *leadership) planTrims() {
 		surplus += s.cfg.MaxTombstones / 10 // more than needed, so that it does not happen at each call
 		last = st.IndexOfOldestTombstones(surplus)
 		s.counters.tombstonesForgotten.Add(surplus)
-		s.log.Warn("a member has been unreachable for so long that records of deletions were discarded; deleted entries may "+
-			"reappear if that member changed them earlier without a quorum", "forgotten", surplus)
+		s.log.Warn("a node has been unreachable for so long that the cluster discarded its records of deleted entries; "+
+			"a deleted entry may reappear if the unreachable node had changed it while cut off from the cluster", "forgotten", surplus)
 	}
 	l.trimQueue = st.TrimSteps(last)
 	l.proposeNextTrim()

@@ -23,9 +23,9 @@ func (s *Store) checkUniqueName(st *state.View) error {
 			return fmt.Errorf("nodename = %s is the name of another member of this node's cluster (id %s at %s): set nodename to "+
 				"a unique name, or restore this node's previous name to keep its identity in the cluster (%w)", m.Name, m.ID, m.Address, ErrNameTaken)
 		case m.Address == s.cfg.Address && own.Address != s.cfg.Address && !s.cfg.MaySwapAddresses:
-			return fmt.Errorf("this node's cluster address %s is the address of %s, another member of its cluster: set "+
-				"listener.vmq.clustering or cluster.announced_address to a unique address. If the members have swapped addresses, set "+
-				"cluster.seeds. If this node replaces that member, remove the member first: mqadmin cluster leave node=%s (%w)",
+			return fmt.Errorf("this node's cluster address %s is already used by the member %s: set listener.vmq.clustering or "+
+				"cluster.announced_address to a unique address. If the two nodes have swapped addresses, set cluster.seeds. "+
+				"If this node replaces the other node, remove the other node first: mqadmin cluster leave node=%s (%w)",
 				m.Address, m.Name, m.Name, ErrAddressTaken)
 		}
 	}

@@ -46,7 +46,7 @@ func (p *Port) acceptFrom(ctx context.Context, ln net.Listener) error {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the listener was closed on purpose
 		case errors.Is(err, net.ErrClosed) || failures == maxAcceptFailures:
-			return fmt.Errorf("accepting on the cluster port %s: %w", ln.Addr(), err)
+			return fmt.Errorf("accepting connections on the cluster port %s: %w", ln.Addr(), err)
 		default:
 			failures++
 			p.log.Warn("could not accept a connection on the cluster port", slog.String("error", err.Error()))
@@ -98,7 +98,8 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 	var cause error
 	if st == statusOK {
 		if address, found := p.findOriginal(h); found {
-			st, cause = statusDuplicate, fmt.Errorf("the connecting node has the same id as the member running at %s; its data directory is a copy", address)
+			st, cause = statusDuplicate, fmt.Errorf("the connecting node has the same id as the member running at %s, so one data "+
+				"directory is a copy of the other", address)
 		}
 	}
 	p.noteGeneration(h.id.Node, Kind(h.kind), st)

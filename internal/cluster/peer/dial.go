@@ -62,7 +62,7 @@ func (p *Port) dialAs(ctx context.Context, own hello, address string) (*conn, er
 	if p.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
-	return nil, errors.New("this node's cluster or incarnation changed during the handshake")
+	return nil, errors.New("this node changed its cluster or was declared down during the handshake")
 }
 
 // wsaRefused is the error of Windows for a refused connection; no other system uses its number.
@@ -145,9 +145,11 @@ func explainAnswerError(err error) error {
 	case isRemoteAlert(err):
 		return newRefusal(ErrCertificate, "the other node refused this node's certificate (%v): check listener.vmqs.* on both nodes", err)
 	case errors.Is(err, ErrCookie):
-		return newRefusal(ErrCookie, "the other side sent a wrong proof of distributed_cookie: it is not a node of this cluster, or the connection is being intercepted")
+		return newRefusal(ErrCookie, "the remote side could not prove that it knows distributed_cookie: either it is not a node of "+
+			"this cluster, or the connection is being intercepted")
 	case isHangUp(err):
-		return newRefusal(ErrCookie, "the other node closed the connection during the distributed_cookie check: set the same distributed_cookie on both nodes and restart the node that you changed")
+		return newRefusal(ErrCookie, "the other node closed the connection while the nodes were comparing their distributed_cookie: "+
+			"set the same distributed_cookie on both nodes and restart the node that you changed")
 	case errors.Is(err, ErrProtocol):
 		return newRefusal(ErrNotPeer, "the service at this address is not a cluster port: "+notPeerHint)
 	}

@@ -59,5 +59,5 @@ func (p *Port) CheckNotCopy(ctx context.Context, address string) error {
 }
 
 // duplicateAdvice ends the errors for a copied data directory.
-const duplicateAdvice = "one of the two data directories is a copy, as on a cloned machine. On the copy, delete the content of data_dir, " +
-	"set a unique nodename, start the broker and join it to the cluster"
+const duplicateAdvice = "one of the two data directories is a copy, as on a cloned machine. " +
+	"On the cloned node, delete the content of data_dir and set a unique nodename. Then start the broker and join it to the cluster"

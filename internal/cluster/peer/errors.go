@@ -24,11 +24,11 @@ var (
 	ErrNotMember = errors.New("not a member of the cluster")
 	// ErrWrongNode: the node at the address is not the expected one, for example because its data
 	// directory was wiped.
-	ErrWrongNode = errors.New("another node answers at the address")
+	ErrWrongNode = errors.New("a different node answers at the address")
 	// ErrSelf: the address is that of this node.
 	ErrSelf = errors.New("the address belongs to this node")
 	// ErrDuplicate: another running process has the id of this node, because a data directory was copied.
-	ErrDuplicate = errors.New("another running node has the id of this node")
+	ErrDuplicate = errors.New("another running node has the same id as this node")
 	// ErrNotPeer: the service at the address is not a cluster port.
 	ErrNotPeer = errors.New("not a cluster port")
 	// ErrProtocol: the other node violated the protocol.
@@ -43,19 +43,19 @@ var (
 	ErrUnknownNode = errors.New("unknown cluster member")
 	// ErrLinkDown: the link is down, and the frame, which is for one session, must not wait. It
 	// was not sent.
-	ErrLinkDown = errors.New("link to the node is down")
+	ErrLinkDown = errors.New("the connection to the node is down")
 	// ErrUnknownOutcome: the link failed after the frame was written and before an answer arrived,
 	// so the other node may have the message. Only frames for a clean session, or of QoS 0 for one
 	// session, fail in this way.
-	ErrUnknownOutcome = errors.New("link failed before the node answered")
+	ErrUnknownOutcome = errors.New("the connection failed before the node answered")
 	// ErrAbandoned accompanies ErrClosed or ErrNotSpooled for a frame for one session that had been written: the
 	// other node may have the message.
 	ErrAbandoned = errors.New("the node had not answered yet")
 	// ErrBufferFull: outgoing_clustering_buffer_size is reached. A publish of QoS 0 is dropped and
 	// counted; for other frames the publisher must wait.
-	ErrBufferFull = errors.New("buffer of the link is full")
+	ErrBufferFull = errors.New("the send buffer for the node is full")
 	// ErrTooLarge: the frame exceeds the size limit of a frame.
-	ErrTooLarge = errors.New("frame is too large for the link")
+	ErrTooLarge = errors.New("the message is too large for the connection between the nodes")
 )
 
 // refusedError is the refusal of a connection. Its text is a sentence for operators, with the cause
@@ -76,4 +76,4 @@ func (e *refusedError) Error() string { return e.text }
 func (e *refusedError) Unwrap() error { return e.reason }
 
 // ErrNotSpooled means that the spool for an unreachable node was full, or that its disk failed.
-var ErrNotSpooled = errors.New("the message could not be spooled")
+var ErrNotSpooled = errors.New("the message could not be stored on disk for the unreachable node")

@@ -101,7 +101,7 @@ func (p *Port) endInbound(node message.NodeID) error {
 	case <-current.finished:
 		return nil
 	case <-time.After(p.cfg.HandshakeTimeout):
-		return errors.New("an earlier frame from the same node is still being processed")
+		return errors.New("an earlier message from the same node is still being processed")
 	}
 }
 
@@ -116,7 +116,7 @@ func (in *inboundLink) readFrames() error {
 		f := fieldReader{b: b}
 		n := f.uvarint()
 		if f.bad {
-			return fmt.Errorf("frame without a sequence number: %w", ErrProtocol)
+			return fmt.Errorf("a message from another node has no sequence number: %w", ErrProtocol)
 		}
 		switch typ {
 		case typePublish, typeRepeat, typeAddressed, typeDirect:
@@ -169,7 +169,7 @@ func (in *inboundLink) acceptFrame(typ byte, seq uint64, b []byte) error {
 func (in *inboundLink) deliverFrame(at *receivedFrame, typ byte, b []byte) {
 	frame, err := in.decoder.decode(typ, b)
 	if err != nil {
-		in.p.log.Error("refusing an unreadable frame from another node",
+		in.p.log.Error("refusing an unreadable message from another node",
 			slog.Any("node", in.conn.peer), slog.String("error", err.Error()))
 		at.answer(CodeError)
 		return

@@ -120,7 +120,8 @@ func (l *link) removeAcked(seq uint64, replies []Reply) ([]Reply, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if seq > l.sentSeq {
-		return replies, fmt.Errorf("acknowledgement of frame %d, but the last frame sent was %d: %w", seq, l.sentSeq, ErrProtocol)
+		return replies, fmt.Errorf("the other node acknowledged message number %d, but the last message sent was number %d: %w",
+			seq, l.sentSeq, ErrProtocol)
 	}
 	if seq <= l.ackedSeq {
 		return replies, nil

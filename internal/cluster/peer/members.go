@@ -67,9 +67,12 @@ func (p *Port) startLink(m Member) *link {
 	p.firstSeq = max(p.firstSeq, uint64(p.id.Incarnation)<<incarnationShift+1)
 	l := newLink(p, m, p.firstSeq)
 	l.label = metrics.Label{Name: "peer", Value: m.Name}
-	l.ackTimes = p.cfg.Metrics.Histogram(ackTime, "Time from a write on the link to another node until that node acknowledged it. One write at a time is sampled.", metrics.Latencies(), l.label)
-	p.cfg.Metrics.Gauge(lastAckTime, "Time from the last sampled write on the link to another node until that node acknowledged it; 0 before the first sample.", l.lastAckMicros.Load, l.label)
-	p.cfg.Metrics.Gauge(bufferedBytes, "Bytes of frames buffered in memory for another node, whether already sent or not.", l.buffered, l.label)
+	l.ackTimes = p.cfg.Metrics.Histogram(ackTime, "Time between sending data to another node and receiving that node's acknowledgement. "+
+		"The broker measures a sample of the writes, one at a time.", metrics.Latencies(), l.label)
+	p.cfg.Metrics.Gauge(lastAckTime, "The most recently measured time between sending data to another node and receiving that node's "+
+		"acknowledgement. The value is 0 before the first measurement.", l.lastAckMicros.Load, l.label)
+	p.cfg.Metrics.Gauge(bufferedBytes, "Bytes that are buffered in memory for another node. "+
+		"The buffer holds both unsent data and data that has already been sent.", l.buffered, l.label)
 	p.wg.Go(l.run)
 	return l
 }

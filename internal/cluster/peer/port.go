@@ -75,13 +75,15 @@ func New(c Config) (*Port, error) {
 		cfg: c, log: c.Logger, server: server, client: client, versions: supportedVersions(),
 		handshakes: newHandshakeLimiter(c.Logger, c.Metrics),
 		counters: counters{
-			received: c.Metrics.Counter("cluster_bytes_received", "Bytes received on the message links between nodes."),
-			sent:     c.Metrics.Counter("cluster_bytes_sent", "Bytes sent on the message links between nodes."),
-			dropped:  c.Metrics.Counter("cluster_bytes_dropped", "Bytes dropped because the buffer of a link was full."),
-			refused: c.Metrics.Counter("cluster_spool_refused", "Frames that were stored on disk for an unreachable node, and "+
-				"that the node refused when it became reachable again."),
-			spoolTimes: c.Metrics.Histogram("cluster_spool_append_microseconds", "Time to write a frame for an unreachable node to the spool on disk.", metrics.Latencies()),
-			writeSizes: c.Metrics.Histogram("cluster_link_write_bytes", "Bytes per write on a link between nodes. Larger values mean that more messages share one write.", metrics.Sizes()),
+			received: c.Metrics.Counter("cluster_bytes_received", "Bytes received on the connections that carry messages between nodes."),
+			sent:     c.Metrics.Counter("cluster_bytes_sent", "Bytes sent on the connections that carry messages between nodes."),
+			dropped:  c.Metrics.Counter("cluster_bytes_dropped", "Bytes dropped because the send buffer for another node was full."),
+			refused: c.Metrics.Counter("cluster_spool_refused", "Messages that another node refused after they had been stored on "+
+				"disk while that node was unreachable."),
+			spoolTimes: c.Metrics.Histogram("cluster_spool_append_microseconds", "Time to store a message for an unreachable node on disk.",
+				metrics.Latencies()),
+			writeSizes: c.Metrics.Histogram("cluster_link_write_bytes", "Size of each write to another node, in bytes. "+
+				"Larger values mean that more messages are sent in one write.", metrics.Sizes()),
 		},
 		start: rand.Uint64(), id: c.Identity, receiverReady: make(chan struct{}),
 		senders: map[message.NodeID]*sender{}, conns: map[*conn]struct{}{},

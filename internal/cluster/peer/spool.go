@@ -56,7 +56,7 @@ func (l *link) onSpooled(e queuedFrame, err error) {
 func (l *link) encodeSpooled(b []byte, from uint64, idle bool) (_ []byte, wait bool, err error) {
 	page, err := l.p.cfg.Spool.Read(l.node, from, spoolPage)
 	if err != nil {
-		return b, false, fmt.Errorf("reading the spool of node %s: %w", l.node, err)
+		return b, false, fmt.Errorf("reading the messages stored on disk for node %s: %w", l.node, err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,7 +76,7 @@ func (l *link) encodeSpooled(b []byte, from uint64, idle bool) (_ []byte, wait b
 		l.spoolNext = s.Seq + 1
 		l.spoolMax = max(l.spoolMax, s.Seq)
 		if b, err = appendSpooled(b, s); err != nil {
-			l.p.log.Error("skipping an unreadable frame in a spool", slog.String("error", err.Error()))
+			l.p.log.Error("skipping an unreadable message in the disk buffer (spool) for another node", slog.String("error", err.Error()))
 			continue
 		}
 		l.recordWritten(s.Seq)

@@ -61,30 +61,33 @@ func describeRefusal(s status, own, peer hello) error {
 	name := cmp.Or(peer.id.Name, peer.id.Node.String())
 	switch s {
 	case statusVersion:
-		return newRefusal(ErrVersion, "%s (%s) supports %s of the cluster protocol, but this node supports %s: upgrade the older one first",
+		return newRefusal(ErrVersion, "%s (%s) supports %s of the cluster protocol, but this node supports %s: upgrade the older node first",
 			name, peer.id.Version, peer.versions, own.versions)
 	case statusCluster:
-		return newRefusal(ErrCluster, "%s belongs to %s, but this node belongs to %s: use `cluster join` to join one to the other",
+		return newRefusal(ErrCluster, "%s belongs to %s, but this node belongs to %s: use `cluster join` to merge the two clusters",
 			name, describeCluster(peer.id.Cluster), describeCluster(own.id.Cluster))
 	case statusGeneration:
-		return newRefusal(ErrGeneration, "%s is in generation %d of the cluster and this node is in generation %d, because a "+
-			"forced recovery separated the two nodes: use `cluster join` to join one to the other",
+		return newRefusal(ErrGeneration, "a forced recovery separated node %s (cluster generation %d) from this node (cluster "+
+			"generation %d): use `cluster join` to bring the two nodes into one cluster again",
 			name, peer.id.Generation.Number, own.id.Generation.Number)
 	case statusMember:
-		return newRefusal(ErrNotMember, "%s does not know this node as a member: this node was removed or has not joined yet; run `cluster show` on that node", name)
+		return newRefusal(ErrNotMember, "node %s does not know this node as a member: this node was removed or has not joined yet; "+
+			"run `cluster show` on the other node", name)
 	case statusNode:
-		return newRefusal(ErrWrongNode, "%s (id %s) answers at this address, but id %s was expected: the node has a different data directory; see `cluster show`",
+		return newRefusal(ErrWrongNode, "%s (id %s) answers at this address, but id %s was expected: the node at this address has a "+
+			"different data directory; see `cluster show`",
 			name, peer.id.Node, own.target)
 	case statusSelf:
 		if isOtherProcess(own, peer) {
-			return newRefusal(ErrDuplicate, "%s runs at this address with the id of this node (%s): %s", name, own.id.Node, duplicateAdvice)
+			return newRefusal(ErrDuplicate, "node %s at this address has the same id as this node (%s): %s", name, own.id.Node, duplicateAdvice)
 		}
 		return newRefusal(ErrSelf, "the address belongs to this node itself: specify another node")
 	case statusDuplicate:
-		return newRefusal(ErrDuplicate, "%s is connected to another running node with the id of this node (%s): %s", name, own.id.Node, duplicateAdvice)
+		return newRefusal(ErrDuplicate, "node %s is connected to another running node that has the same id as this node (%s): %s",
+			name, own.id.Node, duplicateAdvice)
 	case statusOK: // is no refusal
 	case statusKind:
-		return newRefusal(ErrProtocol, "%s does not support streams of kind %d: upgrade it first", name, own.kind)
+		return newRefusal(ErrProtocol, "node %s does not support connections of type %d: upgrade that node first", name, own.kind)
 	}
 	return newRefusal(ErrProtocol, "%s refused the connection with a status that this version does not know (%d): upgrade this node", name, s)
 }

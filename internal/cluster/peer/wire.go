@@ -145,7 +145,7 @@ func (f *frameReader) next() (byte, []byte, error) {
 	if err == nil {
 		n := int64(binary.BigEndian.Uint32(b))
 		if n < 1 || n > int64(f.limit) {
-			return 0, nil, fmt.Errorf("frame of %d bytes, limit %d: %w", n, f.limit, ErrProtocol)
+			return 0, nil, fmt.Errorf("a message of %d bytes exceeds the limit of %d bytes between nodes: %w", n, f.limit, ErrProtocol)
 		}
 		b, err = f.readFrame(headerSize + int(n))
 	}
@@ -165,7 +165,7 @@ func (f *frameReader) readNumbers(want byte, v ...*uint64) error {
 		return err
 	}
 	if typ != want {
-		return fmt.Errorf("frame of type %d instead of %d: %w", typ, want, ErrProtocol)
+		return fmt.Errorf("received a cluster message of type %d, but expected type %d: %w", typ, want, ErrProtocol)
 	}
 	return decodeNumbers(b, v...)
 }

@@ -216,7 +216,7 @@ func (r *Router) AnnounceAgain() {
 			if isShared(sub.Filter) {
 				r.wg.Go(func() {
 					if _, err := r.cfg.Routes.JoinShared(r.ctx, id, epoch, sub, meta.Options{WithoutQuorum: true}); err != nil && r.ctx.Err() == nil {
-						r.cfg.Logger.Warn("a session could not rejoin its shared group", "client", id.String(), "filter", sub.Filter, "error", err)
+						r.cfg.Logger.Warn("a session could not rejoin its shared subscription", "client", id.String(), "filter", sub.Filter, "error", err)
 					}
 				})
 			}

@@ -82,7 +82,7 @@ const (
 )
 
 // errNoMemberOnline: a message for online members only was refused by all of them.
-var errNoMemberOnline = errors.New("no member of the group is online")
+var errNoMemberOnline = errors.New("no subscriber of the shared subscription is online")
 
 // findMember makes the next member the current one. It begins the second pass when the first has no more
 // members, and returns false after the last member.

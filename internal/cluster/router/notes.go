@@ -73,7 +73,7 @@ func (r *Router) sendNoteFrame(node message.NodeID, f *peer.Notes) {
 func (r *Router) receiveNotes(from message.NodeID, b []byte) {
 	list, err := copies.DecodeNotes(b)
 	if err != nil {
-		r.cfg.Logger.Error("ignoring a frame from another node", "node", from.String(), "error", err)
+		r.cfg.Logger.Error("ignoring a message from another node", "node", from.String(), "error", err)
 		return
 	}
 	for _, n := range list {

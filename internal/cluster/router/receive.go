@@ -173,7 +173,7 @@ func (r *Router) awaitMetadata(ctx context.Context, index uint64, w wake.Waker) 
 			return true
 		}
 		if wait == firstMetadataWait && ctx.Err() == nil {
-			r.cfg.Logger.Warn("messages from another node wait until this node has caught up with the metadata",
+			r.cfg.Logger.Warn("messages from another node are delayed until this node has caught up with the cluster's metadata",
 				"index", index, "applied", r.cfg.Metadata.Applied(), "reason", err)
 		}
 	}

@@ -123,7 +123,8 @@ func (t *retainTable) proposeValues(key routeKey) {
 		if err != nil && !errors.Is(err, context.Canceled) {
 			t.r.counters.retainUnavailable.Inc()
 			t.r.recordLoss(loss.NotRetained, message.SessionID{ClientID: v.message.Publisher}, v.message)
-			t.r.cfg.Logger.Warn("a message was routed but not retained", "topic", key.filter, "error", err)
+			t.r.cfg.Logger.Warn("a message was routed to its subscribers, but could not be stored as a retained message",
+				"topic", key.filter, "error", err)
 		}
 	}
 }

@@ -139,7 +139,8 @@ func (r *Router) redispatchUntilStored(o undelivered, done func(error)) {
 			return
 		}
 		if !errors.Is(err, queue.ErrFull) {
-			r.cfg.Logger.Warn("could not redispatch a message to another member of its shared group; retrying", "group", o.key.name, "filter", o.key.filter, "error", err)
+			r.cfg.Logger.Warn("could not pass an undelivered message to another subscriber of its shared subscription; retrying",
+				"group", o.key.name, "filter", o.key.filter, "error", err)
 		}
 		r.wg.Go(func() {
 			if !cadence.Sleep(r.ctx, redispatchRetry) {

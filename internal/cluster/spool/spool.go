@@ -61,10 +61,12 @@ func New(c Config) *Spool {
 	m := c.Metrics
 	s := &Spool{
 		Config: c, by: map[message.NodeID]*backlog{},
-		dropped: m.Counter("cluster_spool_dropped", "Messages for an unreachable node that were dropped because its spool was full (cluster_spool_full = drop)."),
-		refused: m.Counter("cluster_spool_full", "Messages for an unreachable node that were not acknowledged to their publishers because its spool was full."),
+		dropped: m.Counter("cluster_spool_dropped", "Messages for an unreachable node that were dropped because the disk buffer for "+
+			"that node was full. Such messages are dropped only if cluster_spool_full is set to drop."),
+		refused: m.Counter("cluster_spool_full", "Messages that the broker did not acknowledge to their publishers, because the disk "+
+			"buffer (spool) for an unreachable node was full."),
 	}
-	m.Gauge("cluster_spool_bytes", "Bytes of messages spooled on disk for unreachable nodes.", s.size)
+	m.Gauge("cluster_spool_bytes", "Bytes of messages that are stored on disk for unreachable nodes.", s.size)
 	return s
 }
 
@@ -130,7 +132,7 @@ func (s *Spool) of(node message.NodeID) *backlog {
 		b.steps = []step{{next - 1, b.bytes}}
 	}
 	if err != nil {
-		s.Logger.Warn("could not determine the size of the spool for a node", "node", node.String(), "error", err)
+		s.Logger.Warn("could not determine the size of the disk buffer (spool) for another node", "node", node.String(), "error", err)
 	}
 	return b
 }
@@ -190,7 +192,7 @@ func (s *Spool) logUse(node message.NodeID, b *backlog) {
 }
 
 // errFull refuses the publisher.
-var errFull = errors.New("the spool for the node is full (cluster_spool_max_bytes)")
+var errFull = errors.New("the disk buffer for the unreachable node is full (cluster_spool_max_bytes)")
 
 // Append implements peer.Spool.
 func (s *Spool) Append(node message.NodeID, seq uint64, frame []byte, done func(error)) {

@@ -22,7 +22,8 @@ type Notifier struct {
 func NewNotifier(c *Chain, size int, m *metrics.Registry) *Notifier {
 	return &Notifier{
 		chain: c, queue: make(chan func(), size),
-		dropped: m.Counter("plugin_events_dropped", "Queue and session events that were not passed to plugins because max_plugin_events events were already waiting."),
+		dropped: m.Counter("plugin_events_dropped", "Events about queues and sessions that were not passed to plugins, because the "+
+			"number of waiting events had reached max_plugin_events."),
 	}
 }
 

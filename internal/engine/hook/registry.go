@@ -76,7 +76,7 @@ func (r *Registry) Attach(name string, value any) error {
 	}
 	r.plugins = append(r.plugins, &plugin{
 		name: name, value: value, points: usedPoints(value),
-		errors: r.metrics.Counter("plugin_hook_errors", "Hook calls in which a plugin panicked or returned an invalid modifier.",
+		errors: r.metrics.Counter("plugin_hook_errors", "Hook calls in which a plugin crashed or asked for an invalid modification of the request.",
 			metrics.Label{Name: "plugin", Value: name}),
 	})
 	r.rebuild()

@@ -38,7 +38,7 @@ func (e *BindError) remedy() string {
 	case errors.Is(e.Err, syscall.EADDRINUSE):
 		return fmt.Sprintf("stop the program that uses the port or set %s to another address", e.Key)
 	case errors.Is(e.Err, syscall.EADDRNOTAVAIL):
-		return fmt.Sprintf("this host does not have that address; set %s to one of its addresses", e.Key)
+		return fmt.Sprintf("this host does not have that address; set %s to one of the host's addresses", e.Key)
 	case errors.Is(e.Err, syscall.EACCES) && e.Network == "unix":
 		return fmt.Sprintf("make the directory writable for the broker or change %s", e.Key)
 	case errors.Is(e.Err, syscall.EACCES):

@@ -19,7 +19,7 @@ import (
 var (
 	errNoProxyHeader   = errors.New("no valid PROXY header")
 	errNoIdentity      = errors.New("client certificate has no CN to use as user name")
-	errNoProxyIdentity = errors.New("the PROXY header contains no verified client certificate, which proxy_protocol_use_cn_as_username = on requires")
+	errNoProxyIdentity = errors.New("proxy_protocol_use_cn_as_username is on, but the PROXY header contains no verified client certificate")
 )
 
 // prepare brings a connection of a tcp or ssl listener to where MQTT begins.

@@ -70,7 +70,7 @@ func newEntry(c Config, o *Options, sh *shared) (*entry, error) {
 		if e.secrets, err = newSecrets(c.Key.String(), *c.TLS, o.ReadFile); err != nil {
 			return nil, err
 		}
-		o.Metrics.Gauge(tlsError, "1 while the certificate files of a listener cannot be loaded, otherwise 0.", func() int64 {
+		o.Metrics.Gauge(tlsError, "The value is 1 while the certificate files of a listener cannot be loaded, and 0 otherwise.", func() int64 {
 			if e.secrets.failed.Load() {
 				return 1
 			}

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	errHandshakeLate = errors.New("too many concurrent TLS handshakes: this one waited longer than listener.max_tls_handshake_wait")
+	errHandshakeLate = errors.New("too many concurrent TLS handshakes: this handshake waited longer than listener.max_tls_handshake_wait")
 	errHandshakeGone = errors.New("the client closed the connection while its TLS handshake was queued")
 )
 
@@ -40,8 +40,9 @@ func newHandshakes(most int, patience time.Duration, r *metrics.Registry) *hands
 	}
 	return &handshakes{
 		places: make(chan struct{}, most), patience: cmp.Or(patience, DefaultHandshakePatience),
-		waited:  r.Counter("listener_tls_handshakes_waited", "TLS handshakes that waited because of listener.max_tls_handshakes."),
-		dropped: r.Counter("listener_tls_handshakes_dropped", "Queued TLS handshakes that were abandoned because they exceeded listener.max_tls_handshake_wait or the client disconnected."),
+		waited: r.Counter("listener_tls_handshakes_waited", "TLS handshakes that had to wait because the limit listener.max_tls_handshakes was reached."),
+		dropped: r.Counter("listener_tls_handshakes_dropped", "Waiting TLS handshakes that were abandoned, either because the client "+
+			"disconnected or because the wait exceeded listener.max_tls_handshake_wait."),
 	}
 }
 

@@ -192,11 +192,11 @@ func (c *Config) check() error {
 	case c.Type.secure() && c.TLS == nil:
 		return fail("certfile and keyfile are missing")
 	case !c.Type.secure() && c.TLS != nil:
-		return fail("TLS options need type ssl, wss or https")
+		return fail("TLS options need a listener of type ssl, wss or https")
 	case c.ProxyCN && !c.ProxyProtocol:
 		return fail("proxy_protocol_use_cn_as_username needs proxy_protocol = on")
 	case c.Forwarded != nil && !c.Type.web():
-		return fail("proxy_xff_support needs type ws or wss")
+		return fail("proxy_xff_support needs a listener of type ws or wss")
 	case c.Forwarded != nil && len(c.Forwarded.Trusted) == 0:
 		return fail("proxy_xff_support needs proxy_xff_trusted_intermediate")
 	case c.Forwarded != nil && c.Forwarded.UseCN && c.Forwarded.CNHeader == "":

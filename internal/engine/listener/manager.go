@@ -258,7 +258,7 @@ func (m *Manager) Close(ctx context.Context) error {
 	case <-done:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("closing listeners: connections are still being served: %w", ctx.Err())
+		return fmt.Errorf("cannot finish closing the listeners, because some connections are still open: %w", ctx.Err())
 	}
 }
 

@@ -252,7 +252,7 @@ func verifyChains(chains [][]*x509.Certificate, revoked revocations, depth int) 
 	if len(chains) == 0 {
 		return nil
 	}
-	err := fmt.Errorf("client certificate has more than %d intermediate certificates (depth)", depth)
+	err := fmt.Errorf("client certificate has more than %d intermediate certificates (the listener option depth sets this limit)", depth)
 	for _, chain := range chains {
 		if depth >= 0 && len(chain)-2 > depth {
 			continue

@@ -18,20 +18,24 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.setup = r.Counter("queue_setup", "Queues created for sessions or restored from the message store at startup.")
 	m.teardown = r.Counter("queue_teardown", "Queues removed because their session ended.")
 	m.initialized = r.Counter("queue_initialized_from_storage", "Queues of durable sessions restored from the message store at startup.")
-	m.messagesIn = r.Counter("queue_message_in", "Messages offered to queues, including those dropped because of a limit.")
+	m.messagesIn = r.Counter("queue_message_in", "Messages that were routed to queues. "+
+		"The count includes messages that a queue then dropped because of a limit.")
 	m.messagesOut = r.Counter("queue_message_out", "Messages passed from queues to connections, including retransmissions.")
 	m.dropped = r.Counter("queue_message_drop", "Messages dropped because a queue was at its limit.")
-	m.droppedBytes = r.Counter("queue_message_drop_bytes", "Messages dropped because a queue had reached max_online_bytes or max_offline_bytes. They are also counted in queue_message_drop.")
-	m.heavyWindows = r.Counter("queue_window_full_bytes", "Times that delivery to a client paused because its in-flight messages reached max_inflight_bytes or, for a durable session, max_online_bytes.")
+	m.droppedBytes = r.Counter("queue_message_drop_bytes", "Messages dropped because a queue had reached max_online_bytes or max_offline_bytes. "+
+		"These messages are also counted in queue_message_drop.")
+	m.heavyWindows = r.Counter("queue_window_full_bytes", "Number of times that delivery to a client paused because its in-flight "+
+		"messages reached max_inflight_bytes. For a durable session, pauses because of max_online_bytes are also counted.")
 	m.expired = r.Counter("queue_message_expired", "Messages that expired before they were sent.")
-	m.unhandled = r.Counter("queue_message_unhandled", "Messages discarded because their session ended. Also counts "+
-		"messages for an offline session that have QoS 0 or match online_only_topics.")
-	m.purged = r.Counter("queue_message_purged", "Queued messages deleted by the command queue purge.")
+	m.unhandled = r.Counter("queue_message_unhandled", "Messages discarded because their session ended. The count also includes "+
+		"messages that were not queued for an offline session, because they have QoS 0 or match online_only_topics.")
+	m.purged = r.Counter("queue_message_purged", "Queued messages that were deleted with `mqadmin queue purge`.")
 	m.storeErrors = r.Counter("queue_store_errors", "Queue updates that the message store failed to write.")
 	m.sharedLost = r.Counter("queue_shared_message_lost", "QoS 2 messages of shared subscriptions that were in flight when their session ended.")
-	m.inboundForgotten = r.Counter("queue_inbound_forgotten", "QoS 2 messages that a client may publish twice because its session is shared by several connections.")
-	m.dedupForgotten = r.Counter("queue_given_forgotten", "Times that a session may have failed to detect a QoS 2 "+
-		"duplicate, because the session had discarded message ids to stay within max_remembered_nodes or "+
+	m.inboundForgotten = r.Counter("queue_inbound_forgotten", "QoS 2 messages that may have been published twice, because several "+
+		"connections share the publisher's session.")
+	m.dedupForgotten = r.Counter("queue_given_forgotten", "Number of times that a session may have missed a duplicate QoS 2 message. "+
+		"A session can miss duplicates after it has discarded message ids to stay within max_remembered_nodes or "+
 		"max_remembered_messages.")
 	r.Gauge("queue_processes", "Queues on this node, one per session.", func() int64 { return int64(m.Len()) })
 	r.Gauge("queue_message_waiting", "Messages waiting in queues, excluding those in flight.", m.Waiting)

@@ -40,7 +40,8 @@ func (m *Manager) publishWill(id message.SessionID, w *Will) {
 		m.spawn(func() { // the callback may come from the store
 			defer m.dueWills.Add(-1)
 			if err != nil {
-				m.log.Info("a will was not published and stays stored for a later attempt", "client", id.String(), "topic", w.Message.Topic, "reason", err)
+				m.log.Info("a will was not published; the broker keeps the will message and tries again later",
+					"client", id.String(), "topic", w.Message.Topic, "reason", err)
 				return
 			}
 			m.deleteWill(id, w)

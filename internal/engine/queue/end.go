@@ -77,7 +77,7 @@ func (q *Queue) deleteSession(reason packet.Reason, cause int) {
 	for _, d := range groupMessages {
 		q.m.redispatchMessage(q.sessionID(), d, false, func(err error) {
 			if err != nil {
-				q.m.log.Warn("cannot redispatch a message to another member of its shared subscription", "error", err)
+				q.m.log.Warn("cannot pass an undelivered message to another subscriber of its shared subscription", "error", err)
 			}
 		})
 	}

@@ -23,7 +23,7 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, p
 		return ErrNoSession
 	}
 	if !q.stored {
-		return fmt.Errorf("importing into %s: the session is not durable", id)
+		return fmt.Errorf("cannot import messages into session %s, because the session is not durable", id)
 	}
 	if imported, err := m.ImportProgress(id, pull); err != nil || imported > pull.From {
 		return err
@@ -206,7 +206,7 @@ func (m *Manager) ImportProgress(id message.SessionID, pull ImportPart) (uint64,
 	}
 	value, err := m.cfg.Store.Meta(pull.ProgressKey(id))
 	if err != nil {
-		return 0, fmt.Errorf("reading the import progress of %s: %w", id, err)
+		return 0, fmt.Errorf("reading how many messages of session %s have already been fetched from other nodes: %w", id, err)
 	}
 	return pull.DecodeProgress(value), nil
 }

@@ -20,7 +20,7 @@ func (q *Queue) loadExtent() error {
 	}
 	first, next, n, err := q.m.cfg.Store.Bounds(q.id)
 	if err != nil {
-		return fmt.Errorf("reading the bounds of a queue: %w", err)
+		return fmt.Errorf("reading the first and last position of a queue: %w", err)
 	}
 	var firstImported, lastImported uint64
 	if n > 0 && first < transfer.OwnBase { // an import was interrupted by a restart
@@ -204,7 +204,7 @@ func (m *Manager) readPages(id message.SessionID, from uint64, fn func([]Stored)
 	for {
 		page, err := m.cfg.Store.ReadQueue(id, from, m.pageSize)
 		if err != nil {
-			return fmt.Errorf("reading the queue of %s: %w", id, err)
+			return fmt.Errorf("reading the queue of session %s: %w", id, err)
 		}
 		if len(page) == 0 {
 			return nil

@@ -168,14 +168,14 @@ func (m *Manager) restore() error {
 	err = m.cfg.Store.Wills(func(id message.SessionID, b []byte) bool {
 		w, err := DecodeWill(b)
 		if err != nil {
-			m.log.Error("a stored will cannot be decoded and is discarded", "client", id, "error", err)
+			m.log.Error("a stored will message cannot be decoded and is discarded", "client", id, "error", err)
 			return true
 		}
 		m.wills[id] = &w
 		return true
 	})
 	if err != nil {
-		return fmt.Errorf("reading the wills of this node: %w", err)
+		return fmt.Errorf("reading the will messages stored on this node: %w", err)
 	}
 	if err = m.restoreDestinations(); err != nil {
 		return fmt.Errorf("reading the QoS 2 messages that were being published: %w", err)

@@ -142,7 +142,8 @@ func (m *Manager) queueRedispatch(rq redispatchQueue) {
 		}
 		if !errors.Is(err, ErrFull) {
 			id, _ := splitQueueID(rq.id)
-			m.log.Warn("cannot redispatch all shared subscription messages of a session to other members; retrying", "client", id.String(), "error", err)
+			m.log.Warn("cannot pass all undelivered shared subscription messages of a session to other subscribers; retrying",
+				"client", id.String(), "error", err)
 		}
 		time.AfterFunc(redispatchRetryPause, func() { m.queueRedispatch(rq) })
 	})

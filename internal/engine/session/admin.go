@@ -133,13 +133,13 @@ func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, usernam
 	ctx, cancel := context.WithCancel(ctx) // releases the data that plugins have loaded for this call
 	defer cancel()
 	if err = chain.Renew(ctx, &client); err != nil {
-		err = fmt.Errorf("reloading the permissions of %s: %w", id, err)
+		err = fmt.Errorf("reloading the permissions of client %s: %w", id, err)
 	} else {
 		removed, replaced, err = m.reauthorizeSubscriptions(ctx, s, chain, client, true)
 	}
 	if errors.Is(err, hook.ErrUndecided) && client.Connection == nil {
 		if failed := m.postponeAuthorization(ctx, s); failed != nil {
-			return nil, nil, fmt.Errorf("postponing the authorization of %s: %w", id, failed)
+			return nil, nil, fmt.Errorf("postponing the authorization of the subscriptions of client %s: %w", id, failed)
 		}
 		err = fmt.Errorf("%w; the subscriptions are kept and will be authorized when the client connects", err)
 	}

@@ -44,7 +44,7 @@ func (c *conn) onAuth(p *packet.Auth) bool {
 	case p.Method != x.method: // [MQTT-4.12.0-5] [MQTT-4.12.1-1]
 		return c.fail(packet.BadAuthenticationMethod, "the authentication method differs from the one in CONNECT")
 	case (p.Reason == packet.ReAuthenticate) == (x.step != nil): // [MQTT-4.12.0-3]
-		return c.fail(packet.ProtocolError, "the reason code of AUTH is not valid at this step of the authentication")
+		return c.fail(packet.ProtocolError, "the reason code in the AUTH packet is not valid at this step of the authentication")
 	case x.step == nil:
 		// The client may send other packets meanwhile, so the limit is a timer.
 		c.setTimer(reauthTimer, c.settings.ConnectTimeout, func() { c.fail(packet.NotAuthorized, "re-authentication took too long") })

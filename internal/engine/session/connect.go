@@ -116,8 +116,8 @@ func (c *conn) identifyClient(p *packet.Connect) (assigned string, r hook.Result
 	name := p.ClientID
 	if name == "" {
 		if p.Version == packet.V31 || p.Version == packet.V311 && !p.CleanStart { // [MQTT-3.1.3-8]
-			return "", deny(packet.ClientIdentifierNotValid, "the client id is empty; MQTT 3.1.1 allows that only for a clean "+
-				"session, and MQTT 3.1 does not allow it at all")
+			return "", deny(packet.ClientIdentifierNotValid, "the client id is empty; "+
+				"MQTT 3.1.1 allows an empty id only with a clean session, and MQTT 3.1 never allows it")
 		}
 		name = "anon-" + rand.Text()
 		if p.Version == packet.V5 { // [MQTT-3.1.3-7]

@@ -129,11 +129,14 @@ func (c *counters) register(r *metrics.Registry) {
 	c.bytesReceived = r.Counter("bytes_received", "Bytes read from clients.")
 	c.bytesSent = r.Counter("bytes_sent", "Bytes written to clients.")
 	c.tooLargeForClient = r.Counter("mqtt_publish_too_large_drop", "Messages not sent because they exceed the maximum packet size of the client.")
-	c.withheld = r.Counter("mqtt_publish_withheld", "Queued messages not sent because their subscription was revoked when the session changed its user or was reauthorized.")
-	c.inboundInterrupted = r.Counter("mqtt_publish_resumed", "QoS 2 messages from clients whose routing was resumed after an interruption.")
-	c.inboundUnasked = r.Counter("mqtt_publish_unasked", "QoS 2 messages that a client resent after its session moved away from an unreachable node. That node may already have routed them, so they may be delivered twice.")
+	c.withheld = r.Counter("mqtt_publish_withheld", "Queued messages that were not sent because the client lost the permission for "+
+		"their subscription. A client can lose a permission when it connects as another user, or when its session is reauthorized.")
+	c.inboundInterrupted = r.Counter("mqtt_publish_resumed", "QoS 2 messages from clients that the broker finished routing after an interruption.")
+	c.inboundUnasked = r.Counter("mqtt_publish_unasked", "QoS 2 messages that a client resent after its session moved away from an "+
+		"unreachable node. These messages may be delivered twice, because the unreachable node may already have routed them.")
 
-	c.authRounds = r.Counter("mqtt_auth_rounds_exceeded", "Enhanced authentications ended because they took more steps than authentication_max_rounds.")
+	c.authRounds = r.Counter("mqtt_auth_rounds_exceeded", "MQTT 5 enhanced authentications that the broker aborted because they took "+
+		"more steps than authentication_max_rounds allows.")
 
 	c.connectReceived = byVersion(r, "mqtt_connect_received", "CONNECT packets received from clients.")
 	c.publishReceived = byVersion(r, "mqtt_publish_received", "PUBLISH packets received from clients.")
@@ -144,22 +147,27 @@ func (c *counters) register(r *metrics.Registry) {
 	c.subackSent = byVersion(r, "mqtt_suback_sent", "SUBACK packets sent to clients.")
 	c.unsubackSent = byVersion(r, "mqtt_unsuback_sent", "UNSUBACK packets sent to clients.")
 	c.pingrespSent = byVersion(r, "mqtt_pingresp_sent", "PINGRESP packets sent to clients.")
-	c.publishAuthError = byVersion(r, "mqtt_publish_auth_error", "PUBLISH packets and wills that were not authorized.")
+	c.publishAuthError = byVersion(r, "mqtt_publish_auth_error", "PUBLISH packets and will messages that were refused because the "+
+		"client was not authorized.")
 	c.subscribeAuthError = byVersion(r, "mqtt_subscribe_auth_error", "SUBSCRIBE packets that were not authorized.")
 	c.invalidSize = byVersion(r, "mqtt_invalid_msg_size_error", "Packets refused because they exceed max_message_size.")
-	c.invalidAcks[packet.TypePuback] = byVersion(r, "mqtt_puback_invalid_error", "PUBACK packets for an identifier that is not in flight.")
-	c.invalidAcks[packet.TypePubrec][v4] = r.Counter("mqtt_pubrec_invalid_error", "PUBREC packets for an identifier that is not in flight.", versionLabel(v4))
+	c.invalidAcks[packet.TypePuback] = byVersion(r, "mqtt_puback_invalid_error", "PUBACK packets whose packet identifier matches no message in flight.")
+	c.invalidAcks[packet.TypePubrec][v4] = r.Counter("mqtt_pubrec_invalid_error", "PUBREC packets whose packet identifier matches no message in flight.",
+		versionLabel(v4))
 	c.invalidAcks[packet.TypePubrec][v5] = &metrics.Counter{} // not a metric, since MQTT 5 answers such a PUBREC with a reason code
-	c.invalidAcks[packet.TypePubcomp] = byVersion(r, "mqtt_pubcomp_invalid_error", "PUBCOMP packets for an identifier that is not in flight.")
+	c.invalidAcks[packet.TypePubcomp] = byVersion(r, "mqtt_pubcomp_invalid_error", "PUBCOMP packets whose packet identifier matches no message in flight.")
 	c.publishError = byVersion(r, "mqtt_publish_error", "PUBLISH packets refused because the cluster was not ready.")
 	c.subscribeError = byVersion(r, "mqtt_subscribe_error", "SUBSCRIBE packets for which at least one subscription could not be added.")
 	c.unsubscribeError = byVersion(r, "mqtt_unsubscribe_error", "UNSUBSCRIBE packets that failed.")
 	c.keepaliveExpired = byVersion(r, "client_keepalive_expired", "Connections closed because the client was silent for 1.5 times its keep-alive.")
-	c.invalidTopic = byVersion(r, "mqtt_invalid_topic_error", "Packets refused because a topic or filter is not valid or is deeper than topic_max_depth.")
-	c.userThrottled = r.Counter("mqtt_publish_throttled_user", "Times the broker paused reading from a client because of max_message_rate_per_user.")
-	c.slowed = r.Counter("mqtt_connect_slowed", "Times the broker delayed a CONNECT because of max_connect_rate.")
-	c.throttled = byVersion(r, "mqtt_publish_throttled", "Times the broker paused reading from a client because of max_message_rate.")
-	c.subscriptionsRefused = byVersion(r, "mqtt_subscribe_quota_exceeded", "Filters refused because of max_subscriptions_per_client.")
+	c.invalidTopic = byVersion(r, "mqtt_invalid_topic_error", "Packets refused because a topic or topic filter is invalid, or has "+
+		"more levels than topic_max_depth allows.")
+	c.userThrottled = r.Counter("mqtt_publish_throttled_user", "Number of times that the broker paused reading from a client because "+
+		"of max_message_rate_per_user.")
+	c.slowed = r.Counter("mqtt_connect_slowed", "Number of times that the broker delayed a CONNECT because of max_connect_rate.")
+	c.throttled = byVersion(r, "mqtt_publish_throttled", "Number of times that the broker paused reading from a client because of max_message_rate.")
+	c.subscriptionsRefused = byVersion(r, "mqtt_subscribe_quota_exceeded", "Subscriptions refused because the client had reached "+
+		"max_subscriptions_per_client.")
 	c.lifetimeExpired = byVersion(r, "client_lifetime_expired", "Connections closed because of max_connection_lifetime.")
 	c.registerReasons(r)
 }

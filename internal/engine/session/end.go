@@ -22,7 +22,7 @@ func (c *conn) onDisconnect(p *packet.Disconnect) bool {
 	c.m.count.received[packet.TypeDisconnect].inc(c.version, p.Reason)
 	if p.HasSessionExpiry && p.SessionExpiry != c.expiry && c.isAttached() {
 		if c.expiry == 0 { // the rule is in [MQTT-3.14.2-2], the reason code in §3.14.2.2.2
-			return c.fail(packet.ProtocolError, "DISCONNECT cannot set a session expiry interval if it was 0 in CONNECT")
+			return c.fail(packet.ProtocolError, "DISCONNECT cannot set a session expiry interval if the interval was 0 in CONNECT")
 		}
 		c.expiry = min(p.SessionExpiry, message.MaxOwnExpiry)
 	}

@@ -96,7 +96,8 @@ type journal struct {
 func newJournal(log *slog.Logger, events *event.Log, settings func() *Settings, r *metrics.Registry) *journal {
 	return &journal{
 		log: log, events: events, settings: settings, seed: maphash.MakeSeed(), lines: map[uint64]*loggedLines{},
-		omitted: r.Counter("client_log_omitted", "Log lines about clients that were suppressed because they repeated within a minute or exceeded log.clients.limit."),
+		omitted: r.Counter("client_log_omitted", "Log lines about clients that were suppressed, either because the same line was "+
+			"repeated within a minute or because log.clients.limit was reached."),
 	}
 }
 
@@ -206,7 +207,7 @@ func (j *journal) flush() {
 		}
 	}
 	if n := excess[0] + excess[1]; n > 0 {
-		j.log.Warn("log lines about clients were suppressed because there were more than log.clients.limit in one minute", "left_out", n)
+		j.log.Warn("log lines about clients were suppressed because their number exceeded log.clients.limit in one minute", "left_out", n)
 	}
 }
 

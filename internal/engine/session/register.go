@@ -35,7 +35,7 @@ func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present boo
 	case !ok:
 		return false, deny(packet.ServerUnavailable, "the client closed the connection")
 	case other != nil && !c.canShareWith(other, check):
-		return false, deny(packet.NotAuthorized, "the session is shared with other connections, and this client is not authorized for their subscriptions")
+		return false, deny(packet.NotAuthorized, "other connections share this session, and this client is not authorized for their subscriptions")
 	}
 	var dropped []string // filters deleted by a clean start
 	if r.CleanStart && c.listener.Chain.Has(hook.PointOnTopicUnsubscribed) {
@@ -120,7 +120,7 @@ func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool
 	}
 	if err != nil {
 		if !c.closed.Load() {
-			c.m.log.Error("a client could not be attached to its queue", "client", c.client.ID.String(), "error", err)
+			c.m.log.Error("a connecting client could not be given access to its message queue", "client", c.client.ID.String(), "error", err)
 		}
 		return false, deny(packet.ServerUnavailable, "the queue of the session could not be opened: %v", err)
 	}

@@ -46,7 +46,7 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 	s, user := c.subject(true), c.user()
 	c.spawn(func() { // until this is stored, each CONNECT authorizes the subscriptions again
 		if err := c.m.cfg.Registrar.NoteUser(c.ctx, s, &user, false); err != nil && c.ctx.Err() == nil {
-			c.m.log.Debug("cannot record the user of a session", "client", c.client.ID.String(), "error", err)
+			c.m.log.Debug("cannot store the user name of a session", "client", c.client.ID.String(), "error", err)
 		}
 	})
 	return isNew, hook.Allow()
@@ -133,7 +133,7 @@ func (m *Manager) reauthorizeSubscriptions(
 	}
 	if s.Durable && len(removed) > 0 { // before the removal, so that queued messages are not sent after a crash in between
 		if err := m.cfg.Registrar.NoteUser(ctx, s, nil, true); err != nil && !errors.Is(err, ErrOldMember) {
-			return nil, replaced, fmt.Errorf("recording the removal of subscriptions of %s: %w", s.ID, err)
+			return nil, replaced, fmt.Errorf("recording that subscriptions of client %s were removed: %w", s.ID, err)
 		}
 	}
 	if _, err := m.unsubscribe(ctx, s, obsolete...); err != nil {

@@ -81,7 +81,7 @@ func checkConnectFlags(r *reader, version, flags byte) {
 	case flags&connectWillQoS == connectWillQoS: // [MQTT-3.1.2-12]
 		r.malformed("will QoS is 3")
 	case flags&connectWill == 0 && flags&(connectWillQoS|connectWillRetain) != 0: // [MQTT-3.1.2-11] [MQTT-3.1.2-13]
-		r.malformed("will QoS or will retain without a will")
+		r.malformed("will QoS or will retain is set, but the packet has no will message")
 	case flags&connectPassword != 0 && flags&connectUsername == 0 && version < V5: // 3.1.1 [MQTT-3.1.2-22]
 		r.malformed("password without user name")
 	}

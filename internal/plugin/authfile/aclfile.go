@@ -144,7 +144,7 @@ func parseRule(s string) (filter string, which []access, msg string) {
 	which = accessOf(word)
 	switch {
 	case rest != "" && word == "deny":
-		return "", nil, "deny is not supported: everything that no line allows is refused"
+		return "", nil, "deny is not supported: the broker refuses all access that the ACL file does not explicitly allow"
 	case rest == "" || which == nil:
 		which, rest = []access{accessRead, accessWrite}, s
 	}

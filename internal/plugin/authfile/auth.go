@@ -79,7 +79,7 @@ func newFile[T any](plugin string, o FileOptions, parse func(string, []byte) (*T
 		plugin: plugin, parse: parse, read: o.ReadFile, log: o.Logger, path: o.Path, interval: o.Interval,
 		wake: make(chan struct{}, 1),
 	}
-	o.Metrics.Gauge("auth_file_error", "1 while the file of an authentication plugin cannot be loaded, otherwise 0.", func() int64 {
+	o.Metrics.Gauge("auth_file_error", "The value is 1 while the password file or ACL file of a plugin cannot be loaded, and 0 otherwise.", func() int64 {
 		if f.failed.Load() {
 			return 1
 		}
@@ -130,7 +130,7 @@ func (f *file[T]) readContent(path string) ([]byte, error) {
 func (f *file[T]) parseContent(path string, data []byte) (*T, error) {
 	v, err := f.parse(path, data)
 	if err != nil {
-		return nil, fmt.Errorf("reading the file of %s: %w", f.plugin, err)
+		return nil, fmt.Errorf("reading the file of the plugin %s: %w", f.plugin, err)
 	}
 	return v, nil
 }

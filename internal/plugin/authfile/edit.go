@@ -14,7 +14,7 @@ import (
 var (
 	// ErrUserName: the name cannot stand in a password file.
 	ErrUserName = errors.New("a user name must be non-empty UTF-8 without colons or control characters; " +
-		"it must not start with #, or start or end with a space")
+		"it must not start with #, and must not start or end with a space")
 	// ErrNoUser: the file has no entry of that name.
 	ErrNoUser = errors.New("no such user")
 	// ErrNoPassword: the password is empty.
@@ -105,7 +105,7 @@ func (f *PasswordFile) HashAll(o HashOptions) (int, error) {
 			continue
 		}
 		if password == "" || looksHashed(password) {
-			return n, &ParseError{File: f.path, Line: i + 1, Msg: "neither a plain text password nor a hash in a known format"}
+			return n, &ParseError{File: f.path, Line: i + 1, Msg: "the entry is neither a plain text password nor a hash in a known format"}
 		}
 		h, err := newHash([]byte(password), o)
 		if err != nil {

@@ -43,7 +43,7 @@ func (u *users) warning() string {
 	if u.foreign == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the user name in line %d is not UTF-8, so no client can log in with it: save the file in UTF-8", u.foreign)
+	return fmt.Sprintf("the user name in line %d is not UTF-8, so no client can log in with that name: save the file in UTF-8", u.foreign)
 }
 
 // user is one entry.

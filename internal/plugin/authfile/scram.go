@@ -35,7 +35,7 @@ const DefaultSCRAMIterations = 15_000
 const scramSaltLength = 16
 
 // errSCRAM says that an entry begins as a SCRAM verifier and is none.
-var errSCRAM = errors.New("expected SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey, the last three in base64")
+var errSCRAM = errors.New("expected SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey, with salt, StoredKey and ServerKey in base64")
 
 // verifier has the keys of a SCRAM entry. With them the broker verifies a client and proves to it
 // that it has the entry, but they cannot be used to log in.

@@ -36,7 +36,7 @@ func (c *Config) levels() (list []level) {
 
 // errSelf: the messages of the bridge would return for ever.
 var errSelf = errors.New("the remote broker is a node of this cluster, or is connected to this cluster with the bridge's client id: " +
-	"set another address or client_id")
+	"set another address or client_id for the bridge")
 
 // mayBeWrongLevel reports whether another protocol level may avoid an error. Many brokers close the
 // connection at a level that they do not know, or answer in another version.

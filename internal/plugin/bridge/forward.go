@@ -15,7 +15,7 @@ import (
 func (r *relay) onPublish(f *flow, p *packet.Publish, isOversized bool, now time.Time) error {
 	if t := f.byID[p.PacketID]; t != nil && p.QoS > 0 { // MQTT 3 allows repetitions on an open connection
 		if !p.Dup {
-			return fmt.Errorf("packet identifier %d is used for a second message", p.PacketID)
+			return fmt.Errorf("the packet identifier %d was reused while its first message was still in flight", p.PacketID)
 		}
 		if t.stage == stageReceived {
 			f.from.acknowledge(packet.TypePubrec, p.PacketID, packet.Success)
@@ -49,7 +49,7 @@ func (r *relay) onPublish(f *flow, p *packet.Publish, isOversized bool, now time
 	case isOversized:
 		r.reject(f, t, reasonTooLarge, "larger than max_message_size")
 	case len(t.names) == 0:
-		r.reject(f, t, reasonNoRule, "no rule of the bridge matches its topic")
+		r.reject(f, t, reasonNoRule, "no rule of the bridge matches the topic of the message")
 	case to.problem != nil:
 		r.reject(f, t, reasonInvalidTopic, to.problem.Error())
 	case isTooSlow:
@@ -119,7 +119,7 @@ func (r *relay) onAttemptFailed(f *flow, t *transfer) {
 	if f.isOut() {
 		destination = "remote broker"
 	}
-	r.b.setError(fmt.Sprintf("%s: message on %s was not accepted: %s", destination, t.names[0], t.cause))
+	r.b.setError(fmt.Sprintf("%s: message on topic %s was not accepted: %s", destination, t.names[0], t.cause))
 	if f.streak == 1 && t.failures == 1 && !t.isSingledOut {
 		r.b.log.Warn("a message was not accepted; the bridge will retry it", "by", destination, "topic", t.names[0], "cause", t.cause)
 	}

@@ -60,7 +60,7 @@ func (d *disconnect) Error() string {
 }
 
 // errTwin is the error if a remote broker of MQTT 5 reports a takeover.
-var errTwin = errors.New("another client connected with the bridge's client id: give one of them a different client_id")
+var errTwin = errors.New("another client connected with the bridge's client id: give either that client or the bridge a different client_id")
 
 func newRelay(b *bridge, local, remote *end, window int) *relay {
 	r := &relay{b: b, memory: b.memory, local: local, remote: remote, remoteCluster: clusterOf(remote.ack), failed: make(chan error, 1), marks: marks{}}

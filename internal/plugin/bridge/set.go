@@ -119,7 +119,8 @@ func (s *Set) warnOfTwins() {
 	for i, a := range s.all {
 		for _, b := range s.all[:i] {
 			if a.cfg.ClientID != "" && a.cfg.ClientID == b.cfg.ClientID && a.cfg.Address == b.cfg.Address {
-				a.log.Warn("two bridges use the same client id at the same remote broker and will disconnect each other; give one of them a different client_id",
+				a.log.Warn("two bridges use the same client id at the same remote broker and will disconnect each other; "+
+					"give one of the bridges a different client_id",
 					"remote", a.cfg.Address, "client_id", a.cfg.ClientID, "other", b.cfg.Name)
 			}
 		}

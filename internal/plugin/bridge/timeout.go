@@ -11,7 +11,7 @@ import (
 const slowestLink = 8 << 10
 
 var (
-	errUnanswered = errors.New("no response within answer_timeout, although the remote broker still answers PINGREQ")
+	errUnanswered = errors.New("the remote broker sent no response within answer_timeout, although it still answers PINGREQ")
 	errSilent     = errors.New("the connection timed out: nothing was received")
 )
 

@@ -57,7 +57,7 @@ func open(env plugin.Env, c *config.Config, sessions lua.Sessions, cache *rights
 		return nil, err
 	}
 	if len(s.Databases) > 0 && c.Flag("allow_anonymous") {
-		env.Logger.Warn("allow_anonymous = on: clients are not looked up in the database, so they get no permissions from it; "+
+		env.Logger.Warn("allow_anonymous = on: clients are not looked up in the database, so they get no permissions from the database; "+
 			"set allow_anonymous to off", "plugin", lua.Name)
 	}
 	p := &Plugin{Logins: l, env: env, databases: newScriptDatabases(env)}
@@ -105,10 +105,11 @@ func (p *Plugin) loadScripts(paths []string) {
 	for _, path := range paths {
 		switch err := p.Engine.Require(path); {
 		case err == nil:
-			p.env.Logger.Info("loaded a script; unlike in VerneMQ, an error or a timeout in a script refuses the operation (see docs/reference/compat.md)",
+			p.env.Logger.Info("loaded a script; unlike in VerneMQ, an error or a timeout in a script causes the client's request to "+
+				"be refused (see docs/reference/compat.md)",
 				"plugin", lua.Name, "script", path)
 		case !errors.Is(err, lua.ErrLoaded):
-			p.env.Logger.Error("a script failed to load, so clients that need it are refused: fix it and run mqadmin script reload path="+path,
+			p.env.Logger.Error("a script failed to load, so clients that need it are refused: fix the script and run mqadmin script reload path="+path,
 				"plugin", lua.Name, "error", err)
 		}
 	}

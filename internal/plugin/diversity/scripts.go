@@ -86,7 +86,8 @@ func checkLoginModules(c *config.Config) error {
 		}
 		for _, name := range modules {
 			if path := filepath.Join(folder, name); mayExist(path) {
-				errs = append(errs, fmt.Errorf("%s has no effect on the built-in login for %s: copy VerneMQ's %s.lua to %s to use it", path, database,
+				errs = append(errs, fmt.Errorf("%s has no effect on the built-in login for %s: to use this setting, copy VerneMQ's %s.lua to %s",
+					path, database,
 					database, folder))
 			}
 		}

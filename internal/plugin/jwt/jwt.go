@@ -104,7 +104,7 @@ func New(s Settings, o Options) *Plugin {
 			failures: o.Metrics.Counter("jwt_keys_failed", "Failed requests to vmq_jwt.jwks_url."),
 		},
 	}
-	o.Metrics.Gauge("auth_file_error", "1 while the file of an authentication plugin cannot be loaded, otherwise 0.", func() int64 {
+	o.Metrics.Gauge("auth_file_error", "The value is 1 while the password file or ACL file of a plugin cannot be loaded, and 0 otherwise.", func() int64 {
 		if p.failed.Load() {
 			return 1
 		}

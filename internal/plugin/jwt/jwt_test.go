@@ -204,7 +204,7 @@ func TestWrongTokens(t *testing.T) {
 		"expired":                   {signed(map[string]any{"exp": yesterday}), "the client needs a new one"},
 		"expired within the leeway": {signed(map[string]any{"exp": time.Now().Add(-5 * time.Second).Unix()}), ""},
 		"not signed":                {sign(t, "none", "", jwtlib.UnsafeAllowNoneSignatureType, good(nil)), "alg none"},
-		"public key as secret":      {sign(t, "HS256", "", []byte(public), good(nil)), "signed with HS256, but there is no key for this algorithm; it requires a secret in vmq_jwt.secret_file"},
+		"public key as secret":      {sign(t, "HS256", "", []byte(public), good(nil)), "signed with HS256, but there is no key for this algorithm; the algorithm requires a secret in vmq_jwt.secret_file"},
 		"public key as secret, DER": {sign(t, "HS256", "", []byte(strings.TrimSpace(public)), good(nil)), "signed with HS256"},
 		"unknown key id":            {sign(t, "RS256", "k9", rsaKey, good(nil)), `(kid "k9")`},
 		"another algorithm":         {sign(t, "ES256", "", signers()["ES256"], good(nil)), "signed with ES256"},

@@ -63,4 +63,4 @@ func (p *Plugin) AuthOnSubscribe(ctx context.Context, s *hook.Subscribe) (*hook.
 // canGrantSubscriptions reports whether the settings let a token give the right to subscribe.
 func (r *rules) canGrantSubscriptions() bool { return len(r.subscribeClaims)+len(r.subscribe) > 0 }
 
-const notGranted = "neither the client's token nor another plugin allows this"
+const notGranted = "neither the client's token nor another plugin allows this operation"

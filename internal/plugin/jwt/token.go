@@ -92,7 +92,7 @@ func (p *Plugin) parse(r *rules, text string) (jwtlib.MapClaims, *refusal) {
 // for another purpose, such as a logout (RFC 8725 §3.11).
 func (r *rules) checkHeader(header map[string]any) *refusal {
 	if _, ok := header["crit"]; ok {
-		return refuse("the token requires extensions (header crit), and the broker supports none")
+		return refuse("the token requires JWT extensions (header crit), but the broker supports no extensions")
 	}
 	given, _ := header["typ"].(string)
 	typ := normalizeType(given)
@@ -156,7 +156,7 @@ func (p *Plugin) findKeys(r *rules, t *jwtlib.Token) (set jwtlib.VerificationKey
 		where = "a secret in vmq_jwt.secret_file"
 	}
 	return set, false, &refusal{unknownKey: true, text: fmt.Sprintf("the token is signed with %s, but there is no key for this algorithm; "+
-		"it requires %s", algorithm, where)}
+		"the algorithm requires %s", algorithm, where)}
 }
 
 // explainTimes converts errors of the library to ones with a remedy.

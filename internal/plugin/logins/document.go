@@ -73,7 +73,7 @@ func (k *keys) find(ctx context.Context, c *hook.Client, _ int) ([]row, error) {
 			Subscribe json.RawMessage `json:"subscribe_acl"`
 		}
 		if err := json.Unmarshal([]byte(text), &v); err != nil {
-			return []row{{invalid: fmt.Errorf("%w: the value of the key is not valid JSON: %w", errRow, err)}}, nil
+			return []row{{invalid: fmt.Errorf("%w: the value that is stored under the client's key is not valid JSON: %w", errRow, err)}}, nil
 		}
 		return []row{{hash: v.Hash, publish: string(v.Publish), subscribe: string(v.Subscribe)}}, nil
 	}

@@ -132,7 +132,7 @@ func (l *Logins) newEntry(from *origin, r *row, c *hook.Client, limit int) (righ
 	}
 	acl, err := l.acls.parse(r.publish, r.subscribe, c.Version)
 	if err != nil {
-		src.log.warn("parts of the ACL of a client are invalid", c, "fix the client's record in the database", err)
+		src.log.warn("some entries in a client's ACL are invalid", c, "fix the client's record in the database", err)
 	}
 	e.ACL = acl
 	return e, nil

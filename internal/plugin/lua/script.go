@@ -190,11 +190,12 @@ func (p *pool) read(st *state) (int, error) {
 func (s *script) warnOfUnusedHooks(p *pool, st *state) {
 	for _, name := range syntax.Fields(p.source, "hooks") {
 		if h, known := vernemq.ParseHook(name); known && !p.hooks[h] {
-			s.log.Warn("the value of a hook is nil, so the script is not called for it: check the name of the function", "hook", name)
+			s.log.Warn("a hook in the script's hooks table is nil, so the script is not called for that hook: check the name of the function",
+				"hook", name)
 		}
 	}
 	if st.Global("hooks") == gopher.LNil && st.Global(vernemq.AuthOnRegister.String()) != gopher.LNil {
-		s.log.Warn("the script defines auth_on_register but no global table hooks, so it is never called")
+		s.log.Warn("the script defines auth_on_register but no global table hooks, so the function is never called")
 	}
 }
 
@@ -288,11 +289,11 @@ func (s *script) run(ctx context.Context, p *pool, st *state, client *hook.Clien
 func (s *script) replaceState(p *pool, old *state) *state {
 	st, err := s.newState(p, old.number)
 	if err != nil {
-		s.log.Error("a Lua state uses too much memory and cannot be recreated", "error", err)
+		s.log.Error("a Lua interpreter uses too much memory and cannot be recreated", "error", err)
 		return old
 	}
 	st.finishLoading(p)
-	s.log.Warn("a Lua state used too much memory and was recreated; the values preserved by keep_state are lost", "state", old.number)
+	s.log.Warn("a Lua interpreter used too much memory and was recreated; the variables that keep_state had preserved are lost", "state", old.number)
 	return st
 }
 
@@ -301,7 +302,7 @@ type answerError struct{ error }
 
 // report logs the error of a call. Repetitions are logged at intervals.
 func (s *script) report(h vernemq.Hook, st *state, err error) {
-	text := "a script failed, and operations that it authorizes are refused"
+	text := "a script failed, so the requests that depend on it for authorization are refused"
 	if _, ok := errors.AsType[*answerError](err); ok {
 		text = "a script returned an invalid result, and the operation is refused; fix the script and run mqadmin script reload"
 		if f := st.functions[h]; f != nil && f.Proto != nil {

@@ -28,7 +28,7 @@ func (d *Databases) redis() map[string]lua.LGFunction {
 			}
 			reply, err := pool[*dbpool.Redis](d, l, "redis").Do(contextOf(l), words[0], words[1:]...)
 			if err != nil {
-				d.o.Logger.Debug("a command of a script failed", "plugin", "vmq_diversity", "database", "redis", "error", err)
+				d.o.Logger.Debug("a database command in a script failed", "plugin", "vmq_diversity", "database", "redis", "error", err)
 				l.Push(lua.LFalse)
 				return 1
 			}
@@ -81,7 +81,7 @@ func (d *Databases) memcached() map[string]lua.LGFunction {
 				return err
 			})
 			if e, ok := errors.AsType[*dbpool.Error](err); ok {
-				d.o.Logger.Debug("a command of a script failed", "plugin", "vmq_diversity", "database", kind, "error", e)
+				d.o.Logger.Debug("a database command in a script failed", "plugin", "vmq_diversity", "database", kind, "error", e)
 			}
 			l.Push(answer)
 			return 1

@@ -99,7 +99,7 @@ func (d *Databases) readTLS(kind string, o *poolOptions) *tls.Config {
 	o.readFlag("use_system_cas", &c.SystemCAs)
 	o.readChoice("verify", lua.LString("verify_none"), &c.Insecure)
 	if c.CAFile == "" && !c.SystemCAs && !c.Insecure {
-		o.errs = append(o.errs, errors.New("no CA is trusted: set cacertfile, or use_system_cas to true"))
+		o.errs = append(o.errs, errors.New("no CA is trusted: set cacertfile, or set use_system_cas to true"))
 	}
 	config, err := c.Config()
 	o.errs = append(o.errs, err)

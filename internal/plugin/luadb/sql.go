@@ -71,7 +71,7 @@ func statementArguments(l *lua.LState, isMySQL bool) []any {
 	var args []any
 	for i := 3; i <= l.GetTop(); i++ {
 		if l.Get(i).Type() == lua.LTTable {
-			l.ArgError(i, "a table cannot be a parameter of a statement: pass its items, or use json.encode")
+			l.ArgError(i, "a Lua table cannot be a parameter of an SQL statement: pass its items separately, or use json.encode")
 		}
 		v := fromLua(l, i)
 		if s, ok := v.(string); ok && isMySQL && !utf8.ValidString(s) { // as a string the server would read it as UTF-8

@@ -47,7 +47,7 @@ func (p *Plugin) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 		return nil, p.refuse(err, "wrong password")
 	}
 	if now, _ := p.cfg.Metadata.Accounts(); now.Hash(r.Client.Username) != hash { // the check may have waited for its turn
-		return nil, p.refuse(nil, "the user was deleted, or the password changed, during the login")
+		return nil, p.refuse(nil, "the user was deleted, or the password was changed, while the client was logging in")
 	}
 	p.logins.Store(r, &login{stopCleanup: context.AfterFunc(ctx, func() { p.logins.Delete(r) })})
 	if ctx.Err() != nil { // the clean-up may have run before the entry was stored

@@ -72,8 +72,9 @@ type Plugin struct {
 func New(cfg Config) *Plugin {
 	p := &Plugin{
 		cfg: cfg, checks: authfile.NewChecks(0, cfg.Metrics),
-		refused: cfg.Metrics.Counter("auth_users_refused", "CONNECTs that vmq_users refused because of a wrong password or an unknown user."),
-		stale:   cfg.Metrics.Counter("auth_users_stale", "CONNECTs that vmq_users refused because this node's copy of the users may be out of date."),
+		refused: cfg.Metrics.Counter("auth_users_refused", "CONNECT packets that vmq_users refused because of a wrong password or an unknown user."),
+		stale: cfg.Metrics.Counter("auth_users_stale", "CONNECT packets that vmq_users refused because this node's copy of the "+
+			"users may be out of date."),
 	}
 	p.revocations.usersAdded, p.revocations.rulesAdded = make(chan struct{}, 1), make(chan struct{}, 1)
 	p.rules.Store(newRuleSet(&account.Table{}))

@@ -160,7 +160,7 @@ func TestBadEndpoints(t *testing.T) {
 		status(http.StatusFound):                     "the endpoint redirects (status 302 Found)",
 		status(http.StatusNoContent):                 "status 204 No Content instead of 200",
 		status(http.StatusUnauthorized):              "denied access",
-		status(http.StatusBadGateway):                "cannot reach it",
+		status(http.StatusBadGateway):                "cannot reach the endpoint",
 		secure.URL:                                   "add the CA certificate to vmq_webhooks.cafile",
 		strings.Replace(plain, "http:", "https:", 1): "does not use TLS",
 	} {

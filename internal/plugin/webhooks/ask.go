@@ -141,8 +141,8 @@ func (p *Plugin) call(ctx context.Context, e *endpoint, body []byte) (*reply, *f
 			p.log.Info("webhook endpoint is available again", "endpoint", e.target.shown)
 		}
 	case f.isDown && e.target.breaker.RecordFailure(f, c.MaxFailures):
-		p.log.Warn("webhook endpoint has failed several times in a row and is retried periodically; "+
-			"until it responds, clients that need the endpoint are refused immediately, and notifications are queued",
+		p.log.Warn("webhook endpoint has failed several times in a row, and the broker retries it periodically. "+
+			"Until the endpoint responds, the broker immediately refuses clients that need it, and queues its notifications",
 			"endpoint", e.target.shown, "failures", c.MaxFailures)
 	}
 	if f != nil && !f.clientLeft {

@@ -129,11 +129,13 @@ func checkStatus(resp *http.Response, isAsked bool) *fault {
 	case code/100 == 3:
 		return &fault{text: "the endpoint redirects (status " + resp.Status + "), but redirects are not followed: register the final URL"}
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
-		return &fault{text: "the endpoint denied access (status " + resp.Status + "): add user:password@ to its URL, or configure it to accept this broker"}
+		return &fault{text: "the endpoint denied access (status " + resp.Status + "): add user:password@ to its URL, or configure the " +
+			"endpoint to accept this broker"}
 	case code == http.StatusBadGateway, code == http.StatusServiceUnavailable, code == http.StatusGatewayTimeout:
-		return &fault{isDown: true, text: "a proxy in front of the endpoint cannot reach it (status " + resp.Status + "): check that the endpoint is running"}
+		return &fault{isDown: true, text: "a proxy in front of the endpoint cannot reach the endpoint (status " + resp.Status +
+			"): check that the endpoint is running"}
 	default:
-		return &fault{text: "the endpoint responded with status " + resp.Status + " instead of 200: check its log"}
+		return &fault{text: "the endpoint responded with status " + resp.Status + " instead of 200: check the endpoint's log"}
 	}
 }
 

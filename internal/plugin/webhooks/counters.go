@@ -34,24 +34,27 @@ func newCounters(m *metrics.Registry, p *Plugin) *counters {
 	for h := range vernemq.HookCount {
 		name := "webhooks_" + h.String()
 		c.of[h] = hookCounters{
-			requests: m.Counter(name+"_requests", "Calls of webhook endpoints for "+h.String()+"."),
-			errors:   m.Counter(name+"_errors", "Calls of webhook endpoints for "+h.String()+" that failed or were answered with a refusal."),
-			sent:     m.Counter(name+"_bytes_sent", "Bytes in the bodies of requests to webhook endpoints for "+h.String()+"."),
+			requests: m.Counter(name+"_requests", "Webhook calls for the hook "+h.String()+"."),
+			errors: m.Counter(name+"_errors", "Webhook calls for the hook "+h.String()+" that failed, or in which the endpoint "+
+				"refused the request."),
+			sent: m.Counter(name+"_bytes_sent", "Total size in bytes of the request bodies sent to webhooks for the hook "+h.String()+"."),
 		}
 		if h == vernemq.AuthOnRegister || h == vernemq.AuthOnRegister5 {
-			c.of[h].cancelled = m.Counter(name+"_cancelled", "Calls for "+h.String()+" that were cancelled because the client disconnected.")
-			c.of[h].timeouts = m.Counter(name+"_timeouts", "Calls for "+h.String()+" that timed out.")
-			c.of[h].elapsed = m.Counter(name+"_elapsed_ms", "Total duration of the calls for "+h.String()+", in milliseconds.")
+			c.of[h].cancelled = m.Counter(name+"_cancelled", "Webhook calls for the hook "+h.String()+" that were cancelled "+
+				"because the client disconnected.")
+			c.of[h].timeouts = m.Counter(name+"_timeouts", "Webhook calls for the hook "+h.String()+" that timed out.")
+			c.of[h].elapsed = m.Counter(name+"_elapsed_ms", "Total duration of the webhook calls for the hook "+h.String()+", in milliseconds.")
 		}
 	}
 	for _, h := range []string{"on_message_drop", "on_topic_unsubscribed", "on_config_change"} { // VerneMQ has them, always 0
-		m.Counter("webhooks_"+h+"_requests", "Always 0: endpoints are not called for "+h+".")
+		m.Counter("webhooks_"+h+"_requests", "Always 0, because the broker does not call webhooks for the hook "+h+".")
 		m.Counter("webhooks_"+h+"_errors", "Always 0, like webhooks_"+h+"_requests.")
 		m.Counter("webhooks_"+h+"_bytes_sent", "Always 0, like webhooks_"+h+"_requests.")
 	}
 	m.Gauge("webhooks_notifications_waiting", "Notifications that are waiting to be sent to webhook endpoints.",
 		func() int64 { return int64(p.notices.waiting()) })
-	m.Gauge("webhooks_endpoints_away", "Webhook endpoints that are down: they have failed several times in a row and have not responded since.",
+	m.Gauge("webhooks_endpoints_away", "Webhook endpoints that are down. "+
+		"An endpoint is down if it has failed several times in a row and has not responded since.",
 		p.countDownEndpoints)
 	m.Gauge("webhooks_cache_entries", "Cached responses of webhook endpoints.", func() int64 { return int64(p.cache.len()) })
 	return c

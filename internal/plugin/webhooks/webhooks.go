@@ -176,7 +176,8 @@ func (p *Plugin) Deregister(hookName, address string) error {
 	if i < 0 && strings.Contains(address, redact.Mask) {
 		isShownSo := func(o *endpoint) bool { return Redact(o.URL) == Redact(address) }
 		if i = slices.IndexFunc(next[h], isShownSo); i >= 0 && slices.ContainsFunc(next[h][i+1:], isShownSo) {
-			return fmt.Errorf("%w: several endpoints are shown as %s; give the full URL, including its credentials and query", ErrEndpoint, address)
+			return fmt.Errorf("%w: several endpoints have the same masked URL %s; give the full URL, including its credentials and query",
+				ErrEndpoint, address)
 		}
 	}
 	if i < 0 {

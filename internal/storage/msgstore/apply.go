@@ -352,7 +352,7 @@ func (in *instance) rename(pb *pebble.Batch, o *op) error {
 }
 
 // errLogName: a log's name is at most 255 bytes, so that its keys stay small.
-var errLogName = errors.New("message store log name is longer than 255 bytes")
+var errLogName = errors.New("the name of a log in the message store is longer than 255 bytes")
 
 func (in *instance) logOperation(pb *pebble.Batch, o *op) error {
 	if len(o.name) > 255 {

@@ -45,7 +45,7 @@ func (s *Store) ReadLog(log string, from uint64, limit int) ([]LogRecord, error)
 
 // LogSize estimates the bytes that a log takes on disk.
 func (s *Store) LogSize(log string) (size int64, err error) {
-	err = s.read("reading the size of a log", func(db *pebble.DB) error {
+	err = s.read("reading the size of a log in the message store", func(db *pebble.DB) error {
 		prefix := appendLogRange(nil, log)
 		n, err := db.EstimateDiskUsage(prefix, after(prefix))
 		size = int64(n)

@@ -267,7 +267,7 @@ func (s *Store) Inbound(sid message.SessionID) (map[uint16]Inbound, error) {
 // DedupKeys calls fn with the dedup keys of the session's queue, by origin and incarnation,
 // until it returns false.
 func (s *Store) DedupKeys(sid message.SessionID, fn func(position uint16, k DedupKey) bool) error {
-	return s.read("reading the dedup keys of a queue", func(db *pebble.DB) error {
+	return s.read("reading the duplicate detection records of a queue", func(db *pebble.DB) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err

@@ -51,7 +51,7 @@ func Open(c Config) (*Store, error) {
 	}
 	lock, err := c.FS.Lock(c.FS.PathJoin(c.Dir, "LOCK"))
 	if err != nil {
-		return nil, fmt.Errorf("opening message store %s: locking it (is another broker running on it?): %w", c.Dir, err)
+		return nil, fmt.Errorf("opening message store %s: cannot lock it (is another broker running on it?): %w", c.Dir, err)
 	}
 	s := &Store{c: c, log: c.Logger, lock: lock, cache: pebble.NewCache(c.CacheBytes)}
 	s.pending.init(c.PendingBytes)
@@ -104,17 +104,21 @@ func (s *Store) register(m *metrics.Registry) {
 	s.n = counters{
 		batches:    m.Counter("message_store_batches", "Batches written to the message store."),
 		operations: m.Counter("message_store_operations", "Operations written to the message store."),
-		groups:     m.Counter("message_store_groups", "Group commits. Each one writes several batches and waits for the disk once."),
-		failed:     m.Counter("message_store_failed", "Batches that failed."),
-		blocked:    m.Counter("message_store_blocked", "Commits that waited because message_store.max_pending_bytes was reached."),
-		refused:    m.Counter("message_store_refused", "Batches refused because the disk has too little free space."),
-		reclaims:   m.Counter("message_store_reclaims", "Compactions that reclaimed the disk space of deleted messages."),
-		purged:     m.Counter("message_store_purged", "Queued messages deleted together with their session."),
-		commit:     m.Histogram("message_store_commit_microseconds", "Time from submitting a batch until it is on disk.", metrics.Latencies()),
-		sync:       m.Histogram("message_store_sync_microseconds", "Duration of a group commit, from its first write until all of it is on disk.", metrics.Latencies()),
-		together:   m.Histogram("message_store_group_batches", "Number of batches in each group commit.", metrics.Sizes()),
+		groups: m.Counter("message_store_groups", "Group commits of the message store. "+
+			"A group commit writes several batches, and then waits only once for the disk."),
+		failed: m.Counter("message_store_failed", "Batches that failed."),
+		blocked: m.Counter("message_store_blocked", "Writes to the message store that had to wait because "+
+			"message_store.max_pending_bytes was reached."),
+		refused:  m.Counter("message_store_refused", "Batches of writes that the message store refused because the disk has too little free space."),
+		reclaims: m.Counter("message_store_reclaims", "Compactions that reclaimed the disk space of deleted messages."),
+		purged:   m.Counter("message_store_purged", "Queued messages deleted together with their session."),
+		commit: m.Histogram("message_store_commit_microseconds", "Time between the submission of a batch to the message store and "+
+			"the moment when the batch is on disk.", metrics.Latencies()),
+		sync: m.Histogram("message_store_sync_microseconds", "Duration of a group commit in the message store, from the first "+
+			"write until all data is on disk.", metrics.Latencies()),
+		together: m.Histogram("message_store_group_batches", "Number of batches in each group commit.", metrics.Sizes()),
 	}
-	m.Gauge("message_store_unavailable", "1 while the message store cannot write.", func() int64 {
+	m.Gauge("message_store_unavailable", "The value is 1 while the message store cannot write to disk.", func() int64 {
 		if s.Err() != nil {
 			return 1
 		}

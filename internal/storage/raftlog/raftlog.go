@@ -134,7 +134,7 @@ func Open(c Config) (*Log, error) {
 	}
 	lock, err := c.FS.Lock(c.FS.PathJoin(c.Dir, "LOCK"))
 	if err != nil {
-		return nil, fmt.Errorf("opening raft log %s: locking it (does another process use it?): %w", c.Dir, err)
+		return nil, fmt.Errorf("opening raft log %s: cannot lock it (does another process use it?): %w", c.Dir, err)
 	}
 	l := &Log{c: c, lock: lock, cache: pebble.NewCache(cacheBytes), stopped: make(chan struct{})}
 	if l.db, err = l.open(); err == nil {
@@ -296,7 +296,7 @@ func (l *Log) append(entries []*raft.Log) (replaces bool, err error) {
 		}
 		for i, e := range entries {
 			if e.Index != next+uint64(i) {
-				return fmt.Errorf("storing entry %d where entry %d is expected: %w", e.Index, next+uint64(i), ErrGap)
+				return fmt.Errorf("cannot store raft log entry %d, because the next entry must be number %d: %w", e.Index, next+uint64(i), ErrGap)
 			}
 			if err := putEntry(b, e); err != nil {
 				return err
@@ -335,7 +335,7 @@ func (l *Log) cutOff(from, to uint64) (all bool, err error) {
 	case last == 0 || from > to:
 		return false, nil
 	case from > first && to < last:
-		return false, fmt.Errorf("deleting entries %d to %d from a log with entries %d to %d: %w", from, to, first, last, ErrGap)
+		return false, fmt.Errorf("cannot delete entries %d to %d from the raft log, which has the entries %d to %d: %w", from, to, first, last, ErrGap)
 	case from > first:
 		// No write is needed: a crash before the next write restores the entries, which is
 		// harmless.

@@ -121,7 +121,7 @@ func (l *Log) reconcile(db *pebbledb.DB) error {
 	defer l.mu.RUnlock()
 	written := l.last - uint64(len(l.lazy))
 	if written != 0 && (first == 0 || first > l.first || last < written) {
-		return fmt.Errorf("found entries %d to %d, expected %d to %d: %w", first, last, l.first, written, ErrCorrupt)
+		return fmt.Errorf("the raft log has the entries %d to %d, but entries %d to %d were expected: %w", first, last, l.first, written, ErrCorrupt)
 	}
 	b := db.NewBatch()
 	defer func() { _ = b.Close() }()

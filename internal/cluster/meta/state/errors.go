@@ -9,12 +9,13 @@ var (
 	// ErrStaleEpoch: the session has a later registration than that epoch.
 	ErrStaleEpoch = errors.New("session was taken over")
 	// ErrSuperseded: a session registered without a quorum had a later registration in the cluster.
-	ErrSuperseded = errors.New("a later registration took the session")
+	ErrSuperseded = errors.New("a newer connection of the client has taken over the session")
 	// ErrFenced: the incarnation was declared down; its commands are refused.
 	ErrFenced = errors.New("incarnation is fenced")
 	// ErrUnknownCommand: the log has a command of a newer version. The node must stop, because
 	// members that skip a command would diverge.
-	ErrUnknownCommand = errors.New("unknown command: this node is older than the cluster's log")
+	ErrUnknownCommand = errors.New("the cluster's metadata log contains an unknown command, because this node runs an older version " +
+		"than the node that wrote it")
 	// ErrOldMember: a member runs a version that cannot apply the command, or the version of a node
 	// is too old for the cluster.
 	ErrOldMember = errors.New("a node runs a version that is too old for this; upgrade it first")
@@ -22,11 +23,11 @@ var (
 	ErrNoMember = errors.New("no such member")
 	// ErrSameEntry: an earlier command of the same log entry has registered the session. The caller
 	// proposes the registration again, because the index of the entry is the epoch.
-	ErrSameEntry = errors.New("the session was registered in the same log entry")
+	ErrSameEntry = errors.New("the session was already registered earlier in the same metadata log entry")
 	// ErrGap: an earlier command of the proposer is missing.
 	ErrGap = errors.New("command skips a sequence")
 
-	errBootstrapped = errors.New("the cluster has an id already")
+	errBootstrapped = errors.New("the cluster already has an id")
 	errNotShared    = errors.New("not a shared subscription filter")
-	errOldDuplicate = errors.New("command was applied before")
+	errOldDuplicate = errors.New("the metadata change was already applied")
 )

@@ -96,7 +96,7 @@ func (l *loader) loadSubscription(p *metapb.SubscriptionRecord) error {
 	}
 	owner, sub := l.sharing[len(l.sharing)-1], subFromPB(p.GetSubscription())
 	if _, _, shared := topic.SplitShare(sub.Filter); !shared {
-		return fmt.Errorf("subscription of %s without route: %w", id, errSnapshot)
+		return fmt.Errorf("a subscription of session %s has no entry in the routing table: %w", id, errSnapshot)
 	}
 	if _, twice := l.subs.set(owner.key, stampedSub{sub, Stamp{Time: p.GetStamp(), Node: message.NodeID(p.GetStampNode())}}); twice {
 		return fmt.Errorf("duplicate subscription of %s: %w", id, errSnapshot)

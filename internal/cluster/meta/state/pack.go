@@ -74,7 +74,7 @@ func (v *View) packSubscriptions(w *recordWriter, numbers map[string]uint32) {
 				key = append(append(append(key[:0], owner.ID.Mountpoint...), 0), h.sub.Filter...)
 				number, ok := numbers[string(key)]
 				if !ok {
-					w.err = cmp.Or(w.err, fmt.Errorf("subscription of %s to %q has no route", owner.ID, h.sub.Filter))
+					w.err = cmp.Or(w.err, fmt.Errorf("the subscription of session %s to %q has no entry in the routing table", owner.ID, h.sub.Filter))
 					return
 				}
 				p.Routes, p.Options = append(p.Routes, number), append(p.Options, uint32(h.sub.Options()))
@@ -103,7 +103,7 @@ func (l *loader) loadPackedRoutes(p *metapb.PackedRoutes) error {
 		l.gathered = append(l.gathered, &routes[i])
 	}
 	if len(p.GetClean()) != len(p.GetCleanNodes()) {
-		return fmt.Errorf("routes of clean sessions: %w", errSnapshot)
+		return fmt.Errorf("reading the routing table entries of clean sessions: %w", errSnapshot)
 	}
 	for i, number := range p.GetClean() {
 		if int(number) >= len(l.gathered) {
@@ -132,12 +132,12 @@ func (l *loader) loadPackedSubscriptions(p *metapb.PackedSubscriptions) error {
 		for end := i + int(count); i < end; i++ {
 			number := int(p.GetRoutes()[i])
 			if number >= len(l.gathered) || l.gathered[number].mountpoint() != owner.ID.Mountpoint {
-				return fmt.Errorf("subscription of %s to route %d: %w", owner.ID, number, errSnapshot)
+				return fmt.Errorf("a subscription of session %s refers to the invalid routing table entry %d: %w", owner.ID, number, errSnapshot)
 			}
 			r := l.gathered[number]
 			sub := message.NewSubscription(r.filter(), byte(p.GetOptions()[i]), p.GetIdentifiers()[i])
 			if len(all) > 0 && all[len(all)-1].sub.Filter >= sub.Filter {
-				return fmt.Errorf("order of the subscriptions of %s: %w", owner.ID, errSnapshot)
+				return fmt.Errorf("the subscriptions of session %s are not sorted: %w", owner.ID, errSnapshot)
 			}
 			r.nodeEntry(routeNodeOf(owner.Session)).durable++
 			all = append(all, stampedSub{sub, Stamp{Time: p.GetStamps()[i], Node: message.NodeID(p.GetStampNodes()[i])}})

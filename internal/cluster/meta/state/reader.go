@@ -46,7 +46,7 @@ func OpenSnapshot(r io.Reader) (*SnapshotReader, error) {
 		return nil, err
 	}
 	if !h.GetEnded() {
-		return nil, fmt.Errorf("the snapshot was written by a version older than the first release: %w", ErrUnknownCommand)
+		return nil, fmt.Errorf("the metadata snapshot was written by a development version that is older than the first release: %w", ErrUnknownCommand)
 	}
 	s := New()
 	s.index, s.cluster, s.stamp, s.level = h.GetIndex(), message.ClusterID(h.GetCluster()), h.GetStamp(), h.GetLevel()

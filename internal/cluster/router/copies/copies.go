@@ -66,7 +66,7 @@ type Kept struct {
 
 // Errors of Keep.
 var (
-	ErrFull     = errors.New("the copies of messages that the other node has not yet acknowledged have reached their size limit")
+	ErrFull     = errors.New("this node has reached the size limit for messages that the other node has not acknowledged yet")
 	ErrNodeDown = errors.New("the node is down, and its clean sessions have ended")
 )
 

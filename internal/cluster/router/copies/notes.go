@@ -81,7 +81,7 @@ func AppendNotes(b []byte, notes []Note) []byte {
 }
 
 // errMalformed: the notes from another node cannot be decoded.
-var errMalformed = errors.New("malformed notes about shared messages")
+var errMalformed = errors.New("another node sent a malformed status report about shared subscription messages")
 
 // DecodeNotes is the inverse of AppendNotes.
 func DecodeNotes(b []byte) (notes []Note, err error) {

@@ -218,7 +218,7 @@ func (p *parser) table() ast.Expr {
 			p.expect("=")
 		default:
 			if items++; items > maxFields {
-				p.fail(p.line(), "the table has more than %d values without a key: read them from a file, or add them in several steps", maxFields)
+				p.fail(p.line(), "the table has more than %d values without a key: read the values from a file, or add them in several steps", maxFields)
 			}
 		}
 		f.Value = p.expression()

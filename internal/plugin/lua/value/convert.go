@@ -12,7 +12,7 @@ const MaxNesting = 100
 var errTooDeep = fmt.Errorf("a table is nested deeper than %d levels: does it contain itself?", MaxNesting)
 
 func errCannotLeave(v lua.LValue) error {
-	return fmt.Errorf("a %s cannot be passed out of the script", v.Type())
+	return fmt.Errorf("a value of type %s cannot be passed out of the script", v.Type())
 }
 
 // Estimates of the memory that converted values take, in bytes.

@@ -30,7 +30,7 @@ func copyValue(L *lua.LState, v lua.LValue, spend func(int) error, depth int) (l
 	out := L.CreateTable(items, keys)
 	t.ForEach(func(k, v lua.LValue) {
 		if err == nil && !isScalar(k) {
-			err = fmt.Errorf("a %s cannot be used as a key in a value that is passed out of the script", k.Type())
+			err = fmt.Errorf("a value of type %s cannot be used as a key in a table that is passed out of the script", k.Type())
 		}
 		if err == nil {
 			v, err = copyValue(L, v, spend, depth+1)

@@ -290,8 +290,8 @@ const maxOuter = 255
 // file itself run while it is loaded, so they count only in code that a call loads.
 func (c *code) scan(p *lua.FunctionProto, itself bool) error {
 	if len(p.DbgUpvalues) > maxOuter {
-		return &syntax.Error{File: p.SourceName, Line: p.LineDefined, Text: fmt.Sprintf("a function uses more than %d variables of "+
-			"enclosing functions", maxOuter)}
+		return &syntax.Error{File: p.SourceName, Line: p.LineDefined, Text: fmt.Sprintf("a function uses more than %d variables that "+
+			"belong to enclosing functions", maxOuter)}
 	}
 	if itself {
 		for _, instruction := range p.Code {

@@ -17,7 +17,7 @@ func (s *State) push(n int, item func(i int) lua.LValue) int {
 		return 0
 	}
 	if n > maxUnpack {
-		s.L.RaiseError("%d values are too many to return at once, the limit is %d", n, maxUnpack)
+		s.L.RaiseError("%d values are too many to return at once; the limit is %d", n, maxUnpack)
 	}
 	top := s.L.GetTop()
 	s.L.SetTop(top + n) // grows the stack once
