@@ -152,7 +152,9 @@ func (e *examination) checkMessages(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
 	defer cancel()
 	messages, topic := pb.NewMessageServiceClient(e.conn), admin.ProbePrefix+rand.Text()
-	var streams, senders sync.Map // by node
+	var mu sync.Mutex // guards streams and senders
+	streams := map[string]grpc.ServerStreamingClient[pb.WatchMessagesResponse]{}
+	var senders []string
 	e.onEachNode(ctx, func(step context.Context, node string) {
 		watching, abort := context.WithCancel(client.OnNode(ctx, node))
 		stop := context.AfterFunc(step, abort) // the stream outlives this step only if it is confirmed in time
@@ -164,20 +166,22 @@ func (e *examination) checkMessages(ctx context.Context) {
 			e.addFailure("messages", "A test subscription on "+node+" failed", err)
 			return
 		}
-		streams.Store(node, stream)
+		mu.Lock()
+		defer mu.Unlock()
+		streams[node] = stream
 	})
 	e.onEachNode(ctx, func(ctx context.Context, node string) {
 		if _, err := messages.PublishMessage(ctx, &pb.PublishMessageRequest{Topic: topic, Payload: []byte(node), Qos: 1}); err != nil {
 			e.addFailure("messages", "A test message could not be published on "+node, err)
 			return
 		}
-		senders.Store(node, nil)
+		mu.Lock()
+		defer mu.Unlock()
+		senders = append(senders, node)
 	})
-	sent := slices.DeleteFunc(slices.Clone(e.running), func(node string) bool { _, ok := senders.Load(node); return !ok })
 	e.onEachNode(ctx, func(_ context.Context, node string) {
-		value, _ := streams.Load(node)
-		if stream, ok := value.(grpc.ServerStreamingClient[pb.WatchMessagesResponse]); ok {
-			e.awaitMessages(node, stream, slices.Clone(sent))
+		if stream, ok := streams[node]; ok {
+			e.awaitMessages(node, stream, slices.Clone(senders))
 		}
 	})
 	e.mu.Lock()
