@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -20,6 +21,17 @@ func expectJob(t *testing.T, n *clustertest.Node, line string, code int, pattern
 	if r.Code != code || !regexp.MustCompile(pattern).MatchString(r.Stdout+r.Stderr) {
 		t.Fatalf("%s: want exit code %d and %q, got %d:\n%s%s", line, code, pattern, r.Code, r.Stdout, r.Stderr)
 	}
+}
+
+// awaitJob repeats a command line of mqadmin until its output contains a text.
+func awaitJob(t *testing.T, n *clustertest.Node, line, text string) {
+	t.Helper()
+	await(t, func() error {
+		if r := n.Admin(t.Context(), strings.Fields(line)...); !strings.Contains(r.Stdout, text) {
+			return fmt.Errorf("%s: want %q, got %+v", line, text, r)
+		}
+		return nil
+	})
 }
 
 func expectClosedPort(t *testing.T, n *clustertest.Node) {
@@ -93,7 +105,15 @@ func TestJobs(t *testing.T) {
 		expectJob(t, n1, "config diff --format csv", 8, `max_inflight_messages,file,n2@127.0.0.1,\d+,7,reload`)
 		expectJob(t, n2, "config reload", 0, `(?s)Changed 1 setting: max_inflight_messages = 7.*restarted to apply max_plugin_events`)
 		expectJob(t, n2, "config reload", 0, "No setting changed")
-		expectJob(t, n1, "doctor --nagios", 1, `(?s)^MQADMIN WARNING.*paths=9.*differ between nodes: max_inflight_messages`)
+		r := n1.Admin(t.Context(), "doctor", "--nagios")
+		state, code := "WARNING", 1
+		if strings.Contains(r.Stdout, "\ncritical: The disk of") { // that depends on the host
+			state, code = "CRITICAL", 2
+		}
+		want := regexp.MustCompile(`(?s)^MQADMIN ` + state + `.*paths=9.*\nwarning: Settings differ between nodes: max_inflight_messages`)
+		if r.Code != code || !want.MatchString(r.Stdout) {
+			t.Fatalf("doctor --nagios: want %s, got %+v", state, r)
+		}
 		write("max_inflight_messages = many\n")
 		expectJob(t, n2, "config reload", 2, `broker.conf:\d+`)
 		write("")
@@ -106,6 +126,56 @@ func TestJobs(t *testing.T) {
 		}
 		expectJob(t, n1, "cluster rebalance --dry-run --format csv", 0, `n2@127.0.0.1,3,1,2`)
 		expectJob(t, n1, "cluster rebalance --redirect nobody=x", 1, "not in the cluster")
+	})
+
+	t.Run("abort a drain", func(t *testing.T) {
+		var clients []*client
+		for i := range 60 {
+			clients = append(clients, connect(t, who{Addr: n3.MQTT, ID: fmt.Sprint("d", i), Version: 5}))
+		}
+		countEnded := func() (n int) {
+			for _, c := range clients {
+				select {
+				case <-c.ended:
+					n++
+				default:
+				}
+			}
+			return n
+		}
+		startDrain := func() *exec.Cmd {
+			before := countEnded()
+			cmd := exec.CommandContext(t.Context(), filepath.Join(bin(), "mqadmin"), "--socket", n1.Socket(), "node", "drain", "--node", n3.Name, "--rate", "1")
+			cmd.Stderr = &strings.Builder{}
+			if err := cmd.Start(); err != nil {
+				t.Fatal(err)
+			}
+			awaitJob(t, n3, "node cordon --dry-run", "already cordoned")
+			await(t, func() error {
+				if countEnded() == before {
+					return errors.New("the drain has not disconnected a client")
+				}
+				return nil
+			})
+			return cmd
+		}
+
+		cmd := startDrain()
+		cmd.Process.Signal(os.Interrupt)
+		if cmd.Wait(); cmd.ProcessState.ExitCode() != 130 {
+			t.Fatalf("after Ctrl-C: %v: %s", cmd.ProcessState, cmd.Stderr)
+		}
+		awaitJob(t, n3, "audit show method=DrainNode --format csv", "Canceled") // the entry is written when the call has ended
+		expectClosedPort(t, n3)
+		expectJob(t, n3, "node uncordon", 0, "Uncordoned")
+
+		cmd = startDrain()
+		expectJob(t, n3, "node uncordon", 0, "Uncordoned")
+		if err := cmd.Wait(); err == nil || !strings.Contains(fmt.Sprint(cmd.Stderr), "the drain was aborted") {
+			t.Fatalf("after uncordon: %v: %s", err, cmd.Stderr)
+		}
+		connect(t, who{Addr: n3.MQTT, ID: "d-new", Version: 5})
+		expectJob(t, n1, "session disconnect client_id=~^d[-0-9]", 0, `Disconnected \d\d clients`) // most have stayed
 	})
 
 	t.Run("drain and restart", func(t *testing.T) {

@@ -72,14 +72,15 @@ func TestWrongMembership(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	unknownHost := strings.Repeat("h", 64) // longer than a DNS label may be, so the resolver fails without sending a query
 	port := nobody[strings.LastIndexByte(nobody, ':'):]
 	admin := func(n *clustertest.Node, args ...string) func(context.Context) clustertest.Result {
 		return func(ctx context.Context) clustertest.Result { return n.Admin(ctx, args...) }
 	}
 	for _, m := range []mistake{
 		{
-			"join unknown host", admin(single, "cluster", "join", "discovery-node=VerneMQ@no-such-host.invalid"), exitFailed,
-			[]string{`no-such-host\.invalid`, `discovery-node=VerneMQ@192\.168\.100\.124`},
+			"join unknown host", admin(single, "cluster", "join", "discovery-node=VerneMQ@"+unknownHost), exitFailed,
+			[]string{unknownHost, `no such host`, `discovery-node=VerneMQ@192\.168\.100\.124`},
 		},
 		{
 			"join where nothing listens", admin(single, "cluster", "join", "discovery-node=n9@127.0.0.1"+port), exitFailed,
