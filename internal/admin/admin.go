@@ -91,8 +91,8 @@ type Peers = query.Peers
 type APIKeys interface {
 	// Create creates a key and returns its secret.
 	Create(ctx context.Context, r apikey.Request) (string, apikey.Key, error)
-	// Delete revokes the key with that secret or ID.
-	Delete(ctx context.Context, secretOrID, scope string) error
+	// Delete revokes the key with that secret, ID or name.
+	Delete(ctx context.Context, reference, scope string) error
 	List(scope string) ([]apikey.Key, error)
 	// Check finds the key that a caller at the address remote has sent.
 	Check(remote, secret, scope string) (apikey.Key, error)

@@ -27,8 +27,14 @@ func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyReques
 	if req.GetExpiresAt() != nil {
 		expires = req.GetExpiresAt().AsTime()
 	}
+	if d := req.GetExpiresIn(); d != nil {
+		if d.AsDuration() <= 0 {
+			return nil, invalidArgument("expires_in", "the lifetime of a key must be positive")
+		}
+		expires = time.Now().Add(d.AsDuration())
+	}
 	secret, key, err := k.s.cfg.Keys.Create(ctx, apikey.Request{
-		Secret: req.GetSecret(), Scope: req.GetScope(), Role: req.GetKeyRole(), Expires: expires, CreatedBy: callerName(ctx),
+		Secret: req.GetSecret(), Scope: req.GetScope(), Role: req.GetKeyRole(), Expires: expires, CreatedBy: callerName(ctx), Name: req.GetName(),
 	})
 	if err != nil {
 		return nil, err
@@ -67,8 +73,25 @@ func (k keyService) ShowApiKeys(_ context.Context, req *pb.ShowApiKeysRequest) (
 func (k keyService) toProto(key apikey.Key) *pb.ApiKey {
 	return &pb.ApiKey{
 		Id: key.ID(), Scope: key.Scope, KeyRole: key.Role, ExpiresAt: timestamp(key.Expires), Expired: k.s.cfg.Keys.Expired(key),
-		CreatedAt: timestamp(key.Created), CreatedBy: key.CreatedBy,
+		CreatedAt: timestamp(key.Created), CreatedBy: key.CreatedBy, Name: key.Name,
 	}
+}
+
+type identityService struct {
+	pb.UnsafeIdentityServiceServer // a new method must not compile until written
+	s                              *Server
+}
+
+func (i identityService) ShowIdentity(ctx context.Context, _ *pb.ShowIdentityRequest) (*pb.ShowIdentityResponse, error) {
+	id, err := i.s.identity(ctx)
+	if err != nil {
+		return nil, err
+	}
+	resp := &pb.ShowIdentityResponse{Caller: id.Name, CallerRole: roleName(id.Role), Node: i.s.cfg.Name}
+	if id.Key != nil {
+		resp.Key = keyService{s: i.s}.toProto(*id.Key)
+	}
+	return resp, nil
 }
 
 // callerName returns the original caller of a call that another member may have passed on.

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
@@ -104,18 +105,20 @@ func (s *Server) admitRequest(c *call, req proto.Message) error {
 	default: // waiting is of no use, as the other streams may never end
 		s.overLimit.Inc()
 		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED,
-			fmt.Sprintf("callers with your role already have %d event or trace streams open; close one, or raise admin.max_streams", cap(streams)),
+			fmt.Sprintf("callers with your role already have %d streams or waiting calls open; close one, or raise admin.max_streams", cap(streams)),
 			"setting", "admin.max_streams")
 	}
 }
 
-// isEndless reports whether a request opens a stream that lasts until its caller ends it.
+// isEndless reports whether a request opens a stream that lasts until its caller ends it, or waits for a condition.
 func isEndless(req proto.Message) bool {
 	switch r := req.(type) {
 	case *pb.WatchEventsRequest:
 		return r.GetFollow()
 	case *pb.TraceClientRequest, *pb.WatchMessagesRequest:
 		return true
+	case interface{ GetMaxWait() *durationpb.Duration }: // waiting calls must not use up the slots of short ones
+		return r.GetMaxWait().AsDuration() > 0
 	}
 	return false
 }

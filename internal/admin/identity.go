@@ -233,7 +233,7 @@ func (s *Server) tokenIdentity(remote net.Addr, token string) (Identity, error) 
 // KeyIdentity returns the identity of an API key. Keys of the scope api2 have no role of their own. They
 // search and disconnect clients, as operators do.
 func KeyIdentity(key apikey.Key) Identity {
-	id := Identity{Name: "key " + key.ID(), Role: pb.Role(pb.Role_value["ROLE_"+strings.ToUpper(key.Role)]), Key: &key}
+	id := Identity{Name: "key " + key.Label(), Role: pb.Role(pb.Role_value["ROLE_"+strings.ToUpper(key.Role)]), Key: &key}
 	if key.Scope == apikey.API2 {
 		id.Role = pb.Role_ROLE_OPERATOR
 	}

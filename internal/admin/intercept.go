@@ -84,6 +84,9 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 		if err := s.admitRequest(c, m); err != nil {
 			return err
 		}
+		if info.FullMethod == pb.IdentityService_ShowIdentity_FullMethodName {
+			c.target = "" // another node would see this node as the caller
+		}
 		if c.target != "" {
 			resp, err = s.forwardUnary(ctx, c.target, info.FullMethod, req)
 			return err

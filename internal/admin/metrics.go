@@ -5,7 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/metricsum"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -15,10 +18,8 @@ type metricsService struct {
 }
 
 func (m metricsService) ShowMetrics(ctx context.Context, req *pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) {
-	for _, l := range req.GetLabels() {
-		if l.GetName() == "" {
-			return nil, missing("label", "a label filter has no name")
-		}
+	if err := checkLabels(req.GetLabels()); err != nil {
+		return nil, err
 	}
 	var samples []metrics.Sample
 	for _, s := range m.s.cfg.Metrics.Samples() {
@@ -37,6 +38,42 @@ func (m metricsService) ShowMetrics(ctx context.Context, req *pb.ShowMetricsRequ
 		resp.History = historyToProto(m.s.cfg.History.Read(time.Now()))
 	}
 	return resp, nil
+}
+
+func checkLabels(labels []*pb.Label) error {
+	if slices.ContainsFunc(labels, func(l *pb.Label) bool { return l.GetName() == "" }) {
+		return missing("label", "a label filter has no name")
+	}
+	return nil
+}
+
+func (m metricsService) SumMetrics(ctx context.Context, req *pb.SumMetricsRequest) (*pb.SumMetricsResponse, error) {
+	if err := checkLabels(req.GetLabels()); err != nil {
+		return nil, err
+	}
+	if end, ok := ctx.Deadline(); ok { // a node that hangs must not keep the other nodes' sum from the caller
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
+		defer cancel()
+	}
+	show := &pb.ShowMetricsRequest{Labels: req.GetLabels(), Aggregate: req.GetAggregate(), Names: req.GetNames()}
+	answers, err := members[*pb.ShowMetricsResponse]{
+		s:     m.s,
+		local: func(ctx context.Context) (*pb.ShowMetricsResponse, error) { return m.ShowMetrics(ctx, show) },
+		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.ShowMetricsResponse, error) {
+			return pb.NewMetricsServiceClient(conn).ShowMetrics(ctx, show)
+		},
+	}.ask(ctx, target{all: true})
+	if err != nil {
+		return nil, err
+	}
+	parts := make([]metricsum.Part, len(answers))
+	for i, a := range answers {
+		if parts[i] = (metricsum.Part{Node: a.node, Metrics: a.value.GetMetrics()}); a.err != nil {
+			parts[i].Failure = newNodeFailure(a.node, a.err)
+		}
+	}
+	return metricsum.Add(parts), nil
 }
 
 func historyToProto(times []int64, series []metrics.Series) *pb.MetricHistory {

@@ -234,6 +234,8 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 		pb.RegisterSettingServiceServer(r, settingService{s: s})
 	}
 	pb.RegisterApiKeyServiceServer(r, keyService{s: s})
+	pb.RegisterIdentityServiceServer(r, identityService{s: s})
+	pb.RegisterReadinessServiceServer(r, readinessService{s: s})
 	pb.RegisterAuditServiceServer(r, auditService{s: s})
 	if s.cfg.Listeners != nil {
 		pb.RegisterListenerServiceServer(r, listenerService{s: s})

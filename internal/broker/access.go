@@ -2,11 +2,14 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
@@ -74,9 +77,15 @@ func (s keyStore) Keys() []apikey.Key {
 }
 
 func (s keyStore) Put(ctx context.Context, k apikey.Key) (bool, error) {
-	return s.b.meta.PutKey(ctx, &state.Key{
+	existed, err := s.b.meta.PutKey(ctx, &state.Key{
 		Hash: k.Hash[:], Scope: k.Scope, Role: k.Role, Expires: unixMillis(k.Expires), Created: unixMillis(k.Created), CreatedBy: k.CreatedBy,
+		Name: k.Name,
 	})
+	if errors.Is(err, state.ErrOldMember) {
+		err = apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
+			"a node of the cluster runs an older version that does not support names of API keys; omit the name, or upgrade all nodes first")
+	}
+	return existed, err
 }
 
 func (s keyStore) Drop(ctx context.Context, hash apikey.Hash, scope string) (bool, error) {
@@ -86,7 +95,7 @@ func (s keyStore) Drop(ctx context.Context, hash apikey.Hash, scope string) (boo
 func keyFromMeta(k *state.Key) apikey.Key {
 	return apikey.Key{
 		Hash: apikey.Hash(k.GetHash()), Scope: k.GetScope(), Role: k.GetRole(), Expires: fromMillis(k.GetExpires()), Created: fromMillis(k.GetCreated()),
-		CreatedBy: k.GetCreatedBy(),
+		CreatedBy: k.GetCreatedBy(), Name: k.GetName(),
 	}
 }
 

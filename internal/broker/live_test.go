@@ -142,6 +142,7 @@ func probes(dir string) map[string]probe {
 		"max_connect_rate_pause":                atConnect("9s", "ConnectPause"),
 		"max_bans":                              {"9", func(b *Broker) any { return b.live.Config().Int("max_bans") }},
 		"vmq_users.allow_stale":                 {"on", func(b *Broker) any { return b.live.Config().Flag("vmq_users.allow_stale") }},
+		"admin.max_change_size":                 {"9KB", func(b *Broker) any { return b.live.Config().Bytes("admin.max_change_size") }},
 		"vmq_users.max_users":                   {"9", func(b *Broker) any { return b.live.Config().Int("vmq_users.max_users") }},
 		"vmq_users.max_rules":                   {"9", func(b *Broker) any { return b.live.Config().Int("vmq_users.max_rules") }},
 		"max_message_size":                      atConnect("1KB", "MaxMessageSize"),

@@ -27,8 +27,8 @@ var httpCommands = map[string]string{
 	"acl check":           "access client-id mountpoint topic user",
 	"acl delete":          "all-clients dry-run topic user",
 	"acl show":            "user",
-	"api-key add":         "expires key role scope",
-	"api-key create":      "expires role scope",
+	"api-key add":         "expires key name role scope",
+	"api-key create":      "expires name role scope",
 	"api-key delete":      "key scope",
 	"api-key show":        "scope",
 	"audit show":          "caller failed limit method since",
@@ -124,6 +124,7 @@ var httpCommands = map[string]string{
 	"webhooks deregister":        "endpoint hook",
 	"webhooks register":          "base64payload endpoint hook no_payload response_timeout",
 	"webhooks show":              "",
+	"whoami":                     "",
 }
 
 // checkAllowedOverHTTP refuses a parsed command unless it is in httpCommands with all the flags that it was given.

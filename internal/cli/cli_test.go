@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -125,7 +124,6 @@ func voter(name string) *pb.Member {
 
 // everything answers every call and notes which.
 func everything(called map[string]bool) *clitest.API {
-	var concurrent sync.Once // metrics show --sum calls all nodes at the same time
 	return &clitest.API{
 		ShowClusterFunc: func(*pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) {
 			called["ShowCluster"] = true
@@ -216,10 +214,14 @@ func everything(called map[string]bool) *clitest.API {
 			return nil
 		},
 		ShowMetricsFunc: func(*pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) {
-			concurrent.Do(func() { called["ShowMetrics"] = true })
+			called["ShowMetrics"] = true
 			return &pb.ShowMetricsResponse{Metrics: []*pb.Metric{
 				{Name: "mqtt_publish_received"}, {Name: "mqtt_publish_sent"}, {Name: "queue_message_drop"},
 			}}, nil
+		},
+		SumMetricsFunc: func(*pb.SumMetricsRequest) (*pb.SumMetricsResponse, error) {
+			called["SumMetrics"] = true
+			return &pb.SumMetricsResponse{Metrics: []*pb.Metric{{Name: "mqtt_publish_received"}}}, nil
 		},
 		ResetMetricsFunc: func() error { called["ResetMetrics"] = true; return nil },
 		BrokerAPI:        everythingOfBroker(called),

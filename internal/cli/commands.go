@@ -38,7 +38,7 @@ import (
 // newCommands returns the commands at the top of the tree.
 func newCommands(f *command.Factory) []*cobra.Command {
 	return slices.Concat(settingcmd.New(f), legacycmd.New(f), usercmd.New(f), []*cobra.Command{
-		apikeycmd.New(f),
+		apikeycmd.New(f), apikeycmd.NewWhoami(f),
 		auditcmd.New(f),
 		bancmd.New(f),
 		bridgecmd.New(f),

@@ -61,7 +61,7 @@ func nouns() []nounGroup {
 		{"Commands for the cluster", []string{"cluster", "node", "metrics", "top", "events"}},
 		{"Commands for clients and messages", []string{"session", "subscriptions", "routes", "retain", "trace", "queue", "losses"}},
 		{"Commands for settings and plugins", nil},
-		{"Commands for access control", []string{"api-key", "audit", "ban", "tls"}},
+		{"Commands for access control", []string{"api-key", "audit", "ban", "tls", "whoami"}},
 		{"Commands for this program", []string{"completion", "context", "version"}},
 		{"Commands compatible with emqttd_ctl", []string{"clients", "sessions", "status", "topics"}},
 	}

@@ -28,5 +28,18 @@ func userSettings() []Setting {
 			Key: "admin.max_upload_size", Type: TypeBytes, Default: "64MB",
 			Doc: "The maximum size of the files that one admin API call may upload, for example with `mqadmin user import`; 0 means no limit.",
 		},
+		{
+			Key: "admin.max_change_size", Type: TypeBytes, Form: "a size in bytes, KB or MB, from 1KB to 60MB", check: checkChangeSize,
+			Default: "32MB", Runtime: true,
+			Doc: "The maximum size of the entries that one `mqadmin apply` or `mqadmin user import` may change. The default is enough " +
+				"for about 200,000 users with one rule each. The nodes replicate a change as a whole, so raise the limit only if they " +
+				"can send each other that much data within ten seconds.",
+		},
 	}
+}
+
+// checkChangeSize keeps a change within one entry of the Raft log, which holds at most 64 MiB.
+func checkChangeSize(v any) bool {
+	size, _ := v.(int64)
+	return size >= 1<<10 && size <= 60<<20
 }

@@ -61,11 +61,12 @@ func writeOpenAPI(file string, services []protoreflect.ServiceDescriptor) error 
 	b, err := json.MarshalIndent(object{
 		"openapi": "3.0.3", "info": object{"title": "mqadmin", "version": "v3", "description": about, "license": object{"name": "see the file LICENSE of the broker"}},
 		"servers":  []object{{"url": "/"}},
-		"security": []object{{"basic": []string{}}, {"key": []string{}}},
+		"security": []object{{"bearer": []string{}}, {"basic": []string{}}, {"key": []string{}}},
 		"paths":    o.paths,
 		"components": object{"schemas": o.schemas, "securitySchemes": object{
-			"basic": object{"type": "http", "scheme": "basic", "description": "An API key with the scope mgmt as the user name, and any password."},
-			"key":   object{"type": "apiKey", "in": "header", "name": "x-api-key"},
+			"bearer": object{"type": "http", "scheme": "bearer", "description": "An API key with the scope mgmt."},
+			"basic":  object{"type": "http", "scheme": "basic", "description": "An API key with the scope mgmt as the user name, and any password."},
+			"key":    object{"type": "apiKey", "in": "header", "name": "x-api-key"},
 		}},
 	}, "", " ")
 	if err != nil {

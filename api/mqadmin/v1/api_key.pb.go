@@ -9,6 +9,7 @@ package mqadminv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -35,7 +36,15 @@ type CreateApiKeyRequest struct {
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// The secret of the new key. If this field is empty, the broker generates a
 	// random secret.
-	Secret        string `protobuf:"bytes,4,opt,name=secret,proto3" json:"secret,omitempty"`
+	Secret string `protobuf:"bytes,4,opt,name=secret,proto3" json:"secret,omitempty"`
+	// Optional name, which the audit log shows next to the id. It has at most 64
+	// ASCII letters, digits and the characters . _ - @. Several keys may have the
+	// same name, such as a key and its successor.
+	Name string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
+	// Lifetime of the key, measured by the broker's clock. It takes precedence
+	// over expires_at. Older brokers ignore this field, so a client that supports
+	// them sets both.
+	ExpiresIn     *durationpb.Duration `protobuf:"bytes,6,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -98,6 +107,20 @@ func (x *CreateApiKeyRequest) GetSecret() string {
 	return ""
 }
 
+func (x *CreateApiKeyRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CreateApiKeyRequest) GetExpiresIn() *durationpb.Duration {
+	if x != nil {
+		return x.ExpiresIn
+	}
+	return nil
+}
+
 // CreateApiKeyResponse contains the new key. No other response includes the
 // secret of the key.
 type CreateApiKeyResponse struct {
@@ -157,7 +180,8 @@ func (x *CreateApiKeyResponse) GetKey() *ApiKey {
 // ApiKey describes a key without its secret.
 type ApiKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Identifier of the key: the first 16 hexadecimal digits of the SHA-256 hash of the secret.
+	// Identifier of the key: the first 16 hexadecimal digits of the SHA-256 hash
+	// of the secret.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The API that the key gives access to.
 	Scope string `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
@@ -166,12 +190,15 @@ type ApiKey struct {
 	KeyRole string `protobuf:"bytes,3,opt,name=key_role,json=keyRole,proto3" json:"key_role,omitempty"`
 	// Expiry time. The field is absent if there is no expiry.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// Whether the key has expired, according to the clock of the node that handles the call.
+	// Whether the key has expired, according to the clock of the node that
+	// handles the call.
 	Expired bool `protobuf:"varint,5,opt,name=expired,proto3" json:"expired,omitempty"`
 	// When the key was created.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// Identity of the caller that created the key.
-	CreatedBy     string `protobuf:"bytes,7,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	CreatedBy string `protobuf:"bytes,7,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	// Name of the key; empty if it has none.
+	Name          string `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -255,10 +282,18 @@ func (x *ApiKey) GetCreatedBy() string {
 	return ""
 }
 
+func (x *ApiKey) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // DeleteApiKeyRequest identifies the key to delete.
 type DeleteApiKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The secret or the id of the key.
+	// The secret, the id or the name of the key. A name that several keys have is
+	// refused.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// Scope of the key; mgmt if empty.
 	Scope         string `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
@@ -445,16 +480,19 @@ var File_mqadmin_v1_api_key_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/api_key.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\x9e\x01\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xec\x01\n" +
 	"\x13CreateApiKeyRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x19\n" +
 	"\bkey_role\x18\x02 \x01(\tR\akeyRole\x129\n" +
 	"\n" +
 	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x1b\n" +
-	"\x06secret\x18\x04 \x01(\tB\x03\x80\x01\x01R\x06secret\"Y\n" +
+	"\x06secret\x18\x04 \x01(\tB\x03\x80\x01\x01R\x06secret\x12\x12\n" +
+	"\x04name\x18\x05 \x01(\tR\x04name\x128\n" +
+	"\n" +
+	"expires_in\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\"Y\n" +
 	"\x14CreateApiKeyResponse\x12\x1b\n" +
 	"\x06secret\x18\x01 \x01(\tB\x03\x80\x01\x01R\x06secret\x12$\n" +
-	"\x03key\x18\x02 \x01(\v2\x12.mqadmin.v1.ApiKeyR\x03key\"\xf8\x01\n" +
+	"\x03key\x18\x02 \x01(\v2\x12.mqadmin.v1.ApiKeyR\x03key\"\x8c\x02\n" +
 	"\x06ApiKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x19\n" +
@@ -465,7 +503,8 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1d\n" +
 	"\n" +
-	"created_by\x18\a \x01(\tR\tcreatedBy\"B\n" +
+	"created_by\x18\a \x01(\tR\tcreatedBy\x12\x12\n" +
+	"\x04name\x18\b \x01(\tR\x04name\"B\n" +
 	"\x13DeleteApiKeyRequest\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\tB\x03\x80\x01\x01R\x03key\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\"\x16\n" +
@@ -501,24 +540,26 @@ var file_mqadmin_v1_api_key_proto_goTypes = []any{
 	(*ShowApiKeysRequest)(nil),    // 5: mqadmin.v1.ShowApiKeysRequest
 	(*ShowApiKeysResponse)(nil),   // 6: mqadmin.v1.ShowApiKeysResponse
 	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 8: google.protobuf.Duration
 }
 var file_mqadmin_v1_api_key_proto_depIdxs = []int32{
 	7, // 0: mqadmin.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
-	2, // 1: mqadmin.v1.CreateApiKeyResponse.key:type_name -> mqadmin.v1.ApiKey
-	7, // 2: mqadmin.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
-	7, // 3: mqadmin.v1.ApiKey.created_at:type_name -> google.protobuf.Timestamp
-	2, // 4: mqadmin.v1.ShowApiKeysResponse.keys:type_name -> mqadmin.v1.ApiKey
-	0, // 5: mqadmin.v1.ApiKeyService.CreateApiKey:input_type -> mqadmin.v1.CreateApiKeyRequest
-	3, // 6: mqadmin.v1.ApiKeyService.DeleteApiKey:input_type -> mqadmin.v1.DeleteApiKeyRequest
-	5, // 7: mqadmin.v1.ApiKeyService.ShowApiKeys:input_type -> mqadmin.v1.ShowApiKeysRequest
-	1, // 8: mqadmin.v1.ApiKeyService.CreateApiKey:output_type -> mqadmin.v1.CreateApiKeyResponse
-	4, // 9: mqadmin.v1.ApiKeyService.DeleteApiKey:output_type -> mqadmin.v1.DeleteApiKeyResponse
-	6, // 10: mqadmin.v1.ApiKeyService.ShowApiKeys:output_type -> mqadmin.v1.ShowApiKeysResponse
-	8, // [8:11] is the sub-list for method output_type
-	5, // [5:8] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	8, // 1: mqadmin.v1.CreateApiKeyRequest.expires_in:type_name -> google.protobuf.Duration
+	2, // 2: mqadmin.v1.CreateApiKeyResponse.key:type_name -> mqadmin.v1.ApiKey
+	7, // 3: mqadmin.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
+	7, // 4: mqadmin.v1.ApiKey.created_at:type_name -> google.protobuf.Timestamp
+	2, // 5: mqadmin.v1.ShowApiKeysResponse.keys:type_name -> mqadmin.v1.ApiKey
+	0, // 6: mqadmin.v1.ApiKeyService.CreateApiKey:input_type -> mqadmin.v1.CreateApiKeyRequest
+	3, // 7: mqadmin.v1.ApiKeyService.DeleteApiKey:input_type -> mqadmin.v1.DeleteApiKeyRequest
+	5, // 8: mqadmin.v1.ApiKeyService.ShowApiKeys:input_type -> mqadmin.v1.ShowApiKeysRequest
+	1, // 9: mqadmin.v1.ApiKeyService.CreateApiKey:output_type -> mqadmin.v1.CreateApiKeyResponse
+	4, // 10: mqadmin.v1.ApiKeyService.DeleteApiKey:output_type -> mqadmin.v1.DeleteApiKeyResponse
+	6, // 11: mqadmin.v1.ApiKeyService.ShowApiKeys:output_type -> mqadmin.v1.ShowApiKeysResponse
+	9, // [9:12] is the sub-list for method output_type
+	6, // [6:9] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_api_key_proto_init() }

@@ -36,13 +36,13 @@ type ApiKeyServiceClient interface {
 	// and cannot be retrieved later.
 	//
 	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// ALREADY_EXISTS (API_KEY_EXISTS), RESOURCE_EXHAUSTED (LIMIT_REACHED),
-	// UNAVAILABLE (NO_QUORUM).
+	// ALREADY_EXISTS (API_KEY_EXISTS), FAILED_PRECONDITION (VERSION_MISMATCH),
+	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
 	CreateApiKey(ctx context.Context, in *CreateApiKeyRequest, opts ...grpc.CallOption) (*CreateApiKeyResponse, error)
 	// DeleteApiKey revokes a key on all nodes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE (NO_QUORUM).
 	DeleteApiKey(ctx context.Context, in *DeleteApiKeyRequest, opts ...grpc.CallOption) (*DeleteApiKeyResponse, error)
 	// ShowApiKeys lists the keys without their secrets, ordered by scope and id.
 	//
@@ -100,13 +100,13 @@ type ApiKeyServiceServer interface {
 	// and cannot be retrieved later.
 	//
 	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// ALREADY_EXISTS (API_KEY_EXISTS), RESOURCE_EXHAUSTED (LIMIT_REACHED),
-	// UNAVAILABLE (NO_QUORUM).
+	// ALREADY_EXISTS (API_KEY_EXISTS), FAILED_PRECONDITION (VERSION_MISMATCH),
+	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
 	CreateApiKey(context.Context, *CreateApiKeyRequest) (*CreateApiKeyResponse, error)
 	// DeleteApiKey revokes a key on all nodes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE (NO_QUORUM).
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
+	// INVALID_ARGUMENT), NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE (NO_QUORUM).
 	DeleteApiKey(context.Context, *DeleteApiKeyRequest) (*DeleteApiKeyResponse, error)
 	// ShowApiKeys lists the keys without their secrets, ordered by scope and id.
 	//

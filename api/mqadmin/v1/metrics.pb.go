@@ -83,7 +83,8 @@ type ShowMetricsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Selects metrics that have all of these labels with exactly these values.
 	Labels []*Label `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty"`
-	// If true, metrics with the same name are summed and their labels are dropped.
+	// If true, metrics with the same name are summed and their labels are
+	// dropped.
 	Aggregate bool `protobuf:"varint,2,opt,name=aggregate,proto3" json:"aggregate,omitempty"`
 	// Selects metrics with these names. If the field is empty, all are selected.
 	Names []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
@@ -225,6 +226,135 @@ func (x *ShowMetricsResponse) GetHistory() *MetricHistory {
 	return nil
 }
 
+// SumMetricsRequest selects the metrics to add up.
+type SumMetricsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Selects metrics that have all of these labels with exactly these values.
+	Labels []*Label `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty"`
+	// If true, metrics with the same name are summed and their labels are
+	// dropped.
+	Aggregate bool `protobuf:"varint,2,opt,name=aggregate,proto3" json:"aggregate,omitempty"`
+	// Selects metrics with these names; empty for all.
+	Names         []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SumMetricsRequest) Reset() {
+	*x = SumMetricsRequest{}
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SumMetricsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SumMetricsRequest) ProtoMessage() {}
+
+func (x *SumMetricsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SumMetricsRequest.ProtoReflect.Descriptor instead.
+func (*SumMetricsRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SumMetricsRequest) GetLabels() []*Label {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *SumMetricsRequest) GetAggregate() bool {
+	if x != nil {
+		return x.Aggregate
+	}
+	return false
+}
+
+func (x *SumMetricsRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+// SumMetricsResponse contains the sums over all nodes that answered.
+type SumMetricsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sums, ordered by name, then by labels.
+	Metrics []*Metric `protobuf:"bytes,1,rep,name=metrics,proto3" json:"metrics,omitempty"`
+	// Names of the nodes that the sums include.
+	Nodes []string `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// The nodes that are missing from the sums, with the reasons.
+	Failures      []*NodeFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SumMetricsResponse) Reset() {
+	*x = SumMetricsResponse{}
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SumMetricsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SumMetricsResponse) ProtoMessage() {}
+
+func (x *SumMetricsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SumMetricsResponse.ProtoReflect.Descriptor instead.
+func (*SumMetricsResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SumMetricsResponse) GetMetrics() []*Metric {
+	if x != nil {
+		return x.Metrics
+	}
+	return nil
+}
+
+func (x *SumMetricsResponse) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *SumMetricsResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
 // MetricHistory contains the node's main metrics over the last hour, or since
 // the node started if that is more recent. The history has one sample for every
 // ten seconds, and a final sample for the current time.
@@ -240,7 +370,7 @@ type MetricHistory struct {
 
 func (x *MetricHistory) Reset() {
 	*x = MetricHistory{}
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -252,7 +382,7 @@ func (x *MetricHistory) String() string {
 func (*MetricHistory) ProtoMessage() {}
 
 func (x *MetricHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -265,7 +395,7 @@ func (x *MetricHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetricHistory.ProtoReflect.Descriptor instead.
 func (*MetricHistory) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{2}
+	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *MetricHistory) GetTimes() []int64 {
@@ -299,7 +429,7 @@ type MetricSeries struct {
 
 func (x *MetricSeries) Reset() {
 	*x = MetricSeries{}
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -311,7 +441,7 @@ func (x *MetricSeries) String() string {
 func (*MetricSeries) ProtoMessage() {}
 
 func (x *MetricSeries) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -324,7 +454,7 @@ func (x *MetricSeries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetricSeries.ProtoReflect.Descriptor instead.
 func (*MetricSeries) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MetricSeries) GetName() string {
@@ -361,7 +491,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -373,7 +503,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -386,7 +516,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Label) GetName() string {
@@ -424,7 +554,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -436,7 +566,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -449,7 +579,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Metric) GetType() MetricType {
@@ -509,7 +639,7 @@ type Histogram struct {
 
 func (x *Histogram) Reset() {
 	*x = Histogram{}
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +651,7 @@ func (x *Histogram) String() string {
 func (*Histogram) ProtoMessage() {}
 
 func (x *Histogram) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +664,7 @@ func (x *Histogram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Histogram.ProtoReflect.Descriptor instead.
 func (*Histogram) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Histogram) GetBuckets() []*Bucket {
@@ -572,7 +702,7 @@ type Bucket struct {
 
 func (x *Bucket) Reset() {
 	*x = Bucket{}
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -584,7 +714,7 @@ func (x *Bucket) String() string {
 func (*Bucket) ProtoMessage() {}
 
 func (x *Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -597,7 +727,7 @@ func (x *Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bucket.ProtoReflect.Descriptor instead.
 func (*Bucket) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{7}
+	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Bucket) GetBound() int64 {
@@ -623,7 +753,7 @@ type ResetMetricsRequest struct {
 
 func (x *ResetMetricsRequest) Reset() {
 	*x = ResetMetricsRequest{}
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -635,7 +765,7 @@ func (x *ResetMetricsRequest) String() string {
 func (*ResetMetricsRequest) ProtoMessage() {}
 
 func (x *ResetMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -648,7 +778,7 @@ func (x *ResetMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetMetricsRequest.ProtoReflect.Descriptor instead.
 func (*ResetMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{8}
+	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{10}
 }
 
 // ResetMetricsResponse is empty.
@@ -660,7 +790,7 @@ type ResetMetricsResponse struct {
 
 func (x *ResetMetricsResponse) Reset() {
 	*x = ResetMetricsResponse{}
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -672,7 +802,7 @@ func (x *ResetMetricsResponse) String() string {
 func (*ResetMetricsResponse) ProtoMessage() {}
 
 func (x *ResetMetricsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_metrics_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_metrics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -685,7 +815,7 @@ func (x *ResetMetricsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetMetricsResponse.ProtoReflect.Descriptor instead.
 func (*ResetMetricsResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{9}
+	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{11}
 }
 
 var File_mqadmin_v1_metrics_proto protoreflect.FileDescriptor
@@ -693,7 +823,7 @@ var File_mqadmin_v1_metrics_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_metrics_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/metrics.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"\x8d\x01\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\x8d\x01\n" +
 	"\x12ShowMetricsRequest\x12)\n" +
 	"\x06labels\x18\x01 \x03(\v2\x11.mqadmin.v1.LabelR\x06labels\x12\x1c\n" +
 	"\taggregate\x18\x02 \x01(\bR\taggregate\x12\x14\n" +
@@ -703,7 +833,15 @@ const file_mqadmin_v1_metrics_proto_rawDesc = "" +
 	"\ametrics\x18\x01 \x03(\v2\x12.mqadmin.v1.MetricR\ametrics\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1c\n" +
 	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x123\n" +
-	"\ahistory\x18\x04 \x01(\v2\x19.mqadmin.v1.MetricHistoryR\ahistory\"W\n" +
+	"\ahistory\x18\x04 \x01(\v2\x19.mqadmin.v1.MetricHistoryR\ahistory\"r\n" +
+	"\x11SumMetricsRequest\x12)\n" +
+	"\x06labels\x18\x01 \x03(\v2\x11.mqadmin.v1.LabelR\x06labels\x12\x1c\n" +
+	"\taggregate\x18\x02 \x01(\bR\taggregate\x12\x14\n" +
+	"\x05names\x18\x03 \x03(\tR\x05names\"\x8d\x01\n" +
+	"\x12SumMetricsResponse\x12,\n" +
+	"\ametrics\x18\x01 \x03(\v2\x12.mqadmin.v1.MetricR\ametrics\x12\x14\n" +
+	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x123\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"W\n" +
 	"\rMetricHistory\x12\x14\n" +
 	"\x05times\x18\x01 \x03(\x03R\x05times\x120\n" +
 	"\x06series\x18\x02 \x03(\v2\x18.mqadmin.v1.MetricSeriesR\x06series\"f\n" +
@@ -736,9 +874,11 @@ const file_mqadmin_v1_metrics_proto_rawDesc = "" +
 	"\x17METRIC_TYPE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13METRIC_TYPE_COUNTER\x10\x01\x12\x15\n" +
 	"\x11METRIC_TYPE_GAUGE\x10\x02\x12\x19\n" +
-	"\x15METRIC_TYPE_HISTOGRAM\x10\x032\xe6\x01\n" +
+	"\x15METRIC_TYPE_HISTOGRAM\x10\x032\xcd\x02\n" +
 	"\x0eMetricsService\x12d\n" +
-	"\vShowMetrics\x12\x1e.mqadmin.v1.ShowMetricsRequest\x1a\x1f.mqadmin.v1.ShowMetricsResponse\"\x14\xc8\xc1\x18\x01\xd2\xc1\x18\fGET /metrics\x12n\n" +
+	"\vShowMetrics\x12\x1e.mqadmin.v1.ShowMetricsRequest\x1a\x1f.mqadmin.v1.ShowMetricsResponse\"\x14\xc8\xc1\x18\x01\xd2\xc1\x18\fGET /metrics\x12e\n" +
+	"\n" +
+	"SumMetrics\x12\x1d.mqadmin.v1.SumMetricsRequest\x1a\x1e.mqadmin.v1.SumMetricsResponse\"\x18\xc8\xc1\x18\x01\xd2\xc1\x18\x10GET /metrics/sum\x12n\n" +
 	"\fResetMetrics\x12\x1f.mqadmin.v1.ResetMetricsRequest\x1a .mqadmin.v1.ResetMetricsResponse\"\x1b\xc8\xc1\x18\x02\xd2\xc1\x18\x13POST /metrics/resetB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
@@ -754,39 +894,47 @@ func file_mqadmin_v1_metrics_proto_rawDescGZIP() []byte {
 }
 
 var file_mqadmin_v1_metrics_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_mqadmin_v1_metrics_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_mqadmin_v1_metrics_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_mqadmin_v1_metrics_proto_goTypes = []any{
 	(MetricType)(0),              // 0: mqadmin.v1.MetricType
 	(*ShowMetricsRequest)(nil),   // 1: mqadmin.v1.ShowMetricsRequest
 	(*ShowMetricsResponse)(nil),  // 2: mqadmin.v1.ShowMetricsResponse
-	(*MetricHistory)(nil),        // 3: mqadmin.v1.MetricHistory
-	(*MetricSeries)(nil),         // 4: mqadmin.v1.MetricSeries
-	(*Label)(nil),                // 5: mqadmin.v1.Label
-	(*Metric)(nil),               // 6: mqadmin.v1.Metric
-	(*Histogram)(nil),            // 7: mqadmin.v1.Histogram
-	(*Bucket)(nil),               // 8: mqadmin.v1.Bucket
-	(*ResetMetricsRequest)(nil),  // 9: mqadmin.v1.ResetMetricsRequest
-	(*ResetMetricsResponse)(nil), // 10: mqadmin.v1.ResetMetricsResponse
+	(*SumMetricsRequest)(nil),    // 3: mqadmin.v1.SumMetricsRequest
+	(*SumMetricsResponse)(nil),   // 4: mqadmin.v1.SumMetricsResponse
+	(*MetricHistory)(nil),        // 5: mqadmin.v1.MetricHistory
+	(*MetricSeries)(nil),         // 6: mqadmin.v1.MetricSeries
+	(*Label)(nil),                // 7: mqadmin.v1.Label
+	(*Metric)(nil),               // 8: mqadmin.v1.Metric
+	(*Histogram)(nil),            // 9: mqadmin.v1.Histogram
+	(*Bucket)(nil),               // 10: mqadmin.v1.Bucket
+	(*ResetMetricsRequest)(nil),  // 11: mqadmin.v1.ResetMetricsRequest
+	(*ResetMetricsResponse)(nil), // 12: mqadmin.v1.ResetMetricsResponse
+	(*NodeFailure)(nil),          // 13: mqadmin.v1.NodeFailure
 }
 var file_mqadmin_v1_metrics_proto_depIdxs = []int32{
-	5,  // 0: mqadmin.v1.ShowMetricsRequest.labels:type_name -> mqadmin.v1.Label
-	6,  // 1: mqadmin.v1.ShowMetricsResponse.metrics:type_name -> mqadmin.v1.Metric
-	3,  // 2: mqadmin.v1.ShowMetricsResponse.history:type_name -> mqadmin.v1.MetricHistory
-	4,  // 3: mqadmin.v1.MetricHistory.series:type_name -> mqadmin.v1.MetricSeries
-	0,  // 4: mqadmin.v1.MetricSeries.type:type_name -> mqadmin.v1.MetricType
-	0,  // 5: mqadmin.v1.Metric.type:type_name -> mqadmin.v1.MetricType
-	5,  // 6: mqadmin.v1.Metric.labels:type_name -> mqadmin.v1.Label
-	7,  // 7: mqadmin.v1.Metric.histogram:type_name -> mqadmin.v1.Histogram
-	8,  // 8: mqadmin.v1.Histogram.buckets:type_name -> mqadmin.v1.Bucket
-	1,  // 9: mqadmin.v1.MetricsService.ShowMetrics:input_type -> mqadmin.v1.ShowMetricsRequest
-	9,  // 10: mqadmin.v1.MetricsService.ResetMetrics:input_type -> mqadmin.v1.ResetMetricsRequest
-	2,  // 11: mqadmin.v1.MetricsService.ShowMetrics:output_type -> mqadmin.v1.ShowMetricsResponse
-	10, // 12: mqadmin.v1.MetricsService.ResetMetrics:output_type -> mqadmin.v1.ResetMetricsResponse
-	11, // [11:13] is the sub-list for method output_type
-	9,  // [9:11] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	7,  // 0: mqadmin.v1.ShowMetricsRequest.labels:type_name -> mqadmin.v1.Label
+	8,  // 1: mqadmin.v1.ShowMetricsResponse.metrics:type_name -> mqadmin.v1.Metric
+	5,  // 2: mqadmin.v1.ShowMetricsResponse.history:type_name -> mqadmin.v1.MetricHistory
+	7,  // 3: mqadmin.v1.SumMetricsRequest.labels:type_name -> mqadmin.v1.Label
+	8,  // 4: mqadmin.v1.SumMetricsResponse.metrics:type_name -> mqadmin.v1.Metric
+	13, // 5: mqadmin.v1.SumMetricsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	6,  // 6: mqadmin.v1.MetricHistory.series:type_name -> mqadmin.v1.MetricSeries
+	0,  // 7: mqadmin.v1.MetricSeries.type:type_name -> mqadmin.v1.MetricType
+	0,  // 8: mqadmin.v1.Metric.type:type_name -> mqadmin.v1.MetricType
+	7,  // 9: mqadmin.v1.Metric.labels:type_name -> mqadmin.v1.Label
+	9,  // 10: mqadmin.v1.Metric.histogram:type_name -> mqadmin.v1.Histogram
+	10, // 11: mqadmin.v1.Histogram.buckets:type_name -> mqadmin.v1.Bucket
+	1,  // 12: mqadmin.v1.MetricsService.ShowMetrics:input_type -> mqadmin.v1.ShowMetricsRequest
+	3,  // 13: mqadmin.v1.MetricsService.SumMetrics:input_type -> mqadmin.v1.SumMetricsRequest
+	11, // 14: mqadmin.v1.MetricsService.ResetMetrics:input_type -> mqadmin.v1.ResetMetricsRequest
+	2,  // 15: mqadmin.v1.MetricsService.ShowMetrics:output_type -> mqadmin.v1.ShowMetricsResponse
+	4,  // 16: mqadmin.v1.MetricsService.SumMetrics:output_type -> mqadmin.v1.SumMetricsResponse
+	12, // 17: mqadmin.v1.MetricsService.ResetMetrics:output_type -> mqadmin.v1.ResetMetricsResponse
+	15, // [15:18] is the sub-list for method output_type
+	12, // [12:15] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_metrics_proto_init() }
@@ -795,14 +943,15 @@ func file_mqadmin_v1_metrics_proto_init() {
 		return
 	}
 	file_mqadmin_v1_options_proto_init()
-	file_mqadmin_v1_metrics_proto_msgTypes[7].OneofWrappers = []any{}
+	file_mqadmin_v1_query_proto_init()
+	file_mqadmin_v1_metrics_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_metrics_proto_rawDesc), len(file_mqadmin_v1_metrics_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

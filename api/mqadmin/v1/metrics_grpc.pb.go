@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	MetricsService_ShowMetrics_FullMethodName  = "/mqadmin.v1.MetricsService/ShowMetrics"
+	MetricsService_SumMetrics_FullMethodName   = "/mqadmin.v1.MetricsService/SumMetrics"
 	MetricsService_ResetMetrics_FullMethodName = "/mqadmin.v1.MetricsService/ResetMetrics"
 )
 
@@ -27,12 +28,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// MetricsService reads and resets the metrics of the node that handles the call.
+// MetricsService reads and resets metrics. Except for SumMetrics, its calls are
+// about the node that handles the call.
 type MetricsServiceClient interface {
 	// ShowMetrics returns the metrics ordered by name, then by labels.
 	//
 	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT).
 	ShowMetrics(ctx context.Context, in *ShowMetricsRequest, opts ...grpc.CallOption) (*ShowMetricsResponse, error)
+	// SumMetrics adds up the metrics of all nodes. If a node does not answer, the
+	// response names it and has the sums of the other nodes.
+	//
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT).
+	SumMetrics(ctx context.Context, in *SumMetricsRequest, opts ...grpc.CallOption) (*SumMetricsResponse, error)
 	// ResetMetrics sets the broker's counters to zero. Gauges and the metrics of
 	// the Go runtime are not changed. Do not reset the counters if a monitoring
 	// system computes rates from the counters.
@@ -59,6 +66,16 @@ func (c *metricsServiceClient) ShowMetrics(ctx context.Context, in *ShowMetricsR
 	return out, nil
 }
 
+func (c *metricsServiceClient) SumMetrics(ctx context.Context, in *SumMetricsRequest, opts ...grpc.CallOption) (*SumMetricsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SumMetricsResponse)
+	err := c.cc.Invoke(ctx, MetricsService_SumMetrics_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *metricsServiceClient) ResetMetrics(ctx context.Context, in *ResetMetricsRequest, opts ...grpc.CallOption) (*ResetMetricsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ResetMetricsResponse)
@@ -73,12 +90,18 @@ func (c *metricsServiceClient) ResetMetrics(ctx context.Context, in *ResetMetric
 // All implementations must embed UnimplementedMetricsServiceServer
 // for forward compatibility.
 //
-// MetricsService reads and resets the metrics of the node that handles the call.
+// MetricsService reads and resets metrics. Except for SumMetrics, its calls are
+// about the node that handles the call.
 type MetricsServiceServer interface {
 	// ShowMetrics returns the metrics ordered by name, then by labels.
 	//
 	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT).
 	ShowMetrics(context.Context, *ShowMetricsRequest) (*ShowMetricsResponse, error)
+	// SumMetrics adds up the metrics of all nodes. If a node does not answer, the
+	// response names it and has the sums of the other nodes.
+	//
+	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT).
+	SumMetrics(context.Context, *SumMetricsRequest) (*SumMetricsResponse, error)
 	// ResetMetrics sets the broker's counters to zero. Gauges and the metrics of
 	// the Go runtime are not changed. Do not reset the counters if a monitoring
 	// system computes rates from the counters.
@@ -97,6 +120,9 @@ type UnimplementedMetricsServiceServer struct{}
 
 func (UnimplementedMetricsServiceServer) ShowMetrics(context.Context, *ShowMetricsRequest) (*ShowMetricsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ShowMetrics not implemented")
+}
+func (UnimplementedMetricsServiceServer) SumMetrics(context.Context, *SumMetricsRequest) (*SumMetricsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SumMetrics not implemented")
 }
 func (UnimplementedMetricsServiceServer) ResetMetrics(context.Context, *ResetMetricsRequest) (*ResetMetricsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ResetMetrics not implemented")
@@ -140,6 +166,24 @@ func _MetricsService_ShowMetrics_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MetricsService_SumMetrics_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SumMetricsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MetricsServiceServer).SumMetrics(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MetricsService_SumMetrics_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MetricsServiceServer).SumMetrics(ctx, req.(*SumMetricsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MetricsService_ResetMetrics_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ResetMetricsRequest)
 	if err := dec(in); err != nil {
@@ -168,6 +212,10 @@ var MetricsService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ShowMetrics",
 			Handler:    _MetricsService_ShowMetrics_Handler,
+		},
+		{
+			MethodName: "SumMetrics",
+			Handler:    _MetricsService_SumMetrics_Handler,
 		},
 		{
 			MethodName: "ResetMetrics",

@@ -49,6 +49,7 @@ type APIKey struct {
 	Line int
 	// SHA256 is the hash of the secret, in hexadecimal.
 	SHA256      string
+	Name        string
 	Scope, Role string
 	ExpiresAt   time.Time
 }
@@ -96,7 +97,11 @@ func (b *Ban) fields() (*int, []field) {
 
 func (k *APIKey) fields() (*int, []field) {
 	return &k.Line, []field{
-		{key: "sha256", text: &k.SHA256}, {key: "scope", text: &k.Scope}, {key: "role", text: &k.Role}, {key: "expires_at", time: &k.ExpiresAt},
+		{key: "sha256", text: &k.SHA256},
+		{key: "name", text: &k.Name},
+		{key: "scope", text: &k.Scope},
+		{key: "role", text: &k.Role},
+		{key: "expires_at", time: &k.ExpiresAt},
 	}
 }
 

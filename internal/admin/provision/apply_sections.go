@@ -122,7 +122,7 @@ func (a *applier) planAPIKeys() error {
 			return err
 		}
 		former, exists := a.view.Key(k.GetHash(), k.GetScope())
-		act := chooseAction(exists, former.GetRole() == k.GetRole() && former.GetExpires() == k.GetExpires())
+		act := chooseAction(exists, former.GetRole() == k.GetRole() && former.GetExpires() == k.GetExpires() && former.GetName() == k.GetName())
 		if !a.count(a.report.GetApiKeys(), act) {
 			continue
 		}
@@ -145,7 +145,9 @@ func (a *applier) planAPIKeys() error {
 
 func parseAPIKey(e manifest.APIKey) (*state.Key, error) {
 	hash, err := hex.DecodeString(e.SHA256)
-	k := &state.Key{Hash: hash, Scope: strings.ToLower(cmp.Or(e.Scope, apikey.Management)), Role: strings.ToLower(e.Role), Expires: toMillis(e.ExpiresAt)}
+	k := &state.Key{
+		Hash: hash, Name: e.Name, Scope: strings.ToLower(cmp.Or(e.Scope, apikey.Management)), Role: strings.ToLower(e.Role), Expires: toMillis(e.ExpiresAt),
+	}
 	switch {
 	case err != nil || len(hash) != sha256.Size:
 		return nil, errors.New("sha256 must be the SHA-256 hash of the key, as 64 hexadecimal digits")
@@ -156,7 +158,7 @@ func parseAPIKey(e manifest.APIKey) (*state.Key, error) {
 	case k.GetScope() != apikey.Management && k.GetRole() != "":
 		return nil, fmt.Errorf("only a key with the scope %s can have a role", apikey.Management)
 	}
-	return k, nil
+	return k, apikey.CheckName(k.GetName())
 }
 
 // checkKeyExpiry applies max_apikey_expiry_days to a new or changed key.
@@ -177,10 +179,14 @@ func nameAPIKey(k *state.Key) string {
 }
 
 func describeAPIKey(k *state.Key) string {
-	if k.GetRole() == "" {
-		return describeExpiry(k.GetExpires())
+	text := describeExpiry(k.GetExpires())
+	if k.GetRole() != "" {
+		text = k.GetRole() + ", " + text
 	}
-	return k.GetRole() + ", " + describeExpiry(k.GetExpires())
+	if k.GetName() != "" {
+		text += ", name " + k.GetName()
+	}
+	return text
 }
 
 func (a *applier) planSettings() error {

@@ -31,7 +31,7 @@ func (s *Service) ExportManifest(ctx context.Context) (string, error) {
 	}
 	for _, k := range apiKeys(v) {
 		m.APIKeys = append(m.APIKeys, manifest.APIKey{
-			SHA256: hex.EncodeToString(k.GetHash()), Scope: k.GetScope(), Role: k.GetRole(), ExpiresAt: fromMillis(k.GetExpires()),
+			SHA256: hex.EncodeToString(k.GetHash()), Name: k.GetName(), Scope: k.GetScope(), Role: k.GetRole(), ExpiresAt: fromMillis(k.GetExpires()),
 		})
 	}
 	settings := v.Settings()

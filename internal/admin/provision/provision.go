@@ -9,10 +9,11 @@ import (
 	"fmt"
 	"log/slog"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
@@ -80,9 +81,11 @@ func (s *Service) checkPlan(p *plan) error {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
 			"a node of the cluster runs an older version that does not support this command; upgrade all nodes first")
 	}
-	if err := meta.CheckSize(p.command); err != nil {
+	const setting = "admin.max_change_size"
+	if size, limit := int64(proto.Size(p.command)), s.Settings.Config().Bytes(setting); size > limit {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED,
-			fmt.Sprintf("the change is too large to apply at once (%v); split the file, and apply each part without --prune", err))
+			fmt.Sprintf("the changed entries have a size of %d bytes, which exceeds the limit of %d bytes; raise %s, or split the file and "+
+				"apply each part without --prune", size, limit, setting), "limit", setting)
 	}
 	t := p.view.Accounts()
 	if err := s.checkLimit("vmq_users.max_users", "users", t.UserCount(), p.report.GetUsers()); err != nil {

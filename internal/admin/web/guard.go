@@ -137,14 +137,24 @@ func (h *handler) refuseOtherSites(next http.Handler) http.Handler {
 	})
 }
 
-// withKey requires an API key: as user name of HTTP Basic with any password or, without the header
-// Authorization, in x-api-key.
+// findKey returns the API key of a request: a bearer token, the user name of HTTP Basic with any password or,
+// without the header Authorization, the header x-api-key.
+func findKey(r *http.Request) string {
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	switch {
+	case scheme == "":
+		return r.Header.Get("X-Api-Key")
+	case strings.EqualFold(scheme, "Bearer"):
+		return strings.TrimSpace(token)
+	}
+	user, _, _ := r.BasicAuth()
+	return user
+}
+
+// withKey requires an API key of a scope.
 func (h *handler) withKey(scope string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		key := r.Header.Get("X-Api-Key")
-		if r.Header.Get("Authorization") != "" {
-			key, _, _ = r.BasicAuth()
-		}
+		key := findKey(r)
 		caller, err := Caller{}, errNoKey
 		if key != "" && h.Keys != nil {
 			caller, err = h.Keys.Check(r.RemoteAddr, key, scope)

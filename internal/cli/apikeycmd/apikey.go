@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
 // New returns the command "api-key".
@@ -30,8 +32,9 @@ func scopes() []string { return []string{"status", "mgmt", "metrics", "health", 
 func roles() []string { return []string{"viewer", "operator", "admin"} }
 
 type createOptions struct {
-	secret, scope, role, expires string
-	expiresAt                    time.Time
+	secret, name, scope, role, expires string
+	expiresAt                          time.Time
+	lifetime                           time.Duration // set if expires is a duration
 }
 
 // localTime is VerneMQ's form of a time; it is read as local time.
@@ -41,21 +44,27 @@ func (o *createOptions) parse() error {
 	if o.expires == "" {
 		return nil
 	}
+	if d, ok := command.ParseAge(o.expires); ok {
+		o.expiresAt, o.lifetime = time.Now().Add(d), d
+		return nil
+	}
 	for _, form := range []string{time.RFC3339, localTime, time.DateOnly} {
 		if t, err := time.ParseInLocation(form, o.expires, time.Local); err == nil {
 			o.expiresAt = t
 			return nil
 		}
 	}
-	return command.Usage("expires=%s is not a valid time; use 2027-01-31T23:59:59 for local time or 2027-01-31T23:59:59Z for UTC", o.expires)
+	return command.Usage("expires=%s is not a valid time; use a duration such as 30d or 12h, 2027-01-31T23:59:59 for local time, or "+
+		"2027-01-31T23:59:59Z for UTC", o.expires)
 }
 
 // lifeArgs are the keys that create and add share.
 func (o *createOptions) lifeArgs() []kv.Arg {
 	return []kv.Arg{
+		{Key: "name", Usage: "a name that lists and the audit log show next to the id", Value: &o.name},
 		{Key: "scope", Usage: "the API that the key is valid for", Value: &o.scope, Enum: scopes()},
 		{Key: "role", Usage: "permissions of a key with the scope mgmt", Value: &o.role, Enum: roles()},
-		{Key: "expires", Usage: "expiry time, such as 2027-01-31T23:59:59", Value: &o.expires},
+		{Key: "expires", Usage: "lifetime or expiry time, such as 30d or 2027-01-31T23:59:59", Value: &o.expires},
 	}
 }
 
@@ -67,9 +76,12 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 		Long: "Creates a random API key and prints it. The key cannot be shown again.\n\n" +
 			"By default, a key has the scope mgmt and the role admin, as in VerneMQ. Such a key allows every\n" +
 			"command on the admin listener. Give each key the lowest role that it needs, and set an expiry time.\n" +
-			"Keys with other scopes grant access to HTTP endpoints, such as the metrics. The time in expires= is\n" +
-			"read as local time, unless it ends with Z or a UTC offset.",
+			"Keys with other scopes grant access to HTTP endpoints, such as the metrics. expires= is a duration such\n" +
+			"as 30d, or a time. A time is read as local time, unless it ends with Z or a UTC offset.\n\n" +
+			"Each call creates a new key, even if a key with that name exists. You can therefore create a\n" +
+			"replacement before you revoke the old key.",
 		Example: "  mqadmin api-key create\n" +
+			"  mqadmin api-key create name=deploy role=operator expires=30d\n" +
 			"  mqadmin api-key create role=viewer expires=2099-01-31T23:59:59\n" +
 			"  mqadmin api-key create scope=metrics",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -111,13 +123,19 @@ func newAdd(f *command.Factory, runF func(context.Context, createOptions) error)
 }
 
 func create(ctx context.Context, f *command.Factory, o createOptions) error {
-	req := &pb.CreateApiKeyRequest{Secret: o.secret, Scope: o.scope, KeyRole: o.role}
+	req := &pb.CreateApiKeyRequest{Secret: o.secret, Scope: o.scope, KeyRole: o.role, Name: o.name}
 	if !o.expiresAt.IsZero() {
 		req.ExpiresAt = timestamppb.New(o.expiresAt)
+	}
+	if o.lifetime > 0 {
+		req.ExpiresIn = durationpb.New(o.lifetime)
 	}
 	resp, err := command.Ask(ctx, f, pb.NewApiKeyServiceClient, pb.ApiKeyServiceClient.CreateApiKey, req)
 	if err != nil {
 		return err
+	}
+	if o.name != "" && resp.GetKey().GetName() == "" {
+		f.Note("warning: the key has no name, because the broker's version does not support names")
 	}
 	if o.secret != "" {
 		return f.Done("ok")
@@ -134,8 +152,8 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 		Use:   "delete",
 		Short: "Revoke an API key on all nodes",
 		Long: "Revokes an API key. New requests with the key are rejected, but requests that are already running\n" +
-			"continue. Give either the key itself or the id that \"api-key show\" prints. If the scope of the key\n" +
-			"is not mgmt, you must also give scope=.",
+			"continue. Give the key itself, or the id or name that \"api-key show\" prints. If several keys have\n" +
+			"that name, you must give the id. If the scope of the key is not mgmt, you must also give scope=.",
 		Example: "  mqadmin api-key delete key=7d865e959b2466f9\n" +
 			"  mqadmin api-key delete scope=metrics key=7d865e959b2466f9",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -146,7 +164,7 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "key", Usage: "the API key or its id", Value: &o.key, Required: true, Complete: keyIDs(f)},
+		kv.Arg{Key: "key", Usage: "the API key, its id or its name", Value: &o.key, Required: true, Complete: keyIDs(f)},
 		kv.Arg{Key: "scope", Usage: "the API that the key is valid for", Value: &o.scope, Enum: scopes()})
 	command.MarkDestructive(cmd)
 	return cmd
@@ -202,7 +220,7 @@ func show(ctx context.Context, f *command.Factory, scope string) error {
 	if err != nil {
 		return err
 	}
-	t := f.Table("Key", "Scope", "Expires (UTC)", "has expired", "Role", "Created (UTC)", "Created by")
+	t := f.Table("Key", "Scope", "Expires (UTC)", "has expired", "Role", "Created (UTC)", "Created by", "Name")
 	for _, k := range resp.GetKeys() {
 		var role any
 		if k.GetKeyRole() != "" {
@@ -212,7 +230,7 @@ func show(ctx context.Context, f *command.Factory, scope string) error {
 		if k.GetExpiresAt() != nil {
 			expires = utc(k.GetExpiresAt())
 		}
-		if err := t.Row(k.GetId(), k.GetScope(), expires, k.GetExpired(), role, utc(k.GetCreatedAt()), k.GetCreatedBy()); err != nil {
+		if err := t.Row(k.GetId(), k.GetScope(), expires, k.GetExpired(), role, utc(k.GetCreatedAt()), k.GetCreatedBy(), output.OrNone(k.GetName())); err != nil {
 			return err
 		}
 	}

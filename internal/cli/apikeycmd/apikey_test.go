@@ -2,6 +2,7 @@ package apikeycmd
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,6 +36,23 @@ func TestCreateTakesItsArgumentsInAnyOrder(t *testing.T) {
 	}
 }
 
+func TestExpiryAsADuration(t *testing.T) {
+	var got *pb.CreateApiKeyRequest
+	f, _, notes := clitest.Factory(t, &clitest.API{CreateAPIKeyFunc: func(r *pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error) {
+		got = r
+		return &pb.CreateApiKeyResponse{}, nil // as from a broker that knows neither names nor expires_in
+	}})
+	const lifetime = 30 * 24 * time.Hour
+	earliest := time.Now().Add(lifetime)
+	err := clitest.Execute(t, newCreate(f, nil), "name=deploy", "expires=30d")
+	if err != nil || got.GetName() != "deploy" || got.GetExpiresIn().AsDuration() != lifetime || got.GetExpiresAt().AsTime().Before(earliest) {
+		t.Errorf("%v, %v", got, err)
+	}
+	if !strings.Contains(notes.String(), "the key has no name") {
+		t.Errorf("no warning: %s", notes)
+	}
+}
+
 func TestOutput(t *testing.T) {
 	at := timestamppb.New(time.Unix(1_800_000_000, 0))
 	api := &clitest.API{
@@ -44,7 +62,7 @@ func TestOutput(t *testing.T) {
 		DeleteAPIKeyFunc: func(*pb.DeleteApiKeyRequest) error { return nil },
 		ShowAPIKeysFunc: func(*pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error) {
 			return &pb.ShowApiKeysResponse{Keys: []*pb.ApiKey{
-				{Id: "0123456789abcdef", Scope: "metrics", CreatedAt: at, CreatedBy: "uid 0 (root)"},
+				{Id: "0123456789abcdef", Name: "prometheus", Scope: "metrics", CreatedAt: at, CreatedBy: "uid 0 (root)"},
 				{Id: "fedcba9876543210", Scope: "mgmt", KeyRole: "viewer", ExpiresAt: at, Expired: true, CreatedAt: at, CreatedBy: "evil\x1b[31m"},
 			}}, nil
 		},

@@ -50,6 +50,7 @@ type API struct {
 	PurgeQueueFunc     func(*pb.PurgeQueueRequest) (*pb.PurgeQueueResponse, error)
 	ShowRoutesFunc     func(*pb.ShowRoutesRequest, func(*pb.ShowRoutesResponse)) error
 	ShowMetricsFunc    func(*pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error)
+	SumMetricsFunc     func(*pb.SumMetricsRequest) (*pb.SumMetricsResponse, error)
 	ResetMetricsFunc   func() error
 	BrokerAPI
 	WatchingAPI
@@ -207,6 +208,10 @@ type metricsServer struct {
 
 func (s metricsServer) ShowMetrics(ctx context.Context, r *pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) {
 	return unary(ctx, r, s.api.ShowMetricsFunc, s.UnimplementedMetricsServiceServer.ShowMetrics)
+}
+
+func (s metricsServer) SumMetrics(ctx context.Context, r *pb.SumMetricsRequest) (*pb.SumMetricsResponse, error) {
+	return unary(ctx, r, s.api.SumMetricsFunc, s.UnimplementedMetricsServiceServer.SumMetrics)
 }
 
 func (s metricsServer) ResetMetrics(ctx context.Context, r *pb.ResetMetricsRequest) (*pb.ResetMetricsResponse, error) {

@@ -19,6 +19,7 @@ func (a *API) registerUsers(g *grpc.Server) {
 	for _, service := range []grpc.ServiceDesc{
 		pb.UserService_ServiceDesc, pb.ManifestService_ServiceDesc, pb.BulkSessionService_ServiceDesc,
 		pb.MaintenanceService_ServiceDesc, pb.ConfigService_ServiceDesc, pb.MessageService_ServiceDesc, pb.DoctorService_ServiceDesc,
+		pb.IdentityService_ServiceDesc, pb.ReadinessService_ServiceDesc,
 	} {
 		fake := grpc.ServiceDesc{ServiceName: service.ServiceName}
 		for _, m := range service.Methods {
@@ -45,6 +46,10 @@ func (a *API) fakeUserCall(method string) grpc.StreamDesc {
 		switch method {
 		case "CheckAccess":
 			return stream.SendMsg(&pb.CheckAccessResponse{Allowed: true})
+		case "WaitForCluster":
+			return stream.SendMsg(&pb.WaitForClusterResponse{Healthy: true})
+		case "CheckSafeToStop":
+			return stream.SendMsg(&pb.CheckSafeToStopResponse{SafeToStop: true})
 		case "RebalanceCluster":
 			return stream.SendMsg(&pb.RebalanceClusterResponse{Event: &pb.RebalanceClusterResponse_Result{Result: &pb.RebalanceResult{Balanced: true}}})
 		case "WatchMessages":

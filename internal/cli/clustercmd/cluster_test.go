@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/cli/clitest"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -172,8 +173,21 @@ func TestCheckAcceptsNonVotersOfLargeCluster(t *testing.T) {
 		for range voters {
 			resp.Members = append(resp.Members, &pb.Member{Running: true, Role: pb.MemberRole_MEMBER_ROLE_VOTER})
 		}
-		if why := findProblems(resp); (why == "") != isWell {
+		if why := readiness.FindProblems(resp); (why == "") != isWell {
 			t.Errorf("with %d voters: %q", voters, why)
 		}
+	}
+}
+
+// A broker without ReadinessService gives the same results.
+func TestReadinessOnAnOlderBroker(t *testing.T) {
+	view := &pb.ShowClusterResponse{Node: "a", HasQuorum: true}
+	for _, name := range []string{"a", "b", "c"} {
+		view.Members = append(view.Members, &pb.Member{Node: name, Running: true, Role: pb.MemberRole_MEMBER_ROLE_VOTER, Applied: new(uint64(1))})
+	}
+	f, out, _ := clitest.Factory(t, &clitest.API{ShowClusterFunc: func(*pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) { return view, nil }})
+	err := errors.Join(clitest.Execute(t, newWait(f), "--members=3"), clitest.Execute(t, NewSafeToStop(f)))
+	if want := "The cluster is healthy and has 3 nodes\nIt is safe to stop a\n"; err != nil || out.String() != want {
+		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -3,12 +3,12 @@ package clustercmd
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -85,7 +85,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	if !resp.GetHasQuorum() && !givenUp {
 		f.Note("warning: %s cannot reach a majority of the nodes; it serves clients only as far as the allow_*_during_netsplit settings permit", resp.GetNode())
 	}
-	if why := findProblems(resp); why != "" && (o.check || o.wait) {
+	if why := readiness.FindProblems(resp); why != "" && (o.check || o.wait) {
 		return command.CheckFailed(why)
 	}
 	return nil
@@ -107,46 +107,11 @@ func partedLine(p *pb.PartedNode) string {
 
 // fetchMembers returns the state of the cluster, with --wait-ready once it is healthy or the time is up.
 func fetchMembers(ctx context.Context, f *command.Factory, o showOptions) (*pb.ShowClusterResponse, error) {
+	fetch := newFetch(f)
 	if !o.wait {
-		return fetchCluster(ctx, f)
+		return fetch(ctx)
 	}
-	resp, _, err := poll(ctx, f, findProblems)
-	return resp, err
-}
-
-// maxVoters is the number of members that vote in a large cluster. Further members are non-voters by design.
-const maxVoters = 5
-
-// findProblems returns why the cluster is not healthy, or "".
-func findProblems(resp *pb.ShowClusterResponse) string {
-	if slices.ContainsFunc(resp.GetParted(), func(p *pb.PartedNode) bool { return p.GetNode() == resp.GetNode() }) {
-		return "a forced recovery removed " + resp.GetNode()
-	}
-	if !resp.GetHasQuorum() {
-		return resp.GetNode() + " cannot reach a majority of the nodes"
-	}
-	voters := 0
-	for _, m := range resp.GetMembers() {
-		if m.GetRole() != pb.MemberRole_MEMBER_ROLE_NON_VOTER {
-			voters++
-		}
-	}
-	var away []string
-	for _, m := range resp.GetMembers() {
-		switch {
-		case !m.GetRunning():
-			away = append(away, m.GetNode()+" is down")
-		case m.Ready != nil && !m.GetReady():
-			away = append(away, m.GetNode()+" is not ready for clients")
-		case m.GetCordoned():
-			away = append(away, m.GetNode()+" is cordoned and accepts no new clients")
-		case m.GetDiverged():
-			away = append(away, m.GetNode()+" has diverged")
-		case m.GetRole() == pb.MemberRole_MEMBER_ROLE_NON_VOTER && voters < maxVoters:
-			away = append(away, m.GetNode()+" is not a voter yet")
-		}
-	}
-	return strings.Join(away, ", ")
+	return poll(ctx, fetch, func(resp *pb.ShowClusterResponse) bool { return readiness.FindProblems(resp) == "" })
 }
 
 func roleName(r pb.MemberRole) any {

@@ -2,19 +2,20 @@ package clustercmd
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
 const (
-	// pollInterval is the time between two requests for the state of the cluster.
-	pollInterval = 200 * time.Millisecond
+	// callWait is how long one call waits in the broker. It is short, because a broker that stops waits for its calls.
+	callWait = time.Second
 	// defaultWait replaces the default of --timeout, which is shorter than the start of a large node.
 	defaultWait = time.Minute
 )
@@ -46,20 +47,20 @@ func newWait(f *command.Factory) *cobra.Command {
 func wait(ctx context.Context, f *command.Factory, size uint32) error {
 	ctx, cancel := withWaitTimeout(ctx, f)
 	defer cancel()
-	check := func(resp *pb.ShowClusterResponse) string {
-		if n := len(resp.GetMembers()); int64(n) < int64(size) {
-			return fmt.Sprintf("the cluster has only %d of %d nodes", n, size)
-		}
-		return findProblems(resp)
-	}
-	resp, problem, err := poll(ctx, f, check)
+	req := &pb.WaitForClusterRequest{Members: size, MaxWait: durationpb.New(callWait)}
+	resp, err := poll(ctx, func(ctx context.Context) (*pb.WaitForClusterResponse, error) {
+		return command.CallOrEmulate(ctx, f, pb.NewReadinessServiceClient, pb.ReadinessServiceClient.WaitForCluster, req,
+			func(ctx context.Context) (*pb.WaitForClusterResponse, error) {
+				return readiness.WaitForCluster(ctx, newFetch(f), req)
+			})
+	}, (*pb.WaitForClusterResponse).GetHealthy)
 	switch {
 	case err != nil:
 		return err
-	case problem != "":
-		return command.CheckFailed(problem)
+	case !resp.GetHealthy():
+		return command.CheckFailed(resp.GetProblem())
 	}
-	return f.Done("The cluster is healthy and has " + command.Count(len(resp.GetMembers()), "node", "nodes"))
+	return f.Done("The cluster is healthy and has " + command.Count(resp.GetMembers(), "node", "nodes"))
 }
 
 func withWaitTimeout(ctx context.Context, f *command.Factory) (context.Context, context.CancelFunc) {
@@ -69,34 +70,35 @@ func withWaitTimeout(ctx context.Context, f *command.Factory) (context.Context, 
 	return context.WithTimeout(ctx, defaultWait)
 }
 
-func fetchCluster(ctx context.Context, f *command.Factory) (*pb.ShowClusterResponse, error) {
-	conn, err := f.Conn(ctx)
-	if err != nil {
-		return nil, err
+// newFetch returns a function that reads the state of the cluster from the broker.
+func newFetch(f *command.Factory) readiness.Fetch {
+	return func(ctx context.Context) (*pb.ShowClusterResponse, error) {
+		conn, err := f.Conn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return pb.NewClusterServiceClient(conn).ShowCluster(ctx, &pb.ShowClusterRequest{})
 	}
-	return pb.NewClusterServiceClient(conn).ShowCluster(ctx, &pb.ShowClusterRequest{})
 }
 
-// poll fetches the state of the cluster until check finds no problem or ctx ends, and returns the last outcome.
+// poll calls ask until isDone accepts its response or ctx ends, and returns the last outcome.
 // It keeps trying after errors, except those that waiting cannot fix.
-func poll(ctx context.Context, f *command.Factory, check func(*pb.ShowClusterResponse) string) (resp *pb.ShowClusterResponse, problem string, err error) {
-	tick := time.NewTicker(pollInterval)
+func poll[Resp any](ctx context.Context, ask func(context.Context) (Resp, error), isDone func(Resp) bool) (resp Resp, err error) {
+	tick := time.NewTicker(readiness.PollInterval)
 	defer tick.Stop()
 	for isFirst := true; ; isFirst = false {
-		next, nextErr := fetchCluster(ctx, f)
+		next, nextErr := ask(ctx)
 		if nextErr != nil && !isFirst && isExpired(ctx) { // the previous outcome says more than "timed out"
-			return resp, problem, err
+			return resp, err
 		}
-		if resp, problem, err = next, "", nextErr; err == nil {
-			problem = check(resp)
-		}
-		if code := command.ExitCode(err); err == nil && problem == "" || code == command.ExitUsage || code == command.ExitNotAllowed {
-			return resp, problem, err
+		resp, err = next, nextErr
+		if code := command.ExitCode(err); err == nil && isDone(resp) || code == command.ExitUsage || code == command.ExitNotAllowed {
+			return resp, err
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return resp, problem, err
+			return resp, err
 		}
 	}
 }

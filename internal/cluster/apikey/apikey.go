@@ -3,6 +3,7 @@
 package apikey
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -47,6 +48,8 @@ type Key struct {
 	Expires, Created time.Time
 	// CreatedBy is the identity that made it.
 	CreatedBy string
+	// Name is an optional label. Several keys may have the same one.
+	Name string
 }
 
 // ID identifies the key where its secret must not appear.
@@ -194,10 +197,13 @@ type Request struct {
 	Scope, Role string
 	Expires     time.Time
 	CreatedBy   string
+	// Name is optional, see CheckName.
+	Name string
 }
 
 // Create creates a key and returns its secret, which cannot be read later. Adding a key that exists with the
-// same role succeeds, so that a script can run twice; the key then has the requested expiry.
+// same role succeeds, so that a script can run twice; the key then has the requested expiry, and the requested
+// name if there is one.
 func (r *Keyring) Create(ctx context.Context, req Request) (string, Key, error) {
 	k, err := r.validateRequest(req)
 	if err != nil {
@@ -227,10 +233,11 @@ func (r *Keyring) storeKey(ctx context.Context, k Key) (Key, error) {
 		return k, err
 	}
 	old, ok := r.cfg.Store.Key(k.Hash, k.Scope)
+	k.Name = cmp.Or(k.Name, old.Name)
 	switch {
 	case ok && old.Role != k.Role:
 		return k, ErrExists
-	case ok && old.Expires.UnixMilli() == k.Expires.UnixMilli():
+	case ok && old.Expires.UnixMilli() == k.Expires.UnixMilli() && old.Name == k.Name:
 		return old, nil
 	}
 	if _, err := r.cfg.Store.Drop(ctx, k.Hash, k.Scope); err != nil {
@@ -248,7 +255,7 @@ func (r *Keyring) keys() []Key {
 // validateRequest checks a request.
 func (r *Keyring) validateRequest(req Request) (Key, error) {
 	now := r.cfg.Now()
-	k := Key{Scope: req.Scope, Role: req.Role, Expires: req.Expires, Created: now, CreatedBy: req.CreatedBy}
+	k := Key{Scope: req.Scope, Role: req.Role, Expires: req.Expires, Created: now, CreatedBy: req.CreatedBy, Name: req.Name}
 	if k.Scope == "" {
 		k.Scope = Management
 	}
@@ -271,25 +278,20 @@ func (r *Keyring) validateRequest(req Request) (Key, error) {
 	case r.cfg.MaxAge > 0 && (k.Expires.IsZero() || k.Expires.Sub(now) > r.cfg.MaxAge):
 		return k, fmt.Errorf("%w expiry: the key must expire within %d days (max_apikey_expiry_days)", ErrInvalid, r.cfg.MaxAge/(24*time.Hour))
 	}
-	return k, nil
+	return k, CheckName(k.Name)
 }
 
-// Delete revokes the key with that secret or ID in a scope, Management when
-// empty.
-func (r *Keyring) Delete(ctx context.Context, secretOrID, scope string) error {
+// Delete revokes the key with that secret, ID or name in a scope, Management when empty.
+func (r *Keyring) Delete(ctx context.Context, reference, scope string) error {
 	if scope == "" {
 		scope = Management
 	}
 	if scope == logoutScope {
 		return ErrUnknown
 	}
-	hash := sha256.Sum256([]byte(secretOrID))
-	if _, ok := r.cfg.Store.Key(hash, scope); !ok {
-		for _, k := range r.cfg.Store.Keys() {
-			if k.Scope == scope && k.ID() == secretOrID {
-				hash = k.Hash
-			}
-		}
+	hash, err := r.resolveReference(reference, scope)
+	if err != nil {
+		return err
 	}
 	existed, err := r.cfg.Store.Drop(ctx, hash, scope)
 	if err == nil && !existed {

@@ -43,6 +43,13 @@ func TestRollingUpgrade(t *testing.T) {
 				if err := change(o, "10"); !errors.Is(err, state.ErrOldMember) {
 					t.Fatalf("node %d, not all upgraded: %v", o.id, err)
 				}
+				key := &state.Key{Hash: make([]byte, 32), Scope: "mgmt"}
+				if _, err := o.store.PutKey(t.Context(), key); err != nil {
+					t.Fatalf("node %d, a key without a name: %v", o.id, err)
+				}
+				if _, err := o.store.PutKey(t.Context(), &state.Key{Hash: key.GetHash(), Name: "n"}); !errors.Is(err, state.ErrOldMember) {
+					t.Fatalf("node %d, a key with a name: %v", o.id, err)
+				}
 			}
 			n.stop()
 			n.start()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -16,10 +17,18 @@ const maxCommand = 32 << 20
 // MaxRetainedSize is the highest message.Message.Size that can always be retained.
 const MaxRetainedSize = maxCommand - 4<<10
 
-// checkSize refuses a command whose encoding is too large for the log and the transport.
-func checkSize(n int) error {
-	if n > maxCommand {
-		return fmt.Errorf("size %d exceeds the limit of %d bytes: %w", n, maxCommand, ErrTooLarge)
+// maxProvision replaces maxCommand for an operator's file, which must be applied in one step. It is
+// just above the highest value of admin.max_change_size.
+const maxProvision = 61 << 20
+
+// checkSize refuses a command whose encoding of n bytes is too large for the log and the transport.
+func checkSize(c *metapb.Command, n int) error {
+	limit := maxCommand
+	if c.GetProvision() != nil {
+		limit = maxProvision
+	}
+	if n > limit {
+		return fmt.Errorf("size %d exceeds the limit of %d bytes: %w", n, limit, ErrTooLarge)
 	}
 	return nil
 }

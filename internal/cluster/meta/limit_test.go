@@ -145,6 +145,10 @@ func TestCommandTooLarge(t *testing.T) {
 	if err := n.store.ChangeSettings(t.Context(), map[string]string{"k": strings.Repeat("v", maxCommand)}, nil); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("a setting of %d bytes: %v", maxCommand, err)
 	}
+	file := state.NewCommand(&metapb.Provision{})
+	if checkSize(file, maxProvision) != nil || !errors.Is(checkSize(file, maxProvision+1), ErrTooLarge) {
+		t.Errorf("the limit of an operator's file is not %d bytes", maxProvision)
+	}
 }
 
 // TestHopelessCommands: commands without an effect take the place of those that no log can hold, so that

@@ -48,7 +48,7 @@ func (s *Store) proposeOp(ctx context.Context, o *op) (state.Result, error) {
 	if !s.isEnabled(o.cmd) {
 		return state.Result{}, state.ErrOldMember
 	}
-	if err := checkSize(proto.Size(o.cmd)); err != nil {
+	if err := checkSize(o.cmd, proto.Size(o.cmd)); err != nil {
 		return state.Result{}, err
 	}
 	began := time.Now()

@@ -196,7 +196,7 @@ func (p *proposer) setIncarnation(c *metapb.Command) {
 func (p *proposer) encode(o *op) {
 	var err error
 	if o.data, err = proto.Marshal(o.cmd); err == nil {
-		err = checkSize(len(o.data))
+		err = checkSize(o.cmd, len(o.data))
 	}
 	if err == nil {
 		return

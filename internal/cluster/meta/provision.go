@@ -3,8 +3,6 @@ package meta
 import (
 	"context"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -33,6 +31,3 @@ func (s *Store) Accounts() (t *account.Table, isCurrent bool) {
 
 // IsIsolated reports whether this node has found no leader within Config.NetsplitGrace.
 func (s *Store) IsIsolated() bool { return s.isNetsplit() }
-
-// CheckSize returns ErrTooLarge if Provision would refuse a command because of its size.
-func CheckSize(p *metapb.Provision) error { return checkSize(proto.Size(state.NewCommand(p))) }

@@ -5,6 +5,7 @@
   Role: null
   "Created (UTC)": "2027-01-15T08:00:00Z"
   "Created by": "uid 0 (root)"
+  Name: prometheus
 - Key: fedcba9876543210
   Scope: mgmt
   "Expires (UTC)": "2027-01-15T08:00:00Z"
@@ -12,3 +13,4 @@
   Role: viewer
   "Created (UTC)": "2027-01-15T08:00:00Z"
   "Created by": "evil\e[31m"
+  Name: null

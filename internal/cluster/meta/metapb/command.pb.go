@@ -3519,9 +3519,11 @@ type Key struct {
 	// viewer, operator or admin; empty for a scope without roles.
 	Role string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
 	// Unix milliseconds; 0 for a key that does not expire.
-	Expires       int64  `protobuf:"varint,4,opt,name=expires,proto3" json:"expires,omitempty"`
-	Created       int64  `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
-	CreatedBy     string `protobuf:"bytes,6,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	Expires   int64  `protobuf:"varint,4,opt,name=expires,proto3" json:"expires,omitempty"`
+	Created   int64  `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
+	CreatedBy string `protobuf:"bytes,6,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	// Since level 12: a label for people; may be empty.
+	Name          string `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3594,6 +3596,13 @@ func (x *Key) GetCreated() int64 {
 func (x *Key) GetCreatedBy() string {
 	if x != nil {
 		return x.CreatedBy
+	}
+	return ""
+}
+
+func (x *Key) GetName() string {
+	if x != nil {
+		return x.Name
 	}
 	return ""
 }
@@ -4124,7 +4133,7 @@ const file_command_proto_rawDesc = "" +
 	"created_by\x18\x05 \x01(\tR\tcreatedBy\"1\n" +
 	"\aSetting\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\x96\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xaa\x01\n" +
 	"\x03Key\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\fR\x04hash\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x12\n" +
@@ -4132,7 +4141,8 @@ const file_command_proto_rawDesc = "" +
 	"\aexpires\x18\x04 \x01(\x03R\aexpires\x12\x18\n" +
 	"\acreated\x18\x05 \x01(\x03R\acreated\x12\x1d\n" +
 	"\n" +
-	"created_by\x18\x06 \x01(\tR\tcreatedBy\"\x88\x06\n" +
+	"created_by\x18\x06 \x01(\tR\tcreatedBy\x12\x12\n" +
+	"\x04name\x18\a \x01(\tR\x04name\"\x88\x06\n" +
 	"\aSession\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +

@@ -23,7 +23,7 @@ const (
 	// LevelWills: a registration has the will of its connection, and frames between nodes name the durable
 	// sessions that they are for.
 	LevelWills
-	// LevelAccounts: the metadata has MQTT users and ACL rules.
+	// LevelAccounts: the metadata has MQTT users and ACL rules, and API keys have names.
 	LevelAccounts
 	// levelResets: a session records whether its client has received a CONNACK that reset its messages in flight.
 	levelResets
@@ -42,6 +42,10 @@ func LevelOf(c *metapb.Command) uint32 {
 		return LevelWills
 	case *metapb.Command_Provision:
 		return LevelAccounts
+	case *metapb.Command_PutKey:
+		if c.GetPutKey().GetKey().GetName() != "" {
+			return LevelAccounts
+		}
 	case *metapb.Command_SetHalf:
 		if c.GetSetHalf().GetConfirmed() {
 			return levelResets

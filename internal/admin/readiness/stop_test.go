@@ -1,4 +1,4 @@
-package clustercmd
+package readiness
 
 import (
 	"testing"
@@ -41,7 +41,7 @@ func TestSafeToStop(t *testing.T) {
 		"no quorum":           {3, func(r *pb.ShowClusterResponse, _ *pb.Member) { r.HasQuorum = false }, "the node cannot reach a majority of the cluster"},
 		"not ready":           {5, func(_ *pb.ShowClusterResponse, b *pb.Member) { b.Ready = new(false) }, "b is not ready for clients"},
 		"joining":             {4, func(_ *pb.ShowClusterResponse, b *pb.Member) { b.Role = pb.MemberRole_MEMBER_ROLE_NON_VOTER }, "b is not a voter yet"},
-		"behind":              {3, func(_ *pb.ShowClusterResponse, b *pb.Member) { b.Applied = new(uint64(7)) }, "b is behind by 3 metadata changes"},
+		"behind":              {3, func(_ *pb.ShowClusterResponse, b *pb.Member) { b.Applied = new(uint64(7)) }, "b has not applied 3 of the metadata changes yet"},
 		"spool":               {3, func(_ *pb.ShowClusterResponse, b *pb.Member) { b.SpooledBytes = 9 }, "b has not received 9 bytes of spooled messages yet"},
 	} {
 		resp := healthy(tc.size, 10)

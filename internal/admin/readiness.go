@@ -1,0 +1,42 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+)
+
+// longestWait bounds one call that waits. The caller repeats the call, and its credentials are then checked again.
+const longestWait = time.Minute
+
+type readinessService struct {
+	pb.UnsafeReadinessServiceServer // a new method must not compile until written
+	s                               *Server
+}
+
+func (r readinessService) WaitForCluster(ctx context.Context, req *pb.WaitForClusterRequest) (*pb.WaitForClusterResponse, error) {
+	if err := checkMaxWait(req.GetMaxWait().AsDuration()); err != nil {
+		return nil, err
+	}
+	return readiness.WaitForCluster(ctx, r.fetchCluster, req)
+}
+
+func (r readinessService) CheckSafeToStop(ctx context.Context, req *pb.CheckSafeToStopRequest) (*pb.CheckSafeToStopResponse, error) {
+	if err := checkMaxWait(req.GetMaxWait().AsDuration()); err != nil {
+		return nil, err
+	}
+	return readiness.CheckSafeToStop(ctx, r.fetchCluster, req)
+}
+
+func (r readinessService) fetchCluster(ctx context.Context) (*pb.ShowClusterResponse, error) {
+	return clusterService{s: r.s}.ShowCluster(ctx, &pb.ShowClusterRequest{})
+}
+
+func checkMaxWait(d time.Duration) error {
+	if d < 0 || d > longestWait {
+		return invalidArgument("max_wait", "max_wait must be between 0s and 60s; to wait longer, repeat the call")
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+// Package readiness decides whether a cluster is healthy, and whether a node can be stopped. The broker uses it
+// to answer ReadinessService, and mqadmin uses it with brokers that are too old to have that service.
+package readiness
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+)
+
+const (
+	// PollInterval is the time between two checks of the cluster.
+	PollInterval = 200 * time.Millisecond
+	// lastCheckTime is reserved before the deadline of a call. With less time, slow nodes would appear to be down.
+	lastCheckTime = 2 * time.Second
+)
+
+// Fetch returns the current state of the cluster.
+type Fetch func(context.Context) (*pb.ShowClusterResponse, error)
+
+// WaitForCluster implements the call of that name.
+func WaitForCluster(ctx context.Context, fetch Fetch, req *pb.WaitForClusterRequest) (*pb.WaitForClusterResponse, error) {
+	view, problem, err := poll(ctx, fetch, req.GetMaxWait().AsDuration(), func(view *pb.ShowClusterResponse) string {
+		if n := len(view.GetMembers()); int64(n) < int64(req.GetMembers()) {
+			return fmt.Sprintf("the cluster has only %d of %d nodes", n, req.GetMembers())
+		}
+		return FindProblems(view)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.WaitForClusterResponse{Healthy: problem == "", Problem: problem, Members: uint32(len(view.GetMembers())), Node: view.GetNode()}, nil
+}
+
+// poll fetches the state of the cluster until check finds no problem or maxWait has passed, and returns the last outcome.
+// It stops early enough for that outcome to reach the caller before the deadline of ctx.
+func poll(ctx context.Context, fetch Fetch, maxWait time.Duration, check func(*pb.ShowClusterResponse) string) (*pb.ShowClusterResponse, string, error) {
+	if deadline, ok := ctx.Deadline(); ok {
+		left := time.Until(deadline)
+		maxWait = min(maxWait, left-min(left/2, lastCheckTime))
+	}
+	for end := time.Now().Add(maxWait); ; {
+		view, err := fetch(ctx)
+		if err != nil {
+			return nil, "", err
+		}
+		problem, left := check(view), time.Until(end)
+		if problem == "" || left <= 0 {
+			return view, problem, nil
+		}
+		if !cadence.Pause(ctx, min(PollInterval, left)) {
+			return nil, "", ctx.Err()
+		}
+	}
+}
+
+// maxVoters is the number of members that vote in a large cluster. Further members are non-voters by design.
+const maxVoters = 5
+
+// FindProblems returns why the cluster is not healthy, or "".
+func FindProblems(resp *pb.ShowClusterResponse) string {
+	if slices.ContainsFunc(resp.GetParted(), func(p *pb.PartedNode) bool { return p.GetNode() == resp.GetNode() }) {
+		return "a forced recovery removed " + resp.GetNode()
+	}
+	if !resp.GetHasQuorum() {
+		return resp.GetNode() + " cannot reach a majority of the nodes"
+	}
+	voters := 0
+	for _, m := range resp.GetMembers() {
+		if m.GetRole() != pb.MemberRole_MEMBER_ROLE_NON_VOTER {
+			voters++
+		}
+	}
+	var away []string
+	for _, m := range resp.GetMembers() {
+		switch {
+		case !m.GetRunning():
+			away = append(away, m.GetNode()+" is down")
+		case m.Ready != nil && !m.GetReady():
+			away = append(away, m.GetNode()+" is not ready for clients")
+		case m.GetCordoned():
+			away = append(away, m.GetNode()+" is cordoned and accepts no new clients")
+		case m.GetDiverged():
+			away = append(away, m.GetNode()+" has diverged")
+		case m.GetRole() == pb.MemberRole_MEMBER_ROLE_NON_VOTER && voters < maxVoters:
+			away = append(away, m.GetNode()+" is not a voter yet")
+		}
+	}
+	return strings.Join(away, ", ")
+}

@@ -1,0 +1,89 @@
+package readiness
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+// catchUpTime is how long CheckSafeToStop gives the other nodes to apply the changes that exist when it starts.
+const catchUpTime = time.Second
+
+// CheckSafeToStop implements the call of that name.
+func CheckSafeToStop(ctx context.Context, fetch Fetch, req *pb.CheckSafeToStopRequest) (*pb.CheckSafeToStopResponse, error) {
+	view, problem, err := poll(ctx, fetch, max(req.GetMaxWait().AsDuration(), catchUpTime), new(stopCheck).findProblems)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.CheckSafeToStopResponse{SafeToStop: problem == "", Problem: problem, Node: view.GetNode()}, nil
+}
+
+// stopCheck judges successive states of the cluster. On a busy cluster some node is always a few changes behind,
+// so a node has caught up when it has applied the changes that the previous state had.
+type stopCheck struct {
+	previous uint64 // highest index in the previous state; 0 before the first one
+}
+
+// findProblems returns why the node that sent resp must not stop, or "".
+func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
+	var highest uint64
+	voters, remaining := 0, 0
+	for _, m := range resp.GetMembers() {
+		highest = max(highest, m.GetApplied())
+		if m.GetRole() != pb.MemberRole_MEMBER_ROLE_NON_VOTER {
+			voters++
+		}
+	}
+	required := highest
+	if c.previous > 0 {
+		required = c.previous
+	}
+	c.previous = highest
+
+	var down, behind []string
+	for _, m := range resp.GetMembers() {
+		switch {
+		case m.GetNode() == resp.GetNode():
+		case !m.GetRunning() || m.GetDiverged():
+			down = append(down, m.GetNode())
+		default:
+			if m.GetRole() == pb.MemberRole_MEMBER_ROLE_LEADER || m.GetRole() == pb.MemberRole_MEMBER_ROLE_VOTER {
+				remaining++
+			}
+			if why := describeCatchUp(m, required, voters); why != "" {
+				behind = append(behind, m.GetNode()+" "+why)
+			}
+		}
+	}
+	switch {
+	case !resp.GetHasQuorum():
+		return "the node cannot reach a majority of the cluster"
+	case remaining <= voters/2:
+		problem := fmt.Sprintf("only %d of %d voters would be running, which is not a majority", remaining, voters)
+		if down != nil {
+			problem += " (unavailable: " + strings.Join(down, ", ") + ")"
+		}
+		return problem
+	}
+	return strings.Join(behind, ", ")
+}
+
+// describeCatchUp returns the reason why a running node has not caught up with the cluster, or "" if it has.
+func describeCatchUp(m *pb.Member, required uint64, voters int) string {
+	switch {
+	case m.Ready != nil && !m.GetReady() && !m.GetCordoned():
+		return "is not ready for clients"
+	case m.GetRole() == pb.MemberRole_MEMBER_ROLE_NON_VOTER && voters < maxVoters:
+		return "is not a voter yet"
+	case m.Applied == nil:
+		return "has not reported its state"
+	case m.GetApplied() < required:
+		return fmt.Sprintf("has not applied %d of the metadata changes yet", required-m.GetApplied())
+	case m.GetSpooledBytes() > 0:
+		return fmt.Sprintf("has not received %d bytes of spooled messages yet", m.GetSpooledBytes())
+	}
+	return ""
+}

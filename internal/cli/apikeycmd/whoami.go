@@ -1,0 +1,43 @@
+package apikeycmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// NewWhoami returns the command "whoami".
+func NewWhoami(f *command.Factory) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "whoami",
+		Short: "Show your name and role as the broker sees them",
+		Long: "Prints the name under which the audit log records your commands, and your role. If you use an API key\n" +
+			"that expires, the command also prints the expiry time. It exits with 4 if the broker rejects your\n" +
+			"credentials, or if you have no role.\n\n" +
+			"The connected node always answers, even with --node, because it is the node that checks your credentials.",
+		Example: "  mqadmin whoami\n  mqadmin whoami --jq .caller_role",
+		Args:    kv.NoWords,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return showIdentity(cmd.Context(), f) },
+	}
+	command.MarkReading(cmd)
+	return cmd
+}
+
+func showIdentity(ctx context.Context, f *command.Factory) error {
+	r, err := command.Ask(ctx, f, pb.NewIdentityServiceClient, pb.IdentityServiceClient.ShowIdentity, &pb.ShowIdentityRequest{})
+	if err != nil {
+		return err
+	}
+	text, expires := fmt.Sprintf("You are %s with the role %s on %s", r.GetCaller(), r.GetCallerRole(), r.GetNode()), r.GetKey().GetExpiresAt()
+	if expires != nil {
+		text += "; the key expires at " + utc(expires)
+	}
+	return f.Summary(text, command.Figure{Name: "caller", Value: r.GetCaller()}, command.Figure{Name: "role", Value: r.GetCallerRole()},
+		command.Figure{Name: "node", Value: r.GetNode()}, command.Figure{Name: "expires_at", Value: output.Time(expires)})
+}
