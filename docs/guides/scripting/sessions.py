@@ -9,7 +9,7 @@ import urllib.request
 def sessions(url, key):
     query = {"limit": 1000}
     while True:
-        request = urllib.request.Request(f"{url}/api/v3/sessions?{urllib.parse.urlencode(query)}", headers={"x-api-key": key})
+        request = urllib.request.Request(f"{url}/api/v3/sessions?{urllib.parse.urlencode(query)}", headers={"Authorization": f"Bearer {key}"})
         with urllib.request.urlopen(request, timeout=30) as response:
             page = json.load(response)
         yield from page["rows"]

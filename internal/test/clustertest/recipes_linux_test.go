@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -48,24 +49,29 @@ func TestScriptingRecipes(t *testing.T) {
 		nodes[i] = n
 	}
 	names := strings.NewReplacer("broker@192.168.100.123", nodes[0].Discovery(), "broker@192.168.100.125", nodes[2].Name)
-	// The disk of this machine may be nearly full, and six clients that each move once need not end up even.
-	tolerated := regexp.MustCompile(`^MQADMIN WARNING - The disk|still uneven`)
-	run := func(host, heading string) {
-		block := regexp.MustCompile("(?s)### " + heading + "[^\n]*\n.*?```(?:ba)?sh\n(.*?)```").FindSubmatch(guide)
-		if block == nil || strings.Count(string(block[1]), "\n") > 5 {
-			t.Errorf("the recipe %q is missing, or longer than five lines", heading)
-			return
+	os.WriteFile(filepath.Join(dir, "cluster.yaml"), []byte("bans:\n- user: mallory\nsettings:\n  max_client_id_size: \"200\"\n"), 0o600)
+	run := func(host, heading string, maxLines int) string {
+		script := findRecipe(string(guide), heading)
+		if n := strings.Count(script, "\n"); n == 0 || n > maxLines || strings.Contains(script, "jq") {
+			t.Errorf("the recipe %q must have 1 to %d lines without jq:\n%s", heading, maxLines, script)
 		}
-		cmd := exec.CommandContext(t.Context(), "bash", "-ec", recipeShell+names.Replace(string(block[1])))
-		cmd.Env = append(os.Environ(), "BIN="+bin(), "DIR="+dir, "HOST="+host)
-		if out, err := cmd.CombinedOutput(); err != nil && !tolerated.Match(out) {
+		cmd := exec.CommandContext(t.Context(), "bash", "-ec", recipeShell+names.Replace(script))
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "BIN="+bin(), "DIR="+dir, "HOST="+host)
+		out, err := cmd.CombinedOutput()
+		if err != nil && !isTolerated(string(out)) {
 			t.Errorf("%s: %v:\n%s", heading, err, out)
 		}
+		return string(out)
 	}
-	for range 2 {
+	for round := range 2 {
 		var wg sync.WaitGroup
 		for i := range nodes {
-			wg.Go(func() { run(fmt.Sprint("mqtt", i+1), "Form a cluster") })
+			wg.Go(func() {
+				out := run(fmt.Sprint("mqtt", i+1), "Form a cluster", 3)
+				if i == 0 && strings.Contains(strings.ToLower(out), "nothing changed") != (round == 1) {
+					t.Errorf("bootstrap number %d: %s", round+1, out)
+				}
+			})
 		}
 		wg.Wait()
 	}
@@ -74,15 +80,52 @@ func TestScriptingRecipes(t *testing.T) {
 	watching, stopWatching := context.WithCancel(t.Context())
 	var watcher sync.WaitGroup
 	watcher.Go(func() { watchMajority(watching, t, nodes) })
-	for _, heading := range []string{
-		"Wait until", "Check the cluster", "Restart the nodes", "Even out", "Apply a changed", "Try a message", "Sum a metric",
-		"Disconnect clients", "Delete sessions", "Remove a node", "Remove a node",
+	for _, recipe := range []struct {
+		heading  string
+		maxLines int
+	}{
+		{"Wait until", 1},
+		{"Try a message", 1},
+		{"Check the cluster", 1},
+		{"Check that a node", 1},
+		{"Restart the nodes", 5},
+		{"Take a node out", 3}, // one line each for cordon, drain and uncordon
+		{"Even out", 1},
+		{"Apply a changed", 1},
+		{"Sum a metric", 1},
+		{"List the longest", 1},
+		{"Disconnect clients", 1},
+		{"Delete sessions", 1},
+		{"Create an API key", 1},
+		{"Remove a node", 1},
+		{"Remove a node", 1},
 	} {
-		run("mqtt1", heading)
+		run("mqtt1", recipe.heading, recipe.maxLines)
 	}
 	stopWatching()
 	watcher.Wait()
 	finish()
+}
+
+// findRecipe returns the commands of a section of the guide: its first code block, or else the first column of its table.
+func findRecipe(guide, heading string) (script string) {
+	_, section, _ := strings.Cut(guide, "\n### "+heading)
+	section, _, _ = strings.Cut(section, "\n##")
+	if block := regexp.MustCompile("(?s)```(?:ba)?sh\n(.*?)```").FindStringSubmatch(section); block != nil {
+		return block[1]
+	}
+	for _, row := range regexp.MustCompile("(?m)^\\| `(mqadmin .*?)`").FindAllStringSubmatch(section, -1) {
+		script += row[1] + "\n"
+	}
+	return script
+}
+
+// isTolerated reports whether a recipe has failed for a reason that the test cannot control. The host's disk may be
+// nearly full, and six clients that each move once need not end up evenly spread.
+func isTolerated(output string) bool {
+	problems := regexp.MustCompile(`(?m)^(warning|critical): .*`).FindAllString(output, -1)
+	isOther := func(problem string) bool { return !strings.Contains(problem, ": The disk of ") }
+	return strings.Contains(output, "still uneven") || strings.HasPrefix(output, "MQADMIN ") && problems != nil && !slices.ContainsFunc(problems, isOther)
 }
 
 // watchMajority fails the test if two nodes are down at the same time.
