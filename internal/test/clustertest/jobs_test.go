@@ -176,6 +176,7 @@ func TestJobs(t *testing.T) {
 		}
 		connect(t, who{Addr: n3.MQTT, ID: "d-new", Version: 5})
 		expectJob(t, n1, "session disconnect client_id=~^d[-0-9]", 0, `Disconnected \d\d clients`) // most have stayed
+		awaitJob(t, n3, "node cordon --dry-run", "it has 0 connected clients")
 	})
 
 	t.Run("drain and restart", func(t *testing.T) {
