@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"google.golang.org/grpc"
@@ -79,19 +80,19 @@ func (m messageService) WatchMessages(req *pb.WatchMessagesRequest, stream grpc.
 		return invalidArgument("topic", "a shared subscription would take messages away from its real subscribers; "+
 			"subscribe to the filter without $share/GROUP/")
 	}
-	ctx := stream.Context()
-	if d := req.GetDuration(); d != nil {
-		if d.AsDuration() <= 0 {
-			return invalidArgument("duration", "the duration must be positive")
-		}
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, d.AsDuration(), errEnough)
-		defer cancel()
+	duration := req.GetDuration().AsDuration()
+	if req.GetDuration() != nil && duration <= 0 {
+		return invalidArgument("duration", "the duration must be positive")
 	}
-	isSubscribed, received := false, uint32(0)
+	ctx, cancel := context.WithCancelCause(stream.Context())
+	defer cancel(nil)
+	received := uint32(0)
 	err := m.s.cfg.Jobs.Messages.Watch(ctx, req.GetMountpoint(), req.GetTopic(), func(p *packet.Publish) error {
 		if p == nil {
-			isSubscribed = true
+			if duration > 0 { // the time that subscribing took does not count
+				timer := time.AfterFunc(duration, func() { cancel(errEnough) })
+				context.AfterFunc(ctx, func() { timer.Stop() })
+			}
 			return stream.Send(&pb.WatchMessagesResponse{})
 		}
 		err := stream.Send(&pb.WatchMessagesResponse{Messages: []*pb.ReceivedMessage{{Topic: p.Topic, Payload: p.Payload, Retained: p.Retain}}})
@@ -100,7 +101,7 @@ func (m messageService) WatchMessages(req *pb.WatchMessagesRequest, stream grpc.
 		}
 		return err
 	})
-	if errors.Is(err, errEnough) || isSubscribed && errors.Is(context.Cause(ctx), errEnough) {
+	if errors.Is(err, errEnough) || errors.Is(context.Cause(ctx), errEnough) {
 		return nil
 	}
 	return err

@@ -36,7 +36,7 @@ func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn 
 		return err
 	}
 	listener := &session.Listener{
-		Name: "sub", Type: admin.WatchListener, Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{},
+		Name: "sub", Type: admin.WatchListener, Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{IsObserver: true},
 	}
 	near, far := bridge.Pipe()
 	go a.b.sessions.Serve(far, &session.ListenerInfo{Listener: listener, Chain: hooks.Default()}, func() {}) // ends with the connection

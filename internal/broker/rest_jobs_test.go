@@ -165,3 +165,19 @@ func TestChangeSizeLimit(t *testing.T) {
 		}
 	}
 }
+
+// Neither the message that "sub --count 1" prints nor those that it leaves unread are losses.
+func TestWatchingMessagesLosesNone(t *testing.T) {
+	b := serveBroker(t, allModules)
+	admin := key(t, b, apikey.Management, "")
+	for i := range 3 {
+		callREST(t, b, admin, "POST /messages", fmt.Sprintf(`{"topic":"a/%d","payload":"aGk=","retain":true,"qos":1}`, i))
+	}
+	if _, answer := callREST(t, b, admin, "POST /messages/watch", `{"topic":"a/#","count":1}`); strings.Count(answer, "aGk=") != 1 {
+		t.Fatal(answer)
+	}
+	await(t, "the session has ended", func() bool { return metric(b, "queue_teardown") == 1 })
+	if _, answer := callREST(t, b, admin, "GET /losses", ""); strings.Contains(answer, "session_ended") || metric(b, "queue_message_unhandled") != 0 {
+		t.Error(answer)
+	}
+}

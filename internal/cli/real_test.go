@@ -149,7 +149,7 @@ func TestRealScript(t *testing.T) {
 		t.Cleanup(func() { n.end(t) })
 	}
 	env["CLUSTER"] = regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(run(t, nodes[0], "cluster", "show", "--wide"))
-	for _, group := range []string{"join_", "", "messages_", "stop_", "alone_"} {
+	for _, group := range []string{"join_", "", "stop_", "alone_"} {
 		t.Run("scripts "+group, func(t *testing.T) { scripts(t, nodes, env, files(t, group)) })
 	}
 }

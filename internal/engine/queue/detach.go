@@ -33,6 +33,8 @@ type DetachOptions struct {
 	Will *Will
 	// Reason is the reason shown to operators.
 	Reason string
+	// IsObserver says that the client only watched messages, so those left at the end of its session are not losses.
+	IsObserver bool
 }
 
 // Detach releases the queue of the connection. It returns false if the queue already
@@ -67,7 +69,11 @@ func (q *Queue) endConnection(o DetachOptions) {
 	}
 	if q.expiry = o.Expiry; q.expiry == 0 {
 		q.absence.will = o.Will
-		q.deleteSession(packet.NormalDisconnection, endDeleted)
+		cause := endDeleted
+		if o.IsObserver {
+			cause = endObserved
+		}
+		q.deleteSession(packet.NormalDisconnection, cause)
 		return
 	}
 	q.trim()

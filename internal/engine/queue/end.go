@@ -15,6 +15,7 @@ const (
 	endDeleted  = iota // by its expiry, its client or an administrator
 	endReplaced        // by a clean start
 	endMoved           // its messages are in another queue, here or on another node
+	endObserved        // see DetachOptions.IsObserver
 )
 
 // endSession deletes the session on this node. It reports whether there was one.
@@ -49,7 +50,7 @@ func (q *Queue) deleteSession(reason packet.Reason, cause int) {
 	}
 	var groupMessages []Delivery
 	var redispatchID message.SessionID // queue with the messages for other members of shared groups
-	if cause != endMoved {
+	if cause != endMoved && cause != endObserved {
 		redispatched := q.hasRedispatchable()
 		if redispatched {
 			redispatchID = q.m.redispatcher.newQueueID(q.id, endedSeparator)

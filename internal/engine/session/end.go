@@ -87,7 +87,7 @@ func (c *conn) detachSession(e *closeReason) {
 	if c.attachment != nil {
 		c.attachment.Detach(queue.DetachOptions{
 			Expiry: c.expiry, HasDefaultExpiry: c.version != packet.V5 && c.expiry == c.settings.PersistentExpiry,
-			Will: c.will, Reason: shorten(e.describe(c.keepAlive)),
+			Will: c.will, Reason: shorten(e.describe(c.keepAlive)), IsObserver: c.listener.Internal != nil && c.listener.Internal.IsObserver,
 		})
 	}
 	if !c.m.removeUnlessLast(c) {

@@ -19,6 +19,8 @@ type Internal struct {
 	Offline bool
 	// ResetInFlight discards the state of QoS 2 in both directions first, see queue.Queue.ResetInFlight.
 	ResetInFlight bool
+	// IsObserver marks a client that only watches messages, see queue.DetachOptions.
+	IsObserver bool
 }
 
 // adjustSettings returns the settings for a connection. It returns s itself for a client, whose
