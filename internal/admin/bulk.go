@@ -23,17 +23,24 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// SessionCloser ends sessions of this node. Both methods do nothing, and return false, if the session
+// SessionCloser ends sessions of this node. DisconnectIf and DeleteIf skip a session that
 // has been registered again since the given epoch. *cluster.Cluster implements it.
 type SessionCloser interface {
 	DisconnectIf(id message.SessionID, epoch message.Epoch, reason packet.Reason, serverReference string) bool
-	DeleteIf(ctx context.Context, id message.SessionID, epoch message.Epoch) (bool, error)
+	DeleteIf(ctx context.Context, ids []message.SessionID, epochs []message.Epoch, report func(i int, isGone bool)) error
 	// AwaitRecordedEnds waits until the cluster knows of all connections that have ended.
 	AwaitRecordedEnds(ctx context.Context)
 }
 
 // defaultCloseRate is the number of sessions per second that a node closes or deletes.
-const defaultCloseRate = 2500
+const defaultCloseRate = 2000
+
+// Offline sessions are deleted in groups. One write to the disk serves a whole group, and between the groups
+// the job does not compete with clients.
+const (
+	groupsPerSecond = 4
+	maxDeleteGroup  = 500
+)
 
 // selected is a session as it was when it matched a condition.
 type selected struct {
@@ -73,6 +80,21 @@ func forEachPaced(ctx context.Context, list []selected, rate uint32, fn func(sel
 
 // maxCatchUp limits the burst with which forEachPaced makes up for a delay.
 const maxCatchUp = 100 * time.Millisecond
+
+// forEachGroup calls fn for one group of sessions after the other, with at most rate sessions per second. The first error stops it.
+func forEachGroup(ctx context.Context, list []selected, rate uint32, fn func([]selected) error) error {
+	next := time.Now()
+	for group := range slices.Chunk(list, int(min(max(rate/groupsPerSecond, 1), maxDeleteGroup))) {
+		if cadence.Pause(ctx, time.Until(next)); ctx.Err() != nil {
+			return ctx.Err()
+		}
+		next = time.Now().Add(time.Duration(len(group)) * time.Second / time.Duration(rate))
+		if err := fn(group); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // tally sums up the progress of concurrent work, and reports it at intervals.
 type tally struct {
@@ -224,11 +246,18 @@ func (b bulkService) closeHere(ctx context.Context, req *pb.CloseSessionsRequest
 		return result, nil
 	}
 	t.add(0, uint64(len(list)))
-	closer := b.s.cfg.Jobs.Sessions
-	err := forEachPaced(ctx, list, cmp.Or(req.GetRate(), defaultCloseRate), func(s selected) (err error) {
-		isDisconnected, isDeleted := s.isOnline && closer.DisconnectIf(s.id, s.epoch, packet.AdministrativeAction, ""), false
+	closer, rate := b.s.cfg.Jobs.Sessions, cmp.Or(req.GetRate(), defaultCloseRate)
+	var online []selected
+	for _, s := range list {
+		if s.isOnline {
+			online = append(online, s)
+		}
+	}
+	offline := slices.DeleteFunc(list, func(s selected) bool { return s.isOnline })
+	err := forEachPaced(ctx, online, rate, func(s selected) (err error) { // one by one, so that the clients do not all reconnect at once
+		isDisconnected, isDeleted := closer.DisconnectIf(s.id, s.epoch, packet.AdministrativeAction, ""), false
 		if isDeleting(req) {
-			isDeleted, err = closer.DeleteIf(ctx, s.id, s.epoch)
+			err = b.deleteGroup(ctx, []selected{s}, func(_ selected, isGone bool) { isDeleted = isGone })
 		}
 		if err == nil || isDisconnected {
 			count(s, isDisconnected, isDeleted)
@@ -236,7 +265,22 @@ func (b bulkService) closeHere(ctx context.Context, req *pb.CloseSessionsRequest
 		t.add(1, 0)
 		return err
 	})
-	return result, err
+	if err != nil {
+		return result, err
+	}
+	return result, forEachGroup(ctx, offline, rate, func(group []selected) error { // a request that only disconnects selects none of these
+		defer t.add(uint64(len(group)), 0)
+		return b.deleteGroup(ctx, group, func(s selected, isGone bool) { count(s, false, isGone) })
+	})
+}
+
+// deleteGroup deletes sessions, and calls report for each one whose outcome is known.
+func (b bulkService) deleteGroup(ctx context.Context, group []selected, report func(s selected, isGone bool)) error {
+	ids, epochs := make([]message.SessionID, len(group)), make([]message.Epoch, len(group))
+	for i, s := range group {
+		ids[i], epochs[i] = s.id, s.epoch
+	}
+	return b.s.cfg.Jobs.Sessions.DeleteIf(ctx, ids, epochs, func(i int, isGone bool) { report(group[i], isGone) })
 }
 
 func (b bulkService) closeOn(ctx context.Context, node string, req *pb.CloseSessionsRequest, t *tally) (result *pb.CloseSessionsResult, err error) {

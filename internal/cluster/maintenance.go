@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -43,27 +44,29 @@ func (c *Cluster) DisconnectIf(id message.SessionID, epoch message.Epoch, reason
 	})
 }
 
-// DeleteIf deletes a session of this node unless it has been registered again since epoch, and reports whether it is gone.
-// The metadata compares the epoch too, so a client that connects to any node in the meantime keeps its session.
-func (c *Cluster) DeleteIf(ctx context.Context, id message.SessionID, epoch message.Epoch) (bool, error) {
-	s, ok := c.cfg.Meta.Session(id)
-	switch {
-	case !ok: // a clean session ends with its connection
-		return true, nil
-	case s.Owner != c.cfg.Self || !s.HasEpoch(epoch):
-		return false, nil
-	case !c.cfg.Meta.Status().Quorum:
-		return false, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "the node can no longer reach a majority of the cluster, so "+
-			"it has stopped deleting sessions")
+// DeleteIf deletes sessions of this node, except those that have been registered again since their epoch in epochs. It calls
+// report with the index of each session whose outcome is known, and returns the first error of the others. The metadata compares
+// the epoch too, so a client that connects to any node in the meantime keeps its session.
+func (c *Cluster) DeleteIf(ctx context.Context, ids []message.SessionID, epochs []message.Epoch, report func(i int, isGone bool)) (err error) {
+	list, indexes := make([]*state.Session, 0, len(ids)), make([]int, 0, len(ids))
+	for i, id := range ids {
+		if s, ok := c.cfg.Meta.Session(id); ok && s.Owner == c.cfg.Self && s.HasEpoch(epochs[i]) {
+			list, indexes = append(list, s), append(indexes, i)
+		} else {
+			report(i, !ok) // a clean session ends with its connection
+		}
 	}
-	switch _, err := c.cfg.Meta.DeleteSession(ctx, id, s.Epoch); {
-	case err == nil, errors.Is(err, state.ErrNoSession):
-		return true, nil
-	case isSessionGone(err):
-		return false, nil
-	default:
-		return false, err
+	if len(list) > 0 && !c.cfg.Meta.Status().Quorum {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "the node can no longer reach a majority of the cluster, so it has stopped deleting sessions")
 	}
+	for i, failure := range c.cfg.Meta.DeleteSessions(ctx, list) {
+		if failure == nil || isSessionGone(failure) {
+			report(indexes[i], failure == nil || errors.Is(failure, state.ErrNoSession))
+		} else {
+			err = cmp.Or(err, failure)
+		}
+	}
+	return err
 }
 
 // DescribeMember returns the id of a member, and the number of durable sessions that may have messages on it.

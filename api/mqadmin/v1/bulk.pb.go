@@ -92,7 +92,7 @@ type CloseSessionsRequest struct {
 	// If set, only sessions that have been offline for at least this long are selected.
 	OfflineFor *durationpb.Duration `protobuf:"bytes,4,opt,name=offline_for,json=offlineFor,proto3" json:"offline_for,omitempty"`
 	// Maximum number of sessions that each node processes per second. The default
-	// is 2500.
+	// is 2000.
 	Rate uint32 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
 	// If true, the call only counts the matching sessions and changes nothing.
 	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

@@ -40,7 +40,7 @@ type bulkOptions struct {
 }
 
 func (o *bulkOptions) bind(cmd *cobra.Command) {
-	cmd.Flags().Uint32Var(&o.rate, "rate", 0, "maximum number of sessions per second on each node (default 2500)")
+	cmd.Flags().Uint32Var(&o.rate, "rate", 0, "maximum number of sessions per second on each node (default 2000)")
 	command.AddDryRun(cmd, &o.dryRun)
 	command.MarkDestructive(cmd)
 }

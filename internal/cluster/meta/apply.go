@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -60,7 +61,7 @@ func (s *Store) applyEntry(n *node, l *raft.Log) error {
 func (s *Store) applyCommands(n *node, l *raft.Log, commands []*metapb.Command) (done []appliedOp, events []state.Event, awaited bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, c := range commands {
+	for i, c := range commands {
 		r, err := n.state.Apply(l.Index, c)
 		if err != nil {
 			return nil, nil, false, err
@@ -71,7 +72,7 @@ func (s *Store) applyCommands(n *node, l *raft.Log, commands []*metapb.Command) 
 			continue
 		}
 		if o := s.proposer.onApplied(c, r); o != nil {
-			done = append(done, appliedOp{o, r})
+			done = append(slices.Grow(done, len(commands)-i), appliedOp{o, r}) // results are large, so allocate only once
 		}
 	}
 	if o, ok := n.state.Origin(s.self()); ok && !s.mode.isJoining() {

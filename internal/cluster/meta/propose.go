@@ -45,15 +45,31 @@ func (s *Store) proposeForSession(ctx context.Context, id message.SessionID, dur
 
 // proposeOp is propose for a command with its own conditions.
 func (s *Store) proposeOp(ctx context.Context, o *op) (state.Result, error) {
+	p, err := s.startOp(ctx, o)
+	if err != nil {
+		return state.Result{}, err
+	}
+	return s.awaitOp(ctx, p)
+}
+
+// startedOp is an op in the queue of the proposer. Its caller must pass it to awaitOp.
+type startedOp struct {
+	op    *op
+	done  <-chan state.Result
+	began time.Time
+}
+
+// startOp adds an op to the queue of the proposer.
+func (s *Store) startOp(ctx context.Context, o *op) (startedOp, error) {
 	if !s.isEnabled(o.cmd) {
-		return state.Result{}, state.ErrOldMember
+		return startedOp{}, state.ErrOldMember
 	}
 	if err := checkSize(o.cmd, proto.Size(o.cmd)); err != nil {
-		return state.Result{}, err
+		return startedOp{}, err
 	}
 	began := time.Now()
 	if err := s.proposer.acquirePermit(ctx, s.ctx.Done(), o); err != nil {
-		return state.Result{}, err
+		return startedOp{}, err
 	}
 	done := make(chan state.Result, 1)
 	o.done = done
@@ -61,17 +77,22 @@ func (s *Store) proposeOp(ctx context.Context, o *op) (state.Result, error) {
 		if errors.Is(err, ErrOverlayFull) {
 			s.counters.overlayRefusals.Inc()
 		}
-		return state.Result{}, err
+		return startedOp{}, err
 	}
+	return startedOp{o, done, began}, nil
+}
+
+// awaitOp returns the result of an op, or abandons the op when ctx ends.
+func (s *Store) awaitOp(ctx context.Context, p startedOp) (state.Result, error) {
 	select {
-	case r := <-done:
-		s.counters.latency.propose.Since(began)
+	case r := <-p.done:
+		s.counters.latency.propose.Since(p.began)
 		return r, r.Err
 	case <-ctx.Done():
 	case <-s.ctx.Done():
 	}
-	if !s.proposer.abandon(o) {
-		r := <-done
+	if !s.proposer.abandon(p.op) {
+		r := <-p.done
 		return r, r.Err
 	}
 	if s.ctx.Err() != nil {
@@ -158,6 +179,27 @@ func (s *Store) DeleteSession(ctx context.Context, id message.SessionID, e messa
 	return s.proposeChange(ctx, &metapb.DeleteSession{
 		Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: state.EpochToPB(e),
 	}, Options{WithoutQuorum: true})
+}
+
+// DeleteSessions is DeleteSession for the ids and epochs of several sessions, and returns an error or nil for each.
+// It proposes all deletions before it waits for one, so that they share entries of the log.
+func (s *Store) DeleteSessions(ctx context.Context, list []*state.Session) []error {
+	o := Options{WithoutQuorum: true}
+	for _, cur := range list {
+		s.removeExcessSubs(ctx, cur.ID, cur.Epoch, o)
+	}
+	started, errs := make([]startedOp, len(list)), make([]error, len(list))
+	for i, cur := range list {
+		started[i], errs[i] = s.startOp(ctx, newOp(&metapb.DeleteSession{
+			Mountpoint: cur.ID.Mountpoint, Client: cur.ID.ClientID, Epoch: state.EpochToPB(cur.Epoch),
+		}, o))
+	}
+	for i, p := range started {
+		if errs[i] == nil {
+			_, errs[i] = s.awaitOp(ctx, p)
+		}
+	}
+	return errs
 }
 
 // Subscribe adds or replaces subscriptions of a durable session, in parts. existed reports for each

@@ -1,9 +1,11 @@
 package meta
 
 import (
+	"errors"
 	"sync"
 	"testing"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -28,4 +30,22 @@ func TestRacingRegistrations(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+// Each deletion of a group has its own condition and its own result.
+func TestDeleteSessions(t *testing.T) {
+	n := cluster(t, 1)[0]
+	var list []*state.Session
+	for _, name := range []string{"a", "returns", "c"} {
+		mustRegister(t, n, durable(name), Options{})
+		s, _ := n.store.Session(durable(name).ID)
+		list = append(list, s)
+	}
+	mustRegister(t, n, durable("returns"), Options{})
+	for i, err := range n.store.DeleteSessions(t.Context(), list) {
+		want := map[bool]error{true: state.ErrStaleEpoch}[i == 1]
+		if _, exists := n.store.Session(list[i].ID); !errors.Is(err, want) || exists != (want != nil) {
+			t.Errorf("%s: exists %v, %v", list[i].ID, exists, err)
+		}
+	}
 }
