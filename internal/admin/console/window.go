@@ -17,11 +17,11 @@ type timeRange struct {
 
 func timeRanges() []timeRange {
 	return []timeRange{
-		{"5m", "5 min", 5 * time.Minute, []string{"5 min ago", "4", "3", "2", "1", "now"}},
-		{"15m", "15 min", 15 * time.Minute, []string{"15 min ago", "10", "5", "now"}},
-		{"1h", "1 hour", time.Hour, []string{"60 min ago", "45", "30", "15", "now"}},
-		{"6h", "6 hours", 6 * time.Hour, []string{"6 h ago", "4", "2", "now"}},
-		{"24h", "24 hours", 24 * time.Hour, []string{"24 h ago", "18", "12", "6", "now"}},
+		{"5m", "5 min", 5 * time.Minute, []string{"−5 min", "−4", "−3", "−2", "−1", "now"}},
+		{"15m", "15 min", 15 * time.Minute, []string{"−15 min", "−10", "−5", "now"}},
+		{"1h", "1 hour", time.Hour, []string{"−60 min", "−45", "−30", "−15", "now"}},
+		{"6h", "6 hours", 6 * time.Hour, []string{"−6 h", "−4", "−2", "now"}},
+		{"24h", "24 hours", 24 * time.Hour, []string{"−24 h", "−18", "−12", "−6", "now"}},
 	}
 }
 
