@@ -127,7 +127,7 @@ func TestGuides(t *testing.T) {
 	skipShort(t)
 	certificates := examples(t, "docs/guides/tls.md")[0]
 	for page, programs := range map[string][]string{
-		"access": {"python3", "psql"}, "bridges": {"mosquitto"}, "integrate": {"curl"}, "scripting": {"python3"}, "settings": nil, "tls": nil,
+		"access": {"python3", "psql"}, "bridges": {"mosquitto"}, "integrate": {"curl"}, "scripting": {"python3", "curl"}, "settings": nil, "tls": nil,
 	} {
 		t.Run(page, func(t *testing.T) {
 			for _, name := range append(programs, "mosquitto_pub", "mosquitto_sub", "openssl", "bash") {

@@ -165,7 +165,7 @@ func TestJobs(t *testing.T) {
 		if cmd.Wait(); cmd.ProcessState.ExitCode() != 130 {
 			t.Fatalf("after Ctrl-C: %v: %s", cmd.ProcessState, cmd.Stderr)
 		}
-		awaitJob(t, n3, "audit show method=DrainNode --format csv", "Canceled") // the entry is written when the call has ended
+		awaitJob(t, n3, "audit show --method DrainNode --format csv", "context canceled") // the entry is written when the call has ended
 		expectClosedPort(t, n3)
 		expectJob(t, n3, "node uncordon", 0, "Uncordoned")
 

@@ -49,7 +49,7 @@ func TestScriptingRecipes(t *testing.T) {
 		nodes[i] = n
 	}
 	names := strings.NewReplacer("broker@192.168.100.123", nodes[0].Discovery(), "broker@192.168.100.125", nodes[2].Name)
-	os.WriteFile(filepath.Join(dir, "cluster.yaml"), []byte("bans:\n- user: mallory\nsettings:\n  max_client_id_size: \"200\"\n"), 0o600)
+	os.WriteFile(filepath.Join(dir, "cluster.yaml"), []byte("bans:\n- user: mallory\n"), 0o600)
 	run := func(host, heading string, maxLines int) string {
 		script := findRecipe(string(guide), heading)
 		if n := strings.Count(script, "\n"); n == 0 || n > maxLines || strings.Contains(script, "jq") {
