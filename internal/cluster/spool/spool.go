@@ -77,7 +77,12 @@ func logName(node message.NodeID) string { return logPrefix + node.String() }
 // Nodes lists the nodes for which frames are on disk.
 func (s *Spool) Nodes() ([]message.NodeID, error) { return listNodes(s.Store) }
 
-func listNodes(store *msgstore.Store) ([]message.NodeID, error) {
+// Logs lists the logs of a message store or of its snapshot.
+type Logs interface {
+	Logs() ([]string, error)
+}
+
+func listNodes(store Logs) ([]message.NodeID, error) {
 	names, err := store.Logs()
 	var nodes []message.NodeID
 	for _, name := range names {

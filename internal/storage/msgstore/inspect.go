@@ -89,8 +89,8 @@ func (how Inspection) nextGroup(records []listedRecord) (n, size int) {
 }
 
 // readOnce is read for data that will not be needed again.
-func (s *Store) readOnce(fn func(db *pebble.DB) error) error {
-	return s.read("inspecting queue", func(db *pebble.DB) error {
+func (s *Store) readOnce(doing string, fn func(db *pebble.DB) error) error {
+	return s.read(doing, func(db *pebble.DB) error {
 		cached := s.cache.Size()
 		err := fn(db)
 		if s.cache.Size() > max(cached, smallCache) {
@@ -102,7 +102,7 @@ func (s *Store) readOnce(fn func(db *pebble.DB) error) error {
 
 // listRecords returns the next records of a queue without reading their shared messages.
 func (s *Store) listRecords(sid message.SessionID, from uint64) (records []listedRecord, err error) {
-	err = s.readOnce(func(db *pebble.DB) error {
+	err = s.readOnce("inspecting queue", func(db *pebble.DB) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err
@@ -119,7 +119,7 @@ func (s *Store) listRecords(sid message.SessionID, from uint64) (records []liste
 
 // inspectRecords reads the messages of records. It skips those that were dequeued after they were listed.
 func (s *Store) inspectRecords(records []listedRecord, maxPayload int) (out []Inspected, err error) {
-	err = s.readOnce(func(db *pebble.DB) error {
+	err = s.readOnce("inspecting queue", func(db *pebble.DB) error {
 		for _, r := range records {
 			m, err := r.inspect(db, maxPayload)
 			if err != nil {

@@ -23,10 +23,11 @@ type instance struct {
 	exited chan struct{} // the committer has returned
 	wg     sync.WaitGroup
 
-	// mu guards group and disowned.
-	mu       sync.Mutex
-	group    []*Batch // being committed
-	disowned bool
+	// mu guards group, disowned and snapshots.
+	mu        sync.Mutex
+	group     []*Batch // being committed
+	disowned  bool
+	snapshots []*Snapshot // that are open
 
 	state // the committer's
 }
@@ -113,6 +114,8 @@ func (in *instance) run() {
 			if len(in.purges) == 0 {
 				in.s.pending.gather(len(batches), time.Since(began))
 			}
+		case p := <-in.s.pauses:
+			in.pause(p)
 		case <-work:
 		}
 		if len(in.purges) > 0 && in.db.Err() == nil {
@@ -186,11 +189,13 @@ func (in *instance) disown() []*Batch {
 // close closes the database in order.
 func (in *instance) close() error {
 	in.wg.Wait()
+	in.closeSnapshots()
 	return in.db.Close()
 }
 
 // abandon closes an instance that has failed.
 func (in *instance) abandon() {
 	in.wg.Wait()
+	in.closeSnapshots()
 	in.db.Abandon()
 }

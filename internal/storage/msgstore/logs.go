@@ -9,23 +9,27 @@ import (
 
 // Logs returns the names of all logs that have records.
 func (s *Store) Logs() (names []string, err error) {
-	err = s.read("listing logs", func(db *pebble.DB) error {
-		names = nil
-		it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyLog}, UpperBound: []byte{keyLog + 1}})
-		if err != nil {
-			return err
-		}
-		for ok := it.First(); ok; ok = it.SeekGE(after(appendLogRange(nil, names[len(names)-1]))) {
-			key := it.Key()[1:]
-			length, n := binary.Uvarint(key)
-			if n <= 0 || length > uint64(len(key)-n) {
-				return firstError(fmt.Errorf("malformed key %x", it.Key()), it.Close())
-			}
-			names = append(names, string(key[n:n+int(length)]))
-		}
-		return it.Close()
+	err = s.read("listing logs", func(db *pebble.DB) (err error) {
+		names, err = listLogs(db)
+		return err
 	})
 	return names, err
+}
+
+func listLogs(db pebble.Reader) (names []string, err error) {
+	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyLog}, UpperBound: []byte{keyLog + 1}})
+	if err != nil {
+		return nil, err
+	}
+	for ok := it.First(); ok; ok = it.SeekGE(after(appendLogRange(nil, names[len(names)-1]))) {
+		key := it.Key()[1:]
+		length, n := binary.Uvarint(key)
+		if n <= 0 || length > uint64(len(key)-n) {
+			return nil, firstError(fmt.Errorf("malformed key %x", it.Key()), it.Close())
+		}
+		names = append(names, string(key[n:n+int(length)]))
+	}
+	return names, it.Close()
 }
 
 // ReadLog returns up to limit records of a log from sequence from on.

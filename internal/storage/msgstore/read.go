@@ -29,7 +29,7 @@ func (s *Store) read(doing string, fn func(db *pebble.DB) error) error {
 }
 
 // value returns a copy of the value under key, nil for none.
-func value(db *pebble.DB, key []byte) ([]byte, error) {
+func value(db pebble.Reader, key []byte) ([]byte, error) {
 	v, closer, err := db.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
@@ -42,12 +42,12 @@ func value(db *pebble.DB, key []byte) ([]byte, error) {
 }
 
 // each calls fn for the pairs in a range until it returns false.
-func each(db *pebble.DB, lower, upper []byte, fn func(key, value []byte) (bool, error)) error {
+func each(db pebble.Reader, lower, upper []byte, fn func(key, value []byte) (bool, error)) error {
 	return iterate(db, lower, upper, false, fn)
 }
 
 // iterate is each in either direction.
-func iterate(db *pebble.DB, lower, upper []byte, backwards bool, fn func(key, value []byte) (bool, error)) error {
+func iterate(db pebble.Reader, lower, upper []byte, backwards bool, fn func(key, value []byte) (bool, error)) error {
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func iterate(db *pebble.DB, lower, upper []byte, backwards bool, fn func(key, va
 }
 
 // readHeader returns the header of the session; ok is false for none.
-func readHeader(db *pebble.DB, sid message.SessionID) (h header, ok bool, err error) {
+func readHeader(db pebble.Reader, sid message.SessionID) (h header, ok bool, err error) {
 	v, err := value(db, appendSessionKey(nil, keyHeader, sid))
 	if err != nil || v == nil {
 		return header{}, false, err
@@ -145,7 +145,7 @@ func (s *Store) readPage(sid message.SessionID, from, below uint64, limit int, b
 
 // readStored completes a queue record with its message; that is nil when the
 // record was dequeued after the iteration began.
-func readStored(db *pebble.DB, key, v []byte) (Stored, error) {
+func readStored(db pebble.Reader, key, v []byte) (Stored, error) {
 	st := Stored{Seq: keySeq(key)}
 	r, err := decodeRecord(v)
 	if err != nil {
@@ -166,7 +166,7 @@ func readStored(db *pebble.DB, key, v []byte) (Stored, error) {
 }
 
 // checkDequeued returns an error if the queue record under key still exists although its shared message does not.
-func checkDequeued(db *pebble.DB, key []byte, id message.ID) error {
+func checkDequeued(db pebble.Reader, key []byte, id message.ID) error {
 	if still, err := value(db, key); err != nil || still == nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func checkDequeued(db *pebble.DB, key []byte, id message.ID) error {
 }
 
 // readMessage returns a shared message, nil for none. It copies a payload, which may be large, once.
-func readMessage(db *pebble.DB, id message.ID) (*message.Message, error) {
+func readMessage(db pebble.Reader, id message.ID) (*message.Message, error) {
 	v, closer, err := db.Get(appendMessageKey(nil, id))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil //nolint:nilnil // none is no error

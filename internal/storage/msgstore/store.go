@@ -30,6 +30,7 @@ type Store struct {
 	in *instance // nil while unavailable
 
 	pending   pending
+	pauses    chan pause     // to the committer
 	callbacks serial.Tasks   // of finished groups, in their order; the next fsync begins while they run, and one that waits in Commit for room does not delay it
 	calling   sync.WaitGroup // the goroutine of callbacks
 	full      atomic.Bool    // the disk has less than MinFreeBytes
@@ -53,7 +54,7 @@ func Open(c Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening message store %s: cannot lock it (is another broker running on it?): %w", c.Dir, err)
 	}
-	s := &Store{c: c, log: c.Logger, lock: lock, cache: pebble.NewCache(c.CacheBytes)}
+	s := &Store{c: c, log: c.Logger, lock: lock, cache: pebble.NewCache(c.CacheBytes), pauses: make(chan pause)}
 	s.pending.init(c.PendingBytes)
 	s.register(c.Metrics)
 	in, err := s.openInstance()

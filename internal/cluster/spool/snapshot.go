@@ -1,0 +1,21 @@
+package spool
+
+import (
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// ReadSnapshot calls fn with the frames of each spool in a snapshot, oldest first. If fn returns false, the rest of that
+// spool is skipped.
+func ReadSnapshot(snapshot *msgstore.Snapshot, fn func(node message.NodeID, frame []byte) (more bool, err error)) error {
+	nodes, err := listNodes(snapshot)
+	if err != nil {
+		return err
+	}
+	for _, node := range nodes {
+		if err := snapshot.ReadLog(logName(node), func(frame []byte) (bool, error) { return fn(node, frame) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
