@@ -110,7 +110,7 @@ func (c *Cluster) NoteUser(ctx context.Context, s session.Subject, u *message.Us
 // sessionError converts errors of meta into those of session.
 func sessionError(err error) error {
 	switch {
-	case errors.Is(err, meta.ErrNoQuorum), errors.Is(err, meta.ErrOverlayFull):
+	case errors.Is(err, meta.ErrNoQuorum), errors.Is(err, meta.ErrOverlayFull), errors.Is(err, state.ErrRestoring):
 		return fmt.Errorf("%w: %w", session.ErrNotReady, err)
 	case errors.Is(err, state.ErrStaleEpoch), errors.Is(err, state.ErrSuperseded):
 		return fmt.Errorf("%w: %w", session.ErrTakenOver, err)

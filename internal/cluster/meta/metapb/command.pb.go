@@ -170,6 +170,7 @@ type Command struct {
 	//	*Command_DropBan
 	//	*Command_DropWill
 	//	*Command_Provision
+	//	*Command_SetRestore
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -533,6 +534,15 @@ func (x *Command) GetProvision() *Provision {
 	return nil
 }
 
+func (x *Command) GetSetRestore() *SetRestore {
+	if x != nil {
+		if x, ok := x.Op.(*Command_SetRestore); ok {
+			return x.SetRestore
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -666,6 +676,11 @@ type Command_Provision struct {
 	Provision *Provision `protobuf:"bytes,50,opt,name=provision,proto3,oneof"`
 }
 
+type Command_SetRestore struct {
+	// At the level of restores.
+	SetRestore *SetRestore `protobuf:"bytes,60,opt,name=set_restore,json=setRestore,proto3,oneof"`
+}
+
 func (*Command_Bootstrap) isCommand_Op() {}
 
 func (*Command_PutMember) isCommand_Op() {}
@@ -727,6 +742,8 @@ func (*Command_DropBan) isCommand_Op() {}
 func (*Command_DropWill) isCommand_Op() {}
 
 func (*Command_Provision) isCommand_Op() {}
+
+func (*Command_SetRestore) isCommand_Op() {}
 
 // User is the name that a client gave, or that it gave none.
 type User struct {
@@ -2351,7 +2368,9 @@ type ImportSession struct {
 	Session       *Session               `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	Subscriptions []*Subscription        `protobuf:"bytes,2,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	// Since level 11.
-	Will          *Will `protobuf:"bytes,3,opt,name=will,proto3" json:"will,omitempty"`
+	Will *Will `protobuf:"bytes,3,opt,name=will,proto3" json:"will,omitempty"`
+	// At the level of restores. If not 0, the command has no effect unless this restore is unfinished.
+	Restore       uint64 `protobuf:"fixed64,4,opt,name=restore,proto3" json:"restore,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2407,6 +2426,67 @@ func (x *ImportSession) GetWill() *Will {
 	return nil
 }
 
+func (x *ImportSession) GetRestore() uint64 {
+	if x != nil {
+		return x.Restore
+	}
+	return 0
+}
+
+// SetRestore begins or finishes the restore of a backup.
+type SetRestore struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A random number that identifies the restore.
+	Id            uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	Finished      bool   `protobuf:"varint,2,opt,name=finished,proto3" json:"finished,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRestore) Reset() {
+	*x = SetRestore{}
+	mi := &file_command_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRestore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRestore) ProtoMessage() {}
+
+func (x *SetRestore) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRestore.ProtoReflect.Descriptor instead.
+func (*SetRestore) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *SetRestore) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *SetRestore) GetFinished() bool {
+	if x != nil {
+		return x.Finished
+	}
+	return false
+}
+
 // Will is the copy of the will of a connection.
 type Will struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -2427,7 +2507,7 @@ type Will struct {
 
 func (x *Will) Reset() {
 	*x = Will{}
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2519,7 @@ func (x *Will) String() string {
 func (*Will) ProtoMessage() {}
 
 func (x *Will) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2532,7 @@ func (x *Will) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Will.ProtoReflect.Descriptor instead.
 func (*Will) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{27}
+	return file_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Will) GetMountpoint() string {
@@ -2516,7 +2596,7 @@ type DropWill struct {
 
 func (x *DropWill) Reset() {
 	*x = DropWill{}
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2528,7 +2608,7 @@ func (x *DropWill) String() string {
 func (*DropWill) ProtoMessage() {}
 
 func (x *DropWill) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2541,7 +2621,7 @@ func (x *DropWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropWill.ProtoReflect.Descriptor instead.
 func (*DropWill) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{28}
+	return file_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DropWill) GetMountpoint() string {
@@ -2574,7 +2654,7 @@ type ImportRetained struct {
 
 func (x *ImportRetained) Reset() {
 	*x = ImportRetained{}
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2586,7 +2666,7 @@ func (x *ImportRetained) String() string {
 func (*ImportRetained) ProtoMessage() {}
 
 func (x *ImportRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2599,7 +2679,7 @@ func (x *ImportRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportRetained.ProtoReflect.Descriptor instead.
 func (*ImportRetained) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{29}
+	return file_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ImportRetained) GetMessage() []byte {
@@ -2619,7 +2699,7 @@ type TrimTombstones struct {
 
 func (x *TrimTombstones) Reset() {
 	*x = TrimTombstones{}
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2631,7 +2711,7 @@ func (x *TrimTombstones) String() string {
 func (*TrimTombstones) ProtoMessage() {}
 
 func (x *TrimTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2644,7 +2724,7 @@ func (x *TrimTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimTombstones.ProtoReflect.Descriptor instead.
 func (*TrimTombstones) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{30}
+	return file_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TrimTombstones) GetIndex() uint64 {
@@ -2664,7 +2744,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2676,7 +2756,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2689,7 +2769,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{31}
+	return file_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutKey) GetKey() *Key {
@@ -2709,7 +2789,7 @@ type DropKey struct {
 
 func (x *DropKey) Reset() {
 	*x = DropKey{}
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +2801,7 @@ func (x *DropKey) String() string {
 func (*DropKey) ProtoMessage() {}
 
 func (x *DropKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +2814,7 @@ func (x *DropKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropKey.ProtoReflect.Descriptor instead.
 func (*DropKey) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32}
+	return file_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DropKey) GetHash() []byte {
@@ -2761,7 +2841,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2773,7 +2853,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2786,7 +2866,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33}
+	return file_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -2807,7 +2887,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2899,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2912,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34}
+	return file_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ChangeSettings) GetSet() []*Setting {
@@ -2863,7 +2943,7 @@ type BeginGeneration struct {
 
 func (x *BeginGeneration) Reset() {
 	*x = BeginGeneration{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2955,7 @@ func (x *BeginGeneration) String() string {
 func (*BeginGeneration) ProtoMessage() {}
 
 func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2968,7 @@ func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginGeneration.ProtoReflect.Descriptor instead.
 func (*BeginGeneration) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *BeginGeneration) GetNumber() uint32 {
@@ -2928,7 +3008,7 @@ type Parting struct {
 
 func (x *Parting) Reset() {
 	*x = Parting{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2940,7 +3020,7 @@ func (x *Parting) String() string {
 func (*Parting) ProtoMessage() {}
 
 func (x *Parting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2953,7 +3033,7 @@ func (x *Parting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parting.ProtoReflect.Descriptor instead.
 func (*Parting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Parting) GetNumber() uint32 {
@@ -3001,7 +3081,7 @@ type PutBan struct {
 
 func (x *PutBan) Reset() {
 	*x = PutBan{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3013,7 +3093,7 @@ func (x *PutBan) String() string {
 func (*PutBan) ProtoMessage() {}
 
 func (x *PutBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3026,7 +3106,7 @@ func (x *PutBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBan.ProtoReflect.Descriptor instead.
 func (*PutBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PutBan) GetBan() *Ban {
@@ -3047,7 +3127,7 @@ type DropBan struct {
 
 func (x *DropBan) Reset() {
 	*x = DropBan{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3059,7 +3139,7 @@ func (x *DropBan) String() string {
 func (*DropBan) ProtoMessage() {}
 
 func (x *DropBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3072,7 +3152,7 @@ func (x *DropBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBan.ProtoReflect.Descriptor instead.
 func (*DropBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DropBan) GetTarget() *BanTarget {
@@ -3113,7 +3193,7 @@ type Provision struct {
 
 func (x *Provision) Reset() {
 	*x = Provision{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3125,7 +3205,7 @@ func (x *Provision) String() string {
 func (*Provision) ProtoMessage() {}
 
 func (x *Provision) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3138,7 +3218,7 @@ func (x *Provision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Provision.ProtoReflect.Descriptor instead.
 func (*Provision) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Provision) GetIfAccount() *Account {
@@ -3215,7 +3295,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3307,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3320,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Account) GetName() string {
@@ -3271,7 +3351,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3283,7 +3363,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3296,7 +3376,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Rule) GetUser() string {
@@ -3333,7 +3413,7 @@ type BanTarget struct {
 
 func (x *BanTarget) Reset() {
 	*x = BanTarget{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3345,7 +3425,7 @@ func (x *BanTarget) String() string {
 func (*BanTarget) ProtoMessage() {}
 
 func (x *BanTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3358,7 +3438,7 @@ func (x *BanTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BanTarget.ProtoReflect.Descriptor instead.
 func (*BanTarget) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *BanTarget) GetKind() uint32 {
@@ -3396,7 +3476,7 @@ type Ban struct {
 
 func (x *Ban) Reset() {
 	*x = Ban{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3408,7 +3488,7 @@ func (x *Ban) String() string {
 func (*Ban) ProtoMessage() {}
 
 func (x *Ban) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3421,7 +3501,7 @@ func (x *Ban) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ban.ProtoReflect.Descriptor instead.
 func (*Ban) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Ban) GetTarget() *BanTarget {
@@ -3469,7 +3549,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3481,7 +3561,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3494,7 +3574,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Setting) GetKey() string {
@@ -3530,7 +3610,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3622,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3635,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Key) GetHash() []byte {
@@ -3650,7 +3730,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3662,7 +3742,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3675,7 +3755,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Session) GetMountpoint() string {
@@ -3852,7 +3932,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fmqadmin.meta\"#\n" +
 	"\x05Batch\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xf4\x0f\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xb1\x10\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
@@ -3895,7 +3975,9 @@ const file_command_proto_rawDesc = "" +
 	"\aput_ban\x18+ \x01(\v2\x14.mqadmin.meta.PutBanH\x00R\x06putBan\x122\n" +
 	"\bdrop_ban\x18, \x01(\v2\x15.mqadmin.meta.DropBanH\x00R\adropBan\x125\n" +
 	"\tdrop_will\x18- \x01(\v2\x16.mqadmin.meta.DropWillH\x00R\bdropWill\x127\n" +
-	"\tprovision\x182 \x01(\v2\x17.mqadmin.meta.ProvisionH\x00R\tprovisionB\x04\n" +
+	"\tprovision\x182 \x01(\v2\x17.mqadmin.meta.ProvisionH\x00R\tprovision\x12;\n" +
+	"\vset_restore\x18< \x01(\v2\x18.mqadmin.meta.SetRestoreH\x00R\n" +
+	"setRestoreB\x04\n" +
 	"\x02op\"0\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -4048,11 +4130,16 @@ const file_command_proto_rawDesc = "" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12)\n" +
 	"\x05epoch\x18\x03 \x01(\v2\x13.mqadmin.meta.EpochR\x05epoch\x12&\n" +
 	"\x04user\x18\x04 \x01(\v2\x12.mqadmin.meta.UserR\x04user\x12\x1a\n" +
-	"\bnarrowed\x18\x05 \x01(\bR\bnarrowed\"\xaa\x01\n" +
+	"\bnarrowed\x18\x05 \x01(\bR\bnarrowed\"\xc4\x01\n" +
 	"\rImportSession\x12/\n" +
 	"\asession\x18\x01 \x01(\v2\x15.mqadmin.meta.SessionR\asession\x12@\n" +
 	"\rsubscriptions\x18\x02 \x03(\v2\x1a.mqadmin.meta.SubscriptionR\rsubscriptions\x12&\n" +
-	"\x04will\x18\x03 \x01(\v2\x12.mqadmin.meta.WillR\x04will\"\xba\x01\n" +
+	"\x04will\x18\x03 \x01(\v2\x12.mqadmin.meta.WillR\x04will\x12\x18\n" +
+	"\arestore\x18\x04 \x01(\x06R\arestore\"8\n" +
+	"\n" +
+	"SetRestore\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
+	"\bfinished\x18\x02 \x01(\bR\bfinished\"\xba\x01\n" +
 	"\x04Will\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -4191,7 +4278,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_command_proto_goTypes = []any{
 	(Absence)(0),            // 0: mqadmin.meta.Absence
 	(*Batch)(nil),           // 1: mqadmin.meta.Batch
@@ -4221,26 +4308,27 @@ var file_command_proto_goTypes = []any{
 	(*SetHalf)(nil),         // 25: mqadmin.meta.SetHalf
 	(*NoteUser)(nil),        // 26: mqadmin.meta.NoteUser
 	(*ImportSession)(nil),   // 27: mqadmin.meta.ImportSession
-	(*Will)(nil),            // 28: mqadmin.meta.Will
-	(*DropWill)(nil),        // 29: mqadmin.meta.DropWill
-	(*ImportRetained)(nil),  // 30: mqadmin.meta.ImportRetained
-	(*TrimTombstones)(nil),  // 31: mqadmin.meta.TrimTombstones
-	(*PutKey)(nil),          // 32: mqadmin.meta.PutKey
-	(*DropKey)(nil),         // 33: mqadmin.meta.DropKey
-	(*RaiseLevel)(nil),      // 34: mqadmin.meta.RaiseLevel
-	(*ChangeSettings)(nil),  // 35: mqadmin.meta.ChangeSettings
-	(*BeginGeneration)(nil), // 36: mqadmin.meta.BeginGeneration
-	(*Parting)(nil),         // 37: mqadmin.meta.Parting
-	(*PutBan)(nil),          // 38: mqadmin.meta.PutBan
-	(*DropBan)(nil),         // 39: mqadmin.meta.DropBan
-	(*Provision)(nil),       // 40: mqadmin.meta.Provision
-	(*Account)(nil),         // 41: mqadmin.meta.Account
-	(*Rule)(nil),            // 42: mqadmin.meta.Rule
-	(*BanTarget)(nil),       // 43: mqadmin.meta.BanTarget
-	(*Ban)(nil),             // 44: mqadmin.meta.Ban
-	(*Setting)(nil),         // 45: mqadmin.meta.Setting
-	(*Key)(nil),             // 46: mqadmin.meta.Key
-	(*Session)(nil),         // 47: mqadmin.meta.Session
+	(*SetRestore)(nil),      // 28: mqadmin.meta.SetRestore
+	(*Will)(nil),            // 29: mqadmin.meta.Will
+	(*DropWill)(nil),        // 30: mqadmin.meta.DropWill
+	(*ImportRetained)(nil),  // 31: mqadmin.meta.ImportRetained
+	(*TrimTombstones)(nil),  // 32: mqadmin.meta.TrimTombstones
+	(*PutKey)(nil),          // 33: mqadmin.meta.PutKey
+	(*DropKey)(nil),         // 34: mqadmin.meta.DropKey
+	(*RaiseLevel)(nil),      // 35: mqadmin.meta.RaiseLevel
+	(*ChangeSettings)(nil),  // 36: mqadmin.meta.ChangeSettings
+	(*BeginGeneration)(nil), // 37: mqadmin.meta.BeginGeneration
+	(*Parting)(nil),         // 38: mqadmin.meta.Parting
+	(*PutBan)(nil),          // 39: mqadmin.meta.PutBan
+	(*DropBan)(nil),         // 40: mqadmin.meta.DropBan
+	(*Provision)(nil),       // 41: mqadmin.meta.Provision
+	(*Account)(nil),         // 42: mqadmin.meta.Account
+	(*Rule)(nil),            // 43: mqadmin.meta.Rule
+	(*BanTarget)(nil),       // 44: mqadmin.meta.BanTarget
+	(*Ban)(nil),             // 45: mqadmin.meta.Ban
+	(*Setting)(nil),         // 46: mqadmin.meta.Setting
+	(*Key)(nil),             // 47: mqadmin.meta.Key
+	(*Session)(nil),         // 48: mqadmin.meta.Session
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
@@ -4262,61 +4350,62 @@ var file_command_proto_depIdxs = []int32{
 	24, // 16: mqadmin.meta.Command.strike_source:type_name -> mqadmin.meta.StrikeSource
 	25, // 17: mqadmin.meta.Command.set_half:type_name -> mqadmin.meta.SetHalf
 	27, // 18: mqadmin.meta.Command.import_session:type_name -> mqadmin.meta.ImportSession
-	30, // 19: mqadmin.meta.Command.import_retained:type_name -> mqadmin.meta.ImportRetained
-	31, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
-	32, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
-	33, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
-	34, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
-	35, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
+	31, // 19: mqadmin.meta.Command.import_retained:type_name -> mqadmin.meta.ImportRetained
+	32, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
+	33, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
+	34, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
+	35, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
+	36, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
 	26, // 25: mqadmin.meta.Command.note_user:type_name -> mqadmin.meta.NoteUser
-	36, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
-	38, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
-	39, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
-	29, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
-	40, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
-	4,  // 31: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
-	7,  // 32: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
-	7,  // 33: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
-	3,  // 34: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	28, // 35: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
-	4,  // 36: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 37: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 38: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 39: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 40: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
-	4,  // 41: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 42: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 43: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	5,  // 44: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 45: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 46: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 47: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	47, // 48: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 49: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	28, // 50: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	46, // 51: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	45, // 52: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 53: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	44, // 54: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	43, // 55: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	41, // 56: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
-	41, // 57: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
-	42, // 58: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
-	44, // 59: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
-	43, // 60: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
-	46, // 61: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
-	33, // 62: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
-	35, // 63: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
-	43, // 64: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 65: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 66: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 67: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 68: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	37, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
+	39, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
+	40, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
+	30, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
+	41, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
+	28, // 31: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
+	4,  // 32: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
+	7,  // 33: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
+	7,  // 34: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
+	3,  // 35: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
+	29, // 36: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
+	4,  // 37: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 38: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 39: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 40: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 41: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
+	4,  // 42: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 43: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 44: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
+	5,  // 45: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 46: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 47: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 48: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	48, // 49: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 50: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	29, // 51: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	47, // 52: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	46, // 53: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 54: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	45, // 55: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	44, // 56: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	42, // 57: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	42, // 58: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	43, // 59: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	45, // 60: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	44, // 61: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	47, // 62: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	34, // 63: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
+	36, // 64: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
+	44, // 65: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 66: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 67: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 68: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 69: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	70, // [70:70] is the sub-list for method output_type
+	70, // [70:70] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -4356,6 +4445,7 @@ func file_command_proto_init() {
 		(*Command_DropBan)(nil),
 		(*Command_DropWill)(nil),
 		(*Command_Provision)(nil),
+		(*Command_SetRestore)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4363,7 +4453,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

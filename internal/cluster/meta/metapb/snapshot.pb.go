@@ -50,7 +50,9 @@ type SnapshotHeader struct {
 	// The generations before this one, oldest first. Since level 9.
 	Partings []*Parting `protobuf:"bytes,18,rep,name=partings,proto3" json:"partings,omitempty"`
 	// Since level 10.
-	Bans          uint64 `protobuf:"varint,19,opt,name=bans,proto3" json:"bans,omitempty"`
+	Bans uint64 `protobuf:"varint,19,opt,name=bans,proto3" json:"bans,omitempty"`
+	// At the level of restores: the id of the unfinished restore, or 0.
+	Restore       uint64 `protobuf:"fixed64,20,opt,name=restore,proto3" json:"restore,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -214,6 +216,13 @@ func (x *SnapshotHeader) GetPartings() []*Parting {
 func (x *SnapshotHeader) GetBans() uint64 {
 	if x != nil {
 		return x.Bans
+	}
+	return 0
+}
+
+func (x *SnapshotHeader) GetRestore() uint64 {
+	if x != nil {
+		return x.Restore
 	}
 	return 0
 }
@@ -1084,7 +1093,7 @@ var File_snapshot_proto protoreflect.FileDescriptor
 
 const file_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x0esnapshot.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\xa0\x04\n" +
+	"\x0esnapshot.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\xba\x04\n" +
 	"\x0eSnapshotHeader\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x1e\n" +
@@ -1109,7 +1118,8 @@ const file_snapshot_proto_rawDesc = "" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x14\n" +
 	"\x05ended\x18\x11 \x01(\bR\x05ended\x121\n" +
 	"\bpartings\x18\x12 \x03(\v2\x15.mqadmin.meta.PartingR\bpartings\x12\x12\n" +
-	"\x04bans\x18\x13 \x01(\x04R\x04bans\"\xf5\x06\n" +
+	"\x04bans\x18\x13 \x01(\x04R\x04bans\x12\x18\n" +
+	"\arestore\x18\x14 \x01(\x06R\arestore\"\xf5\x06\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x06member\x18\x01 \x01(\v2\x14.mqadmin.meta.MemberH\x00R\x06member\x121\n" +
 	"\asession\x18\x02 \x01(\v2\x15.mqadmin.meta.SessionH\x00R\asession\x12F\n" +

@@ -65,6 +65,7 @@ func samples() map[string]*metapb.Command {
 			PutKeys: []*metapb.Key{{Hash: make([]byte, 32), Scope: "s"}}, DropKeys: []*metapb.DropKey{{Hash: make([]byte, 32), Scope: "t"}},
 			Settings: &metapb.ChangeSettings{Drop: []string{"l"}},
 		}}},
+		"set-restore":      {Op: &metapb.Command_SetRestore{SetRestore: &metapb.SetRestore{Id: 7, Finished: true}}},
 		"drop-will":        {Op: &metapb.Command_DropWill{DropWill: &metapb.DropWill{Mountpoint: "m", Client: "c", Token: 7}}},
 		"drop-ban":         {Op: &metapb.Command_DropBan{DropBan: &metapb.DropBan{Target: &metapb.BanTarget{Kind: 3, Name: "192.0.2.0/24"}, ExpiredAt: 1}}},
 		"begin-generation": {Op: &metapb.Command_BeginGeneration{BeginGeneration: &metapb.BeginGeneration{Number: 1, Random: 2, Gone: []uint64{3}}}},

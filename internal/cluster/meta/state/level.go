@@ -27,8 +27,10 @@ const (
 	LevelAccounts
 	// levelResets: a session records whether its client has received a CONNACK that reset its messages in flight.
 	levelResets
+	// LevelRestores: the cluster can refuse clients while a backup is restored.
+	LevelRestores
 	// Level is the highest level that this version knows.
-	Level = levelResets
+	Level = LevelRestores
 )
 
 // LevelOf returns the level that a command belongs to.
@@ -46,6 +48,8 @@ func LevelOf(c *metapb.Command) uint32 {
 		if c.GetPutKey().GetKey().GetName() != "" {
 			return LevelAccounts
 		}
+	case *metapb.Command_SetRestore:
+		return LevelRestores
 	case *metapb.Command_SetHalf:
 		if c.GetSetHalf().GetConfirmed() {
 			return levelResets

@@ -12,6 +12,9 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
 	old, _ := s.sessions.Get(id.Key())
 	stamp := stampOf(c)
+	if s.isRefusedByRestore(c, id) {
+		return Result{Err: ErrRestoring}
+	}
 	if e := r.GetIfEpoch(); e != nil && s.level >= LevelWills && (old == nil || !old.HasEpoch(epochFromPB(e))) {
 		return Result{Err: ErrSuperseded}
 	}
@@ -232,6 +235,9 @@ func (s *State) setHalf(r *metapb.SetHalf) Result {
 // older than all of this one. So an existing registration stays, and gets the importing node as its
 // oldest source and the subscriptions that it lacks.
 func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result {
+	if id := r.GetRestore(); id != 0 && id != s.restore {
+		return Result{Err: ErrRestoreReplaced}
+	}
 	in := sessionFromPB(r.GetSession())
 	if s.level < levelUser { // some member would not store these fields
 		in.User, in.SubscriptionsRemoved = nil, false

@@ -203,6 +203,8 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return s.dropBan(op.DropBan), nil
 	case *metapb.Command_Provision:
 		return s.provision(op.Provision), nil
+	case *metapb.Command_SetRestore:
+		return s.setRestore(op.SetRestore), nil
 	}
 	return Result{}, fmt.Errorf("applying index %d: %T: %w", s.index, c.GetOp(), ErrUnknownCommand)
 }

@@ -22,6 +22,8 @@ type View struct {
 	level uint32
 	// stamp is the highest stamp of the applied commands.
 	stamp uint64
+	// restore is the id of the unfinished restore of a backup, or 0.
+	restore uint64
 
 	members  btree.Map[message.NodeID, *Member]
 	sessions btree.Map[string, *Session] // SessionID.Key

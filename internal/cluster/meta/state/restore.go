@@ -1,0 +1,50 @@
+package state
+
+import (
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Errors of commands during the restore of a backup.
+var (
+	// ErrRestoring: a client cannot register a session before the restore has finished.
+	ErrRestoring = errors.New("the restore of a backup has not finished")
+	// ErrHasSessions: a restore cannot begin in a cluster that has sessions of clients.
+	ErrHasSessions = errors.New("the cluster has sessions")
+	// ErrRestoreReplaced: the command belongs to a restore that another one has replaced.
+	ErrRestoreReplaced = errors.New("another restore has replaced this one")
+)
+
+// UnfinishedRestore returns the id of the restore that is running or was interrupted, or 0.
+func (v *View) UnfinishedRestore() uint64 { return v.restore }
+
+// ClientSessions calls fn for each session that does not belong to a bridge, until it returns false.
+func (v *View) ClientSessions(fn func(*Session) bool) {
+	v.sessions.Scan(func(_ string, s *Session) bool { return s.ID.IsBridge() || fn(s) })
+}
+
+// setRestore begins or finishes a restore. A new restore replaces an unfinished one, whose sessions it then has to delete.
+func (s *State) setRestore(r *metapb.SetRestore) Result {
+	switch {
+	case r.GetFinished() && r.GetId() != s.restore:
+		return Result{Err: ErrRestoreReplaced}
+	case r.GetFinished():
+		s.restore = 0
+		return Result{}
+	case s.restore == 0:
+		for range s.ClientSessions {
+			return Result{Err: ErrHasSessions}
+		}
+	}
+	s.restore = r.GetId()
+	return Result{}
+}
+
+// isRefusedByRestore reports whether a Register command has to wait for the end of a restore. A registration that was
+// answered without a quorum cannot be refused any more. One with a condition moves a session away from a node that
+// leaves, which may be necessary before the restore can be repeated.
+func (s *State) isRefusedByRestore(c *metapb.Command, id message.SessionID) bool {
+	return s.restore != 0 && !id.IsBridge() && !s.isOverlayMerge(c) && c.GetRegister().GetIfEpoch() == nil
+}
