@@ -27,11 +27,17 @@ func (r *Receiver) choosePacketIDs(ctx context.Context, q *queue.Queue, reg stat
 	}
 	upper := !reg.UpperHalf
 	forget = isUsed(upper)
-	return forget, r.setHalf(ctx, q, reg.Epoch, upper, forget)
+	if err = r.setHalf(ctx, q, reg.Epoch, upper, forget); err == nil && forget {
+		r.forgotten.Inc()
+		r.cfg.Logger.Warn("a client gets session present = 0 (no stored session), because two nodes that owned the session earlier "+
+			"did not return its in-flight messages; the client's subscriptions and messages are kept", "client", id.String())
+	}
+	return forget, err
 }
 
 // repeatReset resets the messages in flight again, because the client may have missed the CONNACK of the last reset.
 // It would then still hold packet identifiers that this node considers free, and drop new messages that use them.
+// A session that was restored from a backup gets its first reset here.
 func (r *Receiver) repeatReset(ctx context.Context, q *queue.Queue, reg state.Registration) error {
 	upper := reg.UpperHalf
 	if s, ok := r.cfg.Metadata.Session(q.ID()); ok {
@@ -45,9 +51,6 @@ func (r *Receiver) setHalf(ctx context.Context, q *queue.Queue, epoch message.Ep
 	id := q.ID()
 	_, err := r.cfg.Metadata.SetHalf(ctx, id, epoch, upper, forget)
 	if err == nil && forget {
-		r.forgotten.Inc()
-		r.cfg.Logger.Warn("a client gets session present = 0 (no stored session), because two nodes that owned the session earlier "+
-			"did not return its in-flight messages; the client's subscriptions and messages are kept", "client", id.String())
 		err = q.ResetInFlight()
 	}
 	if err != nil {
