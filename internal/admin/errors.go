@@ -99,6 +99,10 @@ var reasonCodes = map[pb.ErrorReason]codes.Code{
 	pb.ErrorReason_ERROR_REASON_USER_EXISTS:          codes.AlreadyExists,
 	pb.ErrorReason_ERROR_REASON_USER_UNKNOWN:         codes.NotFound,
 	pb.ErrorReason_ERROR_REASON_INVALID_FILE:         codes.InvalidArgument,
+
+	pb.ErrorReason_ERROR_REASON_BACKUP_INCOMPLETE:  codes.Unavailable,
+	pb.ErrorReason_ERROR_REASON_HAS_SESSIONS:       codes.FailedPrecondition,
+	pb.ErrorReason_ERROR_REASON_RESTORE_UNFINISHED: codes.FailedPrecondition,
 }
 
 // toStatus turns an error of a service into the one that goes on the wire.

@@ -60,6 +60,7 @@ type Config struct {
 	Losses       Losses
 	Events       Events
 	Bans         Bans
+	Backups      Backups
 	// Users, Access and Manifests are all set or all nil.
 	Users     Users
 	Access    AccessChecker
@@ -266,6 +267,9 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	}
 	if s.cfg.Bans != nil {
 		pb.RegisterBanServiceServer(r, banService{s: s})
+	}
+	if s.cfg.Backups != nil {
+		pb.RegisterBackupServiceServer(r, backupService{s: s})
 	}
 	if s.cfg.Users != nil {
 		pb.RegisterUserServiceServer(r, userService{s: s})

@@ -23,6 +23,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/cluster/backup"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
@@ -85,6 +86,7 @@ type Broker struct {
 	queues    *queue.Manager
 	sessions  *session.Manager
 	cluster   *cluster.Cluster
+	backups   *backup.Service
 	listeners *listener.Manager
 	// sessionListeners are those of MQTT that have had connections.
 	sessionListeners sessionListeners
@@ -158,7 +160,7 @@ func New(o Options) (_ *Broker, err error) {
 	registerRuntime(b.metrics, b.started)
 	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since startup because syslog did not accept them in time.", b.log.SyslogDropped)
 	for _, step := range []func() error{
-		b.openData, b.openClusterPort, b.openStates, b.checkNotCopy, b.openAccess, b.openEngine, b.openPlugins, cordon{b}.restore,
+		b.openData, b.openClusterPort, b.openStates, b.checkNotCopy, b.openAccess, b.openEngine, b.openBackups, b.openPlugins, cordon{b}.restore,
 	} {
 		if err := step(); err != nil {
 			return nil, err

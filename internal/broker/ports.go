@@ -197,6 +197,7 @@ func (b *Broker) serveInternal(ctx context.Context, group *errgroup.Group) error
 		grpc.ChainUnaryInterceptor(b.recoverUnary), grpc.ChainStreamInterceptor(b.recoverStream))...)
 	b.meta.RegisterGRPC(g)
 	b.cluster.RegisterGRPC(g)
+	b.backups.RegisterGRPC(g)
 	srv.Register(g)
 	group.Go(func() error {
 		err := g.Serve(b.port.GRPC())

@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/gctune"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/backup"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
@@ -90,6 +91,7 @@ func (f closerFunc) Close() error { return f() }
 type Parts struct {
 	Node     message.NodeID
 	Cluster  *cluster.Cluster
+	Backups  *backup.Service
 	Meta     *meta.Store
 	Queues   *queue.Manager
 	Sessions *session.Manager
@@ -105,6 +107,6 @@ type Parts struct {
 func (b *Broker) Parts() Parts {
 	return Parts{
 		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics,
-		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet,
+		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups,
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cli/apikeycmd"
 	"github.com/mqadmin/mqadmin/internal/cli/auditcmd"
+	"github.com/mqadmin/mqadmin/internal/cli/backupcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/bancmd"
 	"github.com/mqadmin/mqadmin/internal/cli/bridgecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/clustercmd"
@@ -37,7 +38,7 @@ import (
 
 // newCommands returns the commands at the top of the tree.
 func newCommands(f *command.Factory) []*cobra.Command {
-	return slices.Concat(settingcmd.New(f), legacycmd.New(f), usercmd.New(f), []*cobra.Command{
+	return slices.Concat(settingcmd.New(f), legacycmd.New(f), usercmd.New(f), backupcmd.New(f), []*cobra.Command{
 		apikeycmd.New(f), apikeycmd.NewWhoami(f),
 		auditcmd.New(f),
 		bancmd.New(f),

@@ -159,6 +159,13 @@ const (
 	// An uploaded file contains an error, and nothing was changed. Metadata: line. Status:
 	// INVALID_ARGUMENT.
 	ErrorReason_ERROR_REASON_INVALID_FILE ErrorReason = 102
+	// A backup would lack the data of some nodes, and the caller has not accepted a partial backup.
+	// Status: UNAVAILABLE.
+	ErrorReason_ERROR_REASON_BACKUP_INCOMPLETE ErrorReason = 120
+	// A backup cannot be restored because the cluster has sessions. Status: FAILED_PRECONDITION.
+	ErrorReason_ERROR_REASON_HAS_SESSIONS ErrorReason = 121
+	// A restore is running or was interrupted. Status: FAILED_PRECONDITION.
+	ErrorReason_ERROR_REASON_RESTORE_UNFINISHED ErrorReason = 122
 )
 
 // Enum value maps for ErrorReason.
@@ -218,6 +225,9 @@ var (
 		100: "ERROR_REASON_USER_EXISTS",
 		101: "ERROR_REASON_USER_UNKNOWN",
 		102: "ERROR_REASON_INVALID_FILE",
+		120: "ERROR_REASON_BACKUP_INCOMPLETE",
+		121: "ERROR_REASON_HAS_SESSIONS",
+		122: "ERROR_REASON_RESTORE_UNFINISHED",
 	}
 	ErrorReason_value = map[string]int32{
 		"ERROR_REASON_UNSPECIFIED":           0,
@@ -274,6 +284,9 @@ var (
 		"ERROR_REASON_USER_EXISTS":           100,
 		"ERROR_REASON_USER_UNKNOWN":          101,
 		"ERROR_REASON_INVALID_FILE":          102,
+		"ERROR_REASON_BACKUP_INCOMPLETE":     120,
+		"ERROR_REASON_HAS_SESSIONS":          121,
+		"ERROR_REASON_RESTORE_UNFINISHED":    122,
 	}
 )
 
@@ -309,7 +322,7 @@ var File_mqadmin_v1_error_reason_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_error_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x1dmqadmin/v1/error_reason.proto\x12\n" +
-	"mqadmin.v1*\xd3\r\n" +
+	"mqadmin.v1*\xbb\x0e\n" +
 	"\vErrorReason\x12\x1c\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ERROR_REASON_INTERNAL\x10\x01\x12!\n" +
@@ -365,7 +378,10 @@ const file_mqadmin_v1_error_reason_proto_rawDesc = "" +
 	"\x18ERROR_REASON_BAN_UNKNOWN\x10[\x12\x1c\n" +
 	"\x18ERROR_REASON_USER_EXISTS\x10d\x12\x1d\n" +
 	"\x19ERROR_REASON_USER_UNKNOWN\x10e\x12\x1d\n" +
-	"\x19ERROR_REASON_INVALID_FILE\x10fB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"\x19ERROR_REASON_INVALID_FILE\x10f\x12\"\n" +
+	"\x1eERROR_REASON_BACKUP_INCOMPLETE\x10x\x12\x1d\n" +
+	"\x19ERROR_REASON_HAS_SESSIONS\x10y\x12#\n" +
+	"\x1fERROR_REASON_RESTORE_UNFINISHED\x10zB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_error_reason_proto_rawDescOnce sync.Once

@@ -23,8 +23,8 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// notREST are the calls without a path: two need not end, and the others answer with files.
-var notREST = []string{"TraceClient", "WatchEvents", "ProfileNode", "ReportNode"}
+// notREST are the calls without a path: two need not end, and the others transfer files.
+var notREST = []string{"TraceClient", "WatchEvents", "ProfileNode", "ReportNode", "CreateBackup", "RestoreBackup"}
 
 // Every call is in the REST API and in its document, and reads with GET only.
 func TestEveryCallHasARoute(t *testing.T) {

@@ -40,6 +40,9 @@ func (r Readiness) Node() []string {
 	case st.Quorum && st.Provisional, r.Meta.IsSlow():
 		why = append(why, "Metadata is not up to date")
 	}
+	if r.Meta.UnfinishedRestore() != 0 {
+		why = append(why, "The restore of a backup has not finished")
+	}
 	if r.Meta.LogError() != nil {
 		why = append(why, "Metadata log cannot be written")
 	}

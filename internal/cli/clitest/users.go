@@ -19,7 +19,7 @@ func (a *API) registerUsers(g *grpc.Server) {
 	for _, service := range []grpc.ServiceDesc{
 		pb.UserService_ServiceDesc, pb.ManifestService_ServiceDesc, pb.BulkSessionService_ServiceDesc,
 		pb.MaintenanceService_ServiceDesc, pb.ConfigService_ServiceDesc, pb.MessageService_ServiceDesc, pb.DoctorService_ServiceDesc,
-		pb.IdentityService_ServiceDesc, pb.ReadinessService_ServiceDesc,
+		pb.IdentityService_ServiceDesc, pb.ReadinessService_ServiceDesc, pb.BackupService_ServiceDesc,
 	} {
 		fake := grpc.ServiceDesc{ServiceName: service.ServiceName}
 		for _, m := range service.Methods {
@@ -52,6 +52,8 @@ func (a *API) fakeUserCall(method string) grpc.StreamDesc {
 			return stream.SendMsg(&pb.CheckSafeToStopResponse{SafeToStop: true})
 		case "RebalanceCluster":
 			return stream.SendMsg(&pb.RebalanceClusterResponse{Event: &pb.RebalanceClusterResponse_Result{Result: &pb.RebalanceResult{Balanced: true}}})
+		case "CreateBackup":
+			return sendEmptyBackup(stream)
 		case "WatchMessages":
 			return stream.SendMsg(&pb.WatchMessagesResponse{Messages: []*pb.ReceivedMessage{{Topic: "plant/oven"}}})
 		}

@@ -58,6 +58,10 @@ var hints = map[string]string{
 
 	"SESSION_UNKNOWN":      `to list the sessions, run: {mqadmin} session show`,
 	"SUBSCRIPTION_UNKNOWN": `to list the client's subscriptions, run: {mqadmin} subscriptions show {client_id}`,
+
+	"BACKUP_INCOMPLETE":  `bring all nodes into service, or add --partial to save what the running nodes have`,
+	"HAS_SESSIONS":       `restore into a new cluster before its clients connect; to list the sessions, run: {mqadmin} session show`,
+	"RESTORE_UNFINISHED": `repeat the restore, or give it up with: {mqadmin} restore --cancel`,
 }
 
 func hint(info *errdetails.ErrorInfo, program string) string {

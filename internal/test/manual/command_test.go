@@ -99,6 +99,7 @@ func checkCommand(cmd *cobra.Command, words []string) error {
 			if !hasValue && flag.NoOptDefVal == "" {
 				i++
 			}
+		case strings.HasSuffix(cmd.Use, " FILE") && findChild(cmd, word) == nil: // backup takes a file or a subcommand
 		case cmd.HasSubCommands() && !hasValue:
 			parent := cmd
 			for name := range strings.SplitSeq(strings.ReplaceAll(word, `\|`, "|"), "|") {

@@ -1,0 +1,149 @@
+// Package backupcmd implements the commands backup, backup verify and restore.
+package backupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
+)
+
+// standardStream is the file name that stands for standard input or output.
+const standardStream = "-"
+
+// New returns the commands backup and restore.
+func New(f *command.Factory) []*cobra.Command { return []*cobra.Command{newBackup(f), newRestore(f)} }
+
+// oneFile checks that a command has a file name as its only argument.
+func oneFile(_ *cobra.Command, words []string) error {
+	if len(words) != 1 || words[0] == "" {
+		return command.Usage("give exactly one file name")
+	}
+	return nil
+}
+
+func newBackup(f *command.Factory) *cobra.Command {
+	var partial bool
+	var rate uint32
+	cmd := &cobra.Command{
+		Use:   "backup FILE",
+		Short: "Save the running cluster to a file",
+		Long: "Saves the durable sessions with their subscriptions and queued messages, the retained messages, users,\n" +
+			"ACL rules, bans, API keys and cluster-wide settings. Clients stay connected. The file has every\n" +
+			"message that was acknowledged before the backup began and was still waiting for its client.\n\n" +
+			"An existing FILE is replaced only when the new backup is complete. If FILE is -, the backup goes to\n" +
+			"standard output. The file is not encrypted, so only its owner may read it. The command needs the\n" +
+			"admin role, and fails if a node is down unless you add --partial.",
+		Example: "  mqadmin backup cluster.backup\n  mqadmin backup cluster.backup --partial --rate 100\n  mqadmin backup verify cluster.backup",
+		Args:    oneFile,
+		RunE: func(cmd *cobra.Command, words []string) error {
+			if rate == 0 {
+				return command.Usage("--rate must be at least 1")
+			}
+			return backup(cmd.Context(), f, words[0], &pb.CreateBackupRequest{Partial: partial, BytesPerSecond: uint64(rate) << 20})
+		},
+	}
+	cmd.Flags().BoolVar(&partial, "partial", false, "make the backup even if nodes are down; it then lacks the messages on those nodes")
+	cmd.Flags().Uint32Var(&rate, "rate", 32, "read at most this many MiB of messages per second")
+	cmd.AddCommand(newVerify(f))
+	return cmd
+}
+
+func backup(ctx context.Context, f *command.Factory, path string, req *pb.CreateBackupRequest) (err error) {
+	var contents *pb.BackupContents
+	save := func(out io.Writer) (err error) {
+		contents, err = download(ctx, f, req, out)
+		return err
+	}
+	switch {
+	case path != standardStream:
+		err = writeFile(path, save)
+	case f.IO.OutTTY:
+		return command.Usage("a backup cannot be written to a terminal; give a file name or redirect the output")
+	case f.OutputFormat() != output.Human:
+		return command.Usage("--format and --jq cannot be used when the backup goes to standard output")
+	default:
+		err = save(f.IO.Out)
+	}
+	if err != nil {
+		return err
+	}
+	warnAboutGaps(f, contents)
+	sentence := "Saved " + describe(contents)
+	if path == standardStream {
+		f.Note("%s", sentence)
+		return nil
+	}
+	f.SetField("contents", command.Message{Message: contents})
+	return f.Summary(sentence+" to "+path, listFigures(contents)...)
+}
+
+// download writes a backup to out. It checks the file on the way, so that a fault shows now and not at the restore.
+func download(ctx context.Context, f *command.Factory, req *pb.CreateBackupRequest, out io.Writer) (*pb.BackupContents, error) {
+	ctx, cancel := f.LongContext(command.Unrecorded(ctx))
+	defer cancel()
+	conn, err := f.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := pb.NewBackupServiceClient(conn).CreateBackup(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	progress := newProgress(f)
+	defer progress.Close()
+	file := backupfile.JoinParts(func() ([]byte, error) {
+		resp, err := stream.Recv()
+		if done, total := resp.GetMessagesDone(), resp.GetMessagesTotal(); total > 0 {
+			progress.show(fmt.Sprintf("Saved %d/%d queued messages", done, total), command.Bar{Name: "messages", Done: int64(done), Total: int64(total)})
+		}
+		return resp.GetData(), err
+	})
+	return backupfile.Read(io.TeeReader(file, out), backupfile.Visitor{})
+}
+
+// writeFile replaces a file with what write produces, or leaves it as it is if write fails. A device or pipe is written directly.
+func writeFile(path string, write func(io.Writer) error) error {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		file, err := os.OpenFile(path, os.O_WRONLY, 0)
+		if err != nil {
+			return err
+		}
+		return errors.Join(write(file), file.Close())
+	}
+	file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.tmp") // has mode 0600
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		return fmt.Errorf("cannot create a file in %s: %w", filepath.Dir(path), pathErr.Err)
+	} else if err != nil {
+		return err
+	}
+	defer os.Remove(file.Name())
+	defer file.Close()
+	if err := write(file); err != nil {
+		return err
+	}
+	if err := errors.Join(file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(file.Name(), path); err != nil {
+		return err
+	}
+	if dir, err := os.Open(filepath.Dir(path)); err == nil {
+		defer dir.Close()
+		_ = dir.Sync() // Windows and some network file systems cannot sync a directory
+	}
+	return nil
+}

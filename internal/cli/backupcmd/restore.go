@@ -1,0 +1,125 @@
+package backupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// partSize is the size of the parts of an upload in bytes. A request may have 1 MiB.
+const partSize = 512 << 10
+
+func newRestore(f *command.Factory) *cobra.Command {
+	var dryRun, cancel bool
+	cmd := &cobra.Command{
+		Use:   "restore {FILE | --cancel}",
+		Short: "Load a backup file into a cluster without sessions",
+		Long: "Loads a file from \"backup\" into a cluster of any size, and spreads the sessions over its nodes. The\n" +
+			"cluster must have no sessions, and all its nodes must be running. Retained messages, users, ACL rules,\n" +
+			"bans, API keys and settings are added to those of the cluster. If FILE is -, the command reads\n" +
+			"standard input. It needs the admin role.\n\n" +
+			"The whole file is checked first, so a damaged file changes nothing. The cluster then refuses clients\n" +
+			"until the restore has finished. If the restore is interrupted, run the command again, or give up with\n" +
+			"--cancel. Clients receive the messages in the backup even if they have received them since.",
+		Example: "  mqadmin restore cluster.backup --dry-run\n  mqadmin restore cluster.backup\n  mqadmin restore --cancel",
+		Args: func(cmd *cobra.Command, words []string) error {
+			switch {
+			case !cancel:
+				return oneFile(cmd, words)
+			case len(words) > 0:
+				return command.Usage("--cancel takes no file")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, words []string) error {
+			if cancel {
+				return cancelRestore(cmd.Context(), f, dryRun)
+			}
+			return restore(cmd.Context(), f, words[0], dryRun)
+		},
+	}
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "give up an unfinished restore: delete its sessions and accept clients again")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "report what would change, without changing it")
+	return cmd
+}
+
+func restore(ctx context.Context, f *command.Factory, path string, dryRun bool) error {
+	file, size, err := openFile(f, path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	resp, err := upload(ctx, f, &pb.RestoreBackupRequest{DryRun: dryRun}, file, size)
+	if err != nil {
+		return err
+	}
+	warnAboutGaps(f, resp.GetContents())
+	if n := resp.GetExpiredSessions(); n > 0 {
+		f.Note("warning: the expiry interval of %s has passed; expired sessions end as soon as they are restored", command.Count(n, "session", "sessions"))
+	}
+	if bridges := resp.GetSkippedBridges(); len(bridges) > 0 {
+		f.Note("warning: the restore leaves out %s of bridges that this cluster does not run: %s",
+			command.Count(resp.GetSkippedMessages(), "message", "messages"), output.Escape(strings.Join(bridges, ", ")))
+	}
+	return f.Summary(command.Tense(dryRun, "Restored ", "Would restore ")+describe(resp.GetContents()), append(listFigures(resp.GetContents()),
+		command.Figure{Name: "expired_sessions", Value: resp.GetExpiredSessions()}, command.Figure{Name: "skipped_messages", Value: resp.GetSkippedMessages()},
+		command.Figure{Name: "deleted_sessions", Value: resp.GetDeletedSessions()}, command.Figure{Name: "dry_run", Value: dryRun})...)
+}
+
+func cancelRestore(ctx context.Context, f *command.Factory, dryRun bool) error {
+	resp, err := upload(ctx, f, &pb.RestoreBackupRequest{DryRun: dryRun, Cancel: true}, strings.NewReader(""), 0)
+	if err != nil {
+		return err
+	}
+	sentence := "There is no unfinished restore"
+	if resp.GetChanged() {
+		sentence = command.Tense(dryRun, "Canceled the restore and deleted ", "Would cancel the restore and delete ") +
+			command.Count(resp.GetDeletedSessions(), "session", "sessions")
+	}
+	return f.Summary(sentence, command.Figure{Name: "changed", Value: resp.GetChanged()},
+		command.Figure{Name: "deleted_sessions", Value: resp.GetDeletedSessions()}, command.Figure{Name: "dry_run", Value: dryRun})
+}
+
+// upload sends the options and the file, and waits for the result.
+func upload(ctx context.Context, f *command.Factory, options *pb.RestoreBackupRequest, file io.Reader, size int64) (*pb.RestoreBackupResponse, error) {
+	ctx, cancel := f.LongContext(ctx)
+	defer cancel()
+	conn, err := f.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := pb.NewBackupServiceClient(conn).RestoreBackup(ctx)
+	if err != nil {
+		return nil, err
+	}
+	progress := newProgress(f)
+	defer progress.Close()
+	var sent int64
+	for req := options; ; {
+		if err := stream.Send(req); errors.Is(err, io.EOF) {
+			break // the broker has ended the call, and CloseAndRecv returns the reason
+		} else if err != nil {
+			return nil, err
+		}
+		if sent += int64(len(req.GetData())); sent >= 1<<20 {
+			progress.show(fmt.Sprintf("Uploaded %d MiB", sent>>20), command.Bar{Name: "MiB uploaded", Done: sent >> 20, Total: size >> 20})
+		}
+		part, err := io.ReadAll(io.LimitReader(file, partSize))
+		if err != nil {
+			return nil, err
+		}
+		if len(part) == 0 {
+			break
+		}
+		req = &pb.RestoreBackupRequest{Data: part}
+	}
+	return stream.CloseAndRecv()
+}

@@ -1,0 +1,114 @@
+// Package backupfile writes and reads backup files. A file has no node ids, so it can be loaded into any cluster. Both
+// directions are streams, and their memory does not depend on the number of queued messages.
+//
+// A file consists of:
+//
+//	8 bytes    "MQBACKUP"
+//	1 byte     the format number
+//	...        a zstd stream of length-prefixed clusterpb.BackupRecord
+//	32 bytes   the SHA-256 of all bytes before it
+package backupfile
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// These values are part of the format. Changing one needs a new format number.
+const (
+	magic  = "MQBACKUP"
+	format = 1
+	// window is the size of the zstd window in bytes.
+	window = 1 << 20
+	// maxRecord is the size limit of a record. A message may have 256 MiB, the limit of MQTT.
+	maxRecord = 257 << 20
+	// minShared is the encoded size from which later records refer to a message instead of repeating it.
+	minShared = 256
+	// sharedBytes limits the total size of the messages that can be referred to.
+	sharedBytes = 32 << 20
+)
+
+// Header describes the cluster that was saved.
+type Header = clusterpb.BackupHeader
+
+// Session is a durable session without its messages.
+type Session struct {
+	ID message.SessionID
+	// Expiry is the session expiry interval in seconds.
+	Expiry uint32
+	// OfflineSince is in Unix milliseconds, and 0 if the client was connected.
+	OfflineSince int64
+	// User and SubscriptionsRemoved are as in state.Session.
+	User                 *message.User
+	SubscriptionsRemoved bool
+	Subscriptions        []message.Subscription
+}
+
+// Queued is a message for one session. The file does not record whether the message was in flight.
+type Queued struct {
+	Session message.SessionID
+	Message *message.Message
+	Entry   msgstore.Entry
+}
+
+func newContents(h *Header) *pb.BackupContents {
+	return &pb.BackupContents{
+		Format: format, Created: timestamppb.New(time.UnixMilli(h.GetCreated())), Cluster: message.ClusterID(h.GetCluster()).String(),
+		Version: h.GetVersion(), Nodes: h.GetNodes(), MissingNodes: h.GetMissingNodes(), WithoutQuorum: h.GetWithoutQuorum(),
+	}
+}
+
+func countProvision(c *pb.BackupContents, p *metapb.Provision) {
+	c.Users += uint64(len(p.GetPutAccounts()))
+	c.Rules += uint64(len(p.GetRules()))
+	c.Bans += uint64(len(p.GetPutBans()))
+	c.ApiKeys += uint64(len(p.GetPutKeys()))
+	c.Settings += uint64(len(p.GetSettings().GetSet()))
+}
+
+func countSession(c *pb.BackupContents, s Session) {
+	c.Sessions++
+	c.Subscriptions += uint64(len(s.Subscriptions))
+}
+
+func countQueued(c *pb.BackupContents, q Queued) {
+	c.Messages++
+	c.PayloadBytes += uint64(len(q.Message.Payload))
+}
+
+// recentMessages are the messages that a record can refer to. Writer and reader add the same messages in the same order,
+// so both forget the same ones.
+type recentMessages struct {
+	byID  map[message.ID]*message.Message // the writer needs only the keys
+	order fifo.Queue[recentMessage]
+	bytes int
+}
+
+type recentMessage struct {
+	id   message.ID
+	size int
+}
+
+func (r *recentMessages) add(id message.ID, encodedSize int, m *message.Message) {
+	if id.IsZero() || encodedSize < minShared || encodedSize > sharedBytes {
+		return
+	}
+	for r.bytes += encodedSize; r.bytes > sharedBytes; {
+		oldest := r.order.PopFront()
+		delete(r.byID, oldest.id)
+		r.bytes -= oldest.size
+	}
+	if r.byID == nil {
+		r.byID = map[message.ID]*message.Message{}
+	}
+	r.byID[id] = m
+	r.order.Push(recentMessage{id, encodedSize})
+}

@@ -1,0 +1,176 @@
+package backupfile
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// section is a part of the file. The records of a section are consecutive.
+type section int
+
+const (
+	noSection section = iota
+	headerSection
+	provisionSection
+	retainedSection
+	sessionSection
+	queueSection
+	trailerSection
+)
+
+func sectionOf(r *clusterpb.BackupRecord) section {
+	switch r.GetValue().(type) {
+	case *clusterpb.BackupRecord_Header:
+		return headerSection
+	case *clusterpb.BackupRecord_Provision:
+		return provisionSection
+	case *clusterpb.BackupRecord_Retained:
+		return retainedSection
+	case *clusterpb.BackupRecord_Session:
+		return sessionSection
+	case *clusterpb.BackupRecord_Queue, *clusterpb.BackupRecord_Message:
+		return queueSection
+	case *clusterpb.BackupRecord_Trailer:
+		return trailerSection
+	}
+	return noSection
+}
+
+// decoder checks the records of a file, counts them, and passes them to the visitor.
+type decoder struct {
+	visitor  Visitor
+	contents *pb.BackupContents
+	section  section
+	sessions []string           // keys, in order
+	queue    *message.SessionID // that the next message is for
+	recent   recentMessages
+}
+
+func (d *decoder) hasEnded() bool { return d.section == trailerSection }
+
+func (d *decoder) decode(r *clusterpb.BackupRecord) error {
+	next := sectionOf(r)
+	if next == noSection || next < d.section || (next == headerSection) != (d.section == noSection) {
+		return damaged("a record is unknown or out of order")
+	}
+	d.section = next
+	switch v := r.GetValue().(type) {
+	case *clusterpb.BackupRecord_Header:
+		d.contents = newContents(v.Header)
+	case *clusterpb.BackupRecord_Provision:
+		return d.decodeProvision(v.Provision)
+	case *clusterpb.BackupRecord_Retained:
+		m, err := decodeMessage(v.Retained)
+		if err != nil {
+			return err
+		}
+		d.contents.Retained++
+		return visit(d.visitor.OnRetained, m)
+	case *clusterpb.BackupRecord_Session:
+		return d.decodeSession(v.Session)
+	case *clusterpb.BackupRecord_Queue:
+		d.queue = new(decodeID(v.Queue))
+		if _, ok := slices.BinarySearch(d.sessions, d.queue.Key()); !ok {
+			return damaged("it has messages for the unknown session %q", d.queue)
+		}
+	case *clusterpb.BackupRecord_Message:
+		return d.decodeQueued(v.Message)
+	case *clusterpb.BackupRecord_Trailer:
+		d.contents.OmittedMessages = v.Trailer.GetOmittedMessages()
+	}
+	return nil
+}
+
+func visit[T any](fn func(T) error, record T) error {
+	if fn == nil {
+		return nil
+	}
+	return fn(record)
+}
+
+func (d *decoder) decodeProvision(encoded []byte) error {
+	var p metapb.Provision
+	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(encoded, &p); err != nil {
+		return damaged("%v", err)
+	}
+	if p.GetIfAccount() != nil || len(p.GetDropAccounts())+len(p.GetDropBans())+len(p.GetDropKeys())+len(p.GetSettings().GetDrop()) > 0 {
+		return damaged("it deletes users, bans, API keys or settings")
+	}
+	countProvision(d.contents, &p)
+	return visit(d.visitor.OnProvision, &p)
+}
+
+func (d *decoder) decodeSession(r *clusterpb.BackupSession) error {
+	s := Session{ID: decodeID(r.GetId()), Expiry: r.GetExpiry(), OfflineSince: r.GetOfflineSince(), SubscriptionsRemoved: r.GetSubscriptionsRemoved()}
+	if !isMQTTString(s.ID.Mountpoint) || !isMQTTString(s.ID.ClientID) || len(d.sessions) > 0 && s.ID.Key() <= d.sessions[len(d.sessions)-1] {
+		return damaged("the session %q is invalid or out of order", s.ID)
+	}
+	d.sessions = append(d.sessions, s.ID.Key())
+	if r.User != nil {
+		s.User = &message.User{Name: r.GetUser(), Named: r.GetUserNamed()}
+	}
+	for rest := r.GetSubscriptions(); len(rest) > 0; {
+		var sub message.Subscription
+		var err error
+		if sub, rest, err = message.DecodeSubscription(rest); err != nil || sub.QoS > 2 || !isMQTTString(sub.Filter) || topic.ValidateFilter(sub.Filter, 0) != nil {
+			return damaged("the session %q has an invalid subscription", s.ID)
+		}
+		s.Subscriptions = append(s.Subscriptions, sub)
+	}
+	countSession(d.contents, s)
+	return visit(d.visitor.OnSession, s)
+}
+
+func (d *decoder) decodeQueued(r *clusterpb.BackupMessage) (err error) {
+	if d.queue == nil || r.GetQos() > 2 {
+		return damaged("a queued message is invalid")
+	}
+	q := Queued{Session: *d.queue, Entry: msgstore.Entry{
+		QoS: byte(r.GetQos()), Retain: r.GetRetain(), SubscriptionIDs: r.GetSubscriptionIds(), Group: r.GetGroup(), Filter: r.GetFilter(),
+	}}
+	if r.GetSameAs() == nil {
+		if q.Message, err = decodeMessage(r.GetMessage()); err != nil {
+			return err
+		}
+		d.recent.add(q.Message.ID, len(r.GetMessage()), q.Message)
+	} else {
+		id, _, err := message.DecodeID(r.GetSameAs())
+		if q.Message = d.recent.byID[id]; err != nil || q.Message == nil {
+			return damaged("a queue refers to an unknown message")
+		}
+	}
+	countQueued(d.contents, q)
+	return visit(d.visitor.OnQueued, q)
+}
+
+func decodeMessage(encoded []byte) (*message.Message, error) {
+	m, err := message.Decode(encoded)
+	if err == nil {
+		err = topic.ValidateName(m.Topic, 0)
+	}
+	if err == nil && (!isMQTTString(m.Mountpoint) || !isMQTTString(m.Topic)) {
+		err = errors.New("a message has an invalid topic")
+	}
+	if err != nil {
+		return nil, damaged("%v", err)
+	}
+	return m, nil
+}
+
+func decodeID(id *clusterpb.SessionID) message.SessionID {
+	return message.SessionID{Mountpoint: id.GetMountpoint(), ClientID: id.GetClientId()}
+}
+
+// isMQTTString reports whether s can be part of a key: the stores separate names with U+0000.
+func isMQTTString(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }

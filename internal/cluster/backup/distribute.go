@@ -1,0 +1,177 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"hash/maphash"
+	"io"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file reads the uploaded file on the coordinator. It proposes the metadata, and sends each session to its new owner.
+
+// pendingBytes limits the messages that a node has handed to the metadata or the message store and that are not yet on disk.
+const pendingBytes = 8 << 20
+
+// loadClient is the coordinator's end of a Load call.
+type loadClient struct {
+	name   string
+	stream clusterpb.BackupService_LoadClient
+	out    chunkWriter
+	file   *backupfile.Writer
+}
+
+func (s *Service) beginLoad(ctx context.Context, m *state.Member, first *clusterpb.LoadRequest) (*loadClient, error) {
+	c := &loadClient{name: m.Name}
+	client, err := s.connect(ctx, m.ID)
+	if err == nil {
+		c.stream, err = client.Load(ctx)
+	}
+	if err != nil {
+		return nil, nodeError(m.Name, err)
+	}
+	c.out.send = func(data []byte) error { return c.send(&clusterpb.LoadRequest{Data: data}) }
+	if err := c.send(first); err != nil {
+		return nil, err
+	}
+	c.file, err = backupfile.NewWriter(&c.out, &backupfile.Header{})
+	return c, err
+}
+
+func (c *loadClient) send(req *clusterpb.LoadRequest) error {
+	err := c.stream.Send(req)
+	if errors.Is(err, io.EOF) { // the node has ended the call, and its answer has the reason
+		_, err = c.stream.CloseAndRecv()
+		err = cmp.Or(err, io.ErrUnexpectedEOF)
+	}
+	if err != nil {
+		return nodeError(c.name, err)
+	}
+	return nil
+}
+
+// finish returns when the node has stored everything.
+func (c *loadClient) finish() error {
+	if _, err := c.file.Finish(); err != nil {
+		return err
+	}
+	if err := c.out.flush(); err != nil {
+		return err
+	}
+	if _, err := c.stream.CloseAndRecv(); err != nil {
+		return nodeError(c.name, err)
+	}
+	return nil
+}
+
+// distributor is the state of distributeUpload.
+type distributor struct {
+	s       *Service
+	restore uint64
+	view    *state.View
+	members []*state.Member
+	clients map[message.NodeID]*loadClient
+	seed    maphash.Seed
+}
+
+func (s *Service) distributeUpload(ctx context.Context, restore uint64) error {
+	upload, err := s.cfg.FS.Open(s.uploadPath())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = upload.Close() }()
+	ctx, cancel := context.WithCancel(ctx) // ends the calls after an error
+	defer cancel()
+	view := s.cfg.Meta.View()
+	d := &distributor{s: s, restore: restore, view: view, members: view.Members(), clients: map[message.NodeID]*loadClient{}, seed: maphash.MakeSeed()}
+	for _, m := range d.members {
+		if d.clients[m.ID], err = s.beginLoad(ctx, m, &clusterpb.LoadRequest{Restore: restore, Index: view.Index()}); err != nil {
+			return err
+		}
+	}
+	if err := d.readUpload(ctx, upload); err != nil {
+		return err
+	}
+	for _, c := range d.clients {
+		if err := c.finish(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *distributor) readUpload(ctx context.Context, upload io.Reader) error {
+	store := d.s.cfg.Meta
+	retained, ctx := errgroup.WithContext(ctx)
+	retained.SetLimit(commandsAtOnce)
+	room := semaphore.NewWeighted(pendingBytes)
+	_, err := backupfile.Read(upload, backupfile.Visitor{
+		OnProvision: func(p *metapb.Provision) error {
+			if store.UnfinishedRestore() != d.restore {
+				return state.ErrRestoreReplaced
+			}
+			_, err := store.Provision(ctx, p)
+			return err
+		},
+		OnRetained: func(m *message.Message) error {
+			if store.UnfinishedRestore() != d.restore {
+				return state.ErrRestoreReplaced
+			}
+			size := int64(min(m.Size(), pendingBytes))
+			if err := room.Acquire(ctx, size); err != nil {
+				return err
+			}
+			retained.Go(func() error {
+				defer room.Release(size)
+				_, err := store.SetRetained(ctx, d.renewID(m), meta.Options{})
+				return err
+			})
+			return nil
+		},
+		OnSession: func(s backupfile.Session) error {
+			if c := d.findOwner(s.ID); c != nil {
+				return c.file.AddSession(s)
+			}
+			return nil
+		},
+		OnQueued: func(q backupfile.Queued) error {
+			if c := d.findOwner(q.Session); c != nil {
+				q.Message = d.renewID(q.Message)
+				return c.file.AddQueued(q)
+			}
+			return nil
+		},
+	})
+	return cmp.Or(retained.Wait(), err)
+}
+
+// findOwner returns the call to the node that gets a session, or nil if the session is skipped.
+func (d *distributor) findOwner(id message.SessionID) *loadClient {
+	if isSkippedBridge(d.view, id) {
+		return nil
+	}
+	if s, ok := d.view.Session(id); ok && id.IsBridge() {
+		return d.clients[s.Owner]
+	}
+	return d.clients[d.members[maphash.Comparable(d.seed, id)%uint64(len(d.members))].ID]
+}
+
+// renewID returns a message with an id that no node of this cluster has used or will use. Stores and queues take two messages
+// with one id for the same message, and a node that was started from an old copy of its data issues ids again.
+func (d *distributor) renewID(m *message.Message) *message.Message {
+	renewed := *m
+	if !m.ID.IsZero() {
+		renewed.ID.Origin ^= message.NodeID(d.restore)
+	}
+	return &renewed
+}

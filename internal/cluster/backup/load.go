@@ -1,0 +1,165 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file is the part of each node in a restore: it creates the sessions that it will own, and fills their queues.
+
+// Load creates the sessions of a file, and answers when they are on disk.
+func (n nodeService) Load(stream clusterpb.BackupService_LoadServer) error {
+	if err := n.checkCaller(stream.Context()); err != nil {
+		return err
+	}
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	ctx, fail := context.WithCancelCause(stream.Context())
+	defer fail(nil)
+	if err := n.s.loading.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer n.s.loading.Release(1)
+	if err := n.s.cfg.Meta.WaitApplied(ctx, first.GetIndex()); err != nil {
+		return err
+	}
+	l := &loader{
+		s: n.s, restore: first.GetRestore(), began: time.Now(), fail: fail,
+		queues: map[message.SessionID]restoredQueue{}, room: semaphore.NewWeighted(pendingBytes),
+	}
+	l.creating.SetLimit(commandsAtOnce)
+	file := backupfile.JoinParts(func() ([]byte, error) {
+		req, err := stream.Recv()
+		if err == nil && n.s.cfg.Meta.UnfinishedRestore() != l.restore {
+			return nil, state.ErrRestoreReplaced
+		}
+		return req.GetData(), err
+	})
+	_, err = backupfile.Read(file, backupfile.Visitor{
+		OnSession: func(s backupfile.Session) error { return l.addSession(ctx, s) },
+		OnQueued:  func(q backupfile.Queued) error { return l.addQueued(ctx, q) },
+	})
+	if err = cmp.Or(l.finish(ctx), err); err != nil {
+		return err
+	}
+	return stream.SendAndClose(&clusterpb.LoadResponse{})
+}
+
+// loader is the state of one Load call.
+type loader struct {
+	s       *Service
+	restore uint64
+	began   time.Time
+	fail    context.CancelCauseFunc // ends the call with an error from another goroutine
+
+	creating errgroup.Group
+	mu       sync.Mutex // guards queues while sessions are created
+	queues   map[message.SessionID]restoredQueue
+
+	page      []queue.Stored // the next messages for the session pageOf
+	pageOf    message.SessionID
+	pageBytes int
+	room      *semaphore.Weighted // for the bytes of pages that are being written
+}
+
+type restoredQueue struct {
+	*queue.Queue
+	offlineSince time.Time // zero for the queue of a bridge, which existed before
+}
+
+func (l *loader) addSession(ctx context.Context, s backupfile.Session) error {
+	l.creating.Go(func() error {
+		q, err := l.createSession(ctx, s)
+		if err != nil {
+			l.fail(fmt.Errorf("creating the session %s: %w", s.ID, err))
+			return nil
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.queues[s.ID] = q
+		return nil
+	})
+	return context.Cause(ctx)
+}
+
+func (l *loader) createSession(ctx context.Context, s backupfile.Session) (restoredQueue, error) {
+	cfg := &l.s.cfg
+	if s.ID.IsBridge() { // the configuration of this cluster decides about its subscriptions
+		q := cfg.Queues.Get(s.ID)
+		if q == nil {
+			return restoredQueue{}, queue.ErrNoSession
+		}
+		return restoredQueue{Queue: q}, nil
+	}
+	since := cmp.Or(s.OfflineSince, l.began.UnixMilli())
+	epoch, err := cfg.Meta.RestoreSession(ctx, l.restore, &state.Session{
+		ID: s.ID, Durable: true, Expiry: s.Expiry, ConnectedAt: since, OfflineSince: since, Absence: state.AbsenceEnded,
+		User: s.User, SubscriptionsRemoved: s.SubscriptionsRemoved,
+		ResetPending: true, // the client may have used its packet identifiers for other messages since the backup
+	}, s.Subscriptions)
+	if err != nil {
+		return restoredQueue{}, err
+	}
+	q, err := cfg.Queues.Open(queue.OpenRequest{
+		ID: s.ID, Epoch: epoch, Durable: true, Clean: true, Expiry: s.Expiry, Options: cfg.QueueOptions(),
+		Subscriptions: func() []message.Subscription { return s.Subscriptions },
+	})
+	return restoredQueue{q, time.UnixMilli(since)}, err
+}
+
+func (l *loader) addQueued(ctx context.Context, q backupfile.Queued) error {
+	if q.Session != l.pageOf || l.pageBytes >= chunkBytes {
+		if err := l.writePage(ctx); err != nil {
+			return err
+		}
+	}
+	l.page, l.pageOf = append(l.page, queue.Stored{Message: q.Message, Entry: q.Entry}), q.Session
+	l.pageBytes += q.Message.Size() + recordCost
+	return nil
+}
+
+// writePage appends the collected messages to their queue. It waits only if too many pages are being written.
+func (l *loader) writePage(ctx context.Context) error {
+	_ = l.creating.Wait() // errors are in ctx
+	id, page, size := l.pageOf, l.page, int64(min(l.pageBytes, pendingBytes))
+	l.page, l.pageBytes = nil, 0
+	if len(page) == 0 || ctx.Err() != nil || l.room.Acquire(ctx, size) != nil {
+		return context.Cause(ctx)
+	}
+	l.queues[id].Restore(page, func(err error) {
+		if err != nil {
+			l.fail(fmt.Errorf("storing the messages of %s: %w", id, err))
+		}
+		l.room.Release(size)
+	})
+	return nil
+}
+
+// finish waits for the disk and starts the expiry of the sessions. Starting it earlier could delete a queue that is being filled.
+func (l *loader) finish(ctx context.Context) error {
+	if l.writePage(ctx) != nil || l.room.Acquire(ctx, pendingBytes) != nil || ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	for _, q := range l.queues {
+		if !q.offlineSince.IsZero() {
+			q.SetOfflineSince(q.offlineSince)
+		}
+	}
+	written := make(chan error, 1) // batches are written in order, so this one follows the records and subscriptions
+	l.s.cfg.Store.Commit(l.s.cfg.Store.NewBatch(), func(err error) { written <- err })
+	return <-written
+}

@@ -1,0 +1,192 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"math/rand/v2"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file has the steps of a restore on the coordinator.
+
+// commandsAtOnce is the number of sessions or retained messages that a node changes at the same time, so that they share
+// entries of the Raft log and writes to disk.
+const commandsAtOnce = 64
+
+// Restore loads a backup file into the cluster. With dryRun it only checks the cluster and the file.
+func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb.RestoreBackupResponse, error) {
+	view, err := s.checkTarget(ctx)
+	if err != nil {
+		return nil, err
+	}
+	resp := &pb.RestoreBackupResponse{Changed: true, DryRun: dryRun, DeletedSessions: countClientSessions(view)}
+	if dryRun {
+		resp.Contents, err = readFile(file, countExceptions(view, resp))
+		return resp, err
+	}
+	waiting, cancel := context.WithTimeout(ctx, answerTimeout) // an interrupted restore may still be ending
+	defer cancel()
+	if s.restoring.Acquire(waiting, 1) != nil {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "another restore is running on this node", "operation", "restore")
+	}
+	defer s.restoring.Release(1)
+	defer s.removeUpload()
+	if resp.Contents, err = s.storeUpload(file, countExceptions(view, resp)); err != nil {
+		return nil, err
+	}
+	if _, err := s.checkTarget(ctx); err != nil { // the upload may have taken long
+		return nil, err
+	}
+	resp.DeletedSessions, err = s.runRestore(ctx, s.distributeUpload)
+	return resp, err
+}
+
+// CancelRestore deletes the sessions of an unfinished restore, and makes the cluster accept clients again.
+func (s *Service) CancelRestore(ctx context.Context, dryRun bool) (resp *pb.RestoreBackupResponse, err error) {
+	if err := s.cfg.Meta.Sync(ctx); err != nil {
+		return nil, err
+	}
+	view := s.cfg.Meta.View()
+	resp = &pb.RestoreBackupResponse{Changed: view.UnfinishedRestore() != 0, DryRun: dryRun}
+	switch {
+	case !resp.GetChanged():
+	case dryRun:
+		resp.DeletedSessions = countClientSessions(view)
+	default:
+		resp.DeletedSessions, err = s.runRestore(ctx, func(context.Context, uint64) error { return nil })
+	}
+	return resp, err
+}
+
+// checkTarget returns the current metadata if a backup can be restored into the cluster.
+func (s *Service) checkTarget(ctx context.Context) (*state.View, error) {
+	if err := s.cfg.Meta.Sync(ctx); err != nil {
+		return nil, err
+	}
+	view := s.cfg.Meta.View()
+	for _, m := range view.Members() {
+		if m.Level < state.LevelRestores {
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
+				fmt.Sprintf("%s runs version %s, which cannot restore a backup", m.Name, m.Version), "node", m.Name)
+		}
+		if m.ID != s.cfg.Self && !s.cfg.Port.IsUp(m.ID) {
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
+				fmt.Sprintf("%s is unreachable, but a restore needs every node; start that node or remove it from the cluster", m.Name), "node", m.Name)
+		}
+	}
+	if view.UnfinishedRestore() == 0 {
+		for session := range view.ClientSessions {
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_SESSIONS, fmt.Sprintf(
+				"a backup can be restored only into a cluster without sessions, but this one has %d, for example %q", countClientSessions(view), session.ID))
+		}
+	}
+	return view, nil
+}
+
+func countClientSessions(v *state.View) (n uint64) {
+	for range v.ClientSessions {
+		n++
+	}
+	return n
+}
+
+// countExceptions returns a visitor that adds to resp what will not be there after the restore.
+func countExceptions(target *state.View, resp *pb.RestoreBackupResponse) backupfile.Visitor {
+	now := time.Now().UnixMilli()
+	return backupfile.Visitor{
+		OnSession: func(s backupfile.Session) error {
+			switch {
+			case isSkippedBridge(target, s.ID):
+				resp.SkippedBridges = append(resp.SkippedBridges, s.ID.String())
+			case !s.ID.IsBridge() && s.OfflineSince != 0 && s.Expiry != message.NeverExpires && s.OfflineSince+int64(s.Expiry)*1000 <= now:
+				resp.ExpiredSessions++
+			}
+			return nil
+		},
+		OnQueued: func(q backupfile.Queued) error {
+			if isSkippedBridge(target, q.Session) {
+				resp.SkippedMessages++
+			}
+			return nil
+		},
+	}
+}
+
+// isSkippedBridge reports whether id is a bridge that the cluster does not run. A node would delete such a session at once.
+func isSkippedBridge(target *state.View, id message.SessionID) bool {
+	if !id.IsBridge() {
+		return false
+	}
+	s, ok := target.Session(id)
+	return !ok || !s.Durable
+}
+
+// runRestore calls load while the cluster refuses clients and has none of their sessions. It returns the number of sessions
+// that an unfinished restore had left.
+func (s *Service) runRestore(ctx context.Context, load func(ctx context.Context, restore uint64) error) (deleted uint64, err error) {
+	id := rand.Uint64N(math.MaxUint64) + 1
+	switch err := s.cfg.Meta.BeginRestore(ctx, id); {
+	case errors.Is(err, state.ErrHasSessions):
+		return 0, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_SESSIONS, "a client connected before the restore could begin")
+	case errors.Is(err, state.ErrOldMember):
+		return 0, &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, Err: err}
+	case err != nil:
+		return 0, s.explainInterruption(id, err)
+	}
+	s.cfg.Logger.Info("a restore has begun; the cluster refuses clients until it has finished")
+	if deleted, err = s.deleteClientSessions(ctx, id); err == nil {
+		err = load(ctx, id)
+	}
+	if err == nil {
+		err = s.cfg.Meta.FinishRestore(ctx, id)
+	}
+	if err != nil {
+		return 0, s.explainInterruption(id, cmp.Or(ctx.Err(), err))
+	}
+	s.cfg.Logger.Info("the restore has ended; the cluster accepts clients again")
+	return deleted, nil
+}
+
+// explainInterruption adds to an error what the operator has to do next.
+func (s *Service) explainInterruption(id uint64, err error) error {
+	if now := s.cfg.Meta.UnfinishedRestore(); errors.Is(err, state.ErrRestoreReplaced) || now != 0 && now != id {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, state.ErrRestoreReplaced.Error(), "operation", "restore")
+	}
+	s.cfg.Logger.Error(`a restore was interrupted; the cluster refuses clients until you run "mqadmin restore" again, with the file or with --cancel`,
+		"error", err)
+	return &apierror.Error{
+		Reason: pb.ErrorReason_ERROR_REASON_RESTORE_UNFINISHED, Err: fmt.Errorf("the restore was interrupted, and the cluster refuses clients: %w", err),
+	}
+}
+
+func (s *Service) deleteClientSessions(ctx context.Context, restore uint64) (n uint64, err error) {
+	view := s.cfg.Meta.View()
+	if view.UnfinishedRestore() != restore { // the sessions belong to a later restore
+		return 0, state.ErrRestoreReplaced
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(commandsAtOnce)
+	for session := range view.ClientSessions {
+		n++
+		group.Go(func() error {
+			_, err := s.cfg.Meta.DeleteSession(ctx, session.ID, session.Epoch)
+			if errors.Is(err, state.ErrNoSession) { // it has expired
+				return nil
+			}
+			return err
+		})
+	}
+	return n, group.Wait()
+}

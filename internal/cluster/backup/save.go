@@ -1,0 +1,170 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file writes the backup file from a cut.
+
+const (
+	// defaultRate is the rate in bytes per second at which a backup reads, so that it leaves CPU and disk to the clients.
+	defaultRate = 32 << 20
+	// recordCost is added to the size of each record for the rate, because a small record takes as long as that many bytes.
+	recordCost = 256
+	// progressInterval is the longest time between two responses while messages are read.
+	progressInterval = time.Second
+	// provisionBytes is the size from which users, rules, bans and keys continue in another record. A restore proposes each
+	// record as one command.
+	provisionBytes = 256 << 10
+)
+
+// Create makes a backup and passes the file to send in parts.
+func (s *Service) Create(ctx context.Context, req *pb.CreateBackupRequest, send func(*pb.CreateBackupResponse) error) error {
+	c, err := s.takeCut(ctx, req.GetPartial())
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	perSecond := min(cmp.Or(req.GetBytesPerSecond(), defaultRate), math.MaxInt64)
+	w := &saver{s: s, cut: c, limiter: rate.NewLimiter(rate.Limit(perSecond), chunkBytes), inTransit: map[deliveryKey]bool{}}
+	w.out.send = func(data []byte) error {
+		w.lastSent = time.Now()
+		return send(&pb.CreateBackupResponse{Data: data, MessagesDone: w.done, MessagesTotal: w.total})
+	}
+	contents, err := w.saveCut(ctx)
+	if err != nil {
+		return cmp.Or(ctx.Err(), err)
+	}
+	return send(&pb.CreateBackupResponse{Data: w.out.pending, MessagesDone: w.done, MessagesTotal: w.total, Contents: contents})
+}
+
+// saver writes one backup file.
+type saver struct {
+	s    *Service
+	cut  *cut
+	file *backupfile.Writer
+	out  chunkWriter
+
+	limiter     *rate.Limiter
+	unpaid      int // bytes that the limiter has not been asked for yet
+	done, total uint64
+	lastSent    time.Time
+
+	// inTransit has the messages at the heads of spools and redispatch queues. The value is true once the file has the message.
+	inTransit map[deliveryKey]bool
+	// groups has the durable members of the shared groups. It is nil until it is needed.
+	groups map[groupKey]*groupMembers
+}
+
+func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err error) {
+	header := &backupfile.Header{
+		Created: w.cut.at.UnixMilli(), Cluster: uint64(w.cut.view.ClusterID()), Version: w.s.cfg.Version,
+		MissingNodes: w.cut.missing, WithoutQuorum: w.cut.withoutQuorum,
+	}
+	for _, n := range w.cut.nodes {
+		resp, err := n.ask(clusterpb.SnapshotStep_SNAPSHOT_STEP_COUNT)
+		if err != nil {
+			return nil, err
+		}
+		header.Nodes, w.total = append(header.Nodes, n.name), w.total+resp.GetMessages()
+	}
+	if w.file, err = backupfile.NewWriter(&w.out, header); err != nil {
+		return nil, err
+	}
+	for _, step := range []func(context.Context) error{w.saveProvision, w.saveRetained, w.saveSessions, w.findInTransit, w.saveQueues, w.saveInTransit} {
+		if err := step(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return w.file.Finish()
+}
+
+// throttle is called for each record that is read. It keeps the rate, and reports the progress if no data has been sent for a while.
+func (w *saver) throttle(ctx context.Context, size int) error {
+	const step = chunkBytes / 4
+	for w.unpaid += size + recordCost; w.unpaid >= step; w.unpaid -= step {
+		if err := w.limiter.WaitN(ctx, step); err != nil {
+			return cmp.Or(ctx.Err(), context.DeadlineExceeded) // the limiter fails early if the deadline is too near
+		}
+		if time.Since(w.lastSent) >= progressInterval {
+			if err := w.out.flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// saveProvision saves settings, users, ACL rules, bans and API keys.
+func (w *saver) saveProvision(ctx context.Context) error {
+	p, size := &metapb.Provision{Settings: &metapb.ChangeSettings{}}, 0
+	settings := w.cut.view.Settings()
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		p.Settings.Set = append(p.Settings.Set, &metapb.Setting{Key: key, Value: settings[key]})
+	}
+	var err error
+	onAdded := func(entry proto.Message) {
+		if size += proto.Size(entry); size >= provisionBytes && err == nil {
+			err = cmp.Or(w.file.AddProvision(p), w.throttle(ctx, size))
+			p, size = &metapb.Provision{}, 0
+		}
+	}
+	for u := range w.cut.view.Accounts().Users("") {
+		p.PutAccounts = append(p.PutAccounts, state.AccountToPB(u))
+		onAdded(p.PutAccounts[len(p.PutAccounts)-1])
+	}
+	for r := range w.cut.view.Accounts().Rules("") {
+		p.Rules = append(p.Rules, state.RuleToPB(r))
+		onAdded(p.Rules[len(p.Rules)-1])
+	}
+	for _, b := range w.cut.view.Bans() {
+		p.PutBans = append(p.PutBans, state.BanToPB(b))
+		onAdded(p.PutBans[len(p.PutBans)-1])
+	}
+	for _, k := range w.cut.view.Keys() {
+		p.PutKeys = append(p.PutKeys, k)
+		onAdded(k)
+	}
+	if err != nil {
+		return err
+	}
+	return w.file.AddProvision(p)
+}
+
+func (w *saver) saveRetained(ctx context.Context) (err error) {
+	w.cut.view.AllRetained(func(m *message.Message) bool {
+		if !m.Expired(w.cut.at.UnixMilli()) {
+			err = cmp.Or(w.file.AddRetained(m), w.throttle(ctx, len(m.Payload)))
+		}
+		return err == nil
+	})
+	return err
+}
+
+func (w *saver) saveSessions(ctx context.Context) (err error) {
+	w.cut.view.Sessions(message.SessionID{}, func(s *state.Session) bool {
+		if s.Durable {
+			subs := w.cut.view.Subscriptions(s.ID)
+			err = cmp.Or(w.file.AddSession(backupfile.Session{
+				ID: s.ID, Expiry: s.Expiry, OfflineSince: s.OfflineSince, User: s.User, SubscriptionsRemoved: s.SubscriptionsRemoved, Subscriptions: subs,
+			}), w.throttle(ctx, len(subs)*recordCost))
+		}
+		return err == nil
+	})
+	return err
+}

@@ -1,0 +1,175 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/spool"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// This file is the part of each node in a backup: it takes a snapshot of the message store and sends its content.
+
+// maxPause limits how long a message store stops writing, even if the coordinator fails.
+const maxPause = time.Second
+
+// A message that is in two places at once is at the front of a spool or redispatch queue, because these are emptied in
+// order. The head is that front part.
+const (
+	headMessages = 20_000
+	headBytes    = 32 << 20
+)
+
+// Snapshot performs the steps that the coordinator asks for.
+func (n nodeService) Snapshot(stream clusterpb.BackupService_SnapshotServer) error {
+	if err := n.checkCaller(stream.Context()); err != nil {
+		return err
+	}
+	sender := &snapshotSender{s: n.s, stream: stream, next: &clusterpb.SnapshotResponse{}}
+	defer sender.closeSnapshot()
+	for {
+		req, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err == nil {
+			err = sender.performStep(stream.Context(), req.GetStep())
+		}
+		if err == nil {
+			sender.next.End = true
+			err = sender.flush()
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// snapshotSender is the state of one Snapshot call.
+type snapshotSender struct {
+	s        *Service
+	stream   clusterpb.BackupService_SnapshotServer
+	snapshot *msgstore.Snapshot
+	next     *clusterpb.SnapshotResponse // the response that is being filled
+	size     int                         // of next
+}
+
+func (d *snapshotSender) closeSnapshot() {
+	if d.snapshot != nil {
+		d.snapshot.Close()
+		d.snapshot = nil
+	}
+}
+
+func (d *snapshotSender) performStep(ctx context.Context, step clusterpb.SnapshotStep) error {
+	switch {
+	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE:
+		d.next.Current = d.s.isCurrent()
+		_, err := d.s.cfg.Store.Logs() // Store.Err would also refuse a full disk, which can still be read
+		return err
+	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PAUSE:
+		d.closeSnapshot()
+		ctx, cancel := context.WithTimeout(ctx, maxPause)
+		defer cancel()
+		d.snapshot, _ = d.s.cfg.Store.Pause(ctx, maxPause)
+		d.next.TimedOut = d.snapshot == nil
+		return nil
+	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_RESUME:
+		d.next.TimedOut = d.snapshot == nil || !d.snapshot.Resume()
+		return nil
+	case d.snapshot == nil:
+		return status.Error(codes.FailedPrecondition, "no snapshot has been taken")
+	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_COUNT:
+		return d.snapshot.Queues(func(q msgstore.SnapshotQueue) error {
+			d.next.Messages += uint64(q.Messages)
+			return ctx.Err()
+		})
+	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_QUEUES:
+		return d.sendQueues(false, false)
+	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_TRANSIT_HEADS, step == clusterpb.SnapshotStep_SNAPSHOT_STEP_TRANSIT:
+		onlyHeads := step == clusterpb.SnapshotStep_SNAPSHOT_STEP_TRANSIT_HEADS
+		if err := d.sendQueues(true, onlyHeads); err != nil {
+			return err
+		}
+		return d.sendSpools(onlyHeads)
+	}
+	return status.Errorf(codes.Unimplemented, "unknown step %d", step)
+}
+
+// isCurrent reports whether the committed metadata has all sessions of this node.
+func (s *Service) isCurrent() bool {
+	select {
+	case <-s.cfg.Reconciled:
+		st := s.cfg.Meta.Status()
+		return st.Quorum && !st.Provisional && !st.Joining && !st.Merging
+	default:
+		return false
+	}
+}
+
+// head counts the messages that were sent from the front of a spool or queue.
+type head struct{ messages, bytes int }
+
+// add counts a message, and reports whether the next one still belongs to the head.
+func (h *head) add(size int) bool {
+	h.messages, h.bytes = h.messages+1, h.bytes+size
+	return h.messages < headMessages && h.bytes < headBytes
+}
+
+// sendQueues sends either the redispatch queues or all others.
+func (d *snapshotSender) sendQueues(redispatch, onlyHeads bool) error {
+	return d.snapshot.Queues(func(q msgstore.SnapshotQueue) error {
+		if _, isRedispatch := queue.SessionOfStored(q.ID); isRedispatch != redispatch {
+			return nil
+		}
+		var page *clusterpb.QueuePage
+		var sent head
+		return d.snapshot.ReadQueue(q, func(s msgstore.Stored) (bool, error) {
+			if page == nil || len(d.next.GetQueues()) == 0 {
+				page = &clusterpb.QueuePage{
+					Queue: encodeID(q.ID), EpochCluster: uint64(q.Epoch.Cluster), EpochGeneration: q.Epoch.Generation, EpochIndex: q.Epoch.Index,
+				}
+				d.next.Queues = append(d.next.Queues, page)
+			}
+			e := s.Entry
+			page.Entries = append(page.Entries, &clusterpb.Entry{
+				Sequence: s.Seq, Message: s.Message.AppendBinary(make([]byte, 0, s.Message.Size())), State: uint32(e.State),
+				Qos: uint32(e.QoS), Retain: e.Retain, SubscriptionIds: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter,
+			})
+			return !onlyHeads || sent.add(s.Message.Size()), d.flushIfFull(s.Message.Size())
+		})
+	})
+}
+
+func (d *snapshotSender) sendSpools(onlyHeads bool) error {
+	var last message.NodeID
+	var sent head
+	return spool.ReadSnapshot(d.snapshot, func(node message.NodeID, frame []byte) (bool, error) {
+		if node != last {
+			last, sent = node, head{}
+		}
+		d.next.Frames = append(d.next.Frames, &clusterpb.SpooledFrame{Node: uint64(node), Frame: frame})
+		return !onlyHeads || sent.add(len(frame)), d.flushIfFull(len(frame))
+	})
+}
+
+func (d *snapshotSender) flushIfFull(added int) error {
+	if d.size += added; d.size < chunkBytes {
+		return nil
+	}
+	return d.flush()
+}
+
+func (d *snapshotSender) flush() error {
+	resp := d.next
+	d.next, d.size = &clusterpb.SnapshotResponse{}, 0
+	return d.stream.Send(resp)
+}
