@@ -1,0 +1,148 @@
+package chaos
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+var backupMiB = flag.Int("backup-mib", 0, "MiB of queued messages with which the memory and latency of a backup are measured")
+
+// fillQueues queues incompressible messages of 16 KiB for a new session on each node.
+func (r *ring) fillQueues(ctx context.Context, mib int) {
+	const size, window = 16 << 10, 10
+	payload, random := make([]byte, size), rand.NewChaCha8([32]byte{})
+	r.runs++
+	for i, n := range r.nodes {
+		s := newSubscriber(fmt.Sprintf("full-%d-%d", r.runs, i), 5, r.h, func() {}, n.MQTT)
+		s.filter = s.id
+		if err := s.subscribe(ctx); err != nil {
+			r.t.Fatal(err)
+		}
+		c, _, err := tryDial(ctx, n.MQTT, "filler", 5)
+		for sent := 0; err == nil && sent < mib<<20/len(r.nodes); sent += window * size {
+			for id := range uint16(window) {
+				_, _ = random.Read(payload)
+				_ = c.send(&packet.Publish{Topic: s.filter, Payload: payload, QoS: 1, PacketID: id + 1}) // recv reports a failure
+			}
+			for i := 0; i < window && err == nil; i++ {
+				_, err = c.recv()
+			}
+		}
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		c.nc.Close()
+	}
+}
+
+// measurePeak runs mqadmin, and returns the highest resident memory of it or of a node in MiB.
+func (r *ring) measurePeak(ctx context.Context, args ...string) (peak int) {
+	for _, n := range r.nodes {
+		if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.PID()), []byte("5"), 0); err != nil { // resets VmHWM
+			r.t.Fatal(err)
+		}
+	}
+	cmd := exec.CommandContext(ctx, filepath.Join(clustertest.Bin(), "mqadmin"), append([]string{"--socket", r.nodes[0].Socket()}, args...)...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		r.t.Fatalf("%v: %v\n%s", args, err, out)
+	}
+	peaks := []int{int(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss >> 10)}
+	for _, n := range r.nodes {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		kib, _ := strconv.Atoi(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(status)[1]))
+		peaks = append(peaks, kib>>10)
+	}
+	r.t.Logf("%s: peak MiB of mqadmin and of the nodes: %v", args[0], peaks)
+	return slices.Max(peaks)
+}
+
+// TestBackupMemory compares the memory for a quarter of the data with that for all of it.
+func TestBackupMemory(t *testing.T) {
+	if *backupMiB == 0 {
+		t.Skip("needs -backup-mib")
+	}
+	const smallCache = "leveldb.maximum_memory = 16MB" // the cache may fill at any time, up to its limit
+	ctx, file := t.Context(), filepath.Join(t.TempDir(), "cluster.backup")
+	source := newRing(ctx, t, 1, 3, smallCache, "max_offline_bytes = 0")
+	var saving, restoring []int
+	for _, mib := range []int{*backupMiB / 4, *backupMiB * 3 / 4} {
+		source.fillQueues(ctx, mib)
+		saving = append(saving, source.measurePeak(ctx, "backup", file, "--rate", "1000"))
+		restoring = append(restoring, newRing(ctx, t, 1, 1, smallCache).measurePeak(ctx, "restore", file))
+		if info, err := os.Stat(file); err != nil || info.Size() < int64(mib)<<20 {
+			t.Fatalf("the file lacks messages: %v, %v", info, err)
+		}
+	}
+	for _, peaks := range [][]int{saving, restoring} {
+		if peaks[1] > peaks[0]*5/4+32 {
+			t.Errorf("the peak grew from %d to %d MiB with four times the data", peaks[0], peaks[1])
+		}
+	}
+}
+
+// measureP99 publishes to a durable subscriber on another node until ctx ends, and returns the 99th percentile of the time to PUBACK.
+func (r *ring) measureP99(ctx context.Context) time.Duration {
+	c, _, err := tryDial(r.t.Context(), r.nodes[0].MQTT, "probe", 5)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer c.nc.Close()
+	var times []time.Duration
+	for ; ctx.Err() == nil || times == nil; time.Sleep(time.Millisecond) {
+		began := time.Now()
+		_ = c.send(&packet.Publish{Topic: "k/probe", Payload: []byte("probe"), QoS: 1, PacketID: 1}) // recv reports a failure
+		if _, err := c.recv(); err != nil {
+			r.t.Fatal(err)
+		}
+		times = append(times, time.Since(began))
+	}
+	slices.Sort(times)
+	p99 := times[len(times)*99/100]
+	r.t.Logf("%d messages: p50 %v, p99 %v, longest %v", len(times), times[len(times)/2], p99, times[len(times)-1])
+	return p99
+}
+
+// TestBackupLatency needs a machine that does nothing else.
+func TestBackupLatency(t *testing.T) {
+	if *backupMiB == 0 {
+		t.Skip("needs -backup-mib")
+	}
+	ctx := t.Context()
+	r := newRing(ctx, t, 1, 3, "max_offline_bytes = 0")
+	r.fillQueues(ctx, *backupMiB)
+	f := r.traffic(false)
+	f.subscriber(ctx, r.nodes[1])
+	f.begin(ctx)
+	defer f.end(ctx)
+	time.Sleep(10 * time.Second) // compactions of the new data
+	idle, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	before := r.measureP99(idle)
+	running, done := context.WithCancel(ctx)
+	go func() {
+		defer done()
+		if result := r.nodes[0].Admin(ctx, "backup", os.DevNull); result.Code != 0 {
+			t.Errorf("backup: %+v", result)
+		}
+	}()
+	if during := r.measureP99(running); during > 2*before {
+		t.Errorf("the p99 rose from %v to %v during the backup", before, during)
+	}
+}
