@@ -54,7 +54,9 @@ func TestAPIKeys(t *testing.T) {
 					{name: "wrong", user: "bad", want: http.StatusUnauthorized},
 					{name: "other scope", header: "other", want: http.StatusUnauthorized},
 					{name: "basic goes first", user: "bad", header: "good", want: http.StatusUnauthorized},
-					{name: "another scheme", authorization: "Bearer good", header: "good", want: http.StatusUnauthorized},
+					{name: "bearer", authorization: "bearer good", want: http.StatusOK},
+					{name: "bearer goes first", authorization: "Bearer bad", header: "good", want: http.StatusUnauthorized},
+					{name: "another scheme", authorization: "Digest good", header: "good", want: http.StatusUnauthorized},
 				} {
 					r := httptest.NewRequest(http.MethodGet, path, nil)
 					if tc.user != "" {
@@ -76,7 +78,7 @@ func TestAPIKeys(t *testing.T) {
 				}
 			}
 		}
-		if n := count(reg, "http_requests_refused"); n != int64(5*len(pages[module])) {
+		if n := count(reg, "http_requests_refused"); n != int64(6*len(pages[module])) {
 			t.Errorf("%s: %d refusals counted", module, n)
 		}
 	}
