@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // Above these a writer waits for flushes and compactions.
@@ -56,10 +57,11 @@ type Options struct {
 type DB struct {
 	*pebble.DB
 
-	fence    *fence
-	log      *slog.Logger
-	memTable uint64
-	eased    chan struct{} // has a token after a flush or compaction
+	fence     *fence
+	scheduler *scheduler
+	log       *slog.Logger
+	memTable  uint64
+	eased     chan struct{} // has a token after a flush or compaction
 
 	mu      sync.Mutex // guards written
 	written int        // bytes since the last look for congestion
@@ -67,7 +69,10 @@ type DB struct {
 
 // Open opens the database in a directory, making it if absent.
 func Open(dir string, o Options) (db *DB, err error) {
-	db = &DB{fence: newFence(o.FS, o.DeferSync, o.ExtendLog), log: o.Logger, memTable: o.MemTableBytes, eased: make(chan struct{}, 1)}
+	db = &DB{
+		fence: newFence(o.FS, o.DeferSync, o.ExtendLog), scheduler: newScheduler(), memTable: o.MemTableBytes, eased: make(chan struct{}, 1),
+		log: slog.New(logging.LimitRepeated(o.Logger.Handler())),
+	}
 	defer func() {
 		if r := recover(); r != nil { // Pebble panics on some failed writes
 			db.fence.trip(fmt.Errorf("%v", r))
@@ -96,7 +101,7 @@ func Open(dir string, o Options) (db *DB, err error) {
 			CompactionEnd:   func(pebble.CompactionInfo) { latch.Signal(db.eased) },
 		},
 	}
-	p.Experimental.CompactionScheduler = newScheduler()
+	p.Experimental.CompactionScheduler = db.scheduler
 	if o.Tune != nil {
 		o.Tune(p)
 	}
@@ -195,6 +200,7 @@ func (db *DB) Abandon() {
 // failed write has tripped the fence by then.
 func (db *DB) onBackgroundError(err error) {
 	if db.Err() == nil {
+		db.scheduler.pause()
 		db.log.Warn("background operation of the database failed", "error", err)
 	}
 }

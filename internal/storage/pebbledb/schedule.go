@@ -13,13 +13,14 @@ import (
 type scheduler struct {
 	db pebble.DBForCompaction // since Register
 
-	mu       sync.Mutex // guards the fields below; not held during calls of db that start compactions
-	running  int
-	waits    bool // a compaction was refused, and perhaps still waits
-	granting bool
-	granted  sync.Cond   // signals that granting has become false
-	look     *time.Timer // nil unless a compaction waits
-	closed   bool
+	mu          sync.Mutex // guards the fields below; not held during calls of db that start compactions
+	running     int
+	waits       bool // a compaction was refused, and perhaps still waits
+	granting    bool
+	granted     sync.Cond   // signals that granting has become false
+	look        *time.Timer // nil unless a compaction waits
+	closed      bool
+	pausedUntil time.Time // after a failure
 }
 
 // lookInterval is the interval at which a scheduler checks whether a waiting compaction may begin.
@@ -60,13 +61,29 @@ func (s *scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	if s.closed {
 		return false, nil
 	}
-	if s.running < s.db.GetAllowedWithoutPermission() {
+	if s.mayStart() {
 		s.running++
 		return true, s
 	}
 	s.waits = true
 	s.lookLater()
 	return false, nil
+}
+
+// mayStart reports whether another compaction may begin. s.mu is held.
+func (s *scheduler) mayStart() bool {
+	return s.running < s.db.GetAllowedWithoutPermission() && !time.Now().Before(s.pausedUntil)
+}
+
+// failurePause is the time without compactions after one has failed. Pebble would repeat it at once, and keep a core busy
+// for as long as a table cannot be read.
+const failurePause = time.Second
+
+// pause starts no compaction for failurePause.
+func (s *scheduler) pause() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pausedUntil = time.Now().Add(failurePause)
 }
 
 // lookLater starts the timer, unless it runs. s.mu is held.
@@ -85,7 +102,7 @@ func (s *scheduler) lookLater() {
 func (s *scheduler) UpdateGetAllowedWithoutPermission() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.waits && !s.closed && s.running < s.db.GetAllowedWithoutPermission() {
+	if s.waits && !s.closed && s.mayStart() {
 		go s.startWaiting()
 	}
 }
@@ -102,7 +119,7 @@ func (s *scheduler) startWaiting() {
 	}
 	s.granting, s.waits = true, false
 	more, accepted := true, true
-	for more && accepted && !s.closed && s.running < s.db.GetAllowedWithoutPermission() {
+	for more && accepted && !s.closed && s.mayStart() {
 		s.running++
 		s.mu.Unlock()
 		if more, _ = s.db.GetWaitingCompaction(); more {

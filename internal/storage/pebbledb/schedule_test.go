@@ -93,3 +93,19 @@ func TestScheduler(t *testing.T) {
 		}
 	})
 }
+
+// TestSchedulerPausesAfterFailure: a compaction that cannot read its tables is repeated after a pause.
+func TestSchedulerPausesAfterFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, c := newScheduler(), &compactions{allowed: 1, waiting: 1}
+		s.Register(2, c)
+		defer s.Unregister()
+		_, failed := s.TrySchedule()
+		s.pause()
+		failed.Done()
+		time.Sleep(failurePause / 2)
+		c.expect(t, 0, 1)
+		time.Sleep(failurePause)
+		c.expect(t, 1, 0)
+	})
+}
