@@ -70,7 +70,7 @@ func (r *Router) deliverDirect(from peer.Identity, f peer.Direct, w wake.Waker, 
 	switch {
 	case !ok || !s.Durable:
 	case s.Owner == r.cfg.Self:
-		if f.Repeated && r.sendViaFormerOwners(f.Session, r.deliveryOf(&f), func(err error) { done(codeOf(err)) }) {
+		if f.Repeated && r.sendViaFormerOwners(f.Session, r.deliveryOf(&f), r.answerDirect(f, nil, done)) {
 			return
 		}
 	case f.Repeated || f.Applied >= s.Since:
@@ -125,7 +125,13 @@ func (r *Router) enqueueDirect(f peer.Direct, remote *copies.Remote, w wake.Wake
 	if remote != nil {
 		d.Copy = remote
 	}
-	r.cfg.Queues.Deliver(f.Session, d, func(err error) {
+	r.cfg.Queues.Deliver(f.Session, d, r.answerDirect(f, remote, done))
+}
+
+// answerDirect returns the callback for the result of delivering f on this node. If the session has moved meanwhile, the
+// frame follows it.
+func (r *Router) answerDirect(f peer.Direct, remote *copies.Remote, done func(peer.Code)) func(error) {
+	return func(err error) {
 		if errors.Is(err, queue.ErrClosed) {
 			return // this node stops: without an answer the sender keeps the frame
 		}
@@ -137,7 +143,7 @@ func (r *Router) enqueueDirect(f peer.Direct, remote *copies.Remote, w wake.Wake
 			remote.Forget()
 		}
 		done(codeOf(err))
-	})
+	}
 }
 
 // forwardToOwner sends a frame for one session to the session's owner. That is a durable session, which

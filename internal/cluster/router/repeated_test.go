@@ -116,3 +116,29 @@ func sourcesAt(nodes ...message.NodeID) (list []state.Source) {
 	}
 	return list
 }
+
+// TestRepeatedMessageFollowsItsSession: the former owner cannot be asked, and the session moves on while the message
+// waits for its queue here.
+func TestRepeatedMessageFollowsItsSession(t *testing.T) {
+	const removed = message.NodeID(21)
+	w := newWorld(t, nil)
+	w.meta.subs[clientID("d")] = []message.Subscription{{Filter: "t", QoS: 2}}
+	w.changeSession(20, state.Session{Owner: self, Since: 20, Sources: sourcesAt(removed)})
+	w.queues.deliver = func(message.SessionID, queue.Delivery) error {
+		w.changeSession(30, state.Session{Owner: other, Since: 30, Sources: sourcesAt(removed, self)})
+		return queue.ErrNoSession
+	}
+	var last message.NodeID
+	w.links.answer = func(n message.NodeID, _ sentFrame) (peer.Code, error) {
+		if last = n; n == removed {
+			return 0, peer.ErrUnknownNode
+		}
+		return peer.CodeAccepted, nil
+	}
+	code := peer.Code(99)
+	f := &peer.Direct{Applied: 20, Session: clientID("d"), QoS: 2, Repeated: true, Message: &message.Message{Topic: "t", QoS: 2}}
+	w.Receive(context.Background(), peer.Identity{Node: 7}, f, func(c peer.Code) { code = c })
+	if code != peer.CodeAccepted || last != other {
+		t.Errorf("answered %v, after sending to %v", code, last)
+	}
+}
