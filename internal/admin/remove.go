@@ -70,7 +70,7 @@ func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeR
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_LAST_NODE, plan.GetNode()+" is the only node of its cluster", "node", plan.GetNode())
 	case running <= voters/2:
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, fmt.Sprintf(
-			"without %s only %d of %d voters would be running, which is not a majority; first start or remove the nodes that are down", plan.GetNode(), running, voters))
+			"if %s were removed, only %d of %d voters would be running, which is not a majority; first start or remove the nodes that are down", plan.GetNode(), running, voters))
 	case !plan.GetRunning():
 		return plan, nil
 	case slices.Contains(plan.GetMembers(), plan.GetNode()): // calls between nodes are addressed by name

@@ -34,7 +34,7 @@ func (c cordon) readCause() (string, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", nil
 	case err != nil:
-		return "", fmt.Errorf("reading whether this node is cordoned: %w", err)
+		return "", fmt.Errorf("could not check whether this node is cordoned: %w", err)
 	case strings.TrimSpace(string(text)) == causeRemoval:
 		return causeRemoval, nil
 	}
@@ -77,7 +77,7 @@ func (c cordon) Set(forRemoval, dryRun bool) (changed bool, err error) {
 			cause = causeRemoval
 		}
 		if err := atomicfile.Replace(c.b.sys.Disk.FS(), c.path(), []byte(cause+"\n")); err != nil {
-			return fmt.Errorf("recording that this node is cordoned: %w", err)
+			return fmt.Errorf("could not record that this node is cordoned: %w", err)
 		}
 		c.b.log.Info("this node is cordoned and accepts no new clients", "cause", cause)
 		return nil
@@ -135,7 +135,7 @@ func (c cordon) Resume() error {
 		err = atomicfile.SyncDir(disk, filepath.Dir(c.path()))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("recording that this node is no longer cordoned: %w", err)
+		return fmt.Errorf("could not record that this node is no longer cordoned: %w", err)
 	}
 	c.b.cordonMu.Lock()
 	defer c.b.cordonMu.Unlock()

@@ -93,7 +93,7 @@ func (id *identity) markClusterFound() error {
 		err = atomicfile.SyncDir(id.fs, id.dir)
 	}
 	if err != nil {
-		return fmt.Errorf("recording that this node has found its cluster: %w", err)
+		return fmt.Errorf("could not record that this node has found its cluster: %w", err)
 	}
 	return nil
 }

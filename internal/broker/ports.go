@@ -158,7 +158,7 @@ func (b *Broker) openMetadata() error {
 		OnFatal:   b.onMetadataFailed,
 	})
 	if err != nil {
-		return fmt.Errorf("opening the metadata in %s: %w", b.id.dir, err)
+		return fmt.Errorf("could not open the metadata in %s: %w", b.id.dir, err)
 	}
 	b.meta = store
 	b.onClose(func() {
@@ -202,7 +202,7 @@ func (b *Broker) serveInternal(ctx context.Context, group *errgroup.Group) error
 	group.Go(func() error {
 		err := g.Serve(b.port.GRPC())
 		if err != nil && !errors.Is(err, grpc.ErrServerStopped) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, peer.ErrClosed) {
-			return fmt.Errorf("serving requests from other nodes: %w", err)
+			return fmt.Errorf("could not serve requests from other nodes: %w", err)
 		}
 		return nil
 	})
@@ -276,7 +276,7 @@ func listenUnix(path, group string) (net.Listener, error) {
 		return nil, fmt.Errorf("admin.socket %s is in use by another broker; use --run-dir to give this broker its own run directory", path)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("removing the stale admin socket: %w", err)
+		return nil, fmt.Errorf("could not remove the stale admin socket: %w", err)
 	}
 	ln, err := net.Listen("unix", path)
 	if err != nil {
@@ -284,7 +284,7 @@ func listenUnix(path, group string) (net.Listener, error) {
 	}
 	if err := os.Chmod(path, 0o660); err != nil {
 		ln.Close()
-		return nil, fmt.Errorf("setting the mode of %s: %w", path, err)
+		return nil, fmt.Errorf("could not set the mode of %s: %w", path, err)
 	}
 	if err := giveTo(path, group); err != nil {
 		ln.Close()

@@ -58,6 +58,6 @@ func (b *Broker) recordRestore(ctx context.Context) {
 	}
 	b.cluster.RecordLostQueues(b.id.node, b.name)
 	if err := b.id.fs.Remove(path); err != nil {
-		b.log.Warn("the next start of the broker will report again that the data was restored from a copy", "error", err)
+		b.log.Warn("could not clear the marker of a restored data directory; the next start will report the restore again", "error", err)
 	}
 }

@@ -191,7 +191,7 @@ func (b *Broker) setMetadataAside() error {
 	data := b.cfg.String("data_dir")
 	aside := filepath.Join(data, metaDir+".left-"+time.Now().UTC().Format("20060102T150405Z"))
 	if err := b.sys.Disk.FS().Rename(filepath.Join(data, metaDir), aside); err != nil {
-		return fmt.Errorf("renaming the metadata directory after leaving the cluster: %w", err)
+		return fmt.Errorf("could not rename the metadata directory after leaving the cluster: %w", err)
 	}
 	return nil
 }

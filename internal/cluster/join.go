@@ -74,7 +74,7 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 	progress(pb.JoinPhase_JOIN_PHASE_MERGE, "merging this node's sessions and retained messages")
 	if err := c.mergeFormerState(ctx); err != nil {
 		c.wg.Go(func() { c.finishJoin(returns) })
-		return nil, fmt.Errorf("this node has joined, but its existing sessions are not merged into the cluster yet; it keeps trying: %w", err)
+		return nil, fmt.Errorf("this node has joined the cluster, but could not merge its existing sessions; the merge is retried in the background: %w", err)
 	}
 	c.holdForMerge(false)
 	c.awaitFullMember(ctx)
@@ -142,7 +142,7 @@ func (c *Cluster) checkJoin(ctx context.Context, conn *grpc.ClientConn, remote p
 	client := clusterpb.NewClusterServiceClient(conn)
 	other, err := client.Describe(ctx, &clusterpb.DescribeRequest{})
 	if err != nil {
-		return nil, fmt.Errorf("requesting cluster information from %s: %w", remote.Name, fromStatus(remote.Name, err))
+		return nil, fmt.Errorf("could not request cluster information from %s: %w", remote.Name, fromStatus(remote.Name, err))
 	}
 	members := c.cfg.Meta.Members()
 	if err := c.checkGeneration(ctx, client, remote, other); err != nil {
@@ -197,7 +197,7 @@ func (c *Cluster) dialMember(ctx context.Context, m *clusterpb.Member) (*grpc.Cl
 		conn.Close()
 		err = fmt.Errorf("a different node, %s, answers at that address", remote.Name)
 	case errors.Is(err, peer.ErrSelf):
-		err = errors.New("the announced address leads back to this node itself")
+		err = errors.New("the announced address points to this node itself")
 	}
 	return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("node %s announces the address %s, but node %s "+
 		"cannot reach it there (%s); on node %s, set listener.vmq.clustering to an address that all nodes can reach (behind NAT or in "+
@@ -228,7 +228,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		if !errors.Is(err, meta.ErrJoining) && c.cfg.Meta.Status().Joining {
 			c.wg.Go(c.retryAbort)
 		}
-		return fmt.Errorf("saving this node's current metadata before the join: %w", err)
+		return fmt.Errorf("could not save this node's current metadata before the join: %w", err)
 	}
 	admitted := false
 	client := clusterpb.NewClusterServiceClient(conn)
@@ -247,7 +247,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		c.cfg.Port.SetIdentity(before)
 		if e := c.cfg.Meta.AbortJoin(undo); e != nil {
 			c.wg.Go(c.retryAbort)
-			err = errors.Join(err, fmt.Errorf("restoring this node's previous metadata: %w", e))
+			err = errors.Join(err, fmt.Errorf("could not restore this node's previous metadata: %w", e))
 		}
 		c.refreshMembers()
 	}()
@@ -266,7 +266,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		resp.GetCommit()))
 	c.holdForMerge(true)
 	if err := c.cfg.Meta.CommitJoin(ctx, meta.JoinInfo{Cluster: message.ClusterID(resp.GetCluster()), Commit: resp.GetCommit()}); err != nil {
-		return fmt.Errorf("catching up with the cluster: %w", err)
+		return fmt.Errorf("could not catch up with the cluster: %w", err)
 	}
 	progress(pb.JoinPhase_JOIN_PHASE_PROMOTE, "caught up")
 	return nil
@@ -303,7 +303,7 @@ func (c *Cluster) finishJoin(resume bool) {
 		return
 	}
 	if err := c.resumeService(); err != nil {
-		c.log.Error("could not serve clients again after the join", "error", err)
+		c.log.Error("this node has joined the cluster, but could not resume serving clients", "error", err)
 	}
 }
 

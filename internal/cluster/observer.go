@@ -192,7 +192,7 @@ func (c *Cluster) resolveStored(id message.SessionID) error {
 	defer cancel()
 	if elsewhere {
 		if err := c.cfg.Meta.ImportStored(ctx, rec); err != nil {
-			return fmt.Errorf("offering the queued messages of session %s to the node that now owns the session: %w", id, err)
+			return fmt.Errorf("could not offer the queued messages of session %s to the node that now owns the session: %w", id, err)
 		}
 		return nil
 	}
@@ -201,7 +201,7 @@ func (c *Cluster) resolveStored(id message.SessionID) error {
 		c.cfg.Sessions.SetEpoch(id, epoch)
 	}
 	if err != nil && !isSessionGone(err) {
-		return fmt.Errorf("registering the session %s again: %w", id, err)
+		return fmt.Errorf("could not register the session %s again: %w", id, err)
 	}
 	c.log.Info("a session that is stored on this node's disk was registered with the cluster again",
 		"client", id.String(), "messages", c.countMessages(id))

@@ -55,7 +55,7 @@ func (c *Cluster) reassignSessions(ctx context.Context, sessions []*state.Sessio
 			for i := int(next.Add(1)) - 1; i < len(sessions); i = int(next.Add(1)) - 1 {
 				n, err := c.moveToAny(moving, targets, i, sessions[i])
 				if err != nil {
-					return fmt.Errorf("moving the queue of session %s: %w", sessions[i].ID, err)
+					return fmt.Errorf("could not move the queue of session %s: %w", sessions[i].ID, err)
 				}
 				queues.Add(1)
 				messages.Add(n)

@@ -150,7 +150,7 @@ func (c *Cluster) startRecovery(ctx context.Context, r *pb.LeaveClusterRequest, 
 	}
 	stream, err := c.clientOf(first).Recover(ctx, &clusterpb.RecoverRequest{Node: r.GetNode(), IntervalMs: milliseconds(r.GetSummaryInterval())})
 	if err != nil {
-		return fmt.Errorf("asking node %s to recover the cluster: %w", c.nameOf(first), err)
+		return fmt.Errorf("could not ask node %s to recover the cluster: %w", c.nameOf(first), err)
 	}
 	return relayProgress(c.nameOf(first), stream, progress)
 }
@@ -167,7 +167,7 @@ func (c *Cluster) findMostRecent(ctx context.Context, members []*state.Member) (
 			return 0, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, m.Name+" runs a version that cannot recover a cluster without a majority; upgrade it first")
 		}
 		if err != nil {
-			return 0, fmt.Errorf("asking node %s how far its metadata log has advanced: %w", m.Name, fromStatus(m.Name, err))
+			return 0, fmt.Errorf("could not get the position of the metadata log from node %s: %w", m.Name, fromStatus(m.Name, err))
 		}
 		if r.GetStanding() != clusterpb.Standing_STANDING_SAME {
 			return 0, notNeeded("node %s has already recovered the cluster, and this node is about to join the recovered cluster; "+
@@ -215,7 +215,7 @@ func (c *Cluster) recoverHere(ctx context.Context, name string, interval time.Du
 	defer cancel()
 	g, err := c.cfg.Meta.Recover(limited, ids)
 	if err != nil {
-		return fmt.Errorf("recovering the cluster without a majority: %w", err)
+		return fmt.Errorf("could not recover the cluster without a majority: %w", err)
 	}
 	c.log.Warn("the cluster was recovered without a majority of its members", "generation", g.Number, "members", memberNames(c.cfg.Meta.Members(), 0))
 	c.refreshMembers()

@@ -160,7 +160,7 @@ func (c *Cluster) reroutePage(gone message.NodeID, page []peer.Spooled, pass *re
 	}
 	errs, err := collect(c.ctx, stored, replaced)
 	if err := errors.Join(append(errs, err)...); err != nil {
-		return fmt.Errorf("removing delivered messages from the disk buffer (spool): %w", err)
+		return fmt.Errorf("could not remove delivered messages from the disk buffer (spool): %w", err)
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func (c *Cluster) awaitSpoolsSent(ctx context.Context) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("reading the messages that node %s has stored on disk for other nodes: %w", c.cfg.Name, err)
+		return fmt.Errorf("could not read the messages that node %s has stored on disk for other nodes: %w", c.cfg.Name, err)
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf(
 		"node %s still has undelivered messages for %s; start the destination node or remove it from the cluster, and repeat the command",

@@ -305,7 +305,7 @@ func (c *Cluster) checkGeneration(ctx context.Context, client clusterpb.ClusterS
 	}
 	r, err := c.askStanding(ctx, client)
 	if err != nil {
-		return fmt.Errorf("asking node %s whether this node is a member of its cluster: %w", remote.Name, fromStatus(remote.Name, err))
+		return fmt.Errorf("could not ask node %s whether this node is a member of its cluster: %w", remote.Name, fromStatus(remote.Name, err))
 	}
 	c.applyStanding(remote, r)
 	return nil

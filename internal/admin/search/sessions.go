@@ -227,7 +227,7 @@ func (f *Finder) Messages(ctx context.Context, id message.SessionID, how msgstor
 	})
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("reading the queue of session %s: %w", id, err)
+		return nil, fmt.Errorf("could not read the queue of session %s: %w", id, err)
 	case isTooLarge():
 		return nil, ErrTooLarge
 	}

@@ -160,7 +160,7 @@ func parseJSON(query url.Values, body []byte) (*Publication, error) {
 	encoding := "plain"
 	for name, values := range query {
 		if name != "encoding" {
-			return nil, fmt.Errorf("unexpected URL parameter %s: if the URL has no topic, the only allowed parameter is encoding", name)
+			return nil, fmt.Errorf("unexpected URL parameter %s: a URL without a topic may have only the parameter \"encoding\"", name)
 		}
 		encoding = values[0]
 	}

@@ -128,7 +128,7 @@ func (o Options) keyPair() (tls.Certificate, error) {
 	return pair, nil
 }
 
-var errLongChain = errors.New("the server's certificate chain has more intermediate certificates than the setting depth allows")
+var errLongChain = errors.New("the server's certificate chain has more intermediate certificates than the depth setting allows")
 
 func (o Options) checkDepth(s tls.ConnectionState) error {
 	for _, chain := range s.VerifiedChains {

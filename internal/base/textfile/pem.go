@@ -110,7 +110,7 @@ func Certificates(data []byte) ([]*x509.Certificate, error) {
 		}
 		c, err := x509.ParseCertificate(b.Bytes)
 		if err != nil {
-			return nil, fmt.Errorf("reading the certificate that begins at line %d: %w", b.Line, err)
+			return nil, fmt.Errorf("could not read the certificate that begins at line %d: %w", b.Line, err)
 		}
 		out = append(out, c)
 	}

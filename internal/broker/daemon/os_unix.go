@@ -58,7 +58,7 @@ func dup2(f *os.File) error {
 func RaiseFileLimit(want uint64) (got uint64, err error) {
 	var l unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &l); err != nil {
-		return 0, fmt.Errorf("reading the open file limit: %w", err)
+		return 0, fmt.Errorf("could not read the open file limit: %w", err)
 	}
 	had := l.Cur
 	if had >= want {
@@ -70,7 +70,7 @@ func RaiseFileLimit(want uint64) (got uint64, err error) {
 			return to.Cur, nil
 		}
 	}
-	return had, fmt.Errorf("raising the open file limit: %w", err)
+	return had, fmt.Errorf("could not raise the open file limit: %w", err)
 }
 
 func closeOnExec(f *os.File) { unix.CloseOnExec(int(f.Fd())) }

@@ -33,7 +33,7 @@ func Install(args []string, stopTimeout time.Duration) error {
 	}
 	m, err := mgr.Connect()
 	if err != nil {
-		return fmt.Errorf("connecting to the Windows service manager: %w; run this command as an administrator", err)
+		return fmt.Errorf("could not connect to the Windows service manager: %w; run this command as an administrator", err)
 	}
 	defer func() { _ = m.Disconnect() }()
 	s, err := m.CreateService(ServiceName, program, mgr.Config{
@@ -59,15 +59,15 @@ func configureService(s *mgr.Service, stopTimeout time.Duration) error {
 		s.SetRecoveryActionsOnNonCrashFailures(true),
 	)
 	if err != nil {
-		return fmt.Errorf("configuring the service to restart after a failure: %w", err)
+		return fmt.Errorf("could not configure the service to restart after a failure: %w", err)
 	}
 	milliseconds := uint32(min(stopTimeout.Milliseconds(), math.MaxUint32)) // the only field of SERVICE_PRESHUTDOWN_INFO
 	if err := windows.ChangeServiceConfig2(s.Handle, windows.SERVICE_CONFIG_PRESHUTDOWN_INFO, (*byte)(unsafe.Pointer(&milliseconds))); err != nil {
-		return fmt.Errorf("setting the shutdown timeout of the service: %w", err)
+		return fmt.Errorf("could not set the shutdown timeout of the service: %w", err)
 	}
 	_ = eventlog.Remove(ServiceName) // of an installation that was not removed
 	if err := eventlog.InstallAsEventCreate(ServiceName, eventlog.Error|eventlog.Warning|eventlog.Info); err != nil {
-		return fmt.Errorf("registering with the event log: %w", err)
+		return fmt.Errorf("could not register with the event log: %w", err)
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func Uninstall(ctx context.Context) error {
 		return err
 	}
 	if err := eventlog.Remove(ServiceName); err != nil && !errors.Is(err, windows.ERROR_FILE_NOT_FOUND) {
-		return fmt.Errorf("removing the event source %s from the Windows event log: %w", ServiceName, err)
+		return fmt.Errorf("could not remove the event source %s from the Windows event log: %w", ServiceName, err)
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func StartService(ctx context.Context) error {
 		}
 		state, err := awaitState(ctx, s, svc.Running, svc.Stopped)
 		if err != nil {
-			return fmt.Errorf("waiting for the service to start: %w", err)
+			return fmt.Errorf("the service did not start: %w", err)
 		}
 		if state == svc.Stopped {
 			return fmt.Errorf("the service %s stopped during startup; "+
@@ -117,7 +117,7 @@ func StopService(ctx context.Context) error {
 func withService(do func(*mgr.Service) error) error {
 	m, err := mgr.Connect()
 	if err != nil {
-		return fmt.Errorf("connecting to the Windows service manager: %w; run this command as an administrator", err)
+		return fmt.Errorf("could not connect to the Windows service manager: %w; run this command as an administrator", err)
 	}
 	defer func() { _ = m.Disconnect() }()
 	s, err := m.OpenService(ServiceName)
@@ -133,7 +133,7 @@ func stopService(ctx context.Context, s *mgr.Service) error {
 		return fmt.Errorf("stopping the service: %w", err)
 	}
 	if _, err := awaitState(ctx, s, svc.Stopped); err != nil {
-		return fmt.Errorf("waiting for the service to stop: %w", err)
+		return fmt.Errorf("the service did not stop: %w", err)
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func (o StartOptions) command() (*exec.Cmd, *pipes, error) {
 	if path == "" {
 		var err error
 		if path, err = os.Executable(); err != nil {
-			return nil, nil, fmt.Errorf("finding the path of this program: %w", err)
+			return nil, nil, fmt.Errorf("could not find the path of this program: %w", err)
 		}
 	}
 	// Not bound to a context: the child outlives this process.

@@ -80,7 +80,7 @@ func (o *showOptions) request(single bool) (*pb.ShowLossesRequest, error) {
 	since, err := time.ParseDuration(cmp.Or(o.since, "1h"))
 	switch {
 	case err != nil || since <= 0 || since > 24*time.Hour:
-		return nil, command.Usage("since must be a duration of at most 24h, such as 10m")
+		return nil, command.Usage("since= must be a duration of at most 24h, such as 10m")
 	case o.limit == 0:
 		return nil, command.Usage("--limit must be a positive number of rows")
 	case o.client != "" && (o.by == "client" || o.by == "topic"):

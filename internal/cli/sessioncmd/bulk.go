@@ -95,7 +95,7 @@ func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseS
 func readClientIDs(in io.Reader) (parts [][]string, err error) {
 	data, err := io.ReadAll(in)
 	if err != nil {
-		return nil, fmt.Errorf("reading client ids from standard input: %w", err)
+		return nil, fmt.Errorf("could not read client ids from standard input: %w", err)
 	}
 	ids := strings.FieldsFunc(string(textfile.Decode(data)), func(r rune) bool { return r == '\n' || r == '\r' })
 	slices.Sort(ids)
@@ -167,7 +167,7 @@ func newDelete(f *command.Factory) *cobra.Command {
 			case cmd.Flags().Changed("offline-for"):
 				return command.Usage("--offline-for %q is not a positive duration such as 12h or 30d", offlineFor)
 			case o.filters == nil && !o.fromStdin:
-				return command.Usage("select sessions with --offline-for or a filter, or give a dash (-) to read client ids from standard input")
+				return command.Usage("select sessions with --offline-for or a filter. To read client ids from standard input, give a dash (-)")
 			}
 			return o.run(cmd, f, req, mountpoint)
 		},
@@ -192,9 +192,9 @@ func (o *disconnectOptions) bindSelection(cmd *cobra.Command, bulk *bulkOptions)
 		}
 		switch {
 		case o.clientID == "" && len(others) == 0:
-			return command.Usage("client-id is missing; give a client id or a filter, or a dash (-) to read client ids from standard input")
+			return command.Usage("client-id is missing; give a client id or a filter. To read client ids from standard input, give a dash (-)")
 		case o.clientID != "" && slices.Contains(others, stdinWord):
-			return command.Usage("client-id and - (read client ids from standard input) cannot be used together")
+			return command.Usage("client-id cannot be combined with a dash (-), which reads client ids from standard input")
 		}
 		return bulk.parse(cmd, others)
 	}

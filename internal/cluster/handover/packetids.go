@@ -54,7 +54,7 @@ func (r *Receiver) setHalf(ctx context.Context, q *queue.Queue, epoch message.Ep
 		err = q.ResetInFlight()
 	}
 	if err != nil {
-		return fmt.Errorf("changing the packet identifiers of session %s: %w", id, err)
+		return fmt.Errorf("could not change the packet identifiers of session %s: %w", id, err)
 	}
 	q.SetUpperHalf(upper)
 	return nil

@@ -106,7 +106,7 @@ func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
 func (r *Receiver) removeSource(ctx context.Context, s *state.Session, src state.Source) error {
 	_, err := r.cfg.Metadata.RemoveSource(ctx, s.ID, src)
 	if err != nil && !errors.Is(err, state.ErrStaleEpoch) && !errors.Is(err, state.ErrNoSession) && !errors.Is(err, state.ErrSuperseded) {
-		return fmt.Errorf("recording that the previous node of a session has handed over all its messages: %w", err)
+		return fmt.Errorf("could not record in the metadata that a queue has finished moving: %w", err)
 	}
 	r.cfg.Queues.DeleteImportProgress(s.ID, queue.ImportPart{Source: src.Node, Epoch: src.Epoch, Since: s.Since})
 	return nil

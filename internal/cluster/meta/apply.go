@@ -165,7 +165,7 @@ func (s *Store) readCommittedIfCurrent() {
 		s.cfg.Observer.Reset(v.Index(), v)
 	}
 	if err := s.journal.clear(); err != nil {
-		s.log.Warn("could not remove committed changes from the local log of changes made without a quorum", "error", err)
+		s.log.Warn("could not clear the file that holds the changes made during a netsplit", "error", err)
 	}
 	s.indexes.applied.reset(v.Index())
 	s.updateOwnMember(v)
@@ -230,7 +230,7 @@ func (s *Store) journalPending() {
 	}
 	if err := s.journal.append(commands); err != nil { // the commands wait, as they would for a quorum
 		s.loop.journalRetryAt = time.Now().Add(retryJournal)
-		s.log.Warn("could not write to disk the changes that this node accepted without a quorum; the changes are delayed until the write succeeds",
+		s.log.Warn("could not save the changes made during a netsplit; they are delayed until the disk can be written",
 			"error", err)
 		return
 	}

@@ -27,7 +27,7 @@ func (s *Store) runFollower(ctx context.Context, leader message.NodeID) error {
 		return err
 	}
 	if err := stream.Send(&metapb.FromMember{Hello: s.newHello()}); err != nil {
-		return fmt.Errorf("connecting to the metadata leader: %w", err)
+		return fmt.Errorf("could not connect to the metadata leader: %w", err)
 	}
 	first, err := s.receiveUpdate(stream)
 	if err != nil {

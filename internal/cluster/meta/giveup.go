@@ -17,7 +17,7 @@ func (s *Store) GiveUp() error {
 		return nil
 	}
 	if err := atomicfile.Replace(s.cfg.Disk.FS(), s.path(givenUpFile), nil); err != nil {
-		return fmt.Errorf("recording that a forced recovery removed this node from the cluster: %w", err)
+		return fmt.Errorf("could not record that a forced recovery removed this node from the cluster: %w", err)
 	}
 	s.givenUp.Store(true)
 	return nil

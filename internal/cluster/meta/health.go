@@ -13,7 +13,7 @@ const stalledAfter = time.Minute
 // Results of StallError.
 var (
 	errLoopHangs  = errors.New("metadata store: the run loop is stuck")
-	errNoProgress = errors.New("metadata store: cannot commit changes, although no problem outside this process was found")
+	errNoProgress = errors.New("metadata store: changes cannot be committed, and the cause appears to be in this process")
 )
 
 // stallWatch has the times that StallError compares, as returned by monotonic.

@@ -48,7 +48,7 @@ func (s *Store) resumeJoin() error {
 		return s.removeFile(joinFile) // merged already
 	}
 	if s.preJoinState, err = readDirectory(s.cfg.Disk, dir, s.log.With("part", "former")); err != nil {
-		return fmt.Errorf("reading the metadata that this node had before the join: %w", err)
+		return fmt.Errorf("could not read the metadata that this node had before the join: %w", err)
 	}
 	return s.clearGivenUp()
 }
@@ -57,10 +57,10 @@ func (s *Store) resumeJoin() error {
 func (s *Store) restorePreJoinDir() error {
 	if fs := s.cfg.Disk.FS(); atomicfile.Exists(fs, s.path(preJoinDir)) {
 		if err := fs.RemoveAll(s.path(raftDir)); err != nil {
-			return fmt.Errorf("restoring the metadata that this node had before the join: %w", err)
+			return fmt.Errorf("could not restore the metadata that this node had before the join: %w", err)
 		}
 		if err := fs.Rename(s.path(preJoinDir), s.path(raftDir)); err != nil {
-			return fmt.Errorf("restoring the metadata that this node had before the join: %w", err)
+			return fmt.Errorf("could not restore the metadata that this node had before the join: %w", err)
 		}
 	}
 	return s.removeFile(joinFile)
@@ -114,7 +114,7 @@ func (s *Store) prepareJoin() error {
 	s.applyMu.Unlock()
 	err := s.restartNode(func() error { return s.cfg.Disk.FS().Rename(s.path(raftDir), s.path(preJoinDir)) })
 	if err != nil {
-		return errors.Join(fmt.Errorf("saving this node's current metadata before the join: %w", err), s.abortJoin())
+		return errors.Join(fmt.Errorf("could not save this node's current metadata before the join: %w", err), s.abortJoin())
 	}
 	return nil
 }
@@ -155,11 +155,11 @@ func (s *Store) CommitJoin(ctx context.Context, info JoinInfo) error {
 		return ErrNotJoining
 	}
 	if err := s.indexes.raftApplied.wait(ctx, s.ctx.Done(), info.Commit); err != nil {
-		return fmt.Errorf("catching up with the cluster: %w", err)
+		return fmt.Errorf("could not catch up with the cluster: %w", err)
 	}
 	// The leader reaches this node; this node must reach the leader too.
 	if !cadence.Await(ctx, time.Millisecond, func() bool { return s.readStatus().Quorum }) {
-		return fmt.Errorf("connecting to the cluster's leader: %w", ctx.Err())
+		return fmt.Errorf("could not connect to the cluster's leader: %w", ctx.Err())
 	}
 	if err := s.runOnLoop(ctx, func() error { return s.commitJoin(info) }); err != nil {
 		return err

@@ -29,7 +29,7 @@ const (
 	maxFrame = 257 << 20
 )
 
-var errJournal = errors.New("the local log of changes made without a quorum has an unknown format")
+var errJournal = errors.New("the file that holds the changes made during a netsplit has an unknown format")
 
 // journal keeps the commands that were answered without a quorum, until a quorum has committed
 // them.

@@ -66,7 +66,7 @@ func openLog(dir string, c raftlog.Config) (*raftlog.Log, error) {
 	old := c.FS.PathJoin(dir, formerLogDir)
 	c.Dir = c.FS.PathJoin(dir, logDir)
 	if err := former.Convert(c.FS, old, c.Dir, c.Logger); err != nil {
-		return nil, fmt.Errorf("converting the metadata log in %s: %w", old, err)
+		return nil, fmt.Errorf("could not convert the metadata log in %s: %w", old, err)
 	}
 	return raftlog.Open(c)
 }

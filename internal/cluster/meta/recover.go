@@ -37,7 +37,7 @@ func (s *Store) Recover(ctx context.Context, gone []message.NodeID) (message.Gen
 	}
 	isRecovered := func() bool { st := s.readStatus(); return !st.Provisional && st.Generation == g || s.ctx.Err() != nil }
 	if !cadence.Await(ctx, time.Millisecond, isRecovered) {
-		return g, fmt.Errorf("waiting for the recovered metadata: %w", ctx.Err())
+		return g, fmt.Errorf("the recovered metadata did not become available: %w", ctx.Err())
 	}
 	return g, s.ctx.Err()
 }

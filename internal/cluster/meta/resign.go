@@ -55,7 +55,7 @@ func (s *Store) TransferLeadership(ctx context.Context) error {
 		return nil
 	}
 	if err := l.node.awaitFutureWithin(ctx, l.node.raft.LeadershipTransferToServer(next[0].id, next[0].address)); err != nil {
-		return fmt.Errorf("handing leadership over to node %s: %w", next[0].id, err)
+		return fmt.Errorf("could not hand leadership over to node %s: %w", next[0].id, err)
 	}
 	return nil
 }

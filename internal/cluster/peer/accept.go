@@ -46,7 +46,7 @@ func (p *Port) acceptFrom(ctx context.Context, ln net.Listener) error {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the listener was closed on purpose
 		case errors.Is(err, net.ErrClosed) || failures == maxAcceptFailures:
-			return fmt.Errorf("accepting connections on the cluster port %s: %w", ln.Addr(), err)
+			return fmt.Errorf("could not accept connections on the cluster port %s: %w", ln.Addr(), err)
 		default:
 			failures++
 			p.log.Warn("could not accept a connection on the cluster port", slog.String("error", err.Error()))

@@ -62,7 +62,7 @@ func (p *Port) dialAs(ctx context.Context, own hello, address string) (*conn, er
 	if p.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
-	return nil, errors.New("this node changed its cluster or was declared down during the handshake")
+	return nil, errors.New("during the handshake, this node joined another cluster or was declared down")
 }
 
 // wsaRefused is the error of Windows for a refused connection; no other system uses its number.
@@ -153,5 +153,5 @@ func explainAnswerError(err error) error {
 	case errors.Is(err, ErrProtocol):
 		return newRefusal(ErrNotPeer, "the service at this address is not a cluster port: "+notPeerHint)
 	}
-	return fmt.Errorf("waiting for the other node to authenticate: %w", err)
+	return fmt.Errorf("the other node did not authenticate itself: %w", err)
 }

@@ -70,7 +70,7 @@ func (p *Port) assignSender(in *inboundLink, start uint64) (former *inboundLink)
 	}
 	if s == nil || start != s.start && node.Incarnation <= s.incarnation {
 		if s != nil {
-			p.log.Warn("another node restarted without announcing its restart to the cluster; messages may arrive twice", slog.Any("node", node))
+			p.log.Warn("another node restarted without telling the cluster; messages may arrive twice", slog.Any("node", node))
 		}
 		s = newSender()
 		p.senders[node.Node] = s

@@ -56,7 +56,7 @@ func (l *link) onSpooled(e queuedFrame, err error) {
 func (l *link) encodeSpooled(b []byte, from uint64, idle bool) (_ []byte, wait bool, err error) {
 	page, err := l.p.cfg.Spool.Read(l.node, from, spoolPage)
 	if err != nil {
-		return b, false, fmt.Errorf("reading the messages stored on disk for node %s: %w", l.node, err)
+		return b, false, fmt.Errorf("could not read the messages stored on disk for node %s: %w", l.node, err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

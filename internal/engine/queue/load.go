@@ -20,7 +20,7 @@ func (q *Queue) loadExtent() error {
 	}
 	first, next, n, err := q.m.cfg.Store.Bounds(q.id)
 	if err != nil {
-		return fmt.Errorf("reading the first and last position of a queue: %w", err)
+		return fmt.Errorf("could not read the first and last position of a queue: %w", err)
 	}
 	var firstImported, lastImported uint64
 	if n > 0 && first < transfer.OwnBase { // an import was interrupted by a restart
@@ -70,7 +70,7 @@ func (q *Queue) loadInFlight() error {
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("reading the messages in flight: %w", err)
+		return fmt.Errorf("could not read the messages in flight: %w", err)
 	}
 	list, err := q.readMessages(seqs)
 	for _, s := range list {
@@ -204,7 +204,7 @@ func (m *Manager) readPages(id message.SessionID, from uint64, fn func([]Stored)
 	for {
 		page, err := m.cfg.Store.ReadQueue(id, from, m.pageSize)
 		if err != nil {
-			return fmt.Errorf("reading the queue of session %s: %w", id, err)
+			return fmt.Errorf("could not read the queue of session %s: %w", id, err)
 		}
 		if len(page) == 0 {
 			return nil

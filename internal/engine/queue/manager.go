@@ -151,7 +151,7 @@ func (m *Manager) restore() error {
 		return true
 	})
 	if err != nil {
-		return fmt.Errorf("reading the sessions of this node: %w", err)
+		return fmt.Errorf("could not read the sessions of this node: %w", err)
 	}
 	err = m.cfg.Store.Queues(func(id message.SessionID, on msgstore.QueueInfo) bool {
 		if q := m.Get(id); q != nil {
@@ -160,7 +160,7 @@ func (m *Manager) restore() error {
 		return true
 	})
 	if err != nil {
-		return fmt.Errorf("reading the queue lengths of this node: %w", err)
+		return fmt.Errorf("could not read the queue lengths of this node: %w", err)
 	}
 	if err := m.mergeConnQueues(branches); err != nil {
 		return err
@@ -175,10 +175,10 @@ func (m *Manager) restore() error {
 		return true
 	})
 	if err != nil {
-		return fmt.Errorf("reading the will messages stored on this node: %w", err)
+		return fmt.Errorf("could not read the will messages stored on this node: %w", err)
 	}
 	if err = m.restoreDestinations(); err != nil {
-		return fmt.Errorf("reading the QoS 2 messages that were being published: %w", err)
+		return fmt.Errorf("could not read the QoS 2 messages that were being published: %w", err)
 	}
 	return nil
 }

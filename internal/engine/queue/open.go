@@ -41,7 +41,7 @@ func (m *Manager) Open(r OpenRequest) (*Queue, error) {
 	replaced, err := m.closeFormerQueue(r.ID)
 	if err != nil {
 		m.endReplacement(replaced, false)
-		return nil, fmt.Errorf("opening the queue of session %s: %w", r.ID, err)
+		return nil, fmt.Errorf("could not open the queue of session %s: %w", r.ID, err)
 	}
 	q, err := m.openQueue(r, replaced)
 	m.endReplacement(replaced, err == nil)

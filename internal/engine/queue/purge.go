@@ -28,7 +28,7 @@ func (m *Manager) Purge(ctx context.Context, id message.SessionID) (int, error) 
 		n, err := q.purgeMessages(ctx)
 		deleted += n
 		if err != nil {
-			return deleted, fmt.Errorf("purging the queue of session %s: %w", id, err)
+			return deleted, fmt.Errorf("could not purge the queue of session %s: %w", id, err)
 		}
 	}
 	return deleted, nil
@@ -195,7 +195,7 @@ func (m *Manager) Messages(id message.SessionID, from uint64, how msgstore.Inspe
 			return more
 		})
 		if err != nil {
-			return fmt.Errorf("reading the queue of session %s: %w", id, err)
+			return fmt.Errorf("could not read the queue of session %s: %w", id, err)
 		}
 	}
 	if more {

@@ -180,6 +180,6 @@ func (q *Queue) moveGroupMessages() {
 	}
 	q.mu.Unlock()
 	if err != nil && !stopped && !errors.Is(err, ErrMoving) {
-		q.m.logCommit(fmt.Errorf("passing the unsent messages of session %s to other subscribers: %w", q.id, err))
+		q.m.logCommit(fmt.Errorf("could not pass the unsent messages of session %s to other subscribers: %w", q.id, err))
 	}
 }

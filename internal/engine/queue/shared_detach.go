@@ -62,7 +62,7 @@ func (ss *sharedSession) endQueue(q *Queue) (isLast bool) {
 		err = main.mergeQueues(q)
 	}
 	if err != nil { // the queue is merged at the next start
-		q.m.logCommit(fmt.Errorf("taking over the messages of a closed connection of client %s: %w", main.id, err))
+		q.m.logCommit(fmt.Errorf("could not take over the messages of a closed connection of client %s: %w", main.id, err))
 	}
 	return isLast
 }

@@ -104,7 +104,7 @@ func (m *Manager) mergeConnQueues(ids []message.SessionID) error {
 	}
 	for q, list := range further {
 		if err := q.mergeQueues(list...); err != nil {
-			return fmt.Errorf("merging the queues of several connections of client %s: %w", q.id, err)
+			return fmt.Errorf("could not merge the queues of several connections of client %s: %w", q.id, err)
 		}
 	}
 	return nil

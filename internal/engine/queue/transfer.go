@@ -94,7 +94,7 @@ func (q *Queue) loadUnconfirmed() error {
 		lists, err = q.transfer.RestoreUnconfirmed(value)
 	}
 	if err != nil {
-		return fmt.Errorf("reading the list of queue transfers from other nodes that are not confirmed yet: %w", err)
+		return fmt.Errorf("could not read the list of unconfirmed queue transfers: %w", err)
 	}
 	messages, err := q.readLists(lists)
 	if err != nil {

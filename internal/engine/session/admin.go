@@ -97,7 +97,7 @@ func (m *Manager) Unsubscribe(ctx context.Context, id message.SessionID, filter 
 func (m *Manager) unsubscribe(ctx context.Context, s Subject, filters ...string) ([]bool, error) {
 	existed, err := m.cfg.Router.Unsubscribe(ctx, s, filters)
 	if err != nil {
-		return nil, fmt.Errorf("unsubscribing %s from %d filters: %w", s.ID, len(filters), err)
+		return nil, fmt.Errorf("could not unsubscribe client %s from %d topic filters: %w", s.ID, len(filters), err)
 	}
 	m.storeSubscriptions(s.ID, filters...)
 	return existed, nil
@@ -133,13 +133,13 @@ func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, usernam
 	ctx, cancel := context.WithCancel(ctx) // releases the data that plugins have loaded for this call
 	defer cancel()
 	if err = chain.Renew(ctx, &client); err != nil {
-		err = fmt.Errorf("reloading the permissions of client %s: %w", id, err)
+		err = fmt.Errorf("could not reload the permissions of client %s: %w", id, err)
 	} else {
 		removed, replaced, err = m.reauthorizeSubscriptions(ctx, s, chain, client, true)
 	}
 	if errors.Is(err, hook.ErrUndecided) && client.Connection == nil {
 		if failed := m.postponeAuthorization(ctx, s); failed != nil {
-			return nil, nil, fmt.Errorf("postponing the authorization of the subscriptions of client %s: %w", id, failed)
+			return nil, nil, fmt.Errorf("could not postpone the authorization of the subscriptions of client %s: %w", id, failed)
 		}
 		err = fmt.Errorf("%w; the subscriptions are kept and will be authorized when the client connects", err)
 	}

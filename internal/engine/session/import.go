@@ -34,7 +34,7 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, subs []messa
 		return message.ImportCreated, nil
 	}
 	if err := m.createImport(ctx, id, subs); err != nil {
-		return 0, fmt.Errorf("importing the session of %s: %w", id, err)
+		return 0, fmt.Errorf("could not import the session of %s: %w", id, err)
 	}
 	return message.ImportCreated, nil
 }
@@ -84,7 +84,7 @@ func (m *Manager) updateImport(ctx context.Context, id message.SessionID, subs [
 		_, err = m.unsubscribe(ctx, s, slices.Collect(maps.Keys(old))...)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("importing the session of %s again: %w", id, err)
+		return 0, fmt.Errorf("could not import the session of %s again: %w", id, err)
 	}
 	return message.ImportUpdated, nil
 }

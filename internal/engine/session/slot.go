@@ -65,7 +65,7 @@ func (m *Manager) lockSession(ctx context.Context, id message.SessionID, c *conn
 	select {
 	case l.held <- struct{}{}:
 	case <-ctx.Done():
-		err = fmt.Errorf("waiting for another CONNECT of client %s to finish: %w", id, ctx.Err())
+		err = fmt.Errorf("an earlier CONNECT of client %s has not finished: %w", id, ctx.Err())
 	}
 	m.mu.Lock()
 	switch {

@@ -36,7 +36,7 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 	}
 	if isNew = hasRemoved || registration.OtherUser && registration.SubscriptionsRemoved; isNew {
 		if err := registration.Queue.ResetInFlight(); err != nil {
-			c.m.log.Error("cannot reset the in-flight messages of a client whose permissions have changed", "client", c.client.ID.String(), "error", err)
+			c.m.log.Error("a client's permissions have changed, and the broker failed to reset its in-flight messages", "client", c.client.ID.String(), "error", err)
 			return false, deny(packet.ServerUnavailable, "the client's permissions have changed, and its in-flight messages could not be reset")
 		}
 	}
@@ -133,7 +133,7 @@ func (m *Manager) reauthorizeSubscriptions(
 	}
 	if s.Durable && len(removed) > 0 { // before the removal, so that queued messages are not sent after a crash in between
 		if err := m.cfg.Registrar.NoteUser(ctx, s, nil, true); err != nil && !errors.Is(err, ErrOldMember) {
-			return nil, replaced, fmt.Errorf("recording that subscriptions of client %s were removed: %w", s.ID, err)
+			return nil, replaced, fmt.Errorf("could not record that subscriptions of client %s were removed: %w", s.ID, err)
 		}
 	}
 	if _, err := m.unsubscribe(ctx, s, obsolete...); err != nil {

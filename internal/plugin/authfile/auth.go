@@ -130,7 +130,7 @@ func (f *file[T]) readContent(path string) ([]byte, error) {
 func (f *file[T]) parseContent(path string, data []byte) (*T, error) {
 	v, err := f.parse(path, data)
 	if err != nil {
-		return nil, fmt.Errorf("reading the file of the plugin %s: %w", f.plugin, err)
+		return nil, fmt.Errorf("could not read the file of the plugin %s: %w", f.plugin, err)
 	}
 	return v, nil
 }

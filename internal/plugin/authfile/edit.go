@@ -87,7 +87,7 @@ func (f *PasswordFile) Delete(name string) error {
 	n := len(f.lines)
 	f.lines = slices.DeleteFunc(f.lines, isUser(name))
 	if len(f.lines) == n {
-		return fmt.Errorf("deleting user %q from %s: %w", name, f.path, ErrNoUser)
+		return fmt.Errorf("could not delete user %q from %s: %w", name, f.path, ErrNoUser)
 	}
 	return nil
 }

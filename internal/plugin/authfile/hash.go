@@ -103,10 +103,10 @@ func (h *hash) decode(enc *base64.Encoding, salt, sum string, size int) error {
 		return errors.New("salt: expected base64")
 	}
 	if h.sum, err = enc.DecodeString(sum); err != nil || len(h.sum) < minHashLength || len(h.sum) > maxHashLength {
-		return errors.New("hash: expected base64 of 16 to 1024 bytes")
+		return errors.New("the hash must be 16 to 1024 bytes, encoded as base64")
 	}
 	if size > 0 && len(h.sum) != size {
-		return fmt.Errorf("hash: found %d bytes, expected %d", len(h.sum), size)
+		return fmt.Errorf("the hash has %d bytes, but it must have %d", len(h.sum), size)
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func newHash(password []byte, o HashOptions) (string, error) {
 		o.Iterations = DefaultIterations
 	}
 	if o.Iterations < 1 || o.Iterations > maxIterations {
-		return "", fmt.Errorf("iterations %d: expected 1 to %d", o.Iterations, maxIterations)
+		return "", fmt.Errorf("the number of iterations is %d, but it must be between 1 and %d", o.Iterations, maxIterations)
 	}
 	salt := make([]byte, saltLength)
 	rand.Read(salt) // never fails

@@ -69,7 +69,7 @@ func newKind(name, fileKey, intervalKey string, hooks any, open func(FileOptions
 		CheckFiles: func(c *config.Config) error {
 			path := c.String(fileKey)
 			if err := open(FileOptions{Path: path, ReadFile: os.ReadFile, Metrics: metrics.New()}).Check(path); err != nil {
-				return fmt.Errorf("%s: file cannot be used: the plugin grants no access: %w", fileKey, err)
+				return fmt.Errorf("%s: the file cannot be used, so the plugin grants no access: %w", fileKey, err)
 			}
 			return nil
 		},

@@ -72,7 +72,7 @@ func newVerifier(password []byte, iterations int) (string, error) {
 		iterations = DefaultSCRAMIterations
 	}
 	if iterations < 1 || iterations > maxIterations {
-		return "", fmt.Errorf("iterations %d: expected 1 to %d", iterations, maxIterations)
+		return "", fmt.Errorf("the number of iterations is %d, but it must be between 1 and %d", iterations, maxIterations)
 	}
 	salt := make([]byte, scramSaltLength)
 	rand.Read(salt) // never fails

@@ -85,7 +85,7 @@ func (l *Logins) reloadRights(ctx context.Context, c *hook.Client, old *rights.E
 			if ctx.Err() == nil {
 				err = src.explain(err)
 			}
-			return rights.Entry{}, fmt.Errorf("reading the permissions of %s: %w", c.ID, err)
+			return rights.Entry{}, fmt.Errorf("could not read the permissions of %s: %w", c.ID, err)
 		}
 		if len(rows) == 0 {
 			continue

@@ -53,7 +53,7 @@ type client struct {
 func newClient(c Config) (*client, error) {
 	secure, err := c.TLS.Config()
 	if err != nil {
-		return nil, fmt.Errorf("TLS settings for webhook endpoints: %w", err)
+		return nil, fmt.Errorf("the TLS settings for webhook endpoints are invalid: %w", err)
 	}
 	if c.CheckRevoked && !c.TLS.Insecure {
 		secure.VerifyConnection = newRevocations().verify(secure.VerifyConnection)

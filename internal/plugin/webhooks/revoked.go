@@ -112,7 +112,7 @@ func (r *revocations) fetch(place string) (*x509.RevocationList, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("revocation list at %s: status %s", place, resp.Status)
+		return nil, fmt.Errorf("could not fetch the revocation list at %s: status %s", place, resp.Status)
 	}
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxCRL))
 	if err != nil {

@@ -74,7 +74,7 @@ func (in *instance) purgeRanges(pb *pebble.Batch, start, end []byte, queue uint6
 	for _, kind := range []byte{keyInbound, keyDedup, keyFilter} {
 		keys := appendQueueRange(nil, kind, queue)
 		if err := pb.DeleteRange(keys, after(keys), nil); err != nil {
-			return fmt.Errorf("deleting the packet ids, subscriptions and duplicate detection records of a session: %w", err)
+			return fmt.Errorf("could not delete the stored state of a session: %w", err)
 		}
 	}
 	return pb.Delete(appendQueueRange(nil, keyPurge, queue), nil)

@@ -52,7 +52,7 @@ func Open(c Config) (*Store, error) {
 	}
 	lock, err := c.FS.Lock(c.FS.PathJoin(c.Dir, "LOCK"))
 	if err != nil {
-		return nil, fmt.Errorf("opening message store %s: cannot lock it (is another broker running on it?): %w", c.Dir, err)
+		return nil, fmt.Errorf("could not open message store %s: cannot lock it (is another broker running on it?): %w", c.Dir, err)
 	}
 	s := &Store{c: c, log: c.Logger, lock: lock, cache: pebble.NewCache(c.CacheBytes), pauses: make(chan pause)}
 	s.pending.init(c.PendingBytes)

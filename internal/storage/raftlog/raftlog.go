@@ -134,7 +134,7 @@ func Open(c Config) (*Log, error) {
 	}
 	lock, err := c.FS.Lock(c.FS.PathJoin(c.Dir, "LOCK"))
 	if err != nil {
-		return nil, fmt.Errorf("opening raft log %s: cannot lock it (does another process use it?): %w", c.Dir, err)
+		return nil, fmt.Errorf("could not open raft log %s: cannot lock it (does another process use it?): %w", c.Dir, err)
 	}
 	l := &Log{c: c, lock: lock, cache: pebble.NewCache(cacheBytes), stopped: make(chan struct{})}
 	if l.db, err = l.open(); err == nil {
@@ -196,7 +196,7 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	}
 	v, closer, err := l.db.Get(entryKey(index))
 	if err != nil {
-		return fmt.Errorf("reading entry %d of the raft log: %w", index, err)
+		return fmt.Errorf("could not read entry %d of the raft log: %w", index, err)
 	}
 	err = decodeEntry(v, index, e)
 	return errors.Join(err, closer.Close())
@@ -279,7 +279,7 @@ func (l *Log) append(entries []*raft.Log) (replaces bool, err error) {
 	defer l.writeMu.Unlock()
 	first, last, cut := l.bounds()
 	if last != 0 && len(entries) > 0 && entries[0].Index != last+1 {
-		return false, fmt.Errorf("storing entry %d after %d: %w", entries[0].Index, last, ErrGap)
+		return false, fmt.Errorf("could not store entry %d after entry %d: %w", entries[0].Index, last, ErrGap)
 	}
 	if last -= uint64(len(l.lazy)); len(l.lazy) > 0 {
 		entries = slices.Concat(l.lazy, entries)

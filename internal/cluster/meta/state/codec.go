@@ -42,15 +42,15 @@ func DecodeEntry(b []byte) ([]*metapb.Command, error) {
 	for b = b[1:]; len(b) > 0; { // a metapb.Batch, without a copy of each command
 		num, typ, n := protowire.ConsumeTag(b)
 		if n < 0 || num != batchCommands || typ != protowire.BytesType {
-			return nil, fmt.Errorf("decoding a metadata log entry after its command number %d: %w", len(out), ErrUnknownCommand)
+			return nil, fmt.Errorf("a metadata log entry is damaged after command number %d: %w", len(out), ErrUnknownCommand)
 		}
 		raw, m := protowire.ConsumeBytes(b[n:])
 		if m < 0 {
-			return nil, fmt.Errorf("decoding command number %d of a metadata log entry: %w", len(out), protowire.ParseError(m))
+			return nil, fmt.Errorf("could not decode command number %d of a metadata log entry: %w", len(out), protowire.ParseError(m))
 		}
 		c, err := DecodeCommand(raw)
 		if err != nil {
-			return nil, fmt.Errorf("decoding command number %d of a metadata log entry: %w", len(out), err)
+			return nil, fmt.Errorf("could not decode command number %d of a metadata log entry: %w", len(out), err)
 		}
 		out, b = append(out, c), b[n+m:]
 	}

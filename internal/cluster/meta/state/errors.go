@@ -23,7 +23,7 @@ var (
 	ErrNoMember = errors.New("no such member")
 	// ErrSameEntry: an earlier command of the same log entry has registered the session. The caller
 	// proposes the registration again, because the index of the entry is the epoch.
-	ErrSameEntry = errors.New("the session was already registered earlier in the same metadata log entry")
+	ErrSameEntry = errors.New("the same metadata log entry registers the session twice")
 	// ErrGap: an earlier command of the proposer is missing.
 	ErrGap = errors.New("command skips a sequence")
 

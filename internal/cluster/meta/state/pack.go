@@ -103,7 +103,7 @@ func (l *loader) loadPackedRoutes(p *metapb.PackedRoutes) error {
 		l.gathered = append(l.gathered, &routes[i])
 	}
 	if len(p.GetClean()) != len(p.GetCleanNodes()) {
-		return fmt.Errorf("reading the routing table entries of clean sessions: %w", errSnapshot)
+		return fmt.Errorf("could not read the routing table entries of clean sessions: %w", errSnapshot)
 	}
 	for i, number := range p.GetClean() {
 		if int(number) >= len(l.gathered) {

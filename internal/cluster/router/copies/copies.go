@@ -66,7 +66,7 @@ type Kept struct {
 
 // Errors of Keep.
 var (
-	ErrFull     = errors.New("this node has reached the size limit for messages that the other node has not acknowledged yet")
+	ErrFull     = errors.New("too many messages are waiting for an acknowledgement from the other node")
 	ErrNodeDown = errors.New("the node is down, and its clean sessions have ended")
 )
 

@@ -86,7 +86,7 @@ func (s *walSegment) read(dir string, tail bool, fn func(*raft.Log) error) error
 		}
 	}
 	if s.MaxIndex != 0 && next <= s.MaxIndex {
-		return fmt.Errorf("%s: entries from %d to %d: %w", path, next, s.MaxIndex, ErrCorrupt)
+		return fmt.Errorf("%s: could not read the entries from %d to %d: %w", path, next, s.MaxIndex, ErrCorrupt)
 	}
 	return nil
 }
