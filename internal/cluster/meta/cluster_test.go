@@ -310,6 +310,30 @@ func TestOnlyWhatIsAwaitedIsReportedAtOnce(t *testing.T) {
 	})
 }
 
+// TestFailedSuccessorIsSkipped: a member that did not take over the leadership is asked again only when it has accepted
+// further entries.
+func TestFailedSuccessorIsSkipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := cluster(t, 2)
+		lead := leaderOf(t, nodes)
+		n := lead.store.runningNode()
+		await(t, "there is a successor", func() bool { return len(n.listSuccessors()) == 1 })
+		synctest.Wait()
+		lead.trans.DisconnectAll()
+		if err := lead.store.TransferLeadership(t.Context()); err == nil {
+			t.Fatal("the transfer succeeded")
+		}
+		lead.net.connect(lead)
+		if list := n.listSuccessors(); len(list) > 0 {
+			t.Errorf("successors: %v", list)
+		}
+		if _, err := lead.store.Register(t.Context(), durable("c"), Options{}); err != nil {
+			t.Fatal(err)
+		}
+		await(t, "the member is a successor again", func() bool { return len(n.listSuccessors()) == 1 })
+	})
+}
+
 // TestResignedMemberDelaysNobody: no command waits for a node that stops in order, leading or not.
 // When Resign returns, the leader has ended its lease.
 func TestResignedMemberDelaysNobody(t *testing.T) {

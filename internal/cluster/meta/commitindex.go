@@ -12,6 +12,7 @@ func (f *follower) onAccepted(req *raft.AppendEntriesRequest, last *raft.Log) {
 	f.lastAccepted = raft.AppendEntriesRequest{
 		RPCHeader: req.RPCHeader, Term: req.Term, PrevLogEntry: last.Index, PrevLogTerm: last.Term,
 	}
+	f.hasFailedTransfer = false
 	f.knownCommit = max(f.knownCommit, min(req.LeaderCommitIndex, last.Index))
 }
 

@@ -55,6 +55,7 @@ func (s *Store) TransferLeadership(ctx context.Context) error {
 		return nil
 	}
 	if err := l.node.awaitFutureWithin(ctx, l.node.raft.LeadershipTransferToServer(next[0].id, next[0].address)); err != nil {
+		l.node.dropSuccessor(next[0].id)
 		return fmt.Errorf("could not hand leadership over to node %s: %w", next[0].id, err)
 	}
 	return nil
@@ -68,12 +69,20 @@ func (n *node) listSuccessors() (list []follower) {
 	defer n.trans.mu.Unlock()
 	for _, sv := range servers {
 		f, link := n.trans.follower(sv.ID), n.store.links.get(sv.node)
-		if sv.Suffrage == raft.Voter && link == connected && !f.unreachable && f.lastAccepted.Term == term {
+		if sv.Suffrage == raft.Voter && link == connected && !f.unreachable && !f.hasFailedTransfer && f.lastAccepted.Term == term {
 			list = append(list, *f)
 		}
 	}
 	slices.SortFunc(list, func(a, b follower) int { return cmp.Compare(b.lastAccepted.PrevLogEntry, a.lastAccepted.PrevLogEntry) })
 	return list
+}
+
+// dropSuccessor keeps a voter off the list of successors until it accepts entries again. Raft blocks forever in a second
+// transfer to a member that has not reacted to the first, and then refuses all changes whenever this node leads.
+func (n *node) dropSuccessor(id raft.ServerID) {
+	n.trans.mu.Lock()
+	defer n.trans.mu.Unlock()
+	n.trans.follower(id).hasFailedTransfer = true
 }
 
 // yieldLeadership asks another voter to stand for election when this node leads, or led last, and

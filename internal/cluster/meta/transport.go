@@ -40,6 +40,8 @@ type follower struct {
 	answeredAt time.Time
 	// unreachable: the member did not answer the last heartbeat.
 	unreachable bool
+	// hasFailedTransfer: the member did not take over the leadership, and has accepted no entry since.
+	hasFailedTransfer bool
 	// lastAccepted refers to the last entry that the member has accepted: the next request would
 	// start behind it.
 	lastAccepted raft.AppendEntriesRequest
