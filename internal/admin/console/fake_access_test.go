@@ -51,7 +51,7 @@ func (a *api) DeleteRule(_ context.Context, r *pb.DeleteRuleRequest) (*pb.Delete
 }
 
 func (a *api) ShowApiKeys(context.Context, *pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error) { //nolint:revive,staticcheck // a generated name
-	return &pb.ShowApiKeysResponse{Keys: []*pb.ApiKey{{Id: "ab", Scope: "mgmt", CreatedBy: a.id, CreatedAt: timestamppb.Now()}}}, nil
+	return &pb.ShowApiKeysResponse{Keys: []*pb.ApiKey{{Id: "ab", Name: a.id, Scope: "mgmt", CreatedBy: a.id, CreatedAt: timestamppb.Now()}}}, nil
 }
 
 func (a *api) CreateApiKey(_ context.Context, r *pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error) { //nolint:revive,staticcheck // a generated name

@@ -24,9 +24,10 @@ var functions = template.FuncMap{
 	"tab": tabOf, "options": optionsOf, "who": targetOf, "inner": innerFilter, "group": groupOf, "protocol": protocolName, "role": roleName,
 	"hasTopics": hasTopics, "method": shortMethod, "shell": shellWord, "words": words, "eventText": eventText, "eventState": eventState,
 	"clientQuery": clientQuery, "userURL": userURL, "access": describeAccess, "seconds": formatSeconds, "sentence": sentence, "join": strings.Join,
-	"title": func(s string) string { return strings.ToUpper(s[:1]) + s[1:] },
-	"lines": func(s string) string { return escapeHidden(s, layoutControls) },
-	"int64": func(n uint64) int64 { return int64(n) },
+	"failure": describeFailure,
+	"title":   func(s string) string { return strings.ToUpper(s[:1]) + s[1:] },
+	"lines":   func(s string) string { return escapeHidden(s, layoutControls) },
+	"int64":   func(n uint64) int64 { return int64(n) },
 }
 
 // plainWord are characters that a shell leaves as they are.

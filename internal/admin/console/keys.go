@@ -43,7 +43,7 @@ func (r *request) listKeys() (keyPage, error) {
 // createKey creates a key for the admin API. It responds with the page instead of a redirect, so that the secret never
 // becomes part of an address.
 func (s *Console) createKey(r *request) error {
-	req := &pb.CreateApiKeyRequest{KeyRole: r.PostForm.Get("role")}
+	req := &pb.CreateApiKeyRequest{Name: r.PostForm.Get("name"), KeyRole: r.PostForm.Get("role")}
 	lifetime, ok := keyLifetimes[r.PostForm.Get("life")]
 	if !ok || req.GetKeyRole() == "" { // the defaults of the API would be the most powerful key
 		s.fail(r, http.StatusBadRequest, "Choose a role and a lifetime for the key.")

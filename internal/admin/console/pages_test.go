@@ -42,7 +42,7 @@ func TestFormsCallTheAPI(t *testing.T) {
 		{"permissions/add", "topic=a&access=read", "permissions?done=", &pb.AddRuleRequest{Topic: "a", Access: "read"}},
 		{"permissions/add", "all=1&topic=a&access=read", "permissions?done=", &pb.AddRuleRequest{AllClients: true, Topic: "a", Access: "read"}},
 		{"permissions/delete", "topic=a", "done=rule-deleted", &pb.DeleteRuleRequest{AllClients: true, Topic: "a"}},
-		{"keys/create", "role=viewer&life=never", "the-secret", &pb.CreateApiKeyRequest{KeyRole: "viewer"}},
+		{"keys/create", "name=ci&role=viewer&life=never", "the-secret", &pb.CreateApiKeyRequest{Name: "ci", KeyRole: "viewer"}},
 		{"keys/create", "life=never", "Choose a role", nil},
 		{"keys/revoke", "id=ab&scope=metrics", "done=key-revoked", &pb.DeleteApiKeyRequest{Key: "ab", Scope: "metrics"}},
 		{"bridges/stop", "name=b&node=n1", "done=bridge-stopped", &pb.StopBridgeRequest{Name: "b"}},

@@ -51,8 +51,7 @@ func groupSettings(nodes []*pb.NodeSettings) (settings []setting, failures []*pb
 	byKey := map[string][]*settingValue{}
 	for _, n := range nodes {
 		if n.GetError() != "" {
-			reason := strings.TrimPrefix(n.GetError(), n.GetNode()+" cannot be reached: ") // the page already says so
-			failures = append(failures, &pb.NodeFailure{Node: n.GetNode(), Message: reason})
+			failures = append(failures, &pb.NodeFailure{Node: n.GetNode(), Message: n.GetError()})
 		}
 		for _, s := range n.GetSettings() {
 			values := byKey[s.GetKey()]

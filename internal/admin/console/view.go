@@ -46,6 +46,11 @@ func listNodeOptions(view *pb.ShowClusterResponse, chosen string) []option {
 	return choices
 }
 
+// describeFailure returns why a node did not respond, without repeating the node's name.
+func describeFailure(f *pb.NodeFailure) string {
+	return name(strings.TrimPrefix(f.GetMessage(), f.GetNode()+" cannot be reached: "))
+}
+
 // target is the client that a form acts on.
 type target struct{ Token, Mountpoint, ID string }
 
