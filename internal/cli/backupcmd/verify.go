@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -48,6 +49,9 @@ func verify(f *command.Factory, path string) error {
 	}
 	lines := []string{"The backup file is intact."}
 	for _, figure := range figures {
+		if at, ok := figure.Value.(time.Time); ok {
+			figure.Value = at.UTC().Format(time.RFC3339)
+		}
 		if figure.Value != nil {
 			lines = append(lines, fmt.Sprintf("%-17s %v", figure.Name, figure.Value))
 		}
