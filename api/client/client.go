@@ -111,6 +111,7 @@ func connect(ctx context.Context, addresses []string, dial dialFunc, options ...
 	client, err := grpc.NewClient("passthrough:///"+addresses[0], append(options,
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // dial has already set up TLS
 		grpc.WithDisableServiceConfig(),
+		grpc.WithUnaryInterceptor(guardUnary), grpc.WithStreamInterceptor(guardStream),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponse)),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			select {

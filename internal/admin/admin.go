@@ -29,6 +29,11 @@ type Cluster interface {
 	// leaves both sides as they were. dropped names the settings and keys of
 	// this node that the cluster's replaced.
 	Join(ctx context.Context, discovery string, progress func(step pb.JoinPhase, text string)) (dropped []string, err error)
+	// CheckJoin makes the checks of Join without joining, and returns the members of the other cluster.
+	CheckJoin(ctx context.Context, discovery string) (members []string, err error)
+	// DescribeMember returns the id of a node, which may be given in any form that Leave accepts, and
+	// the number of durable sessions that may have messages on it. The id is empty if there is no such node.
+	DescribeMember(node string) (id string, durable int, err error)
 	// Leave takes a member out of service. progress may be called at any time
 	// until Leave returns; with kill_sessions about once per summary_interval.
 	Leave(ctx context.Context, r *pb.LeaveClusterRequest, progress func(*pb.LeaveProgress)) (pb.LeaveOutcome, error)
@@ -64,6 +69,8 @@ type LocalSessions interface {
 	// Reauthorize asks the plugins about all subscriptions again, in the name
 	// of username, and returns the filters that it removed and replaced.
 	Reauthorize(ctx context.Context, id message.SessionID, username string) (removed, replaced []string, err error)
+	// CheckAuthorization returns what Reauthorize would return, without changing anything.
+	CheckAuthorization(ctx context.Context, id message.SessionID, username string) (removed, replaced []string, err error)
 	// Purge deletes the messages that wait in the queue, and returns how many they were.
 	Purge(ctx context.Context, id message.SessionID) (int, error)
 }
@@ -74,6 +81,8 @@ type Metrics interface {
 	Samples() []metrics.Sample
 	// Reset zeroes the counters.
 	Reset()
+	// CountResettable returns the number of metrics that Reset sets to zero.
+	CountResettable() int
 }
 
 // History has recent values of the main metrics of this node. It is implemented by metrics.History.
@@ -91,6 +100,9 @@ type Peers = query.Peers
 type APIKeys interface {
 	// Create creates a key and returns its secret.
 	Create(ctx context.Context, r apikey.Request) (string, apikey.Key, error)
+	// PlanCreate and CheckDelete report what Create and Delete would do.
+	PlanCreate(r apikey.Request) (apikey.Plan, error)
+	CheckDelete(reference, scope string) error
 	// Delete revokes the key with that secret, ID or name.
 	Delete(ctx context.Context, reference, scope string) error
 	List(scope string) ([]apikey.Key, error)

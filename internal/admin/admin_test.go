@@ -75,6 +75,16 @@ func (f *fake) Join(ctx context.Context, d string, p func(pb.JoinPhase, string))
 	return f.join(ctx, d, p)
 }
 
+func (f *fake) CheckJoin(context.Context, string) ([]string, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (f *fake) DescribeMember(string) (string, int, error) { return "", 0, errors.ErrUnsupported }
+
+func (f *fake) CheckAuthorization(context.Context, message.SessionID, string) ([]string, []string, error) {
+	return nil, nil, errors.ErrUnsupported
+}
+
 func (f *fake) PlanRecovery(_ context.Context, node string) (*pb.PlanRecoveryResponse, error) {
 	if f.plan != nil {
 		return nil, f.plan()

@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -33,13 +35,23 @@ func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyReques
 		}
 		expires = time.Now().Add(d.AsDuration())
 	}
-	secret, key, err := k.s.cfg.Keys.Create(ctx, apikey.Request{
+	r := apikey.Request{
 		Secret: req.GetSecret(), Scope: req.GetScope(), Role: req.GetKeyRole(), Expires: expires, CreatedBy: callerName(ctx), Name: req.GetName(),
-	})
+	}
+	plan, err := k.s.cfg.Keys.PlanCreate(r)
+	secret, key := "", plan.Key
+	if !req.GetDryRun() {
+		secret, key, err = k.s.cfg.Keys.Create(ctx, r)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return &pb.CreateApiKeyResponse{Secret: secret, Key: k.toProto(key)}, nil
+	effect := newEffect(req, counts{"keys_added": oneIf(plan.IsAdded), "keys_updated": oneIf(plan.IsUpdated)})
+	resp := &pb.CreateApiKeyResponse{Secret: secret, Key: k.toProto(key), Effect: effect}
+	if req.GetDryRun() && req.GetSecret() == "" {
+		resp.Key.Id = "" // it depends on the secret, which a dry run does not generate
+	}
+	return resp, nil
 }
 
 func (k keyService) DeleteApiKey(ctx context.Context, req *pb.DeleteApiKeyRequest) (*pb.DeleteApiKeyResponse, error) { //nolint:revive,staticcheck // the name is that of the generated code
@@ -49,10 +61,20 @@ func (k keyService) DeleteApiKey(ctx context.Context, req *pb.DeleteApiKeyReques
 	if req.GetKey() == "" {
 		return nil, missing("key", "no key was given")
 	}
-	if err := k.s.cfg.Keys.Delete(ctx, req.GetKey(), req.GetScope()); err != nil {
-		return nil, err
+	err := k.s.cfg.Keys.CheckDelete(req.GetKey(), req.GetScope())
+	if !req.GetDryRun() {
+		err = k.s.cfg.Keys.Delete(ctx, req.GetKey(), req.GetScope())
 	}
-	return &pb.DeleteApiKeyResponse{}, nil
+	if errors.Is(err, apikey.ErrUnknown) && !k.existsInAnyScope(req.GetKey()) { // with the wrong scope, the key would stay valid
+		err = findReason(err).MarkGoalReached()
+	}
+	return &pb.DeleteApiKeyResponse{Effect: newEffect(req, counts{"keys_deleted": 1})}, err
+}
+
+func (k keyService) existsInAnyScope(reference string) bool {
+	return slices.ContainsFunc(apikey.Scopes(), func(scope string) bool {
+		return !errors.Is(k.s.cfg.Keys.CheckDelete(reference, scope), apikey.ErrUnknown)
+	})
 }
 
 func (k keyService) ShowApiKeys(_ context.Context, req *pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error) { //nolint:revive,staticcheck // the name is that of the generated code

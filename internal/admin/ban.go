@@ -14,6 +14,8 @@ type Bans interface {
 	// Add enters a ban and disconnects its clients; replaced says that there was one of the
 	// same clients.
 	Add(ctx context.Context, b ban.Ban) (replaced bool, err error)
+	// CheckLimit fails if there is no room for a ban of these clients.
+	CheckLimit(t ban.Target) error
 	// Delete ends a ban; existed says whether there was one.
 	Delete(ctx context.Context, t ban.Target) (existed bool, err error)
 	// List returns those in force, by kind, mountpoint and name.
@@ -47,11 +49,31 @@ func (v banService) AddBan(ctx context.Context, req *pb.AddBanRequest) (*pb.AddB
 		}
 		b.Expires = end.AsTime().UnixMilli()
 	}
-	replaced, err := v.s.cfg.Bans.Add(ctx, b)
+	old, replaced := v.find(t)
+	isSame := replaced && old.Reason == b.Reason && old.Expires == b.Expires
+	if isSame {
+		b = old
+	}
+	if req.GetDryRun() {
+		err = v.s.cfg.Bans.CheckLimit(t)
+	} else {
+		replaced, err = v.s.cfg.Bans.Add(ctx, b) // also if it is the same, because this node's list may be out of date
+	}
 	if err != nil {
 		return nil, err
 	}
-	return &pb.AddBanResponse{Ban: banToProto(b), Replaced: replaced}, nil
+	effect := newEffect(req, counts{"bans_added": oneIf(!replaced), "bans_replaced": oneIf(replaced && !isSame)})
+	return &pb.AddBanResponse{Ban: banToProto(b), Replaced: replaced, Effect: effect}, nil
+}
+
+// find returns the active ban of these clients.
+func (v banService) find(t ban.Target) (ban.Ban, bool) {
+	for _, b := range v.s.cfg.Bans.List() {
+		if b.Target == t {
+			return b, true
+		}
+	}
+	return ban.Ban{}, false
 }
 
 func (v banService) DeleteBan(ctx context.Context, req *pb.DeleteBanRequest) (*pb.DeleteBanResponse, error) {
@@ -59,11 +81,14 @@ func (v banService) DeleteBan(ctx context.Context, req *pb.DeleteBanRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	existed, err := v.s.cfg.Bans.Delete(ctx, t)
-	if err == nil && !existed {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_BAN_UNKNOWN, "there is no ban for "+t.String())
+	_, existed := v.find(t)
+	if !req.GetDryRun() {
+		existed, err = v.s.cfg.Bans.Delete(ctx, t)
 	}
-	return &pb.DeleteBanResponse{}, err
+	if err == nil && !existed {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_BAN_UNKNOWN, "there is no ban for "+t.String()).MarkGoalReached()
+	}
+	return &pb.DeleteBanResponse{Effect: newEffect(req, counts{"bans_deleted": 1})}, err
 }
 
 func (v banService) ShowBans(context.Context, *pb.ShowBansRequest) (*pb.ShowBansResponse, error) {

@@ -9,9 +9,9 @@ import (
 // Bridges are those of this node's settings.
 type Bridges interface {
 	List() []*pb.Bridge
-	// Start lets a bridge connect anew, all with an empty name.
-	Start(name string) error
-	Stop(name string) error
+	// Start reconnects a bridge, or all of them if the name is empty. Start and Stop return the number of bridges that they affect.
+	Start(name string, dryRun bool) (int, error)
+	Stop(name string, dryRun bool) (int, error)
 }
 
 type bridgeService struct {
@@ -24,12 +24,14 @@ func (v bridgeService) ShowBridges(context.Context, *pb.ShowBridgesRequest) (*pb
 }
 
 func (v bridgeService) StartBridge(_ context.Context, req *pb.StartBridgeRequest) (*pb.StartBridgeResponse, error) {
-	return &pb.StartBridgeResponse{}, v.s.cfg.Bridges.Start(req.GetName())
+	n, err := v.s.cfg.Bridges.Start(req.GetName(), req.GetDryRun())
+	return &pb.StartBridgeResponse{Effect: newEffect(req, counts{"bridges_started": n})}, err
 }
 
 func (v bridgeService) StopBridge(_ context.Context, req *pb.StopBridgeRequest) (*pb.StopBridgeResponse, error) {
 	if req.GetName() == "" {
 		return nil, missing("name", "the bridge name is missing")
 	}
-	return &pb.StopBridgeResponse{}, v.s.cfg.Bridges.Stop(req.GetName())
+	n, err := v.s.cfg.Bridges.Stop(req.GetName(), req.GetDryRun())
+	return &pb.StopBridgeResponse{Effect: newEffect(req, counts{"bridges_stopped": n})}, err
 }

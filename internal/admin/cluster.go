@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,13 +46,7 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	ask := members[*pb.GetNodeStatusResponse]{
-		s:     c.s,
-		local: func(context.Context) (*pb.GetNodeStatusResponse, error) { return c.s.cfg.Node.Status(), nil },
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.GetNodeStatusResponse, error) {
-			return pb.NewNodeServiceClient(conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
-		},
-	}
+	ask := c.s.newStatusQuestion()
 	var wg sync.WaitGroup
 	spools := make([]map[string]int64, len(resp.GetMembers())) // of each member, by the name of the receiver
 	for i, m := range resp.GetMembers() {
@@ -100,20 +96,25 @@ func missing(argument, message string) *apierror.Error {
 	return apierror.New(pb.ErrorReason_ERROR_REASON_MISSING_ARGUMENT, message, "argument", argument)
 }
 
-func (c clusterService) JoinCluster(req *pb.JoinClusterRequest, stream grpc.ServerStreamingServer[pb.JoinClusterResponse]) error {
+func (c clusterService) JoinCluster(req *pb.JoinClusterRequest, stream grpc.ServerStreamingServer[pb.JoinClusterResponse]) (err error) {
 	if req.GetDiscoveryNode() == "" {
 		return missing("discovery-node", "the discovery node is missing")
 	}
 	send := newProgress(stream)
-	dropped, err := c.s.cfg.Cluster.Join(stream.Context(), req.GetDiscoveryNode(), func(step pb.JoinPhase, text string) {
-		send.progress(&pb.JoinClusterResponse{Event: &pb.JoinClusterResponse_Progress{Progress: &pb.JoinProgress{Phase: step, Text: text}}})
-	})
-	if err != nil {
-		return send.end(nil, err)
+	result := &pb.JoinResult{Effect: newEffect(req, counts{"nodes_added": 1})}
+	if req.GetDryRun() {
+		result.Members, err = c.s.cfg.Cluster.CheckJoin(stream.Context(), req.GetDiscoveryNode())
+		result.Members = slices.Compact(slices.Sorted(slices.Values(append(result.Members, c.s.cfg.Name))))
+	} else {
+		result.Dropped, err = c.s.cfg.Cluster.Join(stream.Context(), req.GetDiscoveryNode(), func(step pb.JoinPhase, text string) {
+			send.progress(&pb.JoinClusterResponse{Event: &pb.JoinClusterResponse_Progress{Progress: &pb.JoinProgress{Phase: step, Text: text}}})
+		})
+		result.Members = c.memberNames()
 	}
-	return send.end(&pb.JoinClusterResponse{Event: &pb.JoinClusterResponse_Result{Result: &pb.JoinResult{
-		Members: c.memberNames(), Dropped: dropped,
-	}}}, nil)
+	if e, ok := errors.AsType[*apierror.Error](err); ok && e.Reason == pb.ErrorReason_ERROR_REASON_ALREADY_MEMBER {
+		err = e.MarkGoalReached()
+	}
+	return send.end(&pb.JoinClusterResponse{Event: &pb.JoinClusterResponse_Result{Result: result}}, err)
 }
 
 func (c clusterService) memberNames() []string {
@@ -130,15 +131,19 @@ func (c clusterService) LeaveCluster(req *pb.LeaveClusterRequest, stream grpc.Se
 		return err
 	}
 	send := newProgress(stream)
-	outcome, err := c.s.cfg.Cluster.Leave(stream.Context(), req, func(p *pb.LeaveProgress) {
-		send.progress(&pb.LeaveClusterResponse{Event: &pb.LeaveClusterResponse_Progress{Progress: p}})
-	})
-	if err != nil {
-		return send.end(nil, err)
+	result, err := c.planLeave(stream.Context(), req)
+	if !req.GetDryRun() && apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN {
+		plan := result // Leave is tried even without a plan, because it waits for an election
+		result = &pb.LeaveResult{Effect: plan.GetEffect()}
+		result.Outcome, err = c.s.cfg.Cluster.Leave(stream.Context(), req, func(p *pb.LeaveProgress) {
+			send.progress(&pb.LeaveClusterResponse{Event: &pb.LeaveClusterResponse_Progress{Progress: p}})
+		})
+		result.Members = c.memberNames()
+		if result.GetOutcome() == pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN && plan.GetOutcome() != result.GetOutcome() {
+			result.Effect = newEffect(req, counts{"nodes_removed": 1}) // the node has gone down only just now
+		}
 	}
-	return send.end(&pb.LeaveClusterResponse{Event: &pb.LeaveClusterResponse_Result{Result: &pb.LeaveResult{
-		Outcome: outcome, Members: c.memberNames(),
-	}}}, nil)
+	return send.end(&pb.LeaveClusterResponse{Event: &pb.LeaveClusterResponse_Result{Result: result}}, err)
 }
 
 func (c clusterService) PlanRecovery(ctx context.Context, req *pb.PlanRecoveryRequest) (*pb.PlanRecoveryResponse, error) {

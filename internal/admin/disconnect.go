@@ -172,8 +172,8 @@ func (b *batch) disconnectOne(ctx context.Context, id message.SessionID) {
 	var err error
 	if !b.req.GetValidateOnly() {
 		res, err = b.s.cfg.Cluster.Disconnect(ctx, &pb.DisconnectSessionRequest{ClientId: id.ClientID, Mountpoint: id.Mountpoint, Cleanup: b.req.GetCleanup()})
-	} else if found {
-		res = &pb.DisconnectSessionResponse{Disconnected: true, Cleaned: b.req.GetCleanup()}
+	} else {
+		res, err = b.s.planDisconnect(ctx, id, b.req.GetCleanup())
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -69,7 +69,8 @@ func roleName(r pb.Role) string {
 }
 
 func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-	if !strings.HasPrefix(info.FullMethod, ownPrefix) {
+	method := ownName(info.FullMethod)
+	if !strings.HasPrefix(method, ownPrefix) {
 		return next(ctx, req)
 	}
 	if _, ok := ctx.Deadline(); !ok {
@@ -80,15 +81,15 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 	defer s.unary.Since(time.Now())
 	var resp any
 	m, _ := req.(proto.Message)
-	err := s.runCall(ctx, info.FullMethod, func() proto.Message { return m }, func(ctx context.Context, c *call) (err error) {
+	err := s.runCall(ctx, method, func() proto.Message { return m }, func(ctx context.Context, c *call) (err error) {
 		if err := s.admitRequest(c, m); err != nil {
 			return err
 		}
-		if info.FullMethod == pb.IdentityService_ShowIdentity_FullMethodName {
+		if method == pb.IdentityService_ShowIdentity_FullMethodName {
 			c.target = "" // another node would see this node as the caller
 		}
 		if c.target != "" {
-			resp, err = s.forwardUnary(ctx, c.target, info.FullMethod, req)
+			resp, err = s.forwardUnary(ctx, c.target, method, req)
 			return err
 		}
 		resp, err = next(ctx, req)
@@ -98,17 +99,18 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 }
 
 func (s *Server) interceptStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-	if !strings.HasPrefix(info.FullMethod, ownPrefix) && s.roles[info.FullMethod] == pb.Role_ROLE_UNSPECIFIED {
+	method := ownName(info.FullMethod)
+	if !strings.HasPrefix(method, ownPrefix) && s.roles[method] == pb.Role_ROLE_UNSPECIFIED {
 		return next(srv, ss)
 	}
 	defer s.streams.Since(time.Now())
 	w := &watchedStream{ServerStream: ss}
-	return s.runCall(ss.Context(), info.FullMethod, func() proto.Message { return w.request }, func(ctx context.Context, c *call) error {
+	return s.runCall(ss.Context(), method, func() proto.Message { return w.request }, func(ctx context.Context, c *call) error {
 		w.garbage = limitsOf(ctx).Garbage
 		w.onRequest = func(req proto.Message) error { return s.admitRequest(c, req) }
 		serve := func(ctx context.Context) error {
 			if w.ctx = ctx; c.target != "" {
-				return s.forwardStream(ctx, c.target, info.FullMethod, w)
+				return s.forwardStream(ctx, c.target, method, w)
 			}
 			return next(srv, w)
 		}

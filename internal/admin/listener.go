@@ -11,10 +11,18 @@ import (
 type Listeners interface {
 	List(ctx context.Context) ([]*pb.Listener, error)
 	// Start opens a new one, checked as lines of the file are.
-	Start(ctx context.Context, l ListenerStart) error
-	Stop(ctx context.Context, at ListenerAddress, kill bool) error
-	Restart(ctx context.Context, at ListenerAddress) error
-	Delete(ctx context.Context, at ListenerAddress) error
+	Start(ctx context.Context, l ListenerStart, dryRun bool) error
+	Stop(ctx context.Context, at ListenerAddress, kill, dryRun bool) (ListenerChange, error)
+	Restart(ctx context.Context, at ListenerAddress, dryRun bool) (ListenerChange, error)
+	Delete(ctx context.Context, at ListenerAddress, dryRun bool) (ListenerChange, error)
+}
+
+// ListenerChange is the result of a change to an existing listener.
+type ListenerChange struct {
+	// IsChanged is false if the listener already had the requested state.
+	IsChanged bool
+	// Closed is the number of connections that were closed.
+	Closed int
 }
 
 // ListenerAddress is where a listener listens: an IP address and port, or
@@ -66,29 +74,32 @@ func (v listenerService) StartListener(ctx context.Context, req *pb.StartListene
 	if p := req.GetKeyPassword(); p != "" {
 		l.Options["keypasswd"] = p
 	}
-	return &pb.StartListenerResponse{}, v.s.cfg.Listeners.Start(ctx, l)
+	return &pb.StartListenerResponse{Effect: newEffect(req, counts{"listeners_started": 1})}, v.s.cfg.Listeners.Start(ctx, l, req.GetDryRun())
 }
 
 func (v listenerService) StopListener(ctx context.Context, req *pb.StopListenerRequest) (*pb.StopListenerResponse, error) {
 	at, err := addressOf(req.GetAddress())
-	if err == nil {
-		err = v.s.cfg.Listeners.Stop(ctx, at, req.GetKillSessions())
+	if err != nil {
+		return nil, err
 	}
-	return &pb.StopListenerResponse{}, err
+	c, err := v.s.cfg.Listeners.Stop(ctx, at, req.GetKillSessions(), req.GetDryRun())
+	return &pb.StopListenerResponse{Effect: newEffect(req, counts{"listeners_stopped": oneIf(c.IsChanged), "connections_closed": c.Closed})}, err
 }
 
 func (v listenerService) RestartListener(ctx context.Context, req *pb.RestartListenerRequest) (*pb.RestartListenerResponse, error) {
 	at, err := addressOf(req.GetAddress())
-	if err == nil {
-		err = v.s.cfg.Listeners.Restart(ctx, at)
+	if err != nil {
+		return nil, err
 	}
-	return &pb.RestartListenerResponse{}, err
+	c, err := v.s.cfg.Listeners.Restart(ctx, at, req.GetDryRun())
+	return &pb.RestartListenerResponse{Effect: newEffect(req, counts{"listeners_started": oneIf(c.IsChanged)})}, err
 }
 
 func (v listenerService) DeleteListener(ctx context.Context, req *pb.DeleteListenerRequest) (*pb.DeleteListenerResponse, error) {
 	at, err := addressOf(req.GetAddress())
-	if err == nil {
-		err = v.s.cfg.Listeners.Delete(ctx, at)
+	if err != nil {
+		return nil, err
 	}
-	return &pb.DeleteListenerResponse{}, err
+	c, err := v.s.cfg.Listeners.Delete(ctx, at, req.GetDryRun())
+	return &pb.DeleteListenerResponse{Effect: newEffect(req, counts{"listeners_deleted": 1, "connections_closed": c.Closed})}, err
 }

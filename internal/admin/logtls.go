@@ -10,7 +10,8 @@ import (
 // Logs are the loggers of this node.
 type Logs interface {
 	List(ctx context.Context) ([]*pb.LogHandler, error)
-	SetLevel(ctx context.Context, logger, level string) error
+	// SetLevel reports whether the logger had another level.
+	SetLevel(ctx context.Context, logger, level string, dryRun bool) (changed bool, err error)
 }
 
 type logService struct {
@@ -30,7 +31,8 @@ func (v logService) SetLogLevel(ctx context.Context, req *pb.SetLogLevelRequest)
 	case req.GetLevel() == "":
 		return nil, missing("level", "the log level is missing")
 	}
-	return &pb.SetLogLevelResponse{}, v.s.cfg.Logs.SetLevel(ctx, req.GetLogger(), req.GetLevel())
+	changed, err := v.s.cfg.Logs.SetLevel(ctx, req.GetLogger(), req.GetLevel(), req.GetDryRun())
+	return &pb.SetLogLevelResponse{Effect: newEffect(req, counts{"log_levels_changed": oneIf(changed)})}, err
 }
 
 // Certificates are the configured ones of this node.
@@ -38,7 +40,8 @@ type Certificates interface {
 	// List reads every configured file now.
 	List(ctx context.Context) ([]*pb.Certificate, []*pb.FileFailure, error)
 	// Reload makes every listener read its files again.
-	Reload(ctx context.Context) ([]*pb.FileFailure, error)
+	// It returns the number of files. A dry run reports only the files that cannot be read or parsed.
+	Reload(ctx context.Context, dryRun bool) (int, []*pb.FileFailure, error)
 }
 
 type tlsService struct {
@@ -51,7 +54,7 @@ func (v tlsService) ShowCertificates(ctx context.Context, _ *pb.ShowCertificates
 	return &pb.ShowCertificatesResponse{Certificates: list, Failures: failures, Now: timestamp(time.Now())}, err
 }
 
-func (v tlsService) ReloadCertificates(ctx context.Context, _ *pb.ReloadCertificatesRequest) (*pb.ReloadCertificatesResponse, error) {
-	failures, err := v.s.cfg.Certificates.Reload(ctx)
-	return &pb.ReloadCertificatesResponse{Failures: failures}, err
+func (v tlsService) ReloadCertificates(ctx context.Context, req *pb.ReloadCertificatesRequest) (*pb.ReloadCertificatesResponse, error) {
+	files, failures, err := v.s.cfg.Certificates.Reload(ctx, req.GetDryRun())
+	return &pb.ReloadCertificatesResponse{Failures: failures, Effect: newEffect(req, counts{"files_reloaded": files - len(failures)})}, err
 }

@@ -85,7 +85,20 @@ func (m members[T]) ask(ctx context.Context, t target) ([]answer[T], error) {
 		wg.Go(func() { out[i] = m.askOne(ctx, name, name == m.s.cfg.Name) })
 	}
 	wg.Wait()
-	return out, nil
+	return out, findUsageError(out)
+}
+
+// findUsageError returns the error of an argument that no member has accepted. Such a call has not failed partially.
+func findUsageError[T any](answers []answer[T]) (err error) {
+	for _, a := range answers {
+		if a.err == nil {
+			return nil
+		}
+		if err == nil && status.Code(a.err) == codes.InvalidArgument {
+			err = a.err
+		}
+	}
+	return err
 }
 
 // askOne asks one member, this one itself.
@@ -102,7 +115,9 @@ func (m members[T]) askOne(ctx context.Context, name string, self bool) answer[T
 		a.err = toStatus(apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("%s cannot be reached: %v", name, err), "node", name))
 		return a
 	}
-	a.value, a.err = m.remote(ctx, conn)
+	if a.value, a.err = m.remote(ctx, conn); isOutdated(a.err) {
+		a.err = toStatus(a.err)
+	}
 	return a
 }
 

@@ -128,7 +128,10 @@ func histogramToProto(d *metrics.Distribution) *pb.Histogram {
 	return out
 }
 
-func (m metricsService) ResetMetrics(context.Context, *pb.ResetMetricsRequest) (*pb.ResetMetricsResponse, error) {
-	m.s.cfg.Metrics.Reset()
-	return &pb.ResetMetricsResponse{}, nil
+func (m metricsService) ResetMetrics(_ context.Context, req *pb.ResetMetricsRequest) (*pb.ResetMetricsResponse, error) {
+	effect := newEffect(req, counts{"metrics_reset": m.s.cfg.Metrics.CountResettable()})
+	if !req.GetDryRun() {
+		m.s.cfg.Metrics.Reset()
+	}
+	return &pb.ResetMetricsResponse{Effect: effect}, nil
 }

@@ -1,9 +1,15 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 
+	"google.golang.org/grpc"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/search"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 type nodeService struct {
@@ -11,10 +17,43 @@ type nodeService struct {
 	s                          *Server
 }
 
-func (n nodeService) GetNodeStatus(context.Context, *pb.GetNodeStatusRequest) (*pb.GetNodeStatusResponse, error) {
-	return n.s.cfg.Node.Status(), nil
+func (n nodeService) GetNodeStatus(ctx context.Context, req *pb.GetNodeStatusRequest) (status *pb.GetNodeStatusResponse, err error) {
+	if status = n.s.cfg.Node.Status(); req.GetOwnSubscriptions() {
+		status.NumSubscriptions, err = n.countOwnSubscriptions(ctx)
+	}
+	return status, err
+}
+
+// countOwnSubscriptions returns the number of subscriptions of the sessions that belong to this node.
+func (n nodeService) countOwnSubscriptions(ctx context.Context) (count int64, err error) {
+	scanErr := n.s.cfg.Sessions.Each(ctx, search.Scope{IsQuick: true}, func(s *session.Info) bool {
+		if n.s.cfg.Cluster.Owner(s.ID) == n.s.cfg.Name {
+			var subs []message.Subscription
+			subs, err = n.s.cfg.Sessions.Subscriptions(ctx, s.ID)
+			count += int64(len(subs))
+		}
+		return err == nil
+	})
+	return count, cmp.Or(err, scanErr)
 }
 
 func (n nodeService) PingNode(context.Context, *pb.PingNodeRequest) (*pb.PingNodeResponse, error) {
 	return n.s.cfg.Node.Ping(), nil
+}
+
+// newStatusQuestion asks members for their status.
+func (s *Server) newStatusQuestion() members[*pb.GetNodeStatusResponse] {
+	return members[*pb.GetNodeStatusResponse]{
+		s:     s,
+		local: func(context.Context) (*pb.GetNodeStatusResponse, error) { return s.cfg.Node.Status(), nil },
+		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.GetNodeStatusResponse, error) {
+			return pb.NewNodeServiceClient(conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
+		},
+	}
+}
+
+// readStatus returns the status of a member, which may be this node.
+func (s *Server) readStatus(ctx context.Context, node string) (*pb.GetNodeStatusResponse, error) {
+	a := s.newStatusQuestion().askOne(ctx, node, node == s.cfg.Name)
+	return a.value, a.err
 }

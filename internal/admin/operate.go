@@ -68,13 +68,30 @@ func (ss sessionService) SubscribeSession(ctx context.Context, req *pb.Subscribe
 		if err := ss.s.checkSubscribed(req.GetTopic()); err != nil {
 			return nil, err
 		}
-		existed, err := ss.s.cfg.LocalSessions.Subscribe(ctx, id, message.Subscription{Filter: req.GetTopic(), QoS: byte(req.GetQos())})
-		return &pb.SubscribeSessionResponse{Existed: existed}, err
+		sub := message.Subscription{Filter: req.GetTopic(), QoS: byte(req.GetQos())}
+		old, existed, err := ss.findSubscription(ctx, id, sub.Filter)
+		isSame := existed && old == sub // subscribing again would repeat the retained messages
+		if err == nil && !isSame && !req.GetDryRun() {
+			existed, err = ss.s.cfg.LocalSessions.Subscribe(ctx, id, sub)
+		}
+		effect := newEffect(req, counts{"subscriptions_added": oneIf(!existed), "subscriptions_replaced": oneIf(existed && !isSame)})
+		return &pb.SubscribeSessionResponse{Existed: existed, Effect: effect}, err
 	}, func(conn grpc.ClientConnInterface) (*pb.SubscribeSessionResponse, error) {
 		return pb.NewSessionServiceClient(conn).SubscribeSession(ctx, &pb.SubscribeSessionRequest{
-			ClientId: id.ClientID, Mountpoint: id.Mountpoint, Topic: req.GetTopic(), Qos: req.GetQos(), LocalOnly: true,
+			ClientId: id.ClientID, Mountpoint: id.Mountpoint, Topic: req.GetTopic(), Qos: req.GetQos(), LocalOnly: true, DryRun: req.GetDryRun(),
 		})
 	})
+}
+
+// findSubscription returns the subscription of a session of this node that has exactly this filter.
+func (ss sessionService) findSubscription(ctx context.Context, id message.SessionID, filter string) (message.Subscription, bool, error) {
+	subs, err := ss.s.cfg.Sessions.Subscriptions(ctx, id)
+	for _, sub := range subs {
+		if sub.Filter == filter {
+			return sub, true, err
+		}
+	}
+	return message.Subscription{}, false, err
 }
 
 // checkSubscribed refuses a topic filter that a client could not subscribe to.
@@ -94,15 +111,18 @@ func (ss sessionService) UnsubscribeSession(ctx context.Context, req *pb.Unsubsc
 		return nil, missing("topic", "no topic was given")
 	}
 	return onOwner(ctx, ss.s, id, req.GetLocalOnly(), func() (*pb.UnsubscribeSessionResponse, error) {
-		existed, err := ss.s.cfg.LocalSessions.Unsubscribe(ctx, id, req.GetTopic(), req.GetPlugin())
+		_, existed, err := ss.findSubscription(ctx, id, req.GetTopic())
+		if err == nil && !req.GetDryRun() {
+			existed, err = ss.s.cfg.LocalSessions.Unsubscribe(ctx, id, req.GetTopic(), req.GetPlugin())
+		}
 		if err == nil && !existed {
 			err = apierror.New(pb.ErrorReason_ERROR_REASON_SUBSCRIPTION_UNKNOWN,
-				fmt.Sprintf("%s has no subscription to %q", id, req.GetTopic()), "client_id", id.ClientID, "topic", req.GetTopic())
+				fmt.Sprintf("%s has no subscription to %q", id, req.GetTopic()), "client_id", id.ClientID, "topic", req.GetTopic()).MarkGoalReached()
 		}
-		return &pb.UnsubscribeSessionResponse{}, err
+		return &pb.UnsubscribeSessionResponse{Effect: newEffect(req, counts{"subscriptions_removed": 1})}, err
 	}, func(conn grpc.ClientConnInterface) (*pb.UnsubscribeSessionResponse, error) {
 		return pb.NewSessionServiceClient(conn).UnsubscribeSession(ctx, &pb.UnsubscribeSessionRequest{
-			ClientId: id.ClientID, Mountpoint: id.Mountpoint, Topic: req.GetTopic(), Plugin: req.GetPlugin(), LocalOnly: true,
+			ClientId: id.ClientID, Mountpoint: id.Mountpoint, Topic: req.GetTopic(), Plugin: req.GetPlugin(), LocalOnly: true, DryRun: req.GetDryRun(),
 		})
 	})
 }
@@ -116,11 +136,15 @@ func (ss sessionService) ReauthorizeSession(ctx context.Context, req *pb.Reautho
 		return nil, missing("username", "no user name was given")
 	}
 	return onOwner(ctx, ss.s, id, req.GetLocalOnly(), func() (*pb.ReauthorizeSessionResponse, error) {
-		removed, replaced, err := ss.s.cfg.LocalSessions.Reauthorize(ctx, id, req.GetUsername())
+		reauthorize := ss.s.cfg.LocalSessions.Reauthorize
+		if req.GetDryRun() {
+			reauthorize = ss.s.cfg.LocalSessions.CheckAuthorization
+		}
+		removed, replaced, err := reauthorize(ctx, id, req.GetUsername())
 		return &pb.ReauthorizeSessionResponse{Removed: removed, Replaced: replaced}, err
 	}, func(conn grpc.ClientConnInterface) (*pb.ReauthorizeSessionResponse, error) {
 		return pb.NewSessionServiceClient(conn).ReauthorizeSession(ctx, &pb.ReauthorizeSessionRequest{
-			Username: req.GetUsername(), ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true,
+			Username: req.GetUsername(), ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true, DryRun: req.GetDryRun(),
 		})
 	})
 }

@@ -10,8 +10,8 @@ import (
 type Plugins interface {
 	List(ctx context.Context) ([]*pb.Plugin, error)
 	// Enable and Disable report whether something changed.
-	Enable(ctx context.Context, name string) (bool, error)
-	Disable(ctx context.Context, name string) (bool, error)
+	Enable(ctx context.Context, name string, dryRun bool) (bool, error)
+	Disable(ctx context.Context, name string, dryRun bool) (bool, error)
 }
 
 type pluginService struct {
@@ -28,7 +28,7 @@ func (v pluginService) EnablePlugin(ctx context.Context, req *pb.EnablePluginReq
 	if req.GetPlugin() == "" {
 		return nil, missing("name", "the plugin name is missing")
 	}
-	changed, err := v.s.cfg.Plugins.Enable(ctx, req.GetPlugin())
+	changed, err := v.s.cfg.Plugins.Enable(ctx, req.GetPlugin(), req.GetDryRun())
 	return &pb.EnablePluginResponse{Changed: changed}, err
 }
 
@@ -36,6 +36,6 @@ func (v pluginService) DisablePlugin(ctx context.Context, req *pb.DisablePluginR
 	if req.GetPlugin() == "" {
 		return nil, missing("name", "the plugin name is missing")
 	}
-	changed, err := v.s.cfg.Plugins.Disable(ctx, req.GetPlugin())
+	changed, err := v.s.cfg.Plugins.Disable(ctx, req.GetPlugin(), req.GetDryRun())
 	return &pb.DisablePluginResponse{Changed: changed}, err
 }

@@ -51,9 +51,18 @@ func (qs queueService) PurgeQueue(ctx context.Context, req *pb.PurgeQueueRequest
 		return nil, err
 	}
 	return onOwner(ctx, qs.s, id, req.GetLocalOnly(), func() (*pb.PurgeQueueResponse, error) {
+		if req.GetDryRun() {
+			info, ok := qs.s.cfg.Queues.Info(id)
+			if !ok {
+				return nil, unknownSession(id)
+			}
+			return &pb.PurgeQueueResponse{Deleted: uint64(info.Pending)}, nil
+		}
 		n, err := qs.s.cfg.LocalSessions.Purge(ctx, id)
 		return &pb.PurgeQueueResponse{Deleted: uint64(n)}, err
 	}, func(conn grpc.ClientConnInterface) (*pb.PurgeQueueResponse, error) {
-		return pb.NewQueueServiceClient(conn).PurgeQueue(ctx, &pb.PurgeQueueRequest{ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true})
+		return pb.NewQueueServiceClient(conn).PurgeQueue(ctx, &pb.PurgeQueueRequest{
+			ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true, DryRun: req.GetDryRun(),
+		})
 	})
 }

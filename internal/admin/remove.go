@@ -13,9 +13,6 @@ import (
 
 // Remover removes nodes from the cluster. *cluster.Cluster implements it.
 type Remover interface {
-	// DescribeMember returns the id of a node, which may be given in any form that Leave accepts, and
-	// the number of durable sessions that may have messages on it. The id is empty if there is no such node.
-	DescribeMember(node string) (id string, durable int, err error)
 	// Remove is Leave with kill_sessions. It fails if the node is not in the expected state, running or down.
 	Remove(ctx context.Context, r *pb.LeaveClusterRequest, isRunning bool, progress func(*pb.LeaveProgress)) error
 }
@@ -39,7 +36,7 @@ func (m maintenanceService) RemoveNode(req *pb.RemoveNodeRequest, stream grpc.Se
 
 // planRemoval describes the node, and fails if the cluster cannot do without it.
 func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeRequest) (*pb.RemoveResult, error) {
-	id, durable, err := m.s.cfg.Jobs.Remover.DescribeMember(req.GetNode())
+	id, durable, err := m.s.cfg.Cluster.DescribeMember(req.GetNode())
 	if err != nil {
 		return nil, err
 	}
@@ -76,17 +73,11 @@ func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeR
 	case slices.Contains(plan.GetMembers(), plan.GetNode()): // calls between nodes are addressed by name
 		return nil, invalidArgument("node", "another node is also named "+plan.GetNode()+"; first remove the node of that name that is down")
 	}
-	answers, err := members[*pb.GetNodeStatusResponse]{
-		s:     m.s,
-		local: func(context.Context) (*pb.GetNodeStatusResponse, error) { return m.s.cfg.Node.Status(), nil },
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.GetNodeStatusResponse, error) {
-			return pb.NewNodeServiceClient(conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
-		},
-	}.ask(ctx, target{node: plan.GetNode()})
+	status, err := m.s.readStatus(ctx, plan.GetNode())
 	if err != nil {
 		return nil, err
 	}
-	plan.Clients, plan.QueuedMessages = uint64(answers[0].value.GetNumOnline()), new(uint64(answers[0].value.GetNumQueued()))
+	plan.Clients, plan.QueuedMessages = uint64(status.GetNumOnline()), new(uint64(status.GetNumQueued()))
 	return plan, nil
 }
 

@@ -59,11 +59,14 @@ func (rs retainService) DeleteRetained(ctx context.Context, req *pb.DeleteRetain
 	return &pb.DeleteRetainedResponse{Deleted: n}, err
 }
 
-func (rs retainService) DeleteExpiredRetained(ctx context.Context, _ *pb.DeleteExpiredRetainedRequest) (*pb.DeleteExpiredRetainedResponse, error) {
+func (rs retainService) DeleteExpiredRetained(ctx context.Context, req *pb.DeleteExpiredRetainedRequest) (*pb.DeleteExpiredRetainedResponse, error) {
 	now := time.Now()
 	n, err := rs.applyToMatching(ctx, "", "", func(m *message.Message) (bool, bool) {
 		return m.Expired(now.UnixMilli()), false
 	}, func(m *message.Message) (bool, error) {
+		if req.GetDryRun() {
+			return true, nil
+		}
 		return rs.s.cfg.Retained.DeleteExpired(ctx, m.Mountpoint, m.Topic, now)
 	})
 	return &pb.DeleteExpiredRetainedResponse{Expired: n}, err

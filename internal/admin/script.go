@@ -9,9 +9,9 @@ import (
 // Scripts are the Lua scripts that the plugin vmq_diversity of this node runs.
 type Scripts interface {
 	List(ctx context.Context) ([]*pb.Script, error)
-	Load(ctx context.Context, path string) error
-	Reload(ctx context.Context, path string) error
-	Unload(ctx context.Context, path string) error
+	Load(ctx context.Context, path string, dryRun bool) error
+	Reload(ctx context.Context, path string, dryRun bool) error
+	Unload(ctx context.Context, path string, dryRun bool) error
 }
 
 type scriptService struct {
@@ -25,20 +25,29 @@ func (v scriptService) ShowScripts(ctx context.Context, _ *pb.ShowScriptsRequest
 }
 
 func (v scriptService) LoadScript(ctx context.Context, req *pb.LoadScriptRequest) (*pb.LoadScriptResponse, error) {
-	return &pb.LoadScriptResponse{}, changeScript(ctx, req.GetPath(), v.s.cfg.Scripts.Load)
+	effect, err := changeScript(ctx, req, v.s.cfg.Scripts.Load, "scripts_loaded")
+	return &pb.LoadScriptResponse{Effect: effect}, err
 }
 
 func (v scriptService) ReloadScript(ctx context.Context, req *pb.ReloadScriptRequest) (*pb.ReloadScriptResponse, error) {
-	return &pb.ReloadScriptResponse{}, changeScript(ctx, req.GetPath(), v.s.cfg.Scripts.Reload)
+	effect, err := changeScript(ctx, req, v.s.cfg.Scripts.Reload, "scripts_reloaded")
+	return &pb.ReloadScriptResponse{Effect: effect}, err
 }
 
 func (v scriptService) UnloadScript(ctx context.Context, req *pb.UnloadScriptRequest) (*pb.UnloadScriptResponse, error) {
-	return &pb.UnloadScriptResponse{}, changeScript(ctx, req.GetPath(), v.s.cfg.Scripts.Unload)
+	effect, err := changeScript(ctx, req, v.s.cfg.Scripts.Unload, "scripts_unloaded")
+	return &pb.UnloadScriptResponse{Effect: effect}, err
 }
 
-func changeScript(ctx context.Context, path string, change func(context.Context, string) error) error {
-	if path == "" {
-		return missing("path", "the script path is missing")
+// scriptRequest is a request about one script.
+type scriptRequest interface {
+	GetPath() string
+	GetDryRun() bool
+}
+
+func changeScript(ctx context.Context, req scriptRequest, change func(context.Context, string, bool) error, countKey string) (*pb.Effect, error) {
+	if req.GetPath() == "" {
+		return nil, missing("path", "the script path is missing")
 	}
-	return change(ctx, path)
+	return newEffect(req, counts{countKey: 1}), change(ctx, req.GetPath(), req.GetDryRun())
 }

@@ -140,6 +140,9 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Cluster == nil || cfg.Node == nil || cfg.Sessions == nil || cfg.LocalSessions == nil || cfg.Retained == nil || cfg.Routes == nil || cfg.Metrics == nil || cfg.Logger == nil {
 		return nil, errors.New("admin: Cluster, Node, Sessions, LocalSessions, Retained, Routes, Metrics and Logger are required")
 	}
+	if cfg.Peers != nil {
+		cfg.Peers = guardedPeers{cfg.Peers}
+	}
 	if cfg.CallTimeout == 0 {
 		cfg.CallTimeout = time.Minute
 	}
@@ -199,7 +202,7 @@ func (s *Server) Serve(l net.Listener, transport credentials.TransportCredential
 	)
 	g := grpc.NewServer(opts...)
 	s.Register(g)
-	reflection.Register(g)
+	reflection.Register(describedServices{g})
 	alive := health.NewServer()
 	healthpb.RegisterHealthServer(g, alive)
 	defer alive.Shutdown()
@@ -219,6 +222,7 @@ func (s *Server) Serve(l net.Listener, transport credentials.TransportCredential
 
 // Register adds the services to an existing gRPC server, made with ServerOptions.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
+	r = twoNames{r}
 	pb.RegisterClusterServiceServer(r, clusterService{s: s})
 	pb.RegisterNodeServiceServer(r, nodeService{s: s})
 	pb.RegisterSessionServiceServer(r, sessionService{s: s})

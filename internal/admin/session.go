@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 type sessionService struct {
@@ -18,8 +19,30 @@ func (ss sessionService) ShowSessions(req *pb.ShowSessionsRequest, stream grpc.S
 }
 
 func (ss sessionService) DisconnectSession(ctx context.Context, req *pb.DisconnectSessionRequest) (*pb.DisconnectSessionResponse, error) {
-	if _, err := sessionID(req); err != nil {
+	id, err := sessionID(req)
+	switch {
+	case err != nil:
 		return nil, err
+	case req.GetDryRun():
+		return ss.s.planDisconnect(ctx, id, req.GetCleanup())
 	}
 	return ss.s.cfg.Cluster.Disconnect(ctx, req)
+}
+
+// planDisconnect returns the result that disconnecting a session would have. It changes nothing.
+func (s *Server) planDisconnect(ctx context.Context, id message.SessionID, cleanup bool) (*pb.DisconnectSessionResponse, error) {
+	plan := &pb.DisconnectSessionResponse{Node: s.cfg.Cluster.Owner(id)}
+	if plan.GetNode() == "" {
+		return plan, nil
+	}
+	req := &pb.ShowSessionsRequest{Fields: []string{"is_online"}, Limit: 1, Filters: []*pb.Filter{
+		{Field: "client_id", Operator: pb.Filter_OPERATOR_EQUAL, Value: id.ClientID},
+		{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: id.Mountpoint},
+		{Field: "is_online", Operator: pb.Filter_OPERATOR_EQUAL, Value: "true"},
+	}}
+	plan.Cleaned = cleanup
+	return plan, s.lists.ShowSessions(ctx, limitsOf(ctx), req, func(resp *pb.ShowSessionsResponse) error {
+		plan.Disconnected = plan.GetDisconnected() || len(resp.GetRows()) > 0
+		return nil
+	})
 }

@@ -42,6 +42,7 @@ type SetRequest struct {
 type ResetRequest struct {
 	App, Key      string
 	Local, Global bool
+	DryRun        bool
 }
 
 // SettingChanged is the result of changing one setting.
@@ -51,6 +52,8 @@ type SettingChanged struct {
 	NewConnectionsOnly bool
 	// Warning is the reason why the setting has no effect; "" if it has.
 	Warning string
+	// IsUnchanged means that the setting had already been set to this value, for the same nodes.
+	IsUnchanged bool
 }
 
 // Setting is a setting, its value and where that comes from.
@@ -102,7 +105,7 @@ func (v settingService) SetSettings(ctx context.Context, req *pb.SetSettingsRequ
 }
 
 func (v settingService) ResetSettings(ctx context.Context, req *pb.ResetSettingsRequest) (*pb.ResetSettingsResponse, error) {
-	r := ResetRequest{App: req.GetApp(), Key: req.GetKey(), Local: req.GetLocal(), Global: req.GetGlobal()}
+	r := ResetRequest{App: req.GetApp(), Key: req.GetKey(), Local: req.GetLocal(), Global: req.GetGlobal(), DryRun: req.GetDryRun()}
 	if !r.Local && !r.Global { // the cluster's settings are not one member's to take back: they would return
 		r.Local, r.Global = true, req.GetAll()
 	}
@@ -114,12 +117,12 @@ func (v settingService) ResetSettings(ctx context.Context, req *pb.ResetSettings
 		},
 		remote: func(ctx context.Context, conn grpc.ClientConnInterface) ([]*pb.SettingChanged, error) {
 			resp, err := pb.NewSettingServiceClient(conn).ResetSettings(ctx, &pb.ResetSettingsRequest{
-				App: r.App, Key: r.Key, Local: r.Local, Global: r.Global,
+				App: r.App, Key: r.Key, Local: r.Local, Global: r.Global, DryRun: r.DryRun,
 			})
 			return firstChanges(resp.GetNodes()), err
 		},
 	}.ask(ctx, target{req.GetNode(), req.GetAll()})
-	if err == nil && req.GetAll() {
+	if err == nil && req.GetAll() && !r.DryRun {
 		err = toStatus(v.s.cfg.Settings.Unshare(ctx, r))
 	}
 	return &pb.ResetSettingsResponse{Nodes: changedNodes(answers)}, err
@@ -145,6 +148,7 @@ func changedToProto(changes []SettingChanged) []*pb.SettingChanged {
 	for _, c := range changes {
 		out = append(out, &pb.SettingChanged{
 			Key: c.Key, Value: c.Value, Former: c.Former, Origin: c.Origin, NewConnectionsOnly: c.NewConnectionsOnly, Warning: c.Warning,
+			Unchanged: c.IsUnchanged,
 		})
 	}
 	return out

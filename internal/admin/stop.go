@@ -15,10 +15,14 @@ type Stopper interface {
 	Stop(ctx context.Context) error
 }
 
-func (n nodeService) StopNode(ctx context.Context, _ *pb.StopNodeRequest) (*pb.StopNodeResponse, error) {
+func (n nodeService) StopNode(ctx context.Context, req *pb.StopNodeRequest) (*pb.StopNodeResponse, error) {
 	stopper, ok := n.s.cfg.Node.(Stopper)
 	if !ok {
 		return nil, status.Error(codes.Unimplemented, "this node cannot be stopped through the admin API")
 	}
-	return &pb.StopNodeResponse{Node: n.s.cfg.Name, Sessions: n.s.cfg.Node.Status().GetNumOnline()}, stopper.Stop(ctx)
+	resp := &pb.StopNodeResponse{Node: n.s.cfg.Name, Sessions: n.s.cfg.Node.Status().GetNumOnline()}
+	if req.GetDryRun() {
+		return resp, nil
+	}
+	return resp, stopper.Stop(ctx)
 }

@@ -20,6 +20,8 @@ type Traces interface {
 	Run(ctx context.Context, o trace.Options, emit func(trace.Event) error) error
 	// StopAll returns how many traces it ended.
 	StopAll() int
+	// CountRunning returns how many traces StopAll would end.
+	CountRunning() int
 }
 
 type traceService struct {
@@ -47,7 +49,10 @@ func (v traceService) TraceClient(req *pb.TraceClientRequest, stream grpc.Server
 	return v.s.traceCluster(stream.Context(), r, req, stream.Send)
 }
 
-func (v traceService) StopTraces(context.Context, *pb.StopTracesRequest) (*pb.StopTracesResponse, error) {
+func (v traceService) StopTraces(_ context.Context, req *pb.StopTracesRequest) (*pb.StopTracesResponse, error) {
+	if req.GetDryRun() {
+		return &pb.StopTracesResponse{Stopped: uint32(v.s.cfg.Traces.CountRunning())}, nil
+	}
 	return &pb.StopTracesResponse{Stopped: uint32(v.s.cfg.Traces.StopAll())}, nil
 }
 

@@ -44,6 +44,8 @@ func (f *fakeTraces) Run(ctx context.Context, _ trace.Options, emit func(trace.E
 
 func (f *fakeTraces) StopAll() int { return 0 }
 
+func (f *fakeTraces) CountRunning() int { return 0 }
+
 func newFakeTraces(existing int) *fakeTraces {
 	return &fakeTraces{existing: existing, end: make(chan struct{}), packet: make(chan string)}
 }

@@ -145,6 +145,8 @@ func (f fakeBans) Add(_ context.Context, b ban.Ban) (bool, error) {
 	return had, nil
 }
 
+func (f fakeBans) CheckLimit(ban.Target) error { return nil }
+
 func (f fakeBans) Delete(_ context.Context, t ban.Target) (bool, error) {
 	_, had := f.by[t]
 	delete(f.by, t)

@@ -2,10 +2,9 @@ package admin
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
@@ -14,14 +13,14 @@ import (
 type Webhooks interface {
 	List(ctx context.Context) ([]*pb.Webhook, error)
 	Register(ctx context.Context, r *pb.RegisterWebhookRequest) error
-	Deregister(ctx context.Context, hook, endpoint string) error
+	Deregister(ctx context.Context, hook, endpoint string, dryRun bool) error
 	// CacheStats returns those of the answers that are remembered; ResetCacheStats counts
 	// anew.
 	CacheStats(ctx context.Context) ([]*pb.WebhookCacheStat, error)
 	ResetCacheStats(ctx context.Context) error
 	// ClearCache forgets the answers about a user and a client id, "" for any, and returns
 	// their number: 0 if the plugin is off.
-	ClearCache(ctx context.Context, user, clientID string) (int, error)
+	ClearCache(ctx context.Context, user, clientID string, dryRun bool) (int, error)
 }
 
 type webhookService struct {
@@ -38,14 +37,15 @@ func (v webhookService) RegisterWebhook(ctx context.Context, req *pb.RegisterWeb
 	if err := needHookAndEndpoint(req.GetHook(), req.GetEndpoint()); err != nil {
 		return nil, err
 	}
-	return &pb.RegisterWebhookResponse{}, v.s.cfg.Webhooks.Register(ctx, req)
+	return &pb.RegisterWebhookResponse{Effect: newEffect(req, counts{"webhooks_registered": 1})}, v.s.cfg.Webhooks.Register(ctx, req)
 }
 
 func (v webhookService) DeregisterWebhook(ctx context.Context, req *pb.DeregisterWebhookRequest) (*pb.DeregisterWebhookResponse, error) {
 	if err := needHookAndEndpoint(req.GetHook(), req.GetEndpoint()); err != nil {
 		return nil, err
 	}
-	return &pb.DeregisterWebhookResponse{}, v.s.cfg.Webhooks.Deregister(ctx, req.GetHook(), req.GetEndpoint())
+	err := v.s.cfg.Webhooks.Deregister(ctx, req.GetHook(), req.GetEndpoint(), req.GetDryRun())
+	return &pb.DeregisterWebhookResponse{Effect: newEffect(req, counts{"webhooks_deregistered": 1})}, err
 }
 
 func needHookAndEndpoint(hook, endpoint string) error {
@@ -63,8 +63,13 @@ func (v webhookService) ShowWebhookCache(ctx context.Context, _ *pb.ShowWebhookC
 	return &pb.ShowWebhookCacheResponse{Stats: stats}, err
 }
 
-func (v webhookService) ResetWebhookCacheStats(ctx context.Context, _ *pb.ResetWebhookCacheStatsRequest) (*pb.ResetWebhookCacheStatsResponse, error) {
-	return &pb.ResetWebhookCacheStatsResponse{}, v.s.cfg.Webhooks.ResetCacheStats(ctx)
+func (v webhookService) ResetWebhookCacheStats(ctx context.Context, req *pb.ResetWebhookCacheStatsRequest) (*pb.ResetWebhookCacheStatsResponse, error) {
+	stats, err := v.s.cfg.Webhooks.CacheStats(ctx)
+	if err == nil && !req.GetDryRun() {
+		err = v.s.cfg.Webhooks.ResetCacheStats(ctx)
+	}
+	stats = slices.DeleteFunc(stats, func(s *pb.WebhookCacheStat) bool { return s.GetStat() == "entries" || s.GetValue() == 0 })
+	return &pb.ResetWebhookCacheStatsResponse{Effect: newEffect(req, counts{"counters_reset": len(stats)})}, err
 }
 
 // ClearWebhookCache asks every member, because a client may connect to any. One that is too
@@ -73,14 +78,14 @@ func (v webhookService) ClearWebhookCache(ctx context.Context, req *pb.ClearWebh
 	answers, err := members[int]{
 		s: v.s,
 		local: func(ctx context.Context) (int, error) {
-			n, err := v.s.cfg.Webhooks.ClearCache(ctx, req.GetUser(), req.GetClientId())
+			n, err := v.s.cfg.Webhooks.ClearCache(ctx, req.GetUser(), req.GetClientId(), req.GetDryRun())
 			return n, toStatus(err)
 		},
 		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (int, error) {
 			resp, err := pb.NewWebhookServiceClient(conn).ClearWebhookCache(ctx, &pb.ClearWebhookCacheRequest{
-				User: req.GetUser(), ClientId: req.GetClientId(), LocalOnly: true,
+				User: req.GetUser(), ClientId: req.GetClientId(), LocalOnly: true, DryRun: req.GetDryRun(),
 			})
-			if status.Code(err) == codes.Unimplemented {
+			if isOutdated(err) && !req.GetDryRun() {
 				return 0, nil
 			}
 			n := 0

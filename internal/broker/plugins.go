@@ -165,7 +165,7 @@ func findRunning[P any](b *Broker) (found P) {
 }
 
 // switchPlugin enables or disables a plugin and reports whether its state changed.
-func (b *Broker) switchPlugin(name string, on bool) (bool, error) {
+func (b *Broker) switchPlugin(name string, on, dryRun bool) (bool, error) {
 	k, found := findKind(b.kinds, name)
 	if !found {
 		return false, apierror.New(pb.ErrorReason_ERROR_REASON_PLUGIN_UNKNOWN, "there is no plugin "+name, "plugin", name)
@@ -174,6 +174,9 @@ func (b *Broker) switchPlugin(name string, on bool) (bool, error) {
 		if err := k.CheckFiles(b.live.Config()); err != nil {
 			return false, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, name+" cannot be enabled: "+err.Error(), "plugin", name)
 		}
+	}
+	if dryRun {
+		return slices.ContainsFunc(b.pluginStates(), func(p adapter.PluginState) bool { return p.Name == k.Name && p.IsOn }) != on, nil
 	}
 	if !on {
 		b.hooks.Detach(k.Name)

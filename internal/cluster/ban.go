@@ -24,11 +24,19 @@ type Bans struct {
 	Max func() int
 }
 
+// CheckLimit fails if there is no room for a ban of these clients.
+func (b *Bans) CheckLimit(t ban.Target) error {
+	limit, bans := b.Max(), b.Meta.View().Bans()
+	if len(bans) >= limit && !slices.ContainsFunc(bans, func(o *ban.Ban) bool { return o.Target == t }) {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED, fmt.Sprintf("the cluster already has %d bans, the limit set by max_bans", limit), "limit", "max_bans")
+	}
+	return nil
+}
+
 // Add adds a ban, or replaces that of the same clients.
 func (b *Bans) Add(ctx context.Context, n ban.Ban) (replaced bool, err error) {
-	limit, bans := b.Max(), b.Meta.View().Bans()
-	if len(bans) >= limit && !slices.ContainsFunc(bans, func(o *ban.Ban) bool { return o.Target == n.Target }) {
-		return false, apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED, fmt.Sprintf("the cluster already has %d bans, the limit set by max_bans", limit), "limit", "max_bans")
+	if err := b.CheckLimit(n.Target); err != nil {
+		return false, err
 	}
 	if replaced, err = b.Meta.PutBan(ctx, &n); err != nil {
 		return false, banError(err)

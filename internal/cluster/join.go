@@ -123,6 +123,8 @@ func (c *Cluster) discover(ctx context.Context, name, address string) (conn *grp
 	switch {
 	case err == nil:
 		return conn, remote, nil
+	case name == c.cfg.Name && address == c.cfg.Address: // a script runs the same join on every node
+		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, name+" is this node itself").MarkGoalReached()
 	case errors.Is(err, peer.ErrSelf):
 		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, fmt.Sprintf("%s is this node itself (%s, cluster port %s); specify another node, for example discovery-node=VerneMQ@192.168.100.124", name, c.cfg.Name, c.cfg.Address))
 	case errors.Is(err, peer.ErrDuplicate):

@@ -67,8 +67,8 @@ func withOverrides(c *Config, values []Override) (*Config, error) {
 }
 
 // Reset removes the values that drop selects. Without the value of this member that of the cluster
-// applies, if there is one.
-func (l *Live) Reset(drop func(Override) bool) (before, after *Config, err error) {
+// applies, if there is one. With try nothing changes.
+func (l *Live) Reset(drop func(Override) bool, try bool) (before, after *Config, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before = l.cfg.Load()
@@ -84,7 +84,7 @@ func (l *Live) Reset(drop func(Override) bool) (before, after *Config, err error
 		}
 	}
 	after, err = withOverrides(l.file, values)
-	if err == nil {
+	if err == nil && !try {
 		l.apply(after)
 	}
 	return before, after, err

@@ -44,7 +44,9 @@ type CreateApiKeyRequest struct {
 	// Lifetime of the key, measured by the broker's clock. It takes precedence
 	// over expires_at. Older brokers ignore this field, so a client that supports
 	// them sets both.
-	ExpiresIn     *durationpb.Duration `protobuf:"bytes,6,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
+	ExpiresIn *durationpb.Duration `protobuf:"bytes,6,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -121,6 +123,13 @@ func (x *CreateApiKeyRequest) GetExpiresIn() *durationpb.Duration {
 	return nil
 }
 
+func (x *CreateApiKeyRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // CreateApiKeyResponse contains the new key. No other response includes the
 // secret of the key.
 type CreateApiKeyResponse struct {
@@ -128,7 +137,9 @@ type CreateApiKeyResponse struct {
 	// The secret.
 	Secret string `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	// The key's other properties.
-	Key           *ApiKey `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Key *ApiKey `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// What the call changed. It counts keys_added or keys_updated.
+	Effect        *Effect `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -173,6 +184,13 @@ func (x *CreateApiKeyResponse) GetSecret() string {
 func (x *CreateApiKeyResponse) GetKey() *ApiKey {
 	if x != nil {
 		return x.Key
+	}
+	return nil
+}
+
+func (x *CreateApiKeyResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
 	}
 	return nil
 }
@@ -296,7 +314,9 @@ type DeleteApiKeyRequest struct {
 	// refused.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// Scope of the key; mgmt if empty.
-	Scope         string `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
+	Scope string `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -345,9 +365,18 @@ func (x *DeleteApiKeyRequest) GetScope() string {
 	return ""
 }
 
+func (x *DeleteApiKeyRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // DeleteApiKeyResponse is empty.
 type DeleteApiKeyResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts keys_deleted.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -380,6 +409,13 @@ func (x *DeleteApiKeyResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeleteApiKeyResponse.ProtoReflect.Descriptor instead.
 func (*DeleteApiKeyResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_api_key_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DeleteApiKeyResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
 }
 
 // ShowApiKeysRequest selects keys.
@@ -480,7 +516,7 @@ var File_mqadmin_v1_api_key_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/api_key.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xec\x01\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x8b\x02\n" +
 	"\x13CreateApiKeyRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x19\n" +
 	"\bkey_role\x18\x02 \x01(\tR\akeyRole\x129\n" +
@@ -489,10 +525,12 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\x06secret\x18\x04 \x01(\tB\x03\x80\x01\x01R\x06secret\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x128\n" +
 	"\n" +
-	"expires_in\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\"Y\n" +
+	"expires_in\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x12\x1d\n" +
+	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x85\x01\n" +
 	"\x14CreateApiKeyResponse\x12\x1b\n" +
 	"\x06secret\x18\x01 \x01(\tB\x03\x80\x01\x01R\x06secret\x12$\n" +
-	"\x03key\x18\x02 \x01(\v2\x12.mqadmin.v1.ApiKeyR\x03key\"\x8c\x02\n" +
+	"\x03key\x18\x02 \x01(\v2\x12.mqadmin.v1.ApiKeyR\x03key\x12*\n" +
+	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x8c\x02\n" +
 	"\x06ApiKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x19\n" +
@@ -504,11 +542,13 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\a \x01(\tR\tcreatedBy\x12\x12\n" +
-	"\x04name\x18\b \x01(\tR\x04name\"B\n" +
+	"\x04name\x18\b \x01(\tR\x04name\"a\n" +
 	"\x13DeleteApiKeyRequest\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\tB\x03\x80\x01\x01R\x03key\x12\x14\n" +
-	"\x05scope\x18\x02 \x01(\tR\x05scope\"\x16\n" +
-	"\x14DeleteApiKeyResponse\"*\n" +
+	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x1d\n" +
+	"\adry_run\x18\x03 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
+	"\x14DeleteApiKeyResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"*\n" +
 	"\x12ShowApiKeysRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\"=\n" +
 	"\x13ShowApiKeysResponse\x12&\n" +
@@ -541,25 +581,28 @@ var file_mqadmin_v1_api_key_proto_goTypes = []any{
 	(*ShowApiKeysResponse)(nil),   // 6: mqadmin.v1.ShowApiKeysResponse
 	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 	(*durationpb.Duration)(nil),   // 8: google.protobuf.Duration
+	(*Effect)(nil),                // 9: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_api_key_proto_depIdxs = []int32{
-	7, // 0: mqadmin.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
-	8, // 1: mqadmin.v1.CreateApiKeyRequest.expires_in:type_name -> google.protobuf.Duration
-	2, // 2: mqadmin.v1.CreateApiKeyResponse.key:type_name -> mqadmin.v1.ApiKey
-	7, // 3: mqadmin.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
-	7, // 4: mqadmin.v1.ApiKey.created_at:type_name -> google.protobuf.Timestamp
-	2, // 5: mqadmin.v1.ShowApiKeysResponse.keys:type_name -> mqadmin.v1.ApiKey
-	0, // 6: mqadmin.v1.ApiKeyService.CreateApiKey:input_type -> mqadmin.v1.CreateApiKeyRequest
-	3, // 7: mqadmin.v1.ApiKeyService.DeleteApiKey:input_type -> mqadmin.v1.DeleteApiKeyRequest
-	5, // 8: mqadmin.v1.ApiKeyService.ShowApiKeys:input_type -> mqadmin.v1.ShowApiKeysRequest
-	1, // 9: mqadmin.v1.ApiKeyService.CreateApiKey:output_type -> mqadmin.v1.CreateApiKeyResponse
-	4, // 10: mqadmin.v1.ApiKeyService.DeleteApiKey:output_type -> mqadmin.v1.DeleteApiKeyResponse
-	6, // 11: mqadmin.v1.ApiKeyService.ShowApiKeys:output_type -> mqadmin.v1.ShowApiKeysResponse
-	9, // [9:12] is the sub-list for method output_type
-	6, // [6:9] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	7,  // 0: mqadmin.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
+	8,  // 1: mqadmin.v1.CreateApiKeyRequest.expires_in:type_name -> google.protobuf.Duration
+	2,  // 2: mqadmin.v1.CreateApiKeyResponse.key:type_name -> mqadmin.v1.ApiKey
+	9,  // 3: mqadmin.v1.CreateApiKeyResponse.effect:type_name -> mqadmin.v1.Effect
+	7,  // 4: mqadmin.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
+	7,  // 5: mqadmin.v1.ApiKey.created_at:type_name -> google.protobuf.Timestamp
+	9,  // 6: mqadmin.v1.DeleteApiKeyResponse.effect:type_name -> mqadmin.v1.Effect
+	2,  // 7: mqadmin.v1.ShowApiKeysResponse.keys:type_name -> mqadmin.v1.ApiKey
+	0,  // 8: mqadmin.v1.ApiKeyService.CreateApiKey:input_type -> mqadmin.v1.CreateApiKeyRequest
+	3,  // 9: mqadmin.v1.ApiKeyService.DeleteApiKey:input_type -> mqadmin.v1.DeleteApiKeyRequest
+	5,  // 10: mqadmin.v1.ApiKeyService.ShowApiKeys:input_type -> mqadmin.v1.ShowApiKeysRequest
+	1,  // 11: mqadmin.v1.ApiKeyService.CreateApiKey:output_type -> mqadmin.v1.CreateApiKeyResponse
+	4,  // 12: mqadmin.v1.ApiKeyService.DeleteApiKey:output_type -> mqadmin.v1.DeleteApiKeyResponse
+	6,  // 13: mqadmin.v1.ApiKeyService.ShowApiKeys:output_type -> mqadmin.v1.ShowApiKeysResponse
+	11, // [11:14] is the sub-list for method output_type
+	8,  // [8:11] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_api_key_proto_init() }
@@ -567,6 +610,7 @@ func file_mqadmin_v1_api_key_proto_init() {
 	if File_mqadmin_v1_api_key_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -149,7 +149,9 @@ type AddBanRequest struct {
 	// clients.
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Expiry time. The field is absent if there is no expiry.
-	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -226,13 +228,22 @@ func (x *AddBanRequest) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *AddBanRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // AddBanResponse contains the ban as it was stored.
 type AddBanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ban.
 	Ban *Ban `protobuf:"bytes,1,opt,name=ban,proto3" json:"ban,omitempty"`
 	// Whether an existing ban of the same clients was replaced.
-	Replaced      bool `protobuf:"varint,2,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	Replaced bool `protobuf:"varint,2,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// What the call changed. It counts bans_added or bans_replaced.
+	Effect        *Effect `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -281,6 +292,13 @@ func (x *AddBanResponse) GetReplaced() bool {
 	return false
 }
 
+func (x *AddBanResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // DeleteBanRequest identifies a ban by exactly one of client_id, user and address.
 type DeleteBanRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -293,7 +311,9 @@ type DeleteBanRequest struct {
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// Mountpoint of the banned client id or user. An empty value means the
 	// default mountpoint. This field cannot be combined with the field `address`.
-	Mountpoint    string `protobuf:"bytes,4,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	Mountpoint string `protobuf:"bytes,4,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,9 +376,18 @@ func (x *DeleteBanRequest) GetMountpoint() string {
 	return ""
 }
 
+func (x *DeleteBanRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // DeleteBanResponse is empty.
 type DeleteBanResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts bans_deleted.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -391,6 +420,13 @@ func (x *DeleteBanResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeleteBanResponse.ProtoReflect.Descriptor instead.
 func (*DeleteBanResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_ban_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DeleteBanResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
 }
 
 // ShowBansRequest has no arguments.
@@ -481,7 +517,7 @@ var File_mqadmin_v1_ban_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_ban_proto_rawDesc = "" +
 	"\n" +
 	"\x14mqadmin/v1/ban.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\x9d\x02\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x9d\x02\n" +
 	"\x03Ban\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -495,7 +531,7 @@ const file_mqadmin_v1_ban_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1d\n" +
 	"\n" +
-	"created_by\x18\b \x01(\tR\tcreatedBy\"\xcd\x01\n" +
+	"created_by\x18\b \x01(\tR\tcreatedBy\"\xec\x01\n" +
 	"\rAddBanRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -505,18 +541,22 @@ const file_mqadmin_v1_ban_proto_rawDesc = "" +
 	"mountpoint\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x129\n" +
 	"\n" +
-	"expires_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"O\n" +
+	"expires_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x1d\n" +
+	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"{\n" +
 	"\x0eAddBanResponse\x12!\n" +
 	"\x03ban\x18\x01 \x01(\v2\x0f.mqadmin.v1.BanR\x03ban\x12\x1a\n" +
-	"\breplaced\x18\x02 \x01(\bR\breplaced\"}\n" +
+	"\breplaced\x18\x02 \x01(\bR\breplaced\x12*\n" +
+	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x9c\x01\n" +
 	"\x10DeleteBanRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x04 \x01(\tR\n" +
-	"mountpoint\"\x13\n" +
-	"\x11DeleteBanResponse\"\x11\n" +
+	"mountpoint\x12\x1d\n" +
+	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"?\n" +
+	"\x11DeleteBanResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x11\n" +
 	"\x0fShowBansRequest\"7\n" +
 	"\x10ShowBansResponse\x12#\n" +
 	"\x04bans\x18\x01 \x03(\v2\x0f.mqadmin.v1.BanR\x04bans2\x9b\x02\n" +
@@ -549,24 +589,27 @@ var file_mqadmin_v1_ban_proto_goTypes = []any{
 	(*ShowBansRequest)(nil),       // 5: mqadmin.v1.ShowBansRequest
 	(*ShowBansResponse)(nil),      // 6: mqadmin.v1.ShowBansResponse
 	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+	(*Effect)(nil),                // 8: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_ban_proto_depIdxs = []int32{
-	7, // 0: mqadmin.v1.Ban.expires_at:type_name -> google.protobuf.Timestamp
-	7, // 1: mqadmin.v1.Ban.created_at:type_name -> google.protobuf.Timestamp
-	7, // 2: mqadmin.v1.AddBanRequest.expires_at:type_name -> google.protobuf.Timestamp
-	0, // 3: mqadmin.v1.AddBanResponse.ban:type_name -> mqadmin.v1.Ban
-	0, // 4: mqadmin.v1.ShowBansResponse.bans:type_name -> mqadmin.v1.Ban
-	1, // 5: mqadmin.v1.BanService.AddBan:input_type -> mqadmin.v1.AddBanRequest
-	3, // 6: mqadmin.v1.BanService.DeleteBan:input_type -> mqadmin.v1.DeleteBanRequest
-	5, // 7: mqadmin.v1.BanService.ShowBans:input_type -> mqadmin.v1.ShowBansRequest
-	2, // 8: mqadmin.v1.BanService.AddBan:output_type -> mqadmin.v1.AddBanResponse
-	4, // 9: mqadmin.v1.BanService.DeleteBan:output_type -> mqadmin.v1.DeleteBanResponse
-	6, // 10: mqadmin.v1.BanService.ShowBans:output_type -> mqadmin.v1.ShowBansResponse
-	8, // [8:11] is the sub-list for method output_type
-	5, // [5:8] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	7,  // 0: mqadmin.v1.Ban.expires_at:type_name -> google.protobuf.Timestamp
+	7,  // 1: mqadmin.v1.Ban.created_at:type_name -> google.protobuf.Timestamp
+	7,  // 2: mqadmin.v1.AddBanRequest.expires_at:type_name -> google.protobuf.Timestamp
+	0,  // 3: mqadmin.v1.AddBanResponse.ban:type_name -> mqadmin.v1.Ban
+	8,  // 4: mqadmin.v1.AddBanResponse.effect:type_name -> mqadmin.v1.Effect
+	8,  // 5: mqadmin.v1.DeleteBanResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 6: mqadmin.v1.ShowBansResponse.bans:type_name -> mqadmin.v1.Ban
+	1,  // 7: mqadmin.v1.BanService.AddBan:input_type -> mqadmin.v1.AddBanRequest
+	3,  // 8: mqadmin.v1.BanService.DeleteBan:input_type -> mqadmin.v1.DeleteBanRequest
+	5,  // 9: mqadmin.v1.BanService.ShowBans:input_type -> mqadmin.v1.ShowBansRequest
+	2,  // 10: mqadmin.v1.BanService.AddBan:output_type -> mqadmin.v1.AddBanResponse
+	4,  // 11: mqadmin.v1.BanService.DeleteBan:output_type -> mqadmin.v1.DeleteBanResponse
+	6,  // 12: mqadmin.v1.BanService.ShowBans:output_type -> mqadmin.v1.ShowBansResponse
+	10, // [10:13] is the sub-list for method output_type
+	7,  // [7:10] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_ban_proto_init() }
@@ -574,6 +617,7 @@ func file_mqadmin_v1_ban_proto_init() {
 	if File_mqadmin_v1_ban_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

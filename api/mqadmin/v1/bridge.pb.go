@@ -374,7 +374,9 @@ func (x *BridgeSubscription) GetError() string {
 type StartBridgeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the bridge. If the field is empty, the call applies to all bridges.
-	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -416,9 +418,18 @@ func (x *StartBridgeRequest) GetName() string {
 	return ""
 }
 
+func (x *StartBridgeRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // StartBridgeResponse is empty.
 type StartBridgeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts bridges_started.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -453,11 +464,20 @@ func (*StartBridgeResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{6}
 }
 
+func (x *StartBridgeResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // StopBridgeRequest identifies a bridge.
 type StopBridgeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the bridge.
-	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -499,9 +519,18 @@ func (x *StopBridgeRequest) GetName() string {
 	return ""
 }
 
+func (x *StopBridgeRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // StopBridgeResponse is empty.
 type StopBridgeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts bridges_stopped.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -536,12 +565,19 @@ func (*StopBridgeResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_bridge_proto_rawDescGZIP(), []int{8}
 }
 
+func (x *StopBridgeResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 var File_mqadmin_v1_bridge_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_bridge_proto_rawDesc = "" +
 	"\n" +
 	"\x17mqadmin/v1/bridge.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
 	"\x12ShowBridgesRequest\"C\n" +
 	"\x13ShowBridgesResponse\x12,\n" +
 	"\abridges\x18\x01 \x03(\v2\x12.mqadmin.v1.BridgeR\abridges\"\xbf\x03\n" +
@@ -567,13 +603,17 @@ const file_mqadmin_v1_bridge_proto_rawDesc = "" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\"B\n" +
 	"\x12BridgeSubscription\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"(\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"G\n" +
 	"\x12StartBridgeRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\x15\n" +
-	"\x13StartBridgeResponse\"'\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"A\n" +
+	"\x13StartBridgeResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"F\n" +
 	"\x11StopBridgeRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\x14\n" +
-	"\x12StopBridgeResponse2\xd2\x02\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"@\n" +
+	"\x12StopBridgeResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\xd2\x02\n" +
 	"\rBridgeService\x12d\n" +
 	"\vShowBridges\x12\x1e.mqadmin.v1.ShowBridgesRequest\x1a\x1f.mqadmin.v1.ShowBridgesResponse\"\x14\xc8\xc1\x18\x01\xd2\xc1\x18\fGET /bridges\x12k\n" +
 	"\vStartBridge\x12\x1e.mqadmin.v1.StartBridgeRequest\x1a\x1f.mqadmin.v1.StartBridgeResponse\"\x1b\xc8\xc1\x18\x03\xd2\xc1\x18\x13POST /bridges/start\x12n\n" +
@@ -604,24 +644,27 @@ var file_mqadmin_v1_bridge_proto_goTypes = []any{
 	(*StopBridgeRequest)(nil),     // 7: mqadmin.v1.StopBridgeRequest
 	(*StopBridgeResponse)(nil),    // 8: mqadmin.v1.StopBridgeResponse
 	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*Effect)(nil),                // 10: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_bridge_proto_depIdxs = []int32{
-	2, // 0: mqadmin.v1.ShowBridgesResponse.bridges:type_name -> mqadmin.v1.Bridge
-	9, // 1: mqadmin.v1.Bridge.since:type_name -> google.protobuf.Timestamp
-	9, // 2: mqadmin.v1.Bridge.error_time:type_name -> google.protobuf.Timestamp
-	3, // 3: mqadmin.v1.Bridge.losses:type_name -> mqadmin.v1.BridgeLoss
-	4, // 4: mqadmin.v1.Bridge.missing_subscriptions:type_name -> mqadmin.v1.BridgeSubscription
-	0, // 5: mqadmin.v1.BridgeService.ShowBridges:input_type -> mqadmin.v1.ShowBridgesRequest
-	5, // 6: mqadmin.v1.BridgeService.StartBridge:input_type -> mqadmin.v1.StartBridgeRequest
-	7, // 7: mqadmin.v1.BridgeService.StopBridge:input_type -> mqadmin.v1.StopBridgeRequest
-	1, // 8: mqadmin.v1.BridgeService.ShowBridges:output_type -> mqadmin.v1.ShowBridgesResponse
-	6, // 9: mqadmin.v1.BridgeService.StartBridge:output_type -> mqadmin.v1.StartBridgeResponse
-	8, // 10: mqadmin.v1.BridgeService.StopBridge:output_type -> mqadmin.v1.StopBridgeResponse
-	8, // [8:11] is the sub-list for method output_type
-	5, // [5:8] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	2,  // 0: mqadmin.v1.ShowBridgesResponse.bridges:type_name -> mqadmin.v1.Bridge
+	9,  // 1: mqadmin.v1.Bridge.since:type_name -> google.protobuf.Timestamp
+	9,  // 2: mqadmin.v1.Bridge.error_time:type_name -> google.protobuf.Timestamp
+	3,  // 3: mqadmin.v1.Bridge.losses:type_name -> mqadmin.v1.BridgeLoss
+	4,  // 4: mqadmin.v1.Bridge.missing_subscriptions:type_name -> mqadmin.v1.BridgeSubscription
+	10, // 5: mqadmin.v1.StartBridgeResponse.effect:type_name -> mqadmin.v1.Effect
+	10, // 6: mqadmin.v1.StopBridgeResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 7: mqadmin.v1.BridgeService.ShowBridges:input_type -> mqadmin.v1.ShowBridgesRequest
+	5,  // 8: mqadmin.v1.BridgeService.StartBridge:input_type -> mqadmin.v1.StartBridgeRequest
+	7,  // 9: mqadmin.v1.BridgeService.StopBridge:input_type -> mqadmin.v1.StopBridgeRequest
+	1,  // 10: mqadmin.v1.BridgeService.ShowBridges:output_type -> mqadmin.v1.ShowBridgesResponse
+	6,  // 11: mqadmin.v1.BridgeService.StartBridge:output_type -> mqadmin.v1.StartBridgeResponse
+	8,  // 12: mqadmin.v1.BridgeService.StopBridge:output_type -> mqadmin.v1.StopBridgeResponse
+	10, // [10:13] is the sub-list for method output_type
+	7,  // [7:10] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_bridge_proto_init() }
@@ -629,6 +672,7 @@ func file_mqadmin_v1_bridge_proto_init() {
 	if File_mqadmin_v1_bridge_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -779,6 +779,8 @@ type JoinClusterRequest struct {
 	// Any node of the cluster to join, as name@host or name@host:port. The
 	// default port is 44053.
 	DiscoveryNode string `protobuf:"bytes,1,opt,name=discovery_node,json=discoveryNode,proto3" json:"discovery_node,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -818,6 +820,13 @@ func (x *JoinClusterRequest) GetDiscoveryNode() string {
 		return x.DiscoveryNode
 	}
 	return ""
+}
+
+func (x *JoinClusterRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
 }
 
 // JoinClusterResponse reports the progress of a join. The last message of the
@@ -989,7 +998,9 @@ type JoinResult struct {
 	Members []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
 	// Names of the settings and keys of the joining node that were replaced by
 	// the cluster's values.
-	Dropped       []string `protobuf:"bytes,2,rep,name=dropped,proto3" json:"dropped,omitempty"`
+	Dropped []string `protobuf:"bytes,2,rep,name=dropped,proto3" json:"dropped,omitempty"`
+	// What the call changed. It counts nodes_added.
+	Effect        *Effect `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1038,6 +1049,13 @@ func (x *JoinResult) GetDropped() []string {
 	return nil
 }
 
+func (x *JoinResult) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // LeaveClusterRequest identifies the node to take out of service.
 type LeaveClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1056,7 +1074,9 @@ type LeaveClusterRequest struct {
 	// If true, the call cancels an earlier LeaveCluster call that did not set
 	// kill_sessions, and the node accepts connections again. When `cancel` is
 	// true, the other options are ignored.
-	Cancel        bool `protobuf:"varint,6,opt,name=cancel,proto3" json:"cancel,omitempty"`
+	Cancel bool `protobuf:"varint,6,opt,name=cancel,proto3" json:"cancel,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1129,6 +1149,13 @@ func (x *LeaveClusterRequest) GetAcceptRisks() []Risk {
 func (x *LeaveClusterRequest) GetCancel() bool {
 	if x != nil {
 		return x.Cancel
+	}
+	return false
+}
+
+func (x *LeaveClusterRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
 	}
 	return false
 }
@@ -1329,7 +1356,10 @@ type LeaveResult struct {
 	// What happened to the node.
 	Outcome LeaveOutcome `protobuf:"varint,1,opt,name=outcome,proto3,enum=mqadmin.v1.LeaveOutcome" json:"outcome,omitempty"`
 	// Names of the remaining members, sorted.
-	Members       []string `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	Members []string `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	// What the call changed. It counts nodes_cordoned, nodes_uncordoned, nodes_removed,
+	// nodes_stopped, connections_closed and sessions_moved.
+	Effect        *Effect `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1374,6 +1404,13 @@ func (x *LeaveResult) GetOutcome() LeaveOutcome {
 func (x *LeaveResult) GetMembers() []string {
 	if x != nil {
 		return x.Members
+	}
+	return nil
+}
+
+func (x *LeaveResult) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
 	}
 	return nil
 }
@@ -1561,7 +1598,7 @@ var File_mqadmin_v1_cluster_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/cluster.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
 	"\x12ShowClusterRequest\"\xfd\x01\n" +
 	"\x13ShowClusterResponse\x12,\n" +
 	"\amembers\x18\x01 \x03(\v2\x12.mqadmin.v1.MemberR\amembers\x12\x12\n" +
@@ -1605,9 +1642,10 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x04_lagB\v\n" +
 	"\t_sessionsB\t\n" +
 	"\a_queuedB\b\n" +
-	"\x06_ready\";\n" +
+	"\x06_ready\"Z\n" +
 	"\x12JoinClusterRequest\x12%\n" +
-	"\x0ediscovery_node\x18\x01 \x01(\tR\rdiscoveryNode\"\x88\x01\n" +
+	"\x0ediscovery_node\x18\x01 \x01(\tR\rdiscoveryNode\x12\x1d\n" +
+	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x88\x01\n" +
 	"\x13JoinClusterResponse\x126\n" +
 	"\bprogress\x18\x01 \x01(\v2\x18.mqadmin.v1.JoinProgressH\x00R\bprogress\x120\n" +
 	"\x06result\x18\x02 \x01(\v2\x16.mqadmin.v1.JoinResultH\x00R\x06resultB\a\n" +
@@ -1616,18 +1654,20 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x05phase\x18\x01 \x01(\x0e2\x15.mqadmin.v1.JoinPhaseR\x05phase\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x04R\x04done\x12\x14\n" +
-	"\x05total\x18\x04 \x01(\x04R\x05total\"@\n" +
+	"\x05total\x18\x04 \x01(\x04R\x05total\"l\n" +
 	"\n" +
 	"JoinResult\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x18\n" +
-	"\adropped\x18\x02 \x03(\tR\adropped\"\x96\x02\n" +
+	"\adropped\x18\x02 \x03(\tR\adropped\x12*\n" +
+	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xb5\x02\n" +
 	"\x13LeaveClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rkill_sessions\x18\x02 \x01(\bR\fkillSessions\x12D\n" +
 	"\x10summary_interval\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x0fsummaryInterval\x123\n" +
 	"\atimeout\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x123\n" +
 	"\faccept_risks\x18\x05 \x03(\x0e2\x10.mqadmin.v1.RiskR\vacceptRisks\x12\x16\n" +
-	"\x06cancel\x18\x06 \x01(\bR\x06cancel\"\x8b\x01\n" +
+	"\x06cancel\x18\x06 \x01(\bR\x06cancel\x12\x1d\n" +
+	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x8b\x01\n" +
 	"\x14LeaveClusterResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x19.mqadmin.v1.LeaveProgressH\x00R\bprogress\x121\n" +
 	"\x06result\x18\x02 \x01(\v2\x17.mqadmin.v1.LeaveResultH\x00R\x06resultB\a\n" +
@@ -1640,10 +1680,11 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"queuesDone\x12!\n" +
 	"\fqueues_total\x18\x05 \x01(\x03R\vqueuesTotal\x12#\n" +
 	"\rmessages_done\x18\x06 \x01(\x03R\fmessagesDone\x12%\n" +
-	"\x0emessages_total\x18\a \x01(\x03R\rmessagesTotal\"[\n" +
+	"\x0emessages_total\x18\a \x01(\x03R\rmessagesTotal\"\x87\x01\n" +
 	"\vLeaveResult\x122\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.mqadmin.v1.LeaveOutcomeR\aoutcome\x12\x18\n" +
-	"\amembers\x18\x02 \x03(\tR\amembers\")\n" +
+	"\amembers\x18\x02 \x03(\tR\amembers\x12*\n" +
+	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\")\n" +
 	"\x13PlanRecoveryRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\"x\n" +
 	"\x14PlanRecoveryResponse\x12*\n" +
@@ -1731,7 +1772,8 @@ var file_mqadmin_v1_cluster_proto_goTypes = []any{
 	(*PlanRecoveryResponse)(nil),  // 19: mqadmin.v1.PlanRecoveryResponse
 	(*LostMember)(nil),            // 20: mqadmin.v1.LostMember
 	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
+	(*Effect)(nil),                // 22: mqadmin.v1.Effect
+	(*durationpb.Duration)(nil),   // 23: google.protobuf.Duration
 }
 var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
 	9,  // 0: mqadmin.v1.ShowClusterResponse.members:type_name -> mqadmin.v1.Member
@@ -1742,28 +1784,30 @@ var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
 	12, // 5: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
 	13, // 6: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
 	2,  // 7: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
-	22, // 8: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
-	22, // 9: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
-	3,  // 10: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
-	16, // 11: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	17, // 12: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
-	4,  // 13: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
-	5,  // 14: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
-	20, // 15: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
-	21, // 16: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
-	6,  // 17: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
-	10, // 18: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
-	14, // 19: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
-	18, // 20: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
-	7,  // 21: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
-	11, // 22: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
-	15, // 23: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
-	19, // 24: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
-	21, // [21:25] is the sub-list for method output_type
-	17, // [17:21] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	22, // 8: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
+	23, // 9: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
+	23, // 10: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
+	3,  // 11: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
+	16, // 12: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	17, // 13: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
+	4,  // 14: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
+	5,  // 15: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
+	22, // 16: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
+	20, // 17: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
+	21, // 18: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
+	6,  // 19: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
+	10, // 20: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
+	14, // 21: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
+	18, // 22: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
+	7,  // 23: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
+	11, // 24: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
+	15, // 25: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
+	19, // 26: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
+	23, // [23:27] is the sub-list for method output_type
+	19, // [19:23] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_cluster_proto_init() }
@@ -1771,6 +1815,7 @@ func file_mqadmin_v1_cluster_proto_init() {
 	if File_mqadmin_v1_cluster_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_cluster_proto_msgTypes[3].OneofWrappers = []any{}
 	file_mqadmin_v1_cluster_proto_msgTypes[5].OneofWrappers = []any{

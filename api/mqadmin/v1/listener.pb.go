@@ -142,7 +142,9 @@ type StartListenerRequest struct {
 	Options []*ListenerOption `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty"`
 	// Passphrase of the private key. The passphrase has its own field so that it
 	// is never logged.
-	KeyPassword   string `protobuf:"bytes,4,opt,name=key_password,json=keyPassword,proto3" json:"key_password,omitempty"`
+	KeyPassword string `protobuf:"bytes,4,opt,name=key_password,json=keyPassword,proto3" json:"key_password,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -205,9 +207,18 @@ func (x *StartListenerRequest) GetKeyPassword() string {
 	return ""
 }
 
+func (x *StartListenerRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // StartListenerResponse is empty.
 type StartListenerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts listeners_started.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -242,13 +253,22 @@ func (*StartListenerResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_listener_proto_rawDescGZIP(), []int{3}
 }
 
+func (x *StartListenerResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // StopListenerRequest identifies a listener.
 type StopListenerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Address of the listener.
 	Address *ListenerAddress `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
 	// If true, the listener's connections are also closed.
-	KillSessions  bool `protobuf:"varint,2,opt,name=kill_sessions,json=killSessions,proto3" json:"kill_sessions,omitempty"`
+	KillSessions bool `protobuf:"varint,2,opt,name=kill_sessions,json=killSessions,proto3" json:"kill_sessions,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -297,9 +317,18 @@ func (x *StopListenerRequest) GetKillSessions() bool {
 	return false
 }
 
+func (x *StopListenerRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // StopListenerResponse is empty.
 type StopListenerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts listeners_stopped and connections_closed.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -334,11 +363,20 @@ func (*StopListenerResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_listener_proto_rawDescGZIP(), []int{5}
 }
 
+func (x *StopListenerResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // RestartListenerRequest identifies a listener.
 type RestartListenerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Address of the stopped listener.
-	Address       *ListenerAddress `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	Address *ListenerAddress `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -380,9 +418,18 @@ func (x *RestartListenerRequest) GetAddress() *ListenerAddress {
 	return nil
 }
 
+func (x *RestartListenerRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // RestartListenerResponse is empty.
 type RestartListenerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts listeners_started.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -417,11 +464,20 @@ func (*RestartListenerResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_listener_proto_rawDescGZIP(), []int{7}
 }
 
+func (x *RestartListenerResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // DeleteListenerRequest identifies a listener.
 type DeleteListenerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Address of the listener.
-	Address       *ListenerAddress `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	Address *ListenerAddress `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -463,9 +519,18 @@ func (x *DeleteListenerRequest) GetAddress() *ListenerAddress {
 	return nil
 }
 
+func (x *DeleteListenerRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // DeleteListenerResponse is empty.
 type DeleteListenerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts listeners_deleted and connections_closed.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -498,6 +563,13 @@ func (x *DeleteListenerResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeleteListenerResponse.ProtoReflect.Descriptor instead.
 func (*DeleteListenerResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_listener_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DeleteListenerResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
 }
 
 // ShowListenersRequest has no arguments.
@@ -846,29 +918,37 @@ var File_mqadmin_v1_listener_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_listener_proto_rawDesc = "" +
 	"\n" +
 	"\x19mqadmin/v1/listener.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"?\n" +
+	"mqadmin.v1\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"?\n" +
 	"\x0fListenerAddress\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\":\n" +
 	"\x0eListenerOption\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xbf\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xde\x01\n" +
 	"\x14StartListenerRequest\x125\n" +
 	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x124\n" +
 	"\aoptions\x18\x03 \x03(\v2\x1a.mqadmin.v1.ListenerOptionR\aoptions\x12&\n" +
-	"\fkey_password\x18\x04 \x01(\tB\x03\x80\x01\x01R\vkeyPassword\"\x17\n" +
-	"\x15StartListenerResponse\"q\n" +
+	"\fkey_password\x18\x04 \x01(\tB\x03\x80\x01\x01R\vkeyPassword\x12\x1d\n" +
+	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"C\n" +
+	"\x15StartListenerResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x90\x01\n" +
 	"\x13StopListenerRequest\x125\n" +
 	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\x12#\n" +
-	"\rkill_sessions\x18\x02 \x01(\bR\fkillSessions\"\x16\n" +
-	"\x14StopListenerResponse\"O\n" +
+	"\rkill_sessions\x18\x02 \x01(\bR\fkillSessions\x12\x1d\n" +
+	"\adry_run\x18\x03 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
+	"\x14StopListenerResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"n\n" +
 	"\x16RestartListenerRequest\x125\n" +
-	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\"\x19\n" +
-	"\x17RestartListenerResponse\"N\n" +
+	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\x12\x1d\n" +
+	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"E\n" +
+	"\x17RestartListenerResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"m\n" +
 	"\x15DeleteListenerRequest\x125\n" +
-	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\"\x18\n" +
-	"\x16DeleteListenerResponse\"\x16\n" +
+	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\x12\x1d\n" +
+	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"D\n" +
+	"\x16DeleteListenerResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x16\n" +
 	"\x14ShowListenersRequest\"\xa1\x02\n" +
 	"\vListenerTLS\x12\x1f\n" +
 	"\vtls_version\x18\x01 \x01(\tR\n" +
@@ -937,30 +1017,35 @@ var file_mqadmin_v1_listener_proto_goTypes = []any{
 	(*ListenerTLS)(nil),             // 11: mqadmin.v1.ListenerTLS
 	(*Listener)(nil),                // 12: mqadmin.v1.Listener
 	(*ShowListenersResponse)(nil),   // 13: mqadmin.v1.ShowListenersResponse
+	(*Effect)(nil),                  // 14: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_listener_proto_depIdxs = []int32{
 	0,  // 0: mqadmin.v1.StartListenerRequest.address:type_name -> mqadmin.v1.ListenerAddress
 	1,  // 1: mqadmin.v1.StartListenerRequest.options:type_name -> mqadmin.v1.ListenerOption
-	0,  // 2: mqadmin.v1.StopListenerRequest.address:type_name -> mqadmin.v1.ListenerAddress
-	0,  // 3: mqadmin.v1.RestartListenerRequest.address:type_name -> mqadmin.v1.ListenerAddress
-	0,  // 4: mqadmin.v1.DeleteListenerRequest.address:type_name -> mqadmin.v1.ListenerAddress
-	11, // 5: mqadmin.v1.Listener.tls:type_name -> mqadmin.v1.ListenerTLS
-	12, // 6: mqadmin.v1.ShowListenersResponse.listeners:type_name -> mqadmin.v1.Listener
-	10, // 7: mqadmin.v1.ListenerService.ShowListeners:input_type -> mqadmin.v1.ShowListenersRequest
-	2,  // 8: mqadmin.v1.ListenerService.StartListener:input_type -> mqadmin.v1.StartListenerRequest
-	4,  // 9: mqadmin.v1.ListenerService.StopListener:input_type -> mqadmin.v1.StopListenerRequest
-	6,  // 10: mqadmin.v1.ListenerService.RestartListener:input_type -> mqadmin.v1.RestartListenerRequest
-	8,  // 11: mqadmin.v1.ListenerService.DeleteListener:input_type -> mqadmin.v1.DeleteListenerRequest
-	13, // 12: mqadmin.v1.ListenerService.ShowListeners:output_type -> mqadmin.v1.ShowListenersResponse
-	3,  // 13: mqadmin.v1.ListenerService.StartListener:output_type -> mqadmin.v1.StartListenerResponse
-	5,  // 14: mqadmin.v1.ListenerService.StopListener:output_type -> mqadmin.v1.StopListenerResponse
-	7,  // 15: mqadmin.v1.ListenerService.RestartListener:output_type -> mqadmin.v1.RestartListenerResponse
-	9,  // 16: mqadmin.v1.ListenerService.DeleteListener:output_type -> mqadmin.v1.DeleteListenerResponse
-	12, // [12:17] is the sub-list for method output_type
-	7,  // [7:12] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	14, // 2: mqadmin.v1.StartListenerResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 3: mqadmin.v1.StopListenerRequest.address:type_name -> mqadmin.v1.ListenerAddress
+	14, // 4: mqadmin.v1.StopListenerResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 5: mqadmin.v1.RestartListenerRequest.address:type_name -> mqadmin.v1.ListenerAddress
+	14, // 6: mqadmin.v1.RestartListenerResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 7: mqadmin.v1.DeleteListenerRequest.address:type_name -> mqadmin.v1.ListenerAddress
+	14, // 8: mqadmin.v1.DeleteListenerResponse.effect:type_name -> mqadmin.v1.Effect
+	11, // 9: mqadmin.v1.Listener.tls:type_name -> mqadmin.v1.ListenerTLS
+	12, // 10: mqadmin.v1.ShowListenersResponse.listeners:type_name -> mqadmin.v1.Listener
+	10, // 11: mqadmin.v1.ListenerService.ShowListeners:input_type -> mqadmin.v1.ShowListenersRequest
+	2,  // 12: mqadmin.v1.ListenerService.StartListener:input_type -> mqadmin.v1.StartListenerRequest
+	4,  // 13: mqadmin.v1.ListenerService.StopListener:input_type -> mqadmin.v1.StopListenerRequest
+	6,  // 14: mqadmin.v1.ListenerService.RestartListener:input_type -> mqadmin.v1.RestartListenerRequest
+	8,  // 15: mqadmin.v1.ListenerService.DeleteListener:input_type -> mqadmin.v1.DeleteListenerRequest
+	13, // 16: mqadmin.v1.ListenerService.ShowListeners:output_type -> mqadmin.v1.ShowListenersResponse
+	3,  // 17: mqadmin.v1.ListenerService.StartListener:output_type -> mqadmin.v1.StartListenerResponse
+	5,  // 18: mqadmin.v1.ListenerService.StopListener:output_type -> mqadmin.v1.StopListenerResponse
+	7,  // 19: mqadmin.v1.ListenerService.RestartListener:output_type -> mqadmin.v1.RestartListenerResponse
+	9,  // 20: mqadmin.v1.ListenerService.DeleteListener:output_type -> mqadmin.v1.DeleteListenerResponse
+	16, // [16:21] is the sub-list for method output_type
+	11, // [11:16] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_listener_proto_init() }
@@ -968,6 +1053,7 @@ func file_mqadmin_v1_listener_proto_init() {
 	if File_mqadmin_v1_listener_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_listener_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}

@@ -185,7 +185,9 @@ type SetLogLevelRequest struct {
 	Logger string `protobuf:"bytes,1,opt,name=logger,proto3" json:"logger,omitempty"`
 	// The new level: debug, info, notice, warning, error, critical, alert or
 	// emergency.
-	Level         string `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`
+	Level string `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,9 +236,18 @@ func (x *SetLogLevelRequest) GetLevel() string {
 	return ""
 }
 
+func (x *SetLogLevelRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // SetLogLevelResponse is empty.
 type SetLogLevelResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts log_levels_changed.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,12 +282,19 @@ func (*SetLogLevelResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_log_proto_rawDescGZIP(), []int{4}
 }
 
+func (x *SetLogLevelResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 var File_mqadmin_v1_log_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"\x14mqadmin/v1/log.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
+	"mqadmin.v1\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
 	"\x12ShowLoggersRequest\"b\n" +
 	"\n" +
 	"LogHandler\x12\x16\n" +
@@ -285,11 +303,13 @@ const file_mqadmin_v1_log_proto_rawDesc = "" +
 	"\x04type\x18\x03 \x01(\tR\x04type\x12\x12\n" +
 	"\x04file\x18\x04 \x01(\tR\x04file\"G\n" +
 	"\x13ShowLoggersResponse\x120\n" +
-	"\aloggers\x18\x01 \x03(\v2\x16.mqadmin.v1.LogHandlerR\aloggers\"B\n" +
+	"\aloggers\x18\x01 \x03(\v2\x16.mqadmin.v1.LogHandlerR\aloggers\"a\n" +
 	"\x12SetLogLevelRequest\x12\x16\n" +
 	"\x06logger\x18\x01 \x01(\tR\x06logger\x12\x14\n" +
-	"\x05level\x18\x02 \x01(\tR\x05level\"\x15\n" +
-	"\x13SetLogLevelResponse2\xe8\x01\n" +
+	"\x05level\x18\x02 \x01(\tR\x05level\x12\x1d\n" +
+	"\adry_run\x18\x03 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"A\n" +
+	"\x13SetLogLevelResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\xe8\x01\n" +
 	"\n" +
 	"LogService\x12d\n" +
 	"\vShowLoggers\x12\x1e.mqadmin.v1.ShowLoggersRequest\x1a\x1f.mqadmin.v1.ShowLoggersResponse\"\x14\xc8\xc1\x18\x01\xd2\xc1\x18\fGET /loggers\x12t\n" +
@@ -314,18 +334,20 @@ var file_mqadmin_v1_log_proto_goTypes = []any{
 	(*ShowLoggersResponse)(nil), // 2: mqadmin.v1.ShowLoggersResponse
 	(*SetLogLevelRequest)(nil),  // 3: mqadmin.v1.SetLogLevelRequest
 	(*SetLogLevelResponse)(nil), // 4: mqadmin.v1.SetLogLevelResponse
+	(*Effect)(nil),              // 5: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_log_proto_depIdxs = []int32{
 	1, // 0: mqadmin.v1.ShowLoggersResponse.loggers:type_name -> mqadmin.v1.LogHandler
-	0, // 1: mqadmin.v1.LogService.ShowLoggers:input_type -> mqadmin.v1.ShowLoggersRequest
-	3, // 2: mqadmin.v1.LogService.SetLogLevel:input_type -> mqadmin.v1.SetLogLevelRequest
-	2, // 3: mqadmin.v1.LogService.ShowLoggers:output_type -> mqadmin.v1.ShowLoggersResponse
-	4, // 4: mqadmin.v1.LogService.SetLogLevel:output_type -> mqadmin.v1.SetLogLevelResponse
-	3, // [3:5] is the sub-list for method output_type
-	1, // [1:3] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	5, // 1: mqadmin.v1.SetLogLevelResponse.effect:type_name -> mqadmin.v1.Effect
+	0, // 2: mqadmin.v1.LogService.ShowLoggers:input_type -> mqadmin.v1.ShowLoggersRequest
+	3, // 3: mqadmin.v1.LogService.SetLogLevel:input_type -> mqadmin.v1.SetLogLevelRequest
+	2, // 4: mqadmin.v1.LogService.ShowLoggers:output_type -> mqadmin.v1.ShowLoggersResponse
+	4, // 5: mqadmin.v1.LogService.SetLogLevel:output_type -> mqadmin.v1.SetLogLevelResponse
+	4, // [4:6] is the sub-list for method output_type
+	2, // [2:4] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_log_proto_init() }
@@ -333,6 +355,7 @@ func file_mqadmin_v1_log_proto_init() {
 	if File_mqadmin_v1_log_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

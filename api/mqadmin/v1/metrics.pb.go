@@ -746,7 +746,9 @@ func (x *Bucket) GetCount() uint64 {
 
 // ResetMetricsRequest has no arguments.
 type ResetMetricsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -781,9 +783,18 @@ func (*ResetMetricsRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{10}
 }
 
+func (x *ResetMetricsRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // ResetMetricsResponse is empty.
 type ResetMetricsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts metrics_reset.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -818,12 +829,19 @@ func (*ResetMetricsResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_metrics_proto_rawDescGZIP(), []int{11}
 }
 
+func (x *ResetMetricsResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 var File_mqadmin_v1_metrics_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_metrics_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/metrics.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\x8d\x01\n" +
+	"mqadmin.v1\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\x8d\x01\n" +
 	"\x12ShowMetricsRequest\x12)\n" +
 	"\x06labels\x18\x01 \x03(\v2\x11.mqadmin.v1.LabelR\x06labels\x12\x1c\n" +
 	"\taggregate\x18\x02 \x01(\bR\taggregate\x12\x14\n" +
@@ -866,9 +884,11 @@ const file_mqadmin_v1_metrics_proto_rawDesc = "" +
 	"\x06Bucket\x12\x19\n" +
 	"\x05bound\x18\x01 \x01(\x03H\x00R\x05bound\x88\x01\x01\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05countB\b\n" +
-	"\x06_bound\"\x15\n" +
-	"\x13ResetMetricsRequest\"\x16\n" +
-	"\x14ResetMetricsResponse*t\n" +
+	"\x06_bound\"4\n" +
+	"\x13ResetMetricsRequest\x12\x1d\n" +
+	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
+	"\x14ResetMetricsResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect*t\n" +
 	"\n" +
 	"MetricType\x12\x1b\n" +
 	"\x17METRIC_TYPE_UNSPECIFIED\x10\x00\x12\x17\n" +
@@ -910,6 +930,7 @@ var file_mqadmin_v1_metrics_proto_goTypes = []any{
 	(*ResetMetricsRequest)(nil),  // 11: mqadmin.v1.ResetMetricsRequest
 	(*ResetMetricsResponse)(nil), // 12: mqadmin.v1.ResetMetricsResponse
 	(*NodeFailure)(nil),          // 13: mqadmin.v1.NodeFailure
+	(*Effect)(nil),               // 14: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_metrics_proto_depIdxs = []int32{
 	7,  // 0: mqadmin.v1.ShowMetricsRequest.labels:type_name -> mqadmin.v1.Label
@@ -924,17 +945,18 @@ var file_mqadmin_v1_metrics_proto_depIdxs = []int32{
 	7,  // 9: mqadmin.v1.Metric.labels:type_name -> mqadmin.v1.Label
 	9,  // 10: mqadmin.v1.Metric.histogram:type_name -> mqadmin.v1.Histogram
 	10, // 11: mqadmin.v1.Histogram.buckets:type_name -> mqadmin.v1.Bucket
-	1,  // 12: mqadmin.v1.MetricsService.ShowMetrics:input_type -> mqadmin.v1.ShowMetricsRequest
-	3,  // 13: mqadmin.v1.MetricsService.SumMetrics:input_type -> mqadmin.v1.SumMetricsRequest
-	11, // 14: mqadmin.v1.MetricsService.ResetMetrics:input_type -> mqadmin.v1.ResetMetricsRequest
-	2,  // 15: mqadmin.v1.MetricsService.ShowMetrics:output_type -> mqadmin.v1.ShowMetricsResponse
-	4,  // 16: mqadmin.v1.MetricsService.SumMetrics:output_type -> mqadmin.v1.SumMetricsResponse
-	12, // 17: mqadmin.v1.MetricsService.ResetMetrics:output_type -> mqadmin.v1.ResetMetricsResponse
-	15, // [15:18] is the sub-list for method output_type
-	12, // [12:15] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	14, // 12: mqadmin.v1.ResetMetricsResponse.effect:type_name -> mqadmin.v1.Effect
+	1,  // 13: mqadmin.v1.MetricsService.ShowMetrics:input_type -> mqadmin.v1.ShowMetricsRequest
+	3,  // 14: mqadmin.v1.MetricsService.SumMetrics:input_type -> mqadmin.v1.SumMetricsRequest
+	11, // 15: mqadmin.v1.MetricsService.ResetMetrics:input_type -> mqadmin.v1.ResetMetricsRequest
+	2,  // 16: mqadmin.v1.MetricsService.ShowMetrics:output_type -> mqadmin.v1.ShowMetricsResponse
+	4,  // 17: mqadmin.v1.MetricsService.SumMetrics:output_type -> mqadmin.v1.SumMetricsResponse
+	12, // 18: mqadmin.v1.MetricsService.ResetMetrics:output_type -> mqadmin.v1.ResetMetricsResponse
+	16, // [16:19] is the sub-list for method output_type
+	13, // [13:16] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_metrics_proto_init() }
@@ -942,6 +964,7 @@ func file_mqadmin_v1_metrics_proto_init() {
 	if File_mqadmin_v1_metrics_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_metrics_proto_msgTypes[9].OneofWrappers = []any{}

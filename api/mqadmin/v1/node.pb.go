@@ -24,7 +24,9 @@ const (
 
 // StopNodeRequest has no arguments.
 type StopNodeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -57,6 +59,13 @@ func (x *StopNodeRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use StopNodeRequest.ProtoReflect.Descriptor instead.
 func (*StopNodeRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *StopNodeRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
 }
 
 // StopNodeResponse identifies the node that is stopping.
@@ -116,9 +125,12 @@ func (x *StopNodeResponse) GetSessions() int64 {
 
 // GetNodeStatusRequest has no arguments.
 type GetNodeStatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If true, num_subscriptions counts only the subscriptions of this node's sessions. This reads
+	// every session of the node.
+	OwnSubscriptions bool `protobuf:"varint,1,opt,name=own_subscriptions,json=ownSubscriptions,proto3" json:"own_subscriptions,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetNodeStatusRequest) Reset() {
@@ -151,6 +163,13 @@ func (*GetNodeStatusRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
+func (x *GetNodeStatusRequest) GetOwnSubscriptions() bool {
+	if x != nil {
+		return x.OwnSubscriptions
+	}
+	return false
+}
+
 // GetNodeStatusResponse contains the statistics of one node since its start.
 type GetNodeStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -170,9 +189,10 @@ type GetNodeStatusResponse struct {
 	QueueDrop int64 `protobuf:"varint,7,opt,name=queue_drop,json=queueDrop,proto3" json:"queue_drop,omitempty"`
 	// Messages discarded because their recipient could no longer receive them.
 	QueueUnhandled int64 `protobuf:"varint,8,opt,name=queue_unhandled,json=queueUnhandled,proto3" json:"queue_unhandled,omitempty"`
-	// Subscriptions in the node's routing table.
+	// Subscriptions of this node's sessions if own_subscriptions is set. Otherwise, entries in the
+	// node's routing table, which include subscriptions on other nodes.
 	NumSubscriptions int64 `protobuf:"varint,9,opt,name=num_subscriptions,json=numSubscriptions,proto3" json:"num_subscriptions,omitempty"`
-	// Retained messages.
+	// Retained messages. Every node has a copy of all of them.
 	NumRetained int64 `protobuf:"varint,10,opt,name=num_retained,json=numRetained,proto3" json:"num_retained,omitempty"`
 	// Number of times that a message matched a subscription on this node.
 	MatchesLocal int64 `protobuf:"varint,11,opt,name=matches_local,json=matchesLocal,proto3" json:"matches_local,omitempty"`
@@ -595,12 +615,14 @@ var File_mqadmin_v1_node_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/node.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\x11\n" +
-	"\x0fStopNodeRequest\"B\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"0\n" +
+	"\x0fStopNodeRequest\x12\x1d\n" +
+	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
 	"\x10StopNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
-	"\bsessions\x18\x02 \x01(\x03R\bsessions\"\x16\n" +
-	"\x14GetNodeStatusRequest\"\xd0\a\n" +
+	"\bsessions\x18\x02 \x01(\x03R\bsessions\"C\n" +
+	"\x14GetNodeStatusRequest\x12+\n" +
+	"\x11own_subscriptions\x18\x01 \x01(\bR\x10ownSubscriptions\"\xd0\a\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +

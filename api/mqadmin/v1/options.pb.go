@@ -107,6 +107,14 @@ var file_mqadmin_v1_options_proto_extTypes = []protoimpl.ExtensionInfo{
 		Tag:           "bytes,50203,opt,name=column",
 		Filename:      "mqadmin/v1/options.proto",
 	},
+	{
+		ExtendedType:  (*descriptorpb.FieldOptions)(nil),
+		ExtensionType: (*bool)(nil),
+		Field:         50204,
+		Name:          "mqadmin.v1.guarded",
+		Tag:           "varint,50204,opt,name=guarded",
+		Filename:      "mqadmin/v1/options.proto",
+	},
 }
 
 // Extension fields to descriptorpb.MethodOptions.
@@ -134,6 +142,13 @@ var (
 	//
 	// optional string column = 50203;
 	E_Column = &file_mqadmin_v1_options_proto_extTypes[2]
+	// Marks a dry_run field that is newer than its call. An older broker would ignore the field and
+	// make the change. A request that sets the field should therefore be sent to the service's second
+	// name, which has the prefix "dryrun.", as in /dryrun.mqadmin.v1.BanService/AddBan. Older brokers
+	// do not serve that name, so they refuse the call with UNIMPLEMENTED.
+	//
+	// optional bool guarded = 50204;
+	E_Guarded = &file_mqadmin_v1_options_proto_extTypes[3]
 )
 
 var File_mqadmin_v1_options_proto protoreflect.FileDescriptor
@@ -150,7 +165,8 @@ const file_mqadmin_v1_options_proto_rawDesc = "" +
 	"ROLE_ADMIN\x10\x03:F\n" +
 	"\x04role\x12\x1e.google.protobuf.MethodOptions\x18\x99\x88\x03 \x01(\x0e2\x10.mqadmin.v1.RoleR\x04role:4\n" +
 	"\x04http\x12\x1e.google.protobuf.MethodOptions\x18\x9a\x88\x03 \x01(\tR\x04http:7\n" +
-	"\x06column\x12\x1d.google.protobuf.FieldOptions\x18\x9b\x88\x03 \x01(\tR\x06columnB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"\x06column\x12\x1d.google.protobuf.FieldOptions\x18\x9b\x88\x03 \x01(\tR\x06column:9\n" +
+	"\aguarded\x12\x1d.google.protobuf.FieldOptions\x18\x9c\x88\x03 \x01(\bR\aguardedB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_options_proto_rawDescOnce sync.Once
@@ -174,11 +190,12 @@ var file_mqadmin_v1_options_proto_depIdxs = []int32{
 	1, // 0: mqadmin.v1.role:extendee -> google.protobuf.MethodOptions
 	1, // 1: mqadmin.v1.http:extendee -> google.protobuf.MethodOptions
 	2, // 2: mqadmin.v1.column:extendee -> google.protobuf.FieldOptions
-	0, // 3: mqadmin.v1.role:type_name -> mqadmin.v1.Role
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	3, // [3:4] is the sub-list for extension type_name
-	0, // [0:3] is the sub-list for extension extendee
+	2, // 3: mqadmin.v1.guarded:extendee -> google.protobuf.FieldOptions
+	0, // 4: mqadmin.v1.role:type_name -> mqadmin.v1.Role
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	4, // [4:5] is the sub-list for extension type_name
+	0, // [0:4] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
 }
 
@@ -194,7 +211,7 @@ func file_mqadmin_v1_options_proto_init() {
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_options_proto_rawDesc), len(file_mqadmin_v1_options_proto_rawDesc)),
 			NumEnums:      1,
 			NumMessages:   0,
-			NumExtensions: 3,
+			NumExtensions: 4,
 			NumServices:   0,
 		},
 		GoTypes:           file_mqadmin_v1_options_proto_goTypes,

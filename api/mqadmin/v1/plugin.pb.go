@@ -191,7 +191,9 @@ func (x *ShowPluginsResponse) GetPlugins() []*Plugin {
 type EnablePluginRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the plugin.
-	Plugin        string `protobuf:"bytes,1,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	Plugin string `protobuf:"bytes,1,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +233,13 @@ func (x *EnablePluginRequest) GetPlugin() string {
 		return x.Plugin
 	}
 	return ""
+}
+
+func (x *EnablePluginRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
 }
 
 // EnablePluginResponse reports whether anything changed.
@@ -283,7 +292,9 @@ func (x *EnablePluginResponse) GetChanged() bool {
 type DisablePluginRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the plugin.
-	Plugin        string `protobuf:"bytes,1,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	Plugin string `protobuf:"bytes,1,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -323,6 +334,13 @@ func (x *DisablePluginRequest) GetPlugin() string {
 		return x.Plugin
 	}
 	return ""
+}
+
+func (x *DisablePluginRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
 }
 
 // DisablePluginResponse reports whether anything changed.
@@ -385,13 +403,15 @@ const file_mqadmin_v1_plugin_proto_rawDesc = "" +
 	"\tfunctions\x18\x04 \x03(\tR\tfunctions\x12\x18\n" +
 	"\aenabled\x18\x05 \x01(\bR\aenabled\"C\n" +
 	"\x13ShowPluginsResponse\x12,\n" +
-	"\aplugins\x18\x01 \x03(\v2\x12.mqadmin.v1.PluginR\aplugins\"-\n" +
+	"\aplugins\x18\x01 \x03(\v2\x12.mqadmin.v1.PluginR\aplugins\"L\n" +
 	"\x13EnablePluginRequest\x12\x16\n" +
-	"\x06plugin\x18\x01 \x01(\tR\x06plugin\"0\n" +
+	"\x06plugin\x18\x01 \x01(\tR\x06plugin\x12\x1d\n" +
+	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"0\n" +
 	"\x14EnablePluginResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\".\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\"M\n" +
 	"\x14DisablePluginRequest\x12\x16\n" +
-	"\x06plugin\x18\x01 \x01(\tR\x06plugin\"1\n" +
+	"\x06plugin\x18\x01 \x01(\tR\x06plugin\x12\x1d\n" +
+	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"1\n" +
 	"\x15DisablePluginResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged2\xed\x02\n" +
 	"\rPluginService\x12d\n" +

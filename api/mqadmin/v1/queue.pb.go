@@ -412,7 +412,9 @@ type PurgeQueueRequest struct {
 	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// If true, the node does not forward the request to other nodes.
-	LocalOnly     bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -464,6 +466,13 @@ func (x *PurgeQueueRequest) GetMountpoint() string {
 func (x *PurgeQueueRequest) GetLocalOnly() bool {
 	if x != nil {
 		return x.LocalOnly
+	}
+	return false
+}
+
+func (x *PurgeQueueRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
 	}
 	return false
 }
@@ -571,14 +580,15 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"_publisherB\t\n" +
 	"\a_retainB\r\n" +
-	"\v_expires_at\"o\n" +
+	"\v_expires_at\"\x8e\x01\n" +
 	"\x11PurgeQueueRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x02 \x01(\tR\n" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x03 \x01(\bR\tlocalOnly\".\n" +
+	"local_only\x18\x03 \x01(\bR\tlocalOnly\x12\x1d\n" +
+	"\adry_run\x18\x04 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\".\n" +
 	"\x12PurgeQueueResponse\x12\x18\n" +
 	"\adeleted\x18\x01 \x01(\x04R\adeleted2\x82\x02\n" +
 	"\fQueueService\x12v\n" +

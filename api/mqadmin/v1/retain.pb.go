@@ -474,7 +474,9 @@ func (x *DeleteRetainedResponse) GetDeleted() uint64 {
 
 // DeleteExpiredRetainedRequest has no arguments.
 type DeleteExpiredRetainedRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -507,6 +509,13 @@ func (x *DeleteExpiredRetainedRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeleteExpiredRetainedRequest.ProtoReflect.Descriptor instead.
 func (*DeleteExpiredRetainedRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_retain_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DeleteExpiredRetainedRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
 }
 
 // DeleteExpiredRetainedResponse reports how many messages were deleted.
@@ -890,8 +899,9 @@ const file_mqadmin_v1_retain_proto_rawDesc = "" +
 	"mountpoint\x12#\n" +
 	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\"2\n" +
 	"\x16DeleteRetainedResponse\x12\x18\n" +
-	"\adeleted\x18\x01 \x01(\x04R\adeleted\"\x1e\n" +
-	"\x1cDeleteExpiredRetainedRequest\"9\n" +
+	"\adeleted\x18\x01 \x01(\x04R\adeleted\"=\n" +
+	"\x1cDeleteExpiredRetainedRequest\x12\x1d\n" +
+	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"9\n" +
 	"\x1dDeleteExpiredRetainedResponse\x12\x18\n" +
 	"\aexpired\x18\x01 \x01(\x04R\aexpired\"\xfa\x01\n" +
 	"\x15ImportRetainedRequest\x12\x14\n" +

@@ -221,7 +221,9 @@ func (x *ShowScriptsResponse) GetScripts() []*Script {
 type LoadScriptRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Path on the node's disk.
-	Path          string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -263,9 +265,18 @@ func (x *LoadScriptRequest) GetPath() string {
 	return ""
 }
 
+func (x *LoadScriptRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // LoadScriptResponse is empty.
 type LoadScriptResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts scripts_loaded.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,11 +311,20 @@ func (*LoadScriptResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_script_proto_rawDescGZIP(), []int{5}
 }
 
+func (x *LoadScriptResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // ReloadScriptRequest identifies a script.
 type ReloadScriptRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Path of the script, as returned by ShowScripts.
-	Path          string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -346,9 +366,18 @@ func (x *ReloadScriptRequest) GetPath() string {
 	return ""
 }
 
+func (x *ReloadScriptRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // ReloadScriptResponse is empty.
 type ReloadScriptResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts scripts_reloaded.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -383,11 +412,20 @@ func (*ReloadScriptResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_script_proto_rawDescGZIP(), []int{7}
 }
 
+func (x *ReloadScriptResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // UnloadScriptRequest identifies a script.
 type UnloadScriptRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Path of the script, as returned by ShowScripts.
-	Path          string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -429,9 +467,18 @@ func (x *UnloadScriptRequest) GetPath() string {
 	return ""
 }
 
+func (x *UnloadScriptRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // UnloadScriptResponse is empty.
 type UnloadScriptResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts scripts_unloaded.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -466,12 +513,19 @@ func (*UnloadScriptResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_script_proto_rawDescGZIP(), []int{9}
 }
 
+func (x *UnloadScriptResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 var File_mqadmin_v1_script_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_script_proto_rawDesc = "" +
 	"\n" +
 	"\x17mqadmin/v1/script.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
 	"\x12ShowScriptsRequest\"O\n" +
 	"\n" +
 	"ScriptHook\x12\x12\n" +
@@ -481,16 +535,22 @@ const file_mqadmin_v1_script_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12,\n" +
 	"\x05hooks\x18\x02 \x03(\v2\x16.mqadmin.v1.ScriptHookR\x05hooks\"C\n" +
 	"\x13ShowScriptsResponse\x12,\n" +
-	"\ascripts\x18\x01 \x03(\v2\x12.mqadmin.v1.ScriptR\ascripts\"'\n" +
+	"\ascripts\x18\x01 \x03(\v2\x12.mqadmin.v1.ScriptR\ascripts\"F\n" +
 	"\x11LoadScriptRequest\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\"\x14\n" +
-	"\x12LoadScriptResponse\")\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
+	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"@\n" +
+	"\x12LoadScriptResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"H\n" +
 	"\x13ReloadScriptRequest\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\"\x16\n" +
-	"\x14ReloadScriptResponse\")\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
+	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
+	"\x14ReloadScriptResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"H\n" +
 	"\x13UnloadScriptRequest\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\"\x16\n" +
-	"\x14UnloadScriptResponse2\xb6\x03\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
+	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
+	"\x14UnloadScriptResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\xb6\x03\n" +
 	"\rScriptService\x12d\n" +
 	"\vShowScripts\x12\x1e.mqadmin.v1.ShowScriptsRequest\x1a\x1f.mqadmin.v1.ShowScriptsResponse\"\x14\xc8\xc1\x18\x01\xd2\xc1\x18\fGET /scripts\x12b\n" +
 	"\n" +
@@ -523,24 +583,28 @@ var file_mqadmin_v1_script_proto_goTypes = []any{
 	(*UnloadScriptRequest)(nil),  // 8: mqadmin.v1.UnloadScriptRequest
 	(*UnloadScriptResponse)(nil), // 9: mqadmin.v1.UnloadScriptResponse
 	(*durationpb.Duration)(nil),  // 10: google.protobuf.Duration
+	(*Effect)(nil),               // 11: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_script_proto_depIdxs = []int32{
 	10, // 0: mqadmin.v1.ScriptHook.mean:type_name -> google.protobuf.Duration
 	1,  // 1: mqadmin.v1.Script.hooks:type_name -> mqadmin.v1.ScriptHook
 	2,  // 2: mqadmin.v1.ShowScriptsResponse.scripts:type_name -> mqadmin.v1.Script
-	0,  // 3: mqadmin.v1.ScriptService.ShowScripts:input_type -> mqadmin.v1.ShowScriptsRequest
-	4,  // 4: mqadmin.v1.ScriptService.LoadScript:input_type -> mqadmin.v1.LoadScriptRequest
-	6,  // 5: mqadmin.v1.ScriptService.ReloadScript:input_type -> mqadmin.v1.ReloadScriptRequest
-	8,  // 6: mqadmin.v1.ScriptService.UnloadScript:input_type -> mqadmin.v1.UnloadScriptRequest
-	3,  // 7: mqadmin.v1.ScriptService.ShowScripts:output_type -> mqadmin.v1.ShowScriptsResponse
-	5,  // 8: mqadmin.v1.ScriptService.LoadScript:output_type -> mqadmin.v1.LoadScriptResponse
-	7,  // 9: mqadmin.v1.ScriptService.ReloadScript:output_type -> mqadmin.v1.ReloadScriptResponse
-	9,  // 10: mqadmin.v1.ScriptService.UnloadScript:output_type -> mqadmin.v1.UnloadScriptResponse
-	7,  // [7:11] is the sub-list for method output_type
-	3,  // [3:7] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	11, // 3: mqadmin.v1.LoadScriptResponse.effect:type_name -> mqadmin.v1.Effect
+	11, // 4: mqadmin.v1.ReloadScriptResponse.effect:type_name -> mqadmin.v1.Effect
+	11, // 5: mqadmin.v1.UnloadScriptResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 6: mqadmin.v1.ScriptService.ShowScripts:input_type -> mqadmin.v1.ShowScriptsRequest
+	4,  // 7: mqadmin.v1.ScriptService.LoadScript:input_type -> mqadmin.v1.LoadScriptRequest
+	6,  // 8: mqadmin.v1.ScriptService.ReloadScript:input_type -> mqadmin.v1.ReloadScriptRequest
+	8,  // 9: mqadmin.v1.ScriptService.UnloadScript:input_type -> mqadmin.v1.UnloadScriptRequest
+	3,  // 10: mqadmin.v1.ScriptService.ShowScripts:output_type -> mqadmin.v1.ShowScriptsResponse
+	5,  // 11: mqadmin.v1.ScriptService.LoadScript:output_type -> mqadmin.v1.LoadScriptResponse
+	7,  // 12: mqadmin.v1.ScriptService.ReloadScript:output_type -> mqadmin.v1.ReloadScriptResponse
+	9,  // 13: mqadmin.v1.ScriptService.UnloadScript:output_type -> mqadmin.v1.UnloadScriptResponse
+	10, // [10:14] is the sub-list for method output_type
+	6,  // [6:10] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_script_proto_init() }
@@ -548,6 +612,7 @@ func file_mqadmin_v1_script_proto_init() {
 	if File_mqadmin_v1_script_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

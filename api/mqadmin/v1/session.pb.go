@@ -803,7 +803,9 @@ type DisconnectSessionRequest struct {
 	Cleanup bool `protobuf:"varint,3,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
 	// If true, the call affects only the connection and data that the session has
 	// on this node.
-	LocalOnly     bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -862,6 +864,13 @@ func (x *DisconnectSessionRequest) GetCleanup() bool {
 func (x *DisconnectSessionRequest) GetLocalOnly() bool {
 	if x != nil {
 		return x.LocalOnly
+	}
+	return false
+}
+
+func (x *DisconnectSessionRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
 	}
 	return false
 }
@@ -1284,7 +1293,9 @@ type SubscribeSessionRequest struct {
 	// Maximum QoS of the subscription, 0 to 2.
 	Qos uint32 `protobuf:"varint,4,opt,name=qos,proto3" json:"qos,omitempty"`
 	// If true, the node does not forward the request to other nodes.
-	LocalOnly     bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1354,11 +1365,20 @@ func (x *SubscribeSessionRequest) GetLocalOnly() bool {
 	return false
 }
 
+func (x *SubscribeSessionRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // SubscribeSessionResponse confirms the subscription.
 type SubscribeSessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether an existing subscription with the same filter was replaced.
-	Existed       bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
+	Existed bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
+	// What the call changed. It counts subscriptions_added or subscriptions_replaced.
+	Effect        *Effect `protobuf:"bytes,2,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1400,6 +1420,13 @@ func (x *SubscribeSessionResponse) GetExisted() bool {
 	return false
 }
 
+func (x *SubscribeSessionResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // UnsubscribeSessionRequest identifies a subscription.
 type UnsubscribeSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1413,7 +1440,9 @@ type UnsubscribeSessionRequest struct {
 	// plugins.
 	Plugin bool `protobuf:"varint,4,opt,name=plugin,proto3" json:"plugin,omitempty"`
 	// If true, the node does not forward the request to other nodes.
-	LocalOnly     bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1483,9 +1512,18 @@ func (x *UnsubscribeSessionRequest) GetLocalOnly() bool {
 	return false
 }
 
+func (x *UnsubscribeSessionRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // UnsubscribeSessionResponse is empty.
 type UnsubscribeSessionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts subscriptions_removed.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1520,6 +1558,13 @@ func (*UnsubscribeSessionResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
+func (x *UnsubscribeSessionResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // ReauthorizeSessionRequest identifies a session, and gives the user name with
 // which its subscriptions are checked.
 type ReauthorizeSessionRequest struct {
@@ -1531,7 +1576,9 @@ type ReauthorizeSessionRequest struct {
 	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// If true, the node does not forward the request to other nodes.
-	LocalOnly     bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1590,6 +1637,13 @@ func (x *ReauthorizeSessionRequest) GetMountpoint() string {
 func (x *ReauthorizeSessionRequest) GetLocalOnly() bool {
 	if x != nil {
 		return x.LocalOnly
+	}
+	return false
+}
+
+func (x *ReauthorizeSessionRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
 	}
 	return false
 }
@@ -1857,7 +1911,7 @@ var File_mqadmin_v1_session_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/session.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xd2\x02\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xd2\x02\n" +
 	"\x13ShowSessionsRequest\x12\x16\n" +
 	"\x06fields\x18\x01 \x03(\tR\x06fields\x12,\n" +
 	"\afilters\x18\x02 \x03(\v2\x12.mqadmin.v1.FilterR\afilters\x12\x14\n" +
@@ -1983,7 +2037,7 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x0e_handover_nodeB\x15\n" +
 	"\x13_waiting_acks_bytesB\r\n" +
 	"\v_keep_aliveB\x11\n" +
-	"\x0f_session_expiry\"\x90\x01\n" +
+	"\x0f_session_expiry\"\xaf\x01\n" +
 	"\x18DisconnectSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -1991,7 +2045,8 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"mountpoint\x12\x18\n" +
 	"\acleanup\x18\x03 \x01(\bR\acleanup\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x04 \x01(\bR\tlocalOnly\"m\n" +
+	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12\x1d\n" +
+	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"m\n" +
 	"\x19DisconnectSessionResponse\x12\"\n" +
 	"\fdisconnected\x18\x01 \x01(\bR\fdisconnected\x12\x18\n" +
 	"\acleaned\x18\x02 \x01(\bR\acleaned\x12\x12\n" +
@@ -2021,7 +2076,7 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\acleaned\x18\x02 \x01(\x04R\acleaned\x12,\n" +
 	"\x12unknown_client_ids\x18\x03 \x03(\tR\x10unknownClientIds\x12\x16\n" +
 	"\x06failed\x18\x04 \x01(\x04R\x06failed\x123\n" +
-	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x9d\x01\n" +
+	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xbc\x01\n" +
 	"\x17SubscribeSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -2030,9 +2085,11 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x10\n" +
 	"\x03qos\x18\x04 \x01(\rR\x03qos\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x05 \x01(\bR\tlocalOnly\"4\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12\x1d\n" +
+	"\adry_run\x18\x06 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"`\n" +
 	"\x18SubscribeSessionResponse\x12\x18\n" +
-	"\aexisted\x18\x01 \x01(\bR\aexisted\"\xa5\x01\n" +
+	"\aexisted\x18\x01 \x01(\bR\aexisted\x12*\n" +
+	"\x06effect\x18\x02 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xc4\x01\n" +
 	"\x19UnsubscribeSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -2041,8 +2098,10 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x16\n" +
 	"\x06plugin\x18\x04 \x01(\bR\x06plugin\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x05 \x01(\bR\tlocalOnly\"\x1c\n" +
-	"\x1aUnsubscribeSessionResponse\"\x93\x01\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12\x1d\n" +
+	"\adry_run\x18\x06 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"H\n" +
+	"\x1aUnsubscribeSessionResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xb2\x01\n" +
 	"\x19ReauthorizeSessionRequest\x12\x1a\n" +
 	"\busername\x18\x01 \x01(\tR\busername\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x1e\n" +
@@ -2050,7 +2109,8 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"mountpoint\x18\x03 \x01(\tR\n" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x04 \x01(\bR\tlocalOnly\"R\n" +
+	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12\x1d\n" +
+	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"R\n" +
 	"\x1aReauthorizeSessionResponse\x12\x18\n" +
 	"\aremoved\x18\x01 \x03(\tR\aremoved\x12\x1a\n" +
 	"\breplaced\x18\x02 \x03(\tR\breplaced\"\xdf\x01\n" +
@@ -2124,6 +2184,7 @@ var file_mqadmin_v1_session_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),        // 21: google.protobuf.Duration
 	(*Order)(nil),                      // 22: mqadmin.v1.Order
 	(*NodeFailure)(nil),                // 23: mqadmin.v1.NodeFailure
+	(*Effect)(nil),                     // 24: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_session_proto_depIdxs = []int32{
 	20, // 0: mqadmin.v1.ShowSessionsRequest.filters:type_name -> mqadmin.v1.Filter
@@ -2135,27 +2196,29 @@ var file_mqadmin_v1_session_proto_depIdxs = []int32{
 	9,  // 6: mqadmin.v1.DisconnectSessionsResponse.progress:type_name -> mqadmin.v1.DisconnectProgress
 	10, // 7: mqadmin.v1.DisconnectSessionsResponse.result:type_name -> mqadmin.v1.DisconnectResult
 	23, // 8: mqadmin.v1.DisconnectResult.failures:type_name -> mqadmin.v1.NodeFailure
-	18, // 9: mqadmin.v1.ImportSessionRequest.subscriptions:type_name -> mqadmin.v1.ImportedSubscription
-	0,  // 10: mqadmin.v1.ImportSessionResponse.outcome:type_name -> mqadmin.v1.ImportOutcome
-	1,  // 11: mqadmin.v1.SessionService.ShowSessions:input_type -> mqadmin.v1.ShowSessionsRequest
-	5,  // 12: mqadmin.v1.SessionService.DisconnectSession:input_type -> mqadmin.v1.DisconnectSessionRequest
-	7,  // 13: mqadmin.v1.SessionService.DisconnectSessions:input_type -> mqadmin.v1.DisconnectSessionsRequest
-	11, // 14: mqadmin.v1.SessionService.SubscribeSession:input_type -> mqadmin.v1.SubscribeSessionRequest
-	13, // 15: mqadmin.v1.SessionService.UnsubscribeSession:input_type -> mqadmin.v1.UnsubscribeSessionRequest
-	15, // 16: mqadmin.v1.SessionService.ReauthorizeSession:input_type -> mqadmin.v1.ReauthorizeSessionRequest
-	17, // 17: mqadmin.v1.SessionService.ImportSession:input_type -> mqadmin.v1.ImportSessionRequest
-	2,  // 18: mqadmin.v1.SessionService.ShowSessions:output_type -> mqadmin.v1.ShowSessionsResponse
-	6,  // 19: mqadmin.v1.SessionService.DisconnectSession:output_type -> mqadmin.v1.DisconnectSessionResponse
-	8,  // 20: mqadmin.v1.SessionService.DisconnectSessions:output_type -> mqadmin.v1.DisconnectSessionsResponse
-	12, // 21: mqadmin.v1.SessionService.SubscribeSession:output_type -> mqadmin.v1.SubscribeSessionResponse
-	14, // 22: mqadmin.v1.SessionService.UnsubscribeSession:output_type -> mqadmin.v1.UnsubscribeSessionResponse
-	16, // 23: mqadmin.v1.SessionService.ReauthorizeSession:output_type -> mqadmin.v1.ReauthorizeSessionResponse
-	19, // 24: mqadmin.v1.SessionService.ImportSession:output_type -> mqadmin.v1.ImportSessionResponse
-	18, // [18:25] is the sub-list for method output_type
-	11, // [11:18] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	24, // 9: mqadmin.v1.SubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
+	24, // 10: mqadmin.v1.UnsubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
+	18, // 11: mqadmin.v1.ImportSessionRequest.subscriptions:type_name -> mqadmin.v1.ImportedSubscription
+	0,  // 12: mqadmin.v1.ImportSessionResponse.outcome:type_name -> mqadmin.v1.ImportOutcome
+	1,  // 13: mqadmin.v1.SessionService.ShowSessions:input_type -> mqadmin.v1.ShowSessionsRequest
+	5,  // 14: mqadmin.v1.SessionService.DisconnectSession:input_type -> mqadmin.v1.DisconnectSessionRequest
+	7,  // 15: mqadmin.v1.SessionService.DisconnectSessions:input_type -> mqadmin.v1.DisconnectSessionsRequest
+	11, // 16: mqadmin.v1.SessionService.SubscribeSession:input_type -> mqadmin.v1.SubscribeSessionRequest
+	13, // 17: mqadmin.v1.SessionService.UnsubscribeSession:input_type -> mqadmin.v1.UnsubscribeSessionRequest
+	15, // 18: mqadmin.v1.SessionService.ReauthorizeSession:input_type -> mqadmin.v1.ReauthorizeSessionRequest
+	17, // 19: mqadmin.v1.SessionService.ImportSession:input_type -> mqadmin.v1.ImportSessionRequest
+	2,  // 20: mqadmin.v1.SessionService.ShowSessions:output_type -> mqadmin.v1.ShowSessionsResponse
+	6,  // 21: mqadmin.v1.SessionService.DisconnectSession:output_type -> mqadmin.v1.DisconnectSessionResponse
+	8,  // 22: mqadmin.v1.SessionService.DisconnectSessions:output_type -> mqadmin.v1.DisconnectSessionsResponse
+	12, // 23: mqadmin.v1.SessionService.SubscribeSession:output_type -> mqadmin.v1.SubscribeSessionResponse
+	14, // 24: mqadmin.v1.SessionService.UnsubscribeSession:output_type -> mqadmin.v1.UnsubscribeSessionResponse
+	16, // 25: mqadmin.v1.SessionService.ReauthorizeSession:output_type -> mqadmin.v1.ReauthorizeSessionResponse
+	19, // 26: mqadmin.v1.SessionService.ImportSession:output_type -> mqadmin.v1.ImportSessionResponse
+	20, // [20:27] is the sub-list for method output_type
+	13, // [13:20] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_session_proto_init() }
@@ -2163,6 +2226,7 @@ func file_mqadmin_v1_session_proto_init() {
 	if File_mqadmin_v1_session_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_session_proto_msgTypes[3].OneofWrappers = []any{}

@@ -245,7 +245,9 @@ type SettingChanged struct {
 	// if the setting works normally.
 	Warning string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
 	// Origin of the current value.
-	Origin        string `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin string `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
+	// True if the setting had already been set to this value, for the same nodes.
+	Unchanged     bool `protobuf:"varint,7,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -320,6 +322,13 @@ func (x *SettingChanged) GetOrigin() string {
 		return x.Origin
 	}
 	return ""
+}
+
+func (x *SettingChanged) GetUnchanged() bool {
+	if x != nil {
+		return x.Unchanged
+	}
+	return false
 }
 
 // NodeSettingsChanged reports the changes on one node.
@@ -464,7 +473,9 @@ type ResetSettingsRequest struct {
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
 	// If true, the request applies to every node. This field cannot be combined
 	// with the field `node`.
-	All           bool `protobuf:"varint,6,opt,name=all,proto3" json:"all,omitempty"`
+	All bool `protobuf:"varint,6,opt,name=all,proto3" json:"all,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -537,6 +548,13 @@ func (x *ResetSettingsRequest) GetNode() string {
 func (x *ResetSettingsRequest) GetAll() bool {
 	if x != nil {
 		return x.All
+	}
+	return false
+}
+
+func (x *ResetSettingsRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
 	}
 	return false
 }
@@ -1037,28 +1055,30 @@ const file_mqadmin_v1_setting_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12\x1e\n" +
 	"\n" +
 	"everywhere\x18\x05 \x01(\bR\n" +
-	"everywhere\"\xb4\x01\n" +
+	"everywhere\"\xd2\x01\n" +
 	"\x0eSettingChanged\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +
 	"\x06former\x18\x03 \x01(\tR\x06former\x120\n" +
 	"\x14new_connections_only\x18\x04 \x01(\bR\x12newConnectionsOnly\x12\x18\n" +
 	"\awarning\x18\x05 \x01(\tR\awarning\x12\x16\n" +
-	"\x06origin\x18\x06 \x01(\tR\x06origin\"\x97\x01\n" +
+	"\x06origin\x18\x06 \x01(\tR\x06origin\x12\x1c\n" +
+	"\tunchanged\x18\a \x01(\bR\tunchanged\"\x97\x01\n" +
 	"\x13NodeSettingsChanged\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x124\n" +
 	"\achanges\x18\x02 \x03(\v2\x1a.mqadmin.v1.SettingChangedR\achanges\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12 \n" +
 	"\vunreachable\x18\x04 \x01(\bR\vunreachable\"L\n" +
 	"\x13SetSettingsResponse\x125\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x1f.mqadmin.v1.NodeSettingsChangedR\x05nodes\"\x8e\x01\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x1f.mqadmin.v1.NodeSettingsChangedR\x05nodes\"\xad\x01\n" +
 	"\x14ResetSettingsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
 	"\x05local\x18\x03 \x01(\bR\x05local\x12\x16\n" +
 	"\x06global\x18\x04 \x01(\bR\x06global\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x10\n" +
-	"\x03all\x18\x06 \x01(\bR\x03all\"N\n" +
+	"\x03all\x18\x06 \x01(\bR\x03all\x12\x1d\n" +
+	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"N\n" +
 	"\x15ResetSettingsResponse\x125\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x1f.mqadmin.v1.NodeSettingsChangedR\x05nodes\"\xbc\x01\n" +
 	"\aSetting\x12\x10\n" +

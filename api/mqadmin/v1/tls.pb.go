@@ -271,7 +271,9 @@ func (x *ShowCertificatesResponse) GetNow() *timestamppb.Timestamp {
 
 // ReloadCertificatesRequest has no arguments.
 type ReloadCertificatesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,11 +308,20 @@ func (*ReloadCertificatesRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{4}
 }
 
+func (x *ReloadCertificatesRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // ReloadCertificatesResponse lists the files that could not be used.
 type ReloadCertificatesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Listeners whose files are unusable.
-	Failures      []*FileFailure `protobuf:"bytes,1,rep,name=failures,proto3" json:"failures,omitempty"`
+	Failures []*FileFailure `protobuf:"bytes,1,rep,name=failures,proto3" json:"failures,omitempty"`
+	// What the call changed. It counts files_reloaded.
+	Effect        *Effect `protobuf:"bytes,2,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -352,12 +363,19 @@ func (x *ReloadCertificatesResponse) GetFailures() []*FileFailure {
 	return nil
 }
 
+func (x *ReloadCertificatesResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 var File_mqadmin_v1_tls_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_tls_proto_rawDesc = "" +
 	"\n" +
 	"\x14mqadmin/v1/tls.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\x19\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x19\n" +
 	"\x17ShowCertificatesRequest\"\xcf\x01\n" +
 	"\vCertificate\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x129\n" +
@@ -373,10 +391,12 @@ const file_mqadmin_v1_tls_proto_rawDesc = "" +
 	"\x18ShowCertificatesResponse\x12;\n" +
 	"\fcertificates\x18\x01 \x03(\v2\x17.mqadmin.v1.CertificateR\fcertificates\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.FileFailureR\bfailures\x12,\n" +
-	"\x03now\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\"\x1b\n" +
-	"\x19ReloadCertificatesRequest\"Q\n" +
+	"\x03now\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\":\n" +
+	"\x19ReloadCertificatesRequest\x12\x1d\n" +
+	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"}\n" +
 	"\x1aReloadCertificatesResponse\x123\n" +
-	"\bfailures\x18\x01 \x03(\v2\x17.mqadmin.v1.FileFailureR\bfailures2\x8f\x02\n" +
+	"\bfailures\x18\x01 \x03(\v2\x17.mqadmin.v1.FileFailureR\bfailures\x12*\n" +
+	"\x06effect\x18\x02 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\x8f\x02\n" +
 	"\n" +
 	"TLSService\x12x\n" +
 	"\x10ShowCertificates\x12#.mqadmin.v1.ShowCertificatesRequest\x1a$.mqadmin.v1.ShowCertificatesResponse\"\x19\xc8\xc1\x18\x01\xd2\xc1\x18\x11GET /certificates\x12\x86\x01\n" +
@@ -403,6 +423,7 @@ var file_mqadmin_v1_tls_proto_goTypes = []any{
 	(*ReloadCertificatesRequest)(nil),  // 4: mqadmin.v1.ReloadCertificatesRequest
 	(*ReloadCertificatesResponse)(nil), // 5: mqadmin.v1.ReloadCertificatesResponse
 	(*timestamppb.Timestamp)(nil),      // 6: google.protobuf.Timestamp
+	(*Effect)(nil),                     // 7: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_tls_proto_depIdxs = []int32{
 	6, // 0: mqadmin.v1.Certificate.not_before:type_name -> google.protobuf.Timestamp
@@ -411,15 +432,16 @@ var file_mqadmin_v1_tls_proto_depIdxs = []int32{
 	2, // 3: mqadmin.v1.ShowCertificatesResponse.failures:type_name -> mqadmin.v1.FileFailure
 	6, // 4: mqadmin.v1.ShowCertificatesResponse.now:type_name -> google.protobuf.Timestamp
 	2, // 5: mqadmin.v1.ReloadCertificatesResponse.failures:type_name -> mqadmin.v1.FileFailure
-	0, // 6: mqadmin.v1.TLSService.ShowCertificates:input_type -> mqadmin.v1.ShowCertificatesRequest
-	4, // 7: mqadmin.v1.TLSService.ReloadCertificates:input_type -> mqadmin.v1.ReloadCertificatesRequest
-	3, // 8: mqadmin.v1.TLSService.ShowCertificates:output_type -> mqadmin.v1.ShowCertificatesResponse
-	5, // 9: mqadmin.v1.TLSService.ReloadCertificates:output_type -> mqadmin.v1.ReloadCertificatesResponse
-	8, // [8:10] is the sub-list for method output_type
-	6, // [6:8] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	7, // 6: mqadmin.v1.ReloadCertificatesResponse.effect:type_name -> mqadmin.v1.Effect
+	0, // 7: mqadmin.v1.TLSService.ShowCertificates:input_type -> mqadmin.v1.ShowCertificatesRequest
+	4, // 8: mqadmin.v1.TLSService.ReloadCertificates:input_type -> mqadmin.v1.ReloadCertificatesRequest
+	3, // 9: mqadmin.v1.TLSService.ShowCertificates:output_type -> mqadmin.v1.ShowCertificatesResponse
+	5, // 10: mqadmin.v1.TLSService.ReloadCertificates:output_type -> mqadmin.v1.ReloadCertificatesResponse
+	9, // [9:11] is the sub-list for method output_type
+	7, // [7:9] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_tls_proto_init() }
@@ -427,6 +449,7 @@ func file_mqadmin_v1_tls_proto_init() {
 	if File_mqadmin_v1_tls_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -302,7 +302,9 @@ func (x *TraceClientResponse) GetExisting() uint32 {
 
 // StopTracesRequest has no arguments.
 type StopTracesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -335,6 +337,13 @@ func (x *StopTracesRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use StopTracesRequest.ProtoReflect.Descriptor instead.
 func (*StopTracesRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StopTracesRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
 }
 
 // StopTracesResponse reports how many traces were stopped.
@@ -417,8 +426,9 @@ const file_mqadmin_v1_trace_proto_rawDesc = "" +
 	" \x01(\rH\x01R\bexisting\x88\x01\x01B\n" +
 	"\n" +
 	"\b_payloadB\v\n" +
-	"\t_existing\"\x13\n" +
-	"\x11StopTracesRequest\".\n" +
+	"\t_existing\"2\n" +
+	"\x11StopTracesRequest\x12\x1d\n" +
+	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\".\n" +
 	"\x12StopTracesResponse\x12\x18\n" +
 	"\astopped\x18\x01 \x01(\rR\astopped*i\n" +
 	"\x0eTraceDirection\x12\x1f\n" +

@@ -201,8 +201,10 @@ type RegisterWebhookRequest struct {
 	NoPayload bool `protobuf:"varint,4,opt,name=no_payload,json=noPayload,proto3" json:"no_payload,omitempty"`
 	// How long to wait for a response. The default is 5 s.
 	ResponseTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=response_timeout,json=responseTimeout,proto3" json:"response_timeout,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RegisterWebhookRequest) Reset() {
@@ -270,9 +272,18 @@ func (x *RegisterWebhookRequest) GetResponseTimeout() *durationpb.Duration {
 	return nil
 }
 
+func (x *RegisterWebhookRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // RegisterWebhookResponse is empty.
 type RegisterWebhookResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts webhooks_registered.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,13 +318,22 @@ func (*RegisterWebhookResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_webhook_proto_rawDescGZIP(), []int{4}
 }
 
+func (x *RegisterWebhookResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // DeregisterWebhookRequest identifies an endpoint of one hook.
 type DeregisterWebhookRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the hook.
 	Hook string `protobuf:"bytes,1,opt,name=hook,proto3" json:"hook,omitempty"`
 	// The URL as it was registered, or as returned by ShowWebhooks.
-	Endpoint      string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Endpoint string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,9 +382,18 @@ func (x *DeregisterWebhookRequest) GetEndpoint() string {
 	return ""
 }
 
+func (x *DeregisterWebhookRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // DeregisterWebhookResponse is empty.
 type DeregisterWebhookResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts webhooks_deregistered.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -397,6 +426,13 @@ func (x *DeregisterWebhookResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeregisterWebhookResponse.ProtoReflect.Descriptor instead.
 func (*DeregisterWebhookResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_webhook_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DeregisterWebhookResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
 }
 
 // ShowWebhookCacheRequest has no arguments.
@@ -558,7 +594,9 @@ func (x *ShowWebhookCacheResponse) GetStats() []*WebhookCacheStat {
 
 // ResetWebhookCacheStatsRequest has no arguments.
 type ResetWebhookCacheStatsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -593,9 +631,18 @@ func (*ResetWebhookCacheStatsRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_webhook_proto_rawDescGZIP(), []int{10}
 }
 
+func (x *ResetWebhookCacheStatsRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
 // ResetWebhookCacheStatsResponse is empty.
 type ResetWebhookCacheStatsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts counters_reset.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -630,6 +677,13 @@ func (*ResetWebhookCacheStatsResponse) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_webhook_proto_rawDescGZIP(), []int{11}
 }
 
+func (x *ResetWebhookCacheStatsResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // ClearWebhookCacheRequest selects the cached responses to delete. The request
 // can select all responses, or only the responses for a given user name, client
 // id, or both.
@@ -640,7 +694,9 @@ type ClearWebhookCacheRequest struct {
 	// Client id.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// If true, only this node's cache is cleared. Nodes set this field when they call each other.
-	LocalOnly     bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -692,6 +748,13 @@ func (x *ClearWebhookCacheRequest) GetClientId() string {
 func (x *ClearWebhookCacheRequest) GetLocalOnly() bool {
 	if x != nil {
 		return x.LocalOnly
+	}
+	return false
+}
+
+func (x *ClearWebhookCacheRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
 	}
 	return false
 }
@@ -811,7 +874,7 @@ var File_mqadmin_v1_webhook_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_webhook_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/webhook.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18mqadmin/v1/options.proto\"\x15\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x15\n" +
 	"\x13ShowWebhooksRequest\"\xc5\x01\n" +
 	"\aWebhook\x12\x12\n" +
 	"\x04hook\x18\x01 \x01(\tR\x04hook\x12\x1a\n" +
@@ -821,20 +884,24 @@ const file_mqadmin_v1_webhook_proto_rawDesc = "" +
 	"no_payload\x18\x04 \x01(\bR\tnoPayload\x12D\n" +
 	"\x10response_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x0fresponseTimeout\"G\n" +
 	"\x14ShowWebhooksResponse\x12/\n" +
-	"\bwebhooks\x18\x01 \x03(\v2\x13.mqadmin.v1.WebhookR\bwebhooks\"\xf1\x01\n" +
+	"\bwebhooks\x18\x01 \x03(\v2\x13.mqadmin.v1.WebhookR\bwebhooks\"\x90\x02\n" +
 	"\x16RegisterWebhookRequest\x12\x12\n" +
 	"\x04hook\x18\x01 \x01(\tR\x04hook\x12\x1f\n" +
 	"\bendpoint\x18\x02 \x01(\tB\x03\x80\x01\x01R\bendpoint\x12*\n" +
 	"\x0ebase64_payload\x18\x03 \x01(\bH\x00R\rbase64Payload\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"no_payload\x18\x04 \x01(\bR\tnoPayload\x12D\n" +
-	"\x10response_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x0fresponseTimeoutB\x11\n" +
-	"\x0f_base64_payload\"\x19\n" +
-	"\x17RegisterWebhookResponse\"O\n" +
+	"\x10response_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x0fresponseTimeout\x12\x1d\n" +
+	"\adry_run\x18\x06 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRunB\x11\n" +
+	"\x0f_base64_payload\"E\n" +
+	"\x17RegisterWebhookResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"n\n" +
 	"\x18DeregisterWebhookRequest\x12\x12\n" +
 	"\x04hook\x18\x01 \x01(\tR\x04hook\x12\x1f\n" +
-	"\bendpoint\x18\x02 \x01(\tB\x03\x80\x01\x01R\bendpoint\"\x1b\n" +
-	"\x19DeregisterWebhookResponse\"\x19\n" +
+	"\bendpoint\x18\x02 \x01(\tB\x03\x80\x01\x01R\bendpoint\x12\x1d\n" +
+	"\adry_run\x18\x03 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"G\n" +
+	"\x19DeregisterWebhookResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x19\n" +
 	"\x17ShowWebhookCacheRequest\"l\n" +
 	"\x10WebhookCacheStat\x12\x12\n" +
 	"\x04stat\x18\x01 \x01(\tR\x04stat\x12\x1a\n" +
@@ -842,14 +909,17 @@ const file_mqadmin_v1_webhook_proto_rawDesc = "" +
 	"\x04hook\x18\x03 \x01(\tR\x04hook\x12\x14\n" +
 	"\x05value\x18\x04 \x01(\x04R\x05value\"N\n" +
 	"\x18ShowWebhookCacheResponse\x122\n" +
-	"\x05stats\x18\x01 \x03(\v2\x1c.mqadmin.v1.WebhookCacheStatR\x05stats\"\x1f\n" +
-	"\x1dResetWebhookCacheStatsRequest\" \n" +
-	"\x1eResetWebhookCacheStatsResponse\"j\n" +
+	"\x05stats\x18\x01 \x03(\v2\x1c.mqadmin.v1.WebhookCacheStatR\x05stats\">\n" +
+	"\x1dResetWebhookCacheStatsRequest\x12\x1d\n" +
+	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"L\n" +
+	"\x1eResetWebhookCacheStatsResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x89\x01\n" +
 	"\x18ClearWebhookCacheRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x03 \x01(\bR\tlocalOnly\"V\n" +
+	"local_only\x18\x03 \x01(\bR\tlocalOnly\x12\x1d\n" +
+	"\adry_run\x18\x04 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"V\n" +
 	"\x10NodeWebhookCache\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acleared\x18\x02 \x01(\x04R\acleared\x12\x14\n" +
@@ -894,30 +964,34 @@ var file_mqadmin_v1_webhook_proto_goTypes = []any{
 	(*NodeWebhookCache)(nil),               // 13: mqadmin.v1.NodeWebhookCache
 	(*ClearWebhookCacheResponse)(nil),      // 14: mqadmin.v1.ClearWebhookCacheResponse
 	(*durationpb.Duration)(nil),            // 15: google.protobuf.Duration
+	(*Effect)(nil),                         // 16: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_webhook_proto_depIdxs = []int32{
 	15, // 0: mqadmin.v1.Webhook.response_timeout:type_name -> google.protobuf.Duration
 	1,  // 1: mqadmin.v1.ShowWebhooksResponse.webhooks:type_name -> mqadmin.v1.Webhook
 	15, // 2: mqadmin.v1.RegisterWebhookRequest.response_timeout:type_name -> google.protobuf.Duration
-	8,  // 3: mqadmin.v1.ShowWebhookCacheResponse.stats:type_name -> mqadmin.v1.WebhookCacheStat
-	13, // 4: mqadmin.v1.ClearWebhookCacheResponse.nodes:type_name -> mqadmin.v1.NodeWebhookCache
-	0,  // 5: mqadmin.v1.WebhookService.ShowWebhooks:input_type -> mqadmin.v1.ShowWebhooksRequest
-	3,  // 6: mqadmin.v1.WebhookService.RegisterWebhook:input_type -> mqadmin.v1.RegisterWebhookRequest
-	5,  // 7: mqadmin.v1.WebhookService.DeregisterWebhook:input_type -> mqadmin.v1.DeregisterWebhookRequest
-	7,  // 8: mqadmin.v1.WebhookService.ShowWebhookCache:input_type -> mqadmin.v1.ShowWebhookCacheRequest
-	10, // 9: mqadmin.v1.WebhookService.ResetWebhookCacheStats:input_type -> mqadmin.v1.ResetWebhookCacheStatsRequest
-	12, // 10: mqadmin.v1.WebhookService.ClearWebhookCache:input_type -> mqadmin.v1.ClearWebhookCacheRequest
-	2,  // 11: mqadmin.v1.WebhookService.ShowWebhooks:output_type -> mqadmin.v1.ShowWebhooksResponse
-	4,  // 12: mqadmin.v1.WebhookService.RegisterWebhook:output_type -> mqadmin.v1.RegisterWebhookResponse
-	6,  // 13: mqadmin.v1.WebhookService.DeregisterWebhook:output_type -> mqadmin.v1.DeregisterWebhookResponse
-	9,  // 14: mqadmin.v1.WebhookService.ShowWebhookCache:output_type -> mqadmin.v1.ShowWebhookCacheResponse
-	11, // 15: mqadmin.v1.WebhookService.ResetWebhookCacheStats:output_type -> mqadmin.v1.ResetWebhookCacheStatsResponse
-	14, // 16: mqadmin.v1.WebhookService.ClearWebhookCache:output_type -> mqadmin.v1.ClearWebhookCacheResponse
-	11, // [11:17] is the sub-list for method output_type
-	5,  // [5:11] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	16, // 3: mqadmin.v1.RegisterWebhookResponse.effect:type_name -> mqadmin.v1.Effect
+	16, // 4: mqadmin.v1.DeregisterWebhookResponse.effect:type_name -> mqadmin.v1.Effect
+	8,  // 5: mqadmin.v1.ShowWebhookCacheResponse.stats:type_name -> mqadmin.v1.WebhookCacheStat
+	16, // 6: mqadmin.v1.ResetWebhookCacheStatsResponse.effect:type_name -> mqadmin.v1.Effect
+	13, // 7: mqadmin.v1.ClearWebhookCacheResponse.nodes:type_name -> mqadmin.v1.NodeWebhookCache
+	0,  // 8: mqadmin.v1.WebhookService.ShowWebhooks:input_type -> mqadmin.v1.ShowWebhooksRequest
+	3,  // 9: mqadmin.v1.WebhookService.RegisterWebhook:input_type -> mqadmin.v1.RegisterWebhookRequest
+	5,  // 10: mqadmin.v1.WebhookService.DeregisterWebhook:input_type -> mqadmin.v1.DeregisterWebhookRequest
+	7,  // 11: mqadmin.v1.WebhookService.ShowWebhookCache:input_type -> mqadmin.v1.ShowWebhookCacheRequest
+	10, // 12: mqadmin.v1.WebhookService.ResetWebhookCacheStats:input_type -> mqadmin.v1.ResetWebhookCacheStatsRequest
+	12, // 13: mqadmin.v1.WebhookService.ClearWebhookCache:input_type -> mqadmin.v1.ClearWebhookCacheRequest
+	2,  // 14: mqadmin.v1.WebhookService.ShowWebhooks:output_type -> mqadmin.v1.ShowWebhooksResponse
+	4,  // 15: mqadmin.v1.WebhookService.RegisterWebhook:output_type -> mqadmin.v1.RegisterWebhookResponse
+	6,  // 16: mqadmin.v1.WebhookService.DeregisterWebhook:output_type -> mqadmin.v1.DeregisterWebhookResponse
+	9,  // 17: mqadmin.v1.WebhookService.ShowWebhookCache:output_type -> mqadmin.v1.ShowWebhookCacheResponse
+	11, // 18: mqadmin.v1.WebhookService.ResetWebhookCacheStats:output_type -> mqadmin.v1.ResetWebhookCacheStatsResponse
+	14, // 19: mqadmin.v1.WebhookService.ClearWebhookCache:output_type -> mqadmin.v1.ClearWebhookCacheResponse
+	14, // [14:20] is the sub-list for method output_type
+	8,  // [8:14] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_webhook_proto_init() }
@@ -925,6 +999,7 @@ func file_mqadmin_v1_webhook_proto_init() {
 	if File_mqadmin_v1_webhook_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_webhook_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}

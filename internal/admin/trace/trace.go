@@ -161,6 +161,16 @@ func (t *Tracer) stop(r *run) {
 	}
 }
 
+// CountRunning returns the number of running traces, which is at most 1.
+func (t *Tracer) CountRunning() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.running == nil {
+		return 0
+	}
+	return 1
+}
+
 // StopAll ends the trace that runs, and reports how many there were.
 func (t *Tracer) StopAll() int {
 	t.mu.Lock()

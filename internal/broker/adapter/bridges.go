@@ -1,7 +1,6 @@
 package adapter
 
 import (
-	"errors"
 	"maps"
 	"slices"
 
@@ -46,14 +45,29 @@ func (a Bridges) List() []*pb.Bridge {
 }
 
 // Start implements admin.Bridges.
-func (a Bridges) Start(name string) error { return bridgeError(name, a.Find().Start(name)) }
+func (a Bridges) Start(name string, dryRun bool) (int, error) {
+	list, err := a.selectBridges(name)
+	if err != nil || dryRun {
+		return len(list), err
+	}
+	return len(list), a.Find().Start(name)
+}
 
 // Stop implements admin.Bridges.
-func (a Bridges) Stop(name string) error { return bridgeError(name, a.Find().Stop(name)) }
-
-func bridgeError(name string, err error) error {
-	if errors.Is(err, bridge.ErrUnknown) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_BRIDGE_UNKNOWN, "there is no bridge "+name+" in this node's configuration", "name", name)
+func (a Bridges) Stop(name string, dryRun bool) (int, error) {
+	list, err := a.selectBridges(name)
+	list = slices.DeleteFunc(list, func(s bridge.Status) bool { return s.State == bridge.Stopped })
+	if err != nil || dryRun {
+		return len(list), err
 	}
-	return err
+	return len(list), a.Find().Stop(name)
+}
+
+// selectBridges returns the bridge with that name, or all of them if the name is empty.
+func (a Bridges) selectBridges(name string) ([]bridge.Status, error) {
+	list := slices.DeleteFunc(a.Find().List(), func(s bridge.Status) bool { return name != "" && s.Config.Name != name })
+	if name != "" && len(list) == 0 {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_BRIDGE_UNKNOWN, "there is no bridge "+name+" in this node's configuration", "name", name)
+	}
+	return list, nil
 }

@@ -79,15 +79,20 @@ func otherNames(c *x509.Certificate) []string {
 }
 
 // Reload implements admin.Certificates.
-func (a Certificates) Reload(context.Context) ([]*pb.FileFailure, error) {
+func (a Certificates) Reload(ctx context.Context, dryRun bool) (int, []*pb.FileFailure, error) {
+	files := len(slices.Compact(slices.Sorted(slices.Values(a.Files()))))
+	if dryRun {
+		_, failures, err := a.List(ctx)
+		return files, failures, err
+	}
 	err := a.ReloadFiles()
 	if err == nil {
-		return nil, nil
+		return files, nil, nil
 	}
 	var out []*pb.FileFailure
 	for line := range strings.Lines(err.Error()) {
 		name, text, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
 		out = append(out, &pb.FileFailure{File: name, Message: text})
 	}
-	return out, nil
+	return files, out, nil
 }

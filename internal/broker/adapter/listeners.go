@@ -97,17 +97,24 @@ func (a Listeners) clusterPorts() []*pb.Listener {
 }
 
 // Start implements admin.Listeners.
-func (a Listeners) Start(_ context.Context, r admin.ListenerStart) error {
+func (a Listeners) Start(_ context.Context, r admin.ListenerStart, dryRun bool) error {
 	address := r.Address + ":" + strconv.Itoa(r.Port)
 	if slices.Contains([]string{"vmq", "vmqs"}, r.Type) {
 		return badListener("the cluster port can only be set in the configuration file", address)
 	}
-	if key, err := a.find(r.ListenerAddress); err == nil {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_LISTENER_EXISTS, fmt.Sprintf("%s is already listening on %s", key, address), "address", address)
-	}
 	c, err := a.Configure(r.Type, address, r.Options)
+	if old, unknown := a.find(r.ListenerAddress); unknown == nil {
+		exists := apierror.New(pb.ErrorReason_ERROR_REASON_LISTENER_EXISTS, fmt.Sprintf("%s is already listening on %s", old.Config.Key, address), "address", address)
+		if err == nil && old.State == listener.Running && old.Config.HasSameOptions(c) {
+			return exists.MarkGoalReached()
+		}
+		return exists
+	}
 	if err != nil {
 		return badListener(err.Error(), address)
+	}
+	if dryRun {
+		return listenerError(a.Manager.Check(c), address)
 	}
 	if err := a.Manager.Start(c); err != nil {
 		return listenerError(err, address)
@@ -117,7 +124,7 @@ func (a Listeners) Start(_ context.Context, r admin.ListenerStart) error {
 	return nil
 }
 
-func badListener(text, address string) error {
+func badListener(text, address string) *apierror.Error {
 	return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, text, "argument", "address", "value", address)
 }
 
@@ -139,41 +146,70 @@ func listenerError(err error, address string) error {
 	return &apierror.Error{Reason: reason, Err: err, Metadata: map[string]string{"address": address}}
 }
 
-// find names the listener at an address.
-func (a Listeners) find(at admin.ListenerAddress) (listener.Key, error) {
+// find returns the listener at an address.
+func (a Listeners) find(at admin.ListenerAddress) (listener.Status, *apierror.Error) {
 	address := at.Address + ":" + strconv.Itoa(at.Port)
 	if key, ok := a.Manager.Find(strings.TrimPrefix(at.Address, local), at.Port); ok {
-		return key, nil
+		for _, st := range a.Manager.List() {
+			if st.Config.Key == key {
+				return st, nil
+			}
+		}
 	}
 	for _, l := range a.clusterPorts() {
 		if l.GetAddress() == at.Address && int(l.GetPort()) == at.Port {
-			return listener.Key{}, badListener(address+" is the cluster port; to close it, stop the node: mqadmin node stop", address)
+			return listener.Status{}, badListener(address+" is the cluster port; to close it, stop the node: mqadmin node stop", address)
 		}
 	}
-	return listener.Key{}, apierror.New(pb.ErrorReason_ERROR_REASON_LISTENER_UNKNOWN, "there is no listener on "+address, "address", address)
+	return listener.Status{}, apierror.New(pb.ErrorReason_ERROR_REASON_LISTENER_UNKNOWN, "there is no listener on "+address, "address", address)
 }
 
-// on runs an operation on the listener at an address.
-func (a Listeners) on(at admin.ListenerAddress, fn func(listener.Key) error) error {
-	key, err := a.find(at)
-	if err != nil {
-		return err
+// change applies an operation to the listener at an address. plan describes the change from the listener's state before it.
+func (a Listeners) change(
+	at admin.ListenerAddress, dryRun bool, plan func(listener.Status) admin.ListenerChange, apply func(listener.Key) error,
+) (admin.ListenerChange, error) {
+	st, unknown := a.find(at)
+	switch {
+	case unknown != nil:
+		return admin.ListenerChange{}, unknown
+	case dryRun:
+		return plan(st), nil
 	}
-	return listenerError(fn(key), at.Address+":"+strconv.Itoa(at.Port))
+	return plan(st), listenerError(apply(st.Config.Key), at.Address+":"+strconv.Itoa(at.Port))
 }
 
 // Stop implements admin.Listeners.
-func (a Listeners) Stop(_ context.Context, at admin.ListenerAddress, kill bool) error {
-	return a.on(at, func(k listener.Key) error { return a.Manager.Stop(k, kill) })
+func (a Listeners) Stop(_ context.Context, at admin.ListenerAddress, kill, dryRun bool) (admin.ListenerChange, error) {
+	return a.change(at, dryRun, func(st listener.Status) admin.ListenerChange {
+		if kill {
+			return admin.ListenerChange{IsChanged: st.State != listener.Stopped, Closed: countConnections(st)}
+		}
+		return admin.ListenerChange{IsChanged: st.State == listener.Running}
+	}, func(k listener.Key) error { return a.Manager.Stop(k, kill) })
 }
 
 // Restart implements admin.Listeners.
-func (a Listeners) Restart(_ context.Context, at admin.ListenerAddress) error {
-	return a.on(at, a.Manager.Resume)
+func (a Listeners) Restart(_ context.Context, at admin.ListenerAddress, dryRun bool) (admin.ListenerChange, error) {
+	return a.change(at, dryRun, func(st listener.Status) admin.ListenerChange {
+		return admin.ListenerChange{IsChanged: st.State != listener.Running}
+	}, a.Manager.Resume)
 }
 
 // Delete implements admin.Listeners.
-func (a Listeners) Delete(_ context.Context, at admin.ListenerAddress) error {
+func (a Listeners) Delete(_ context.Context, at admin.ListenerAddress, dryRun bool) (admin.ListenerChange, error) {
+	if _, err := a.find(at); err != nil && err.Reason == pb.ErrorReason_ERROR_REASON_LISTENER_UNKNOWN {
+		return admin.ListenerChange{}, err.MarkGoalReached()
+	}
 	defer a.OnChange()
-	return a.on(at, a.Manager.Delete)
+	return a.change(at, dryRun, func(st listener.Status) admin.ListenerChange {
+		return admin.ListenerChange{IsChanged: true, Closed: countConnections(st)}
+	}, a.Manager.Delete)
+}
+
+// countConnections returns the number of open connections. Those of a stopped listener are already closing.
+func countConnections(st listener.Status) int {
+	if st.State == listener.Stopped {
+		return 0
+	}
+	return int(st.Active)
 }

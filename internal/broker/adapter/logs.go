@@ -30,21 +30,22 @@ func (l Logs) List(context.Context) ([]*pb.LogHandler, error) {
 var levelSettings = map[string]string{"console": "log.console.level", "syslog": "log.syslog.level"}
 
 // SetLevel implements admin.Logs.
-func (l Logs) SetLevel(ctx context.Context, logger, level string) error {
-	known := slices.ContainsFunc(l.Log.Handlers(), func(h logging.Handler) bool { return h.Name == logger && h.Level() != "" })
-	if !known {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_LOGGER_UNKNOWN, fmt.Sprintf("there is no logger %q whose level can be changed", logger), "logger", logger)
+func (l Logs) SetLevel(ctx context.Context, logger, level string, dryRun bool) (changed bool, err error) {
+	i := slices.IndexFunc(l.Log.Handlers(), func(h logging.Handler) bool { return h.Name == logger && h.Level() != "" })
+	if i < 0 {
+		return false, apierror.New(pb.ErrorReason_ERROR_REASON_LOGGER_UNKNOWN, fmt.Sprintf("there is no logger %q whose level can be changed", logger), "logger", logger)
 	}
 	if key := levelSettings[logger]; key != "" {
-		_, err := l.Settings.Set(ctx, admin.SetRequest{Changes: []admin.Change{{Key: key, Value: level}}})
-		return err
+		set, err := l.Settings.Set(ctx, admin.SetRequest{Changes: []admin.Change{{Key: key, Value: level}}, ValidateOnly: dryRun})
+		return err == nil && set[0].Value != set[0].Former, err
 	}
 	parsed, err := logging.ParseLevel(level)
-	if err == nil {
+	changed = logging.LevelText(parsed) != l.Log.Handlers()[i].Level()
+	if err == nil && !dryRun {
 		err = l.Log.SetLevel(logger, parsed)
 	}
 	if err != nil {
-		return &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, Err: err, Metadata: map[string]string{"argument": "level", "value": level}}
+		return false, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, err.Error(), "argument", "level", "value", level)
 	}
-	return nil
+	return changed, nil
 }

@@ -14,7 +14,7 @@ type Plugins struct {
 	// are asked, then the rest.
 	All func() []PluginState
 	// Turn turns one on or off and reports whether that changed something.
-	Turn func(name string, on bool) (bool, error)
+	Turn func(name string, on, dryRun bool) (bool, error)
 }
 
 // PluginState is a plugin, its hooks, and whether it is on.
@@ -47,7 +47,11 @@ func describePlugin(name string, points []hook.Point, on bool) *pb.Plugin {
 }
 
 // Enable implements admin.Plugins.
-func (a Plugins) Enable(_ context.Context, name string) (bool, error) { return a.Turn(name, true) }
+func (a Plugins) Enable(_ context.Context, name string, dryRun bool) (bool, error) {
+	return a.Turn(name, true, dryRun)
+}
 
 // Disable implements admin.Plugins.
-func (a Plugins) Disable(_ context.Context, name string) (bool, error) { return a.Turn(name, false) }
+func (a Plugins) Disable(_ context.Context, name string, dryRun bool) (bool, error) {
+	return a.Turn(name, false, dryRun)
+}

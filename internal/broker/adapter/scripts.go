@@ -43,23 +43,23 @@ func (a Scripts) List(context.Context) ([]*pb.Script, error) {
 }
 
 // Load implements admin.Scripts.
-func (a Scripts) Load(_ context.Context, path string) error {
-	return a.change(path, "Can't load script!", (*lua.Engine).Load)
+func (a Scripts) Load(_ context.Context, path string, dryRun bool) error {
+	return a.change(path, "Can't load script!", lua.ErrLoaded, choose(dryRun, (*lua.Engine).CheckLoad, (*lua.Engine).Load))
 }
 
 // Reload implements admin.Scripts.
-func (a Scripts) Reload(_ context.Context, path string) error {
-	return a.change(path, "Can't reload script!", (*lua.Engine).Reload)
+func (a Scripts) Reload(_ context.Context, path string, dryRun bool) error {
+	return a.change(path, "Can't reload script!", nil, choose(dryRun, (*lua.Engine).CheckReload, (*lua.Engine).Reload))
 }
 
 // Unload implements admin.Scripts.
-func (a Scripts) Unload(_ context.Context, path string) error {
-	return a.change(path, "Can't unload script!", (*lua.Engine).Unload)
+func (a Scripts) Unload(_ context.Context, path string, dryRun bool) error {
+	return a.change(path, "Can't unload script!", lua.ErrNotLoaded, choose(dryRun, (*lua.Engine).CheckUnload, (*lua.Engine).Unload))
 }
 
 // change gives errors their reasons. The texts begin with VerneMQ's words, which programs
-// look for.
-func (a Scripts) change(path, failed string, do func(*lua.Engine, string) error) error {
+// look for. reached is the error which means that the goal is already reached.
+func (a Scripts) change(path, failed string, reached error, do func(*lua.Engine, string) error) error {
 	e, err := a.engine()
 	if err != nil {
 		return err
@@ -75,5 +75,9 @@ func (a Scripts) change(path, failed string, do func(*lua.Engine, string) error)
 	case errors.Is(err, lua.ErrNotLoaded):
 		reason = pb.ErrorReason_ERROR_REASON_SCRIPT_UNKNOWN
 	}
-	return apierror.New(reason, failed+" "+err.Error(), "path", path)
+	failure := apierror.New(reason, failed+" "+err.Error(), "path", path)
+	if errors.Is(err, reached) {
+		return failure.MarkGoalReached()
+	}
+	return failure
 }

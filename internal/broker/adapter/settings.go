@@ -43,8 +43,18 @@ func (a Settings) Set(_ context.Context, r admin.SetRequest) ([]admin.SettingCha
 		}
 	}
 	changed := changes(before, after, keys)
+	for i, c := range changed {
+		changed[i].IsUnchanged = a.isAlreadySet(c.Key, before, after)
+	}
 	a.logChanges(changed, r.ValidateOnly)
 	return changed, nil
+}
+
+// isAlreadySet reports whether the value that a setting has after a Set had been set in the same way before.
+func (a Settings) isAlreadySet(key string, before, after *config.Config) bool {
+	return slices.ContainsFunc(after.Overrides(), func(o config.Override) bool {
+		return o.Key == key && slices.Contains(before.Overrides(), o) && (!o.Everywhere || a.Meta.View().Settings()[key] == o.Value)
+	})
 }
 
 // Reset implements admin.Settings.
@@ -62,7 +72,7 @@ func (a Settings) Reset(_ context.Context, r admin.ResetRequest) ([]admin.Settin
 	meant := func(o config.Override) bool {
 		return (key == "" || o.Key == key) && (r.App == "" || config.App(o.Key) == r.App) && (o.Everywhere && r.Global || !o.Everywhere && r.Local)
 	}
-	before, after, err := a.Live.Reset(meant)
+	before, after, err := a.Live.Reset(meant, r.DryRun)
 	if err != nil {
 		return nil, settingError(err)
 	}
@@ -73,7 +83,7 @@ func (a Settings) Reset(_ context.Context, r admin.ResetRequest) ([]admin.Settin
 		}
 	}
 	changed := changes(before, after, keys)
-	a.logChanges(changed, false)
+	a.logChanges(changed, r.DryRun)
 	return changed, nil
 }
 

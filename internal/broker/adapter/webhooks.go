@@ -52,19 +52,19 @@ func (a Webhooks) Register(_ context.Context, r *pb.RegisterWebhookRequest) erro
 	if err != nil {
 		return err
 	}
-	return webhookError(r.GetHook(), p.Register(webhooks.Endpoint{
+	return webhookError(r.GetHook(), choose(r.GetDryRun(), p.CheckRegister, p.Register)(webhooks.Endpoint{
 		Hook: r.GetHook(), URL: r.GetEndpoint(), Base64: r.Base64Payload == nil || r.GetBase64Payload(), NoPayload: r.GetNoPayload(),
 		Timeout: cmp.Or(r.GetResponseTimeout().AsDuration(), defaultResponseTimeout),
 	}))
 }
 
 // Deregister implements admin.Webhooks.
-func (a Webhooks) Deregister(_ context.Context, hook, endpoint string) error {
+func (a Webhooks) Deregister(_ context.Context, hook, endpoint string, dryRun bool) error {
 	p, err := a.plugin()
 	if err != nil {
 		return err
 	}
-	return webhookError(hook, p.Deregister(hook, endpoint))
+	return webhookError(hook, choose(dryRun, p.CheckDeregister, p.Deregister)(hook, endpoint))
 }
 
 // webhookError gives errors of the plugin their reasons. The texts have VerneMQ's words,
@@ -74,9 +74,13 @@ func webhookError(hook string, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, webhooks.ErrRegistered):
-		return apierror.New(pb.ErrorReason_ERROR_REASON_WEBHOOK_EXISTS, "can't register endpoint due to 'already_registered'", "hook", hook)
+		exists := apierror.New(pb.ErrorReason_ERROR_REASON_WEBHOOK_EXISTS, "can't register endpoint due to 'already_registered'", "hook", hook)
+		if errors.Is(err, webhooks.ErrOtherOptions) {
+			return exists
+		}
+		return exists.MarkGoalReached()
 	case errors.Is(err, webhooks.ErrNotRegistered):
-		return apierror.New(pb.ErrorReason_ERROR_REASON_WEBHOOK_UNKNOWN, "can't deregister endpoint due to 'not_found'", "hook", hook)
+		return apierror.New(pb.ErrorReason_ERROR_REASON_WEBHOOK_UNKNOWN, "can't deregister endpoint due to 'not_found'", "hook", hook).MarkGoalReached()
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, strings.TrimPrefix(err.Error(), "endpoint cannot be used: "), "argument", "endpoint")
 }
@@ -104,10 +108,10 @@ func (a Webhooks) ResetCacheStats(context.Context) error {
 }
 
 // ClearCache implements admin.Webhooks.
-func (a Webhooks) ClearCache(_ context.Context, user, clientID string) (int, error) {
+func (a Webhooks) ClearCache(_ context.Context, user, clientID string, dryRun bool) (int, error) {
 	p, err := a.plugin()
 	if err != nil {
 		return 0, nil //nolint:nilerr // a plugin that is off has no cache
 	}
-	return p.ClearCache(user, clientID), nil
+	return choose(dryRun, p.CountCached, p.ClearCache)(user, clientID), nil
 }

@@ -83,3 +83,15 @@ func FromStatus(st *status.Status) *Error {
 	}
 	return nil
 }
+
+// GoalReached is the metadata key of an error which only says that the requested state already exists. mqadmin then exits with 0.
+const GoalReached = "goal_reached"
+
+// MarkGoalReached sets the metadata GoalReached and returns e.
+func (e *Error) MarkGoalReached() *Error {
+	if e.Metadata == nil {
+		e.Metadata = map[string]string{}
+	}
+	e.Metadata[GoalReached] = "true"
+	return e
+}

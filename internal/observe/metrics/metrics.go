@@ -212,6 +212,21 @@ func Aggregate(samples []Sample) []Sample {
 	return out
 }
 
+// CountResettable returns the number of counters and histograms that Reset sets to zero.
+func (r *Registry) CountResettable() (n int) {
+	if r == nil {
+		return 0
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range r.entries {
+		if e.counter != nil || e.histogram != nil {
+			n++
+		}
+	}
+	return n
+}
+
 // Reset sets counters and histograms to zero, except for those of CounterFunc.
 func (r *Registry) Reset() {
 	if r == nil {

@@ -81,18 +81,11 @@ func newScript(e *Engine, path string) *script {
 
 // load reads the file and replaces the states.
 func (s *script) load() error {
-	info, err := os.Stat(s.path)
-	if err == nil && info.Size() > maxScript {
-		err = fmt.Errorf("%s: the file has %d MB, but the limit for a script is %d MB", s.path, info.Size()>>20, maxScript>>20)
-	}
-	var data []byte
-	if err == nil {
-		data, err = readFile(s.path)
-	}
+	source, err := readScript(s.path)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrScript, err)
+		return err
 	}
-	p := &pool{source: string(data), config: *s.engine.config.Load()}
+	p := &pool{source: source, config: *s.engine.config.Load()}
 	p.keep = p.config.KeepState
 	first, err := s.newState(p, 1)
 	if err != nil {
@@ -116,6 +109,21 @@ func (s *script) load() error {
 	}
 	s.pool.Store(p)
 	return nil
+}
+
+func readScript(path string) (string, error) {
+	info, err := os.Stat(path)
+	if err == nil && info.Size() > maxScript {
+		err = fmt.Errorf("%s: the file has %d MB, but the limit for a script is %d MB", path, info.Size()>>20, maxScript>>20)
+	}
+	var data []byte
+	if err == nil {
+		data, err = readFile(path)
+	}
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", ErrScript, err)
+	}
+	return string(data), nil
 }
 
 func readFile(path string) ([]byte, error) {

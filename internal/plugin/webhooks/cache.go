@@ -177,6 +177,16 @@ func (p *Plugin) ClearCache(user, client string) int {
 	return n
 }
 
+// CountCached returns the number of answers that ClearCache would remove.
+func (p *Plugin) CountCached(user, client string) (n int) {
+	p.cache.each(func(_ *shard, _ *cacheKey, g *grant) {
+		if g.isOf(user, client) {
+			n++
+		}
+	})
+	return n
+}
+
 // CacheStat is a number about the cached answers of one endpoint.
 type CacheStat struct {
 	// Stat is hits, misses or entries.

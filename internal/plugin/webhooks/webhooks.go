@@ -134,7 +134,15 @@ func (p *Plugin) Run(ctx context.Context) {
 }
 
 // Register adds an endpoint behind those that the hook has.
-func (p *Plugin) Register(e Endpoint) error {
+func (p *Plugin) Register(e Endpoint) error { return p.register(e, false) }
+
+// CheckRegister returns the error that Register would return.
+func (p *Plugin) CheckRegister(e Endpoint) error { return p.register(e, true) }
+
+// ErrOtherOptions is the ErrRegistered for an endpoint that is registered with options other than the requested ones.
+var ErrOtherOptions = fmt.Errorf("%w with other options", ErrRegistered)
+
+func (p *Plugin) register(e Endpoint, dryRun bool) error {
 	h, ok := vernemq.ParseHook(e.Hook)
 	if !ok {
 		return fmt.Errorf("%w: unknown hook %q", ErrEndpoint, e.Hook)
@@ -149,8 +157,13 @@ func (p *Plugin) Register(e Endpoint) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	next := *p.table.Load()
-	if slices.ContainsFunc(next[h], func(o *endpoint) bool { return o.URL == e.URL }) {
+	switch i := slices.IndexFunc(next[h], func(o *endpoint) bool { return o.URL == e.URL }); {
+	case i >= 0 && next[h][i].Endpoint != e:
+		return ErrOtherOptions
+	case i >= 0:
 		return ErrRegistered
+	case dryRun:
+		return nil
 	}
 	t := p.targets[e.URL]
 	if t == nil {
@@ -165,6 +178,15 @@ func (p *Plugin) Register(e Endpoint) error {
 // Deregister removes an endpoint, and its cached answers. The URL is that of Register, or of
 // Endpoints.
 func (p *Plugin) Deregister(hookName, address string) error {
+	return p.deregister(hookName, address, false)
+}
+
+// CheckDeregister returns the error that Deregister would return.
+func (p *Plugin) CheckDeregister(hookName, address string) error {
+	return p.deregister(hookName, address, true)
+}
+
+func (p *Plugin) deregister(hookName, address string, dryRun bool) error {
 	h, ok := vernemq.ParseHook(hookName)
 	if !ok {
 		return fmt.Errorf("%w: unknown hook %q", ErrEndpoint, hookName)
@@ -182,6 +204,9 @@ func (p *Plugin) Deregister(hookName, address string) error {
 	}
 	if i < 0 {
 		return ErrNotRegistered
+	}
+	if dryRun {
+		return nil
 	}
 	gone := next[h][i]
 	next[h] = slices.Delete(slices.Clone(next[h]), i, i+1)

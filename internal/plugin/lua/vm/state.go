@@ -231,6 +231,12 @@ func (s *State) compile(source, file string) (*lua.LFunction, error) {
 	return s.function(proto)
 }
 
+// CheckSyntax compiles a script without running it.
+func CheckSyntax(file, source string) error {
+	_, err := compile(source, file)
+	return err
+}
+
 // compile translates source. Errors are of type *syntax.Error.
 func compile(source, file string) (proto *lua.FunctionProto, err error) {
 	chunk, err := syntax.Parse(source, file)

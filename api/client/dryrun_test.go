@@ -1,0 +1,93 @@
+package client
+
+import (
+	"context"
+	"net"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+// olderBroker counts its calls, and ignores dry_run.
+type olderBroker struct {
+	pb.UnimplementedBanServiceServer
+	pb.UnimplementedClusterServiceServer
+	pb.UnimplementedMaintenanceServiceServer
+	calls atomic.Int32
+}
+
+func (b *olderBroker) AddBan(context.Context, *pb.AddBanRequest) (*pb.AddBanResponse, error) {
+	b.calls.Add(1)
+	return &pb.AddBanResponse{}, nil
+}
+
+func (b *olderBroker) LeaveCluster(_ *pb.LeaveClusterRequest, stream grpc.ServerStreamingServer[pb.LeaveClusterResponse]) error {
+	b.calls.Add(1)
+	return stream.Send(&pb.LeaveClusterResponse{})
+}
+
+func (b *olderBroker) CordonNode(context.Context, *pb.CordonNodeRequest) (*pb.CordonNodeResponse, error) {
+	return &pb.CordonNodeResponse{}, nil
+}
+
+func startOlderBroker(t *testing.T) (b *olderBroker, socket string) {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "mq") // t.TempDir may be too long for a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	b, socket = &olderBroker{}, filepath.Join(dir, "s")
+	l, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := grpc.NewServer()
+	pb.RegisterBanServiceServer(g, b)
+	pb.RegisterClusterServiceServer(g, b)
+	pb.RegisterMaintenanceServiceServer(g, b)
+	go func() { _ = g.Serve(l) }() // ends with Stop
+	t.Cleanup(g.Stop)
+	return b, socket
+}
+
+func TestAnOlderBrokerRefusesADryRun(t *testing.T) {
+	b, socket := startOlderBroker(t)
+	dialed, err := Dial(t.Context(), Config{Socket: socket})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dialed.Close()
+	plain, err := grpc.NewClient("unix:"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer plain.Close()
+	for name, conn := range map[string]grpc.ClientConnInterface{"Dial": dialed, "GuardDryRuns": GuardDryRuns(plain)} {
+		for _, c := range []struct {
+			dryRun bool
+			code   codes.Code
+			calls  int32
+		}{{true, codes.Unimplemented, 0}, {false, codes.OK, 2}} {
+			_, unaryErr := pb.NewBanServiceClient(conn).AddBan(t.Context(), &pb.AddBanRequest{DryRun: c.dryRun})
+			stream, err := pb.NewClusterServiceClient(conn).LeaveCluster(t.Context(), &pb.LeaveClusterRequest{DryRun: c.dryRun})
+			if err == nil {
+				_, err = stream.Recv()
+			}
+			if calls := b.calls.Swap(0); status.Code(unaryErr) != c.code || status.Code(err) != c.code || calls != c.calls {
+				t.Errorf("%s, dry run %t: the broker served %d calls; errors: %v, %v", name, c.dryRun, calls, unaryErr, err)
+			}
+		}
+		if _, err := pb.NewMaintenanceServiceClient(conn).CordonNode(t.Context(), &pb.CordonNodeRequest{DryRun: true}); err != nil {
+			t.Errorf("%s: a call that has always had dry_run must keep its name: %v", name, err)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package apikey
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"slices"
+)
+
+// Plan is the change that Create would make.
+type Plan struct {
+	// Key has no hash if its secret would be generated.
+	Key                Key
+	IsAdded, IsUpdated bool
+}
+
+// PlanCreate returns what Create would do, or its error. It changes nothing.
+func (r *Keyring) PlanCreate(req Request) (Plan, error) {
+	k, err := r.validateRequest(req)
+	if err != nil {
+		return Plan{}, err
+	}
+	if req.Secret != "" {
+		k.Hash = sha256.Sum256([]byte(req.Secret))
+	}
+	switch old, exists := r.cfg.Store.Key(k.Hash, k.Scope); {
+	case !exists && r.cfg.MaxKeys > 0 && len(r.keys()) >= r.cfg.MaxKeys:
+		return Plan{}, ErrFull
+	case !exists:
+		return Plan{Key: k, IsAdded: true}, nil
+	case old.Role != k.Role:
+		return Plan{}, ErrExists
+	default:
+		k.Name = cmp.Or(k.Name, old.Name)
+		return Plan{Key: k, IsUpdated: old.Expires.UnixMilli() != k.Expires.UnixMilli() || old.Name != k.Name}, nil
+	}
+}
+
+// CheckDelete returns the error that Delete would return. It changes nothing.
+func (r *Keyring) CheckDelete(reference, scope string) error {
+	scope = cmp.Or(scope, Management)
+	hash, err := r.resolveReference(reference, scope)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(r.keys(), func(k Key) bool { return k.Scope == scope && k.Hash == hash }) {
+		return ErrUnknown
+	}
+	return nil
+}
