@@ -254,7 +254,7 @@ func (s auditServer) ShowAudit(r *pb.ShowAuditRequest, st grpc.ServerStreamingSe
 func Factory(t testing.TB, api *API) (f *command.Factory, stdout, stderr *bytes.Buffer) {
 	t.Helper()
 	l := bufconn.Listen(1 << 16)
-	g := grpc.NewServer(
+	g := grpc.NewServer(grpc.UnknownServiceHandler(api.dispatch),
 		grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if err := api.node(ctx); err != nil {
 				return nil, err
@@ -275,8 +275,6 @@ func Factory(t testing.TB, api *API) (f *command.Factory, stdout, stderr *bytes.
 	pb.RegisterQueueServiceServer(g, queueServer{api: api})
 	pb.RegisterActivityServiceServer(g, activityServer{api: api})
 	pb.RegisterMetricsServiceServer(g, metricsServer{api: api})
-	api.BrokerAPI.register(g)
-	api.WatchingAPI.register(g)
 	api.registerUsers(g)
 	pb.RegisterApiKeyServiceServer(g, keyServer{api: api})
 	pb.RegisterAuditServiceServer(g, auditServer{api: api})
