@@ -73,7 +73,11 @@ func programName(args []string) string {
 }
 
 func execute(ctx context.Context, f *command.Factory, words []string) int {
-	root := newRoot(f)
+	return executeLine(ctx, f, newRoot(f), words)
+}
+
+// executeLine runs a line, reports its failure, and returns the exit code.
+func executeLine(ctx context.Context, f *command.Factory, root *cobra.Command, words []string) int {
 	failure := executeOn(ctx, f, root, takeConnectionFlags(f, root, words))
 	if failure == nil {
 		return command.ExitOK

@@ -323,3 +323,15 @@ func (routes) EachRoute(_ context.Context, _, _ string, fn func(search.Route) bo
 	}
 	return nil
 }
+
+// TestContract tests the dry runs against real brokers.
+
+func (b *broker) CheckJoin(context.Context, string) ([]string, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (b *broker) DescribeMember(string) (string, int, error) { return "", 0, errors.ErrUnsupported }
+
+func (b *broker) CheckAuthorization(context.Context, message.SessionID, string) ([]string, []string, error) {
+	return nil, nil, errors.ErrUnsupported
+}

@@ -95,6 +95,7 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 		},
 	}
 	kv.Bind(cmd, o.lifeArgs()...)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -119,6 +120,7 @@ func newAdd(f *command.Factory, runF func(context.Context, createOptions) error)
 		},
 	}
 	kv.Bind(cmd, append([]kv.Arg{{Key: "key", Usage: "the API key to add", Value: &o.secret, Required: true}}, o.lifeArgs()...)...)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -137,9 +139,10 @@ func create(ctx context.Context, f *command.Factory, o createOptions) error {
 	if o.name != "" && resp.GetKey().GetName() == "" {
 		f.Note("warning: the key has no name, because the broker's version does not support names")
 	}
-	if o.secret != "" {
-		return f.Done("ok")
+	if o.secret != "" || f.DryRun {
+		return f.PrintEffect("ok", resp.GetEffect(), nil)
 	}
+	f.NoteChanges(command.Counts{"keys_added": 1})
 	f.Note("note: save this key now, because it cannot be shown again; its id is %s", resp.GetKey().GetId())
 	return f.Done(resp.GetSecret())
 }

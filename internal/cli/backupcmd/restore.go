@@ -18,7 +18,7 @@ import (
 const partSize = 512 << 10
 
 func newRestore(f *command.Factory) *cobra.Command {
-	var dryRun, cancel bool
+	var cancel bool
 	cmd := &cobra.Command{
 		Use:   "restore {FILE | --cancel}",
 		Short: "Load a backup file into a cluster without sessions",
@@ -41,26 +41,27 @@ func newRestore(f *command.Factory) *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, words []string) error {
 			if cancel {
-				return cancelRestore(cmd.Context(), f, dryRun)
+				return cancelRestore(cmd.Context(), f)
 			}
-			return restore(cmd.Context(), f, words[0], dryRun)
+			return restore(cmd.Context(), f, words[0])
 		},
 	}
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "give up an unfinished restore: delete its sessions and accept clients again")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "report what would change, without changing it")
+	command.MarkChanging(cmd)
 	return cmd
 }
 
-func restore(ctx context.Context, f *command.Factory, path string, dryRun bool) error {
+func restore(ctx context.Context, f *command.Factory, path string) error {
 	file, size, err := openFile(f, path)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	resp, err := upload(ctx, f, &pb.RestoreBackupRequest{DryRun: dryRun}, file, size)
+	resp, err := upload(ctx, f, &pb.RestoreBackupRequest{DryRun: f.DryRun}, file, size)
 	if err != nil {
 		return err
 	}
+	f.SetChanged(resp.GetChanged())
 	warnAboutGaps(f, resp.GetContents())
 	if n := resp.GetExpiredSessions(); n > 0 {
 		f.Note("warning: the expiry interval of %s has passed; expired sessions end as soon as they are restored", command.Count(n, "session", "sessions"))
@@ -69,23 +70,24 @@ func restore(ctx context.Context, f *command.Factory, path string, dryRun bool) 
 		f.Note("warning: the restore leaves out %s of bridges that this cluster does not run: %s",
 			command.Count(resp.GetSkippedMessages(), "message", "messages"), output.Escape(strings.Join(bridges, ", ")))
 	}
-	return f.Summary(command.Tense(dryRun, "Restored ", "Would restore ")+describe(resp.GetContents()), append(listFigures(resp.GetContents()),
+	return f.Summary(command.Tense(f.DryRun, "Restored ", "Would restore ")+describe(resp.GetContents()), append(listFigures(resp.GetContents()),
 		command.Figure{Name: "expired_sessions", Value: resp.GetExpiredSessions()}, command.Figure{Name: "skipped_messages", Value: resp.GetSkippedMessages()},
-		command.Figure{Name: "deleted_sessions", Value: resp.GetDeletedSessions()}, command.Figure{Name: "dry_run", Value: dryRun})...)
+		command.Figure{Name: "deleted_sessions", Value: resp.GetDeletedSessions()}, command.Figure{Name: "dry_run", Value: f.DryRun})...)
 }
 
-func cancelRestore(ctx context.Context, f *command.Factory, dryRun bool) error {
-	resp, err := upload(ctx, f, &pb.RestoreBackupRequest{DryRun: dryRun, Cancel: true}, strings.NewReader(""), 0)
+func cancelRestore(ctx context.Context, f *command.Factory) error {
+	resp, err := upload(ctx, f, &pb.RestoreBackupRequest{DryRun: f.DryRun, Cancel: true}, strings.NewReader(""), 0)
 	if err != nil {
 		return err
 	}
+	f.SetChanged(resp.GetChanged())
 	sentence := "There is no unfinished restore"
 	if resp.GetChanged() {
-		sentence = command.Tense(dryRun, "Canceled the restore and deleted ", "Would cancel the restore and delete ") +
+		sentence = command.Tense(f.DryRun, "Canceled the restore and deleted ", "Would cancel the restore and delete ") +
 			command.Count(resp.GetDeletedSessions(), "session", "sessions")
 	}
 	return f.Summary(sentence, command.Figure{Name: "changed", Value: resp.GetChanged()},
-		command.Figure{Name: "deleted_sessions", Value: resp.GetDeletedSessions()}, command.Figure{Name: "dry_run", Value: dryRun})
+		command.Figure{Name: "deleted_sessions", Value: resp.GetDeletedSessions()}, command.Figure{Name: "dry_run", Value: f.DryRun})
 }
 
 // upload sends the options and the file, and waits for the result.

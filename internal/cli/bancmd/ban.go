@@ -97,14 +97,7 @@ func add(ctx context.Context, f *command.Factory, o addOptions) error {
 	if o.duration > 0 {
 		req.ExpiresAt = timestamppb.New(time.Now().Add(o.duration))
 	}
-	resp, err := command.Ask(ctx, f, pb.NewBanServiceClient, pb.BanServiceClient.AddBan, req)
-	if err != nil {
-		return err
-	}
-	if resp.GetReplaced() {
-		f.Note("note: this ban replaces an existing ban of the same clients")
-	}
-	return f.Done("Done")
+	return command.Do(ctx, f, "Done", pb.NewBanServiceClient, pb.BanServiceClient.AddBan, req)
 }
 
 func newDelete(f *command.Factory, runF func(context.Context, target) error) *cobra.Command {
@@ -126,6 +119,7 @@ func newDelete(f *command.Factory, runF func(context.Context, target) error) *co
 		},
 	}
 	kv.Bind(cmd, t.args()...)
+	command.MarkChanging(cmd)
 	return cmd
 }
 

@@ -122,6 +122,7 @@ func newStart(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "name of the bridge (default: all bridges)", Complete: names(f)})
 	command.MarkPerNode(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -140,5 +141,6 @@ func newStop(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "name of the bridge", Required: true, Complete: names(f)})
 	command.MarkPerNode(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }

@@ -43,6 +43,7 @@ func newJoin(f *command.Factory, runF func(context.Context, joinOptions) error) 
 		Value: &o.discovery, Required: true, Bare: true,
 	})
 	command.MarkOneNode(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -61,15 +62,13 @@ func join(ctx context.Context, f *command.Factory, o joinOptions) error {
 	defer report.Close()
 	for {
 		resp, err := stream.Recv()
-		if err != nil && command.Reason(err) == "ALREADY_MEMBER" {
-			report.Close()
-			f.Note("note: this node is already in the cluster of %s; nothing was changed", o.discovery)
-			f.DropResponse()
-			f.SetField("changed", false)
-			return f.Done("Done")
-		}
 		if err != nil {
-			return explainEOF(err)
+			report.Close()
+			if command.Reason(err) == "ALREADY_MEMBER" { // older brokers do not mark this error as a goal that is reached
+				f.DropResponse()
+				return f.Unchanged("Done", "this node is already in the cluster of "+o.discovery)
+			}
+			return f.PrintEffect("Done", nil, explainEOF(err))
 		}
 		if p := resp.GetProgress(); p != nil {
 			report.Report(joinLine(p), joinBars(p)...)
@@ -79,8 +78,7 @@ func join(ctx context.Context, f *command.Factory, o joinOptions) error {
 			if d := r.GetDropped(); len(d) > 0 {
 				f.Note("replaced by the cluster's values: %s", strings.Join(d, ", "))
 			}
-			f.SetField("changed", true)
-			return f.Done("Done")
+			return f.PrintEffect("Done", r.GetEffect(), nil)
 		}
 	}
 }

@@ -143,7 +143,8 @@ func leave(ctx context.Context, f *command.Factory, o leaveOptions) error {
 	question := o.question()
 	if o.acceptRisk == riskQuorumLoss && !o.cancel {
 		var err error
-		if question, err = showRecoveryPlan(ctx, f, o.node); err != nil {
+		// If the node is unknown, LeaveCluster reports whether that is an error.
+		if question, err = showRecoveryPlan(ctx, f, o.node); err != nil && command.Reason(err) != "NODE_UNKNOWN" {
 			return err
 		}
 	}
@@ -167,14 +168,15 @@ func leave(ctx context.Context, f *command.Factory, o leaveOptions) error {
 	for {
 		resp, err := stream.Recv()
 		if err != nil {
-			return explainEOF(err)
+			report.Close()
+			return f.PrintEffect("Done", nil, explainEOF(err))
 		}
 		if p := resp.GetProgress(); p != nil {
 			report.Report(leaveLine(p), leaveBars(p)...)
 		}
 		if r := resp.GetResult(); r != nil {
 			report.Close()
-			return f.Done(leaveText(r.GetOutcome()))
+			return f.PrintEffect(leaveText(r.GetOutcome()), r.GetEffect(), nil)
 		}
 	}
 }

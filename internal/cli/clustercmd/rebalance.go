@@ -30,7 +30,7 @@ func newRebalance(f *command.Factory) *cobra.Command {
 			"  mqadmin cluster rebalance --rate 200 --redirect VerneMQ@192.168.100.124=mqtt2.example.com:1883",
 		Args: kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if req.GetTolerancePercent() == 0 {
+			if req.GetTolerancePercent() == 0 || req.GetTolerancePercent() > 100 {
 				return command.Usage("--tolerance must be between 1 and 100")
 			}
 			for _, text := range redirects {
@@ -47,22 +47,20 @@ func newRebalance(f *command.Factory) *cobra.Command {
 	fs.Uint32Var(&req.Rate, "rate", 0, "clients to disconnect per second (default 500)")
 	fs.Uint32Var(&req.TolerancePercent, "tolerance", 5, "how far a node's number of clients may differ from the average, in percent")
 	fs.StringSliceVar(&redirects, "redirect", nil, "addresses at which MQTT 5 clients reach the nodes, as NODE=HOST:PORT (comma-separated)")
-	command.AddDryRun(cmd, &req.DryRun)
 	command.MarkDestructive(cmd)
 	return cmd
 }
 
 func rebalance(ctx context.Context, f *command.Factory, req *pb.RebalanceClusterRequest) error {
-	if !req.GetDryRun() {
-		if err := f.Confirm("Some clients of the nodes with the most clients will be disconnected; --dry-run shows how many. Continue?"); err != nil {
-			return err
-		}
+	if err := f.Confirm("Some clients of the nodes with the most clients will be disconnected; --dry-run shows how many. Continue?"); err != nil {
+		return err
 	}
 	resp, err := command.RunJob(ctx, f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.RebalanceCluster, req, command.ShowSessions)
 	if err != nil {
 		return err
 	}
 	r, t := resp.GetResult(), f.Table("node", "before", "after", "disconnected")
+	f.SetChanged(r.GetDisconnected() > 0)
 	for _, n := range r.GetNodes() {
 		if err := t.Row(n.GetNode(), n.GetBefore(), n.GetAfter(), n.GetDisconnected()); err != nil {
 			return err

@@ -14,7 +14,6 @@ import (
 
 func newRemove(f *command.Factory) *cobra.Command {
 	var node string
-	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "remove",
 		Short: "Remove a node permanently, after showing what would be lost",
@@ -26,20 +25,19 @@ func newRemove(f *command.Factory) *cobra.Command {
 			"queued on it are lost. The command refuses to remove a node if a majority of the remaining nodes\n" +
 			"would not be running.",
 		Example: "  mqadmin cluster remove node=VerneMQ@192.168.100.124 --dry-run\n  mqadmin cluster remove node=VerneMQ@192.168.100.124 --yes",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return remove(cmd.Context(), f, node, dryRun) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return remove(cmd.Context(), f, node) },
 	}
 	kv.Bind(cmd, kv.Arg{Key: "node", Usage: "name of the node to remove", Value: &node, Required: true, Bare: true, Complete: f.NodeNames()})
-	command.AddDryRun(cmd, &dryRun)
 	command.MarkDestructive(cmd)
 	return cmd
 }
 
-func remove(ctx context.Context, f *command.Factory, node string, dryRun bool) error {
+func remove(ctx context.Context, f *command.Factory, node string) error {
 	r, err := callRemove(ctx, f, &pb.RemoveNodeRequest{Node: node, DryRun: true})
 	if err != nil {
 		return err
 	}
-	if r.GetChanged() && !dryRun {
+	if r.GetChanged() && !f.DryRun {
 		if !f.Yes && (!f.IO.InTTY || !f.IO.OutTTY) {
 			return command.Usage("%s. Add --yes to confirm", describeRemoval(r))
 		}
@@ -50,12 +48,13 @@ func remove(ctx context.Context, f *command.Factory, node string, dryRun bool) e
 			return err
 		}
 	}
+	f.SetChanged(r.GetChanged())
 	var queued any // unknown for a node that is down
 	if r.GetRunning() {
 		queued = r.GetQueuedMessages()
 	}
 	return f.Summary(describeRemoval(r),
-		command.Figure{Name: "node", Value: r.GetNode()}, command.Figure{Name: "changed", Value: r.GetChanged()}, command.Figure{Name: "dry_run", Value: dryRun},
+		command.Figure{Name: "node", Value: r.GetNode()}, command.Figure{Name: "changed", Value: r.GetChanged()}, command.Figure{Name: "dry_run", Value: f.DryRun},
 		command.Figure{Name: "running", Value: r.GetRunning()}, command.Figure{Name: "clients", Value: r.GetClients()},
 		command.Figure{Name: "durable_sessions", Value: r.GetDurableSessions()}, command.Figure{Name: "queued_messages", Value: queued})
 }

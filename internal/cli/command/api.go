@@ -35,6 +35,7 @@ type apiResult struct {
 	mu     sync.Mutex // guards the fields below, because a command may make concurrent calls
 	pages  []proto.Message
 	fields object
+	change object       // the keys changed and dry_run of a changing command
 	output bytes.Buffer // what the command has written, in the format json
 }
 
@@ -64,7 +65,17 @@ func (r *apiResult) Write(p []byte) (int, error) {
 func (r *apiResult) take() (object, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	defer func() { r.pages, r.fields = nil, nil; r.output.Reset() }()
+	o, err := r.build()
+	if o != nil {
+		maps.Copy(o, r.change)
+	}
+	r.pages, r.fields, r.change = nil, nil, nil
+	r.output.Reset()
+	return o, err
+}
+
+// build returns the result without the keys of a change. r.mu is held.
+func (r *apiResult) build() (object, error) {
 	switch {
 	case r.pages != nil:
 		o, err := toObject(Message{joinPages(r.pages)})
@@ -167,6 +178,19 @@ func (f *Factory) SetField(name string, value any) {
 			r.fields = object{}
 		}
 		r.fields[name] = value
+	}
+}
+
+// SetChanged adds the keys changed and dry_run to the object that --format api prints. Every changing command calls it,
+// most of them through Changed or Do.
+func (f *Factory) SetChanged(changed bool) {
+	if f.merged != nil {
+		f.merged.reportsChanges, f.merged.changed = true, f.merged.changed || changed
+	}
+	if r := f.result; r != nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.change = object{"changed": changed, "dry_run": f.DryRun}
 	}
 }
 

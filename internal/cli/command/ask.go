@@ -5,6 +5,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
 // Ask makes one unary call of the admin API, limited by --timeout, and returns its response.
@@ -20,14 +22,18 @@ func Ask[C, Req any, Resp proto.Message](ctx context.Context, f *Factory, newCli
 	return call(newClient(conn), ctx, req)
 }
 
-// Do makes one call, ignores its response, and prints the message done.
-func Do[C, Req any, Resp proto.Message](ctx context.Context, f *Factory, done string, newClient func(grpc.ClientConnInterface) C,
+// Do makes one call that changes something, and prints the message done and the changes.
+func Do[C, Req any, Resp effectResponse](ctx context.Context, f *Factory, done string, newClient func(grpc.ClientConnInterface) C,
 	call func(C, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
 ) error {
-	if _, err := Ask(ctx, f, newClient, call, req); err != nil {
-		return err
-	}
-	return f.Done(done)
+	resp, err := Ask(ctx, f, newClient, call, req)
+	return f.PrintEffect(done, resp.GetEffect(), err)
+}
+
+// effectResponse is a response that reports its changes as an Effect.
+type effectResponse interface {
+	proto.Message
+	GetEffect() *pb.Effect
 }
 
 // Peek makes one call for shell completion, limited by CompletionTimeout. It returns a nil response on any error.

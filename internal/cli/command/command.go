@@ -50,6 +50,10 @@ type Globals struct {
 	// Node is the node to which the connected broker forwards the calls. All runs the command on each node in turn.
 	Node string
 	All  bool
+	// AllNodes is --all-nodes. On a per-node command it sets the flag --all.
+	AllNodes bool
+	// DryRun makes a changing command report what it would change.
+	DryRun bool
 	// Watch repeats a command at that interval; 0 runs it once.
 	Watch time.Duration
 	// Wide shows the columns that the human format hides by default.
@@ -200,9 +204,9 @@ func (f *Factory) Note(format string, args ...any) {
 var ErrRefused = errors.New("canceled at the prompt; nothing was changed")
 
 // Confirm asks the user to confirm a destructive action. Unless both stdin and stdout are terminals it does not ask, so
-// scripts written for vmq-admin never hang.
+// scripts written for vmq-admin never hang. It does not ask in a dry run either.
 func (f *Factory) Confirm(question string) error {
-	if f.Yes || !f.IO.InTTY || !f.IO.OutTTY {
+	if f.Yes || f.DryRun || !f.IO.InTTY || !f.IO.OutTTY {
 		return nil
 	}
 	fmt.Fprintf(f.IO.Err, "%s [y/N] ", output.Escape(question))

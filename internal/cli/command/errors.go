@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/api/client"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -151,6 +152,10 @@ func fromStatus(st *status.Status, program string) *Failure {
 	switch f.Reason {
 	case "DEADLINE_EXCEEDED":
 		f.Message, f.Hint = "timed out waiting for the broker; the operation may still be running", "allow more time, for example with --timeout 60s"
+	case "UNIMPLEMENTED":
+		if strings.Contains(f.Message, client.DryRunPrefix) {
+			f.Message = "the broker's version is too old for a dry run of this command; nothing was changed"
+		}
 	case "UNAVAILABLE":
 		f.Message = "lost the connection to the broker: " + f.Message
 	}

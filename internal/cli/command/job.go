@@ -9,17 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
-
-// AddDryRun adds the flag --dry-run.
-func AddDryRun(cmd *cobra.Command, dryRun *bool) {
-	cmd.Flags().BoolVar(dryRun, "dry-run", false, "report what would change, without changing it")
-}
 
 // RunJob makes a streaming call that reports progress, and returns its last response, which has the result.
 // It has no deadline unless --timeout is given.

@@ -10,10 +10,14 @@ import (
 const (
 	// Destructive marks a command that disconnects or deletes something.
 	Destructive = "mqadmin_destructive"
-	// perNode marks a command that applies to one node and gets --all.
+	// changing marks a command that changes something and gets --dry-run.
+	changing = "mqadmin_changing"
+	// perNode marks a command that applies to one node and gets --all-nodes.
 	perNode = "mqadmin_per_node"
 	// oneNode marks a command that acts on the connected node and is not marked perNode.
 	oneNode = "mqadmin_one_node"
+	// anyOneNode marks a command that reads from one node and cannot run on all nodes.
+	anyOneNode = "mqadmin_any_one_node"
 	// offline marks a command that needs no broker.
 	offline = "mqadmin_offline"
 	// reading marks a read-only command, which gets --watch.
@@ -26,15 +30,25 @@ const (
 	moreFormats = "mqadmin_formats"
 )
 
-// MarkDestructive marks commands that end or delete something.
-func MarkDestructive(cmds ...*cobra.Command) { mark(Destructive, "true", cmds) }
+// MarkChanging marks commands that change something. They get --dry-run, which applies to every request that they send.
+func MarkChanging(cmds ...*cobra.Command) { mark(changing, "true", cmds) }
 
-// MarkPerNode marks commands that apply to one node. They get --all, which merges the results of all nodes.
+// MarkDestructive marks commands that end or delete something. It includes MarkChanging.
+func MarkDestructive(cmds ...*cobra.Command) {
+	MarkChanging(cmds...)
+	mark(Destructive, "true", cmds)
+}
+
+// MarkPerNode marks commands that apply to one node. They get --all-nodes and its older name --all, which merge the results of
+// all nodes. A command that defines --all itself must also merge the results itself.
 func MarkPerNode(cmds ...*cobra.Command) { mark(perNode, "true", cmds) }
 
 // MarkOneNode marks commands that act on the connected node. With several addresses they require --node, so that
 // they never fail over to a different node. Commands marked by MarkPerNode and not by MarkReading do the same.
 func MarkOneNode(cmds ...*cobra.Command) { mark(oneNode, "true", cmds) }
+
+// MarkAnyOneNode marks commands that read from one node and cannot run on all nodes. Unlike MarkOneNode, it allows a failover.
+func MarkAnyOneNode(cmds ...*cobra.Command) { mark(anyOneNode, "true", cmds) }
 
 // MarkOffline marks commands that need no broker. They do not get --node.
 func MarkOffline(cmds ...*cobra.Command) { mark(offline, "true", cmds) }

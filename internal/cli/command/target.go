@@ -27,6 +27,9 @@ func (f *Factory) Conn(ctx context.Context) (grpc.ClientConnInterface, error) {
 	if f.Node != "" {
 		conn = target{conn, f.Node}
 	}
+	if f.DryRun {
+		conn = dryRunConn{conn}
+	}
 	if f.result != nil {
 		conn = recordingConn{conn, f.result}
 	}
@@ -83,7 +86,7 @@ func Complete(candidates func(context.Context) []string) cobra.CompletionFunc {
 	}
 }
 
-// Equip adds --node, --all, --watch and --wide to the commands below root, according to their marks, and wraps their
+// Equip adds --node, --all-nodes, --dry-run, --watch and --wide to the commands below root, according to their marks, and wraps their
 // run functions to implement these flags. Call it once, on the complete tree. It never replaces a flag or shorthand
 // that a command defines itself.
 func (f *Factory) Equip(root *cobra.Command) {
@@ -94,6 +97,9 @@ func (f *Factory) Equip(root *cobra.Command) {
 		}
 		if cmd.Annotations[offline] == "" {
 			f.addFlags(cmd)
+		}
+		if cmd.Annotations[changing] != "" {
+			cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "report what would change, without changing it")
 		}
 		f.wrapRun(cmd)
 	}
@@ -106,8 +112,10 @@ func (f *Factory) addFlags(cmd *cobra.Command) {
 	}
 	kv.CompleteFlag(cmd, "node", Complete(f.NodeNames()))
 	if cmd.Annotations[perNode] != "" && fs.Lookup("all") == nil {
-		fs.BoolVarP(&f.All, "all", freeLetter(cmd, "a"), false, "run the command on every node")
+		fs.BoolVarP(&f.All, "all", freeLetter(cmd, "a"), false, "the same as --all-nodes")
 	}
+	fs.BoolVar(&f.AllNodes, "all-nodes", false, "run the command on every node")
+	fs.Lookup("all-nodes").Hidden = cmd.Annotations[perNode] == "" // elsewhere it is the default, or refused
 	if cmd.Annotations[reading] != "" && fs.Lookup("watch") == nil {
 		fs.DurationVar(&f.Watch, "watch", 0, "repeat the command at this interval until you press Ctrl-C")
 		kv.Optional(fs.Lookup("watch"), DefaultWatch.String())
@@ -120,6 +128,9 @@ func (f *Factory) addFlags(cmd *cobra.Command) {
 func (f *Factory) wrapRun(cmd *cobra.Command) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, words []string) error {
+		if err := f.applyAllNodes(cmd); err != nil {
+			return err
+		}
 		f.hidden = strings.Split(cmd.Annotations[wide], ",")
 		f.isNodeImplied = isNodeImplied(cmd)
 		once := func() error { return run(cmd, words) }
@@ -139,6 +150,21 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 		}
 		return once()
 	}
+}
+
+// applyAllNodes makes a command cover every node if --all-nodes is set. Commands without a mark always do.
+func (f *Factory) applyAllNodes(cmd *cobra.Command) error {
+	switch node := cmd.Flag("node"); {
+	case !f.AllNodes:
+		return nil
+	case cmd.Annotations[oneNode] != "" || cmd.Annotations[anyOneNode] != "":
+		return Usage("this command works on one node at a time, so it cannot be used with --all-nodes")
+	case node.Changed && node.NoOptDefVal != kv.Column:
+		return Usage("--all-nodes and --node cannot be used together")
+	case cmd.Annotations[perNode] != "":
+		return cmd.Flags().Set("all", "true")
+	}
+	return nil
 }
 
 // isNodeImplied reports whether cmd would change or judge whichever node it is connected to.
@@ -167,6 +193,8 @@ type merged struct {
 	node  string
 	whole *output.Table
 	parts int
+	// reportsChanges is set if the command has called SetChanged, and changed if it has changed any node.
+	reportsChanges, changed bool
 }
 
 // table returns the present member's part of the whole table. Columns are those
@@ -195,7 +223,7 @@ func (m *merged) heading(w io.Writer) {
 }
 
 // runOnAllNodes runs a command on each node in turn and merges the output. Its error names the nodes that failed. If
-// all of them failed, it returns the first error.
+// all of them failed, it returns the error of the first node that could be reached.
 func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 	names, err := f.Members(ctx)
 	if err != nil {
@@ -222,11 +250,14 @@ func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 			return err
 		}
 		failed = append(failed, name+" ("+explain(err, f.Name).Message+")")
-		if first == nil {
+		if first == nil || ExitCode(first) == ExitUnreachable {
 			first = err
 		}
 	}
 	f.SetField("nodes", results)
+	if m.reportsChanges {
+		f.SetChanged(m.changed)
+	}
 	if len(failed) == len(names) {
 		return first
 	}

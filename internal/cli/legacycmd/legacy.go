@@ -188,6 +188,7 @@ func newAdd(f *command.Factory) *cobra.Command {
 			return []string{"0", "1", "2"}
 		}})
 	cmd.Flags().StringVarP(&mountpoint, "mountpoint", "m", "", "mountpoint of the client")
+	command.MarkChanging(cmd)
 	return cmd
 }
 

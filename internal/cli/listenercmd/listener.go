@@ -117,6 +117,7 @@ func (c on) command(f *command.Factory, runF func(context.Context, options) erro
 	if c.question != "" {
 		command.MarkDestructive(cmd)
 	}
+	command.MarkChanging(cmd)
 	return cmd
 }
 

@@ -102,7 +102,8 @@ func newStart(f *command.Factory, runF func(context.Context, startOptions) error
 		}
 		fs.String(s.name, "", s.usage)
 	}
-	command.MarkOneNode(cmd)
+	command.MarkPerNode(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 

@@ -92,6 +92,7 @@ func newLevel(f *command.Factory, runF func(context.Context, levelOptions) error
 			Complete: func(context.Context) []string { return levels },
 		})
 	command.MarkPerNode(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 

@@ -72,6 +72,7 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesReques
 	fs.BoolVarP(&o.all, "all", "a", true, "include all nodes, unless --node selects one")
 	command.MarkReading(cmd)
 	command.MarkWide(cmd, "mountpoint", "partial", "last")
+	command.MarkPerNode(cmd)
 	return cmd
 }
 

@@ -48,8 +48,9 @@ func NewPub(f *command.Factory) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return f.Summary(command.Tense(req.GetDryRun(), "Published", "Would publish")+" 1 message of "+command.Count(resp.GetBytes(), "byte", "bytes"),
-				command.Figure{Name: "bytes", Value: resp.GetBytes()}, command.Figure{Name: "dry_run", Value: req.GetDryRun()})
+			f.SetChanged(true)
+			return f.Summary(command.Tense(f.DryRun, "Published", "Would publish")+" 1 message of "+command.Count(resp.GetBytes(), "byte", "bytes"),
+				command.Figure{Name: "bytes", Value: resp.GetBytes()}, command.Figure{Name: "dry_run", Value: f.DryRun})
 		},
 	}
 	kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of the message", Value: &req.Topic, Required: true},
@@ -59,7 +60,7 @@ func NewPub(f *command.Factory) *cobra.Command {
 	fs.BoolVarP(&req.Retain, "retain", "r", false, "make it the retained message of the topic")
 	fs.StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the topic")
 	fs.BoolVar(&fromStdin, "stdin", false, "read the payload from standard input")
-	command.AddDryRun(cmd, &req.DryRun)
+	command.MarkChanging(cmd)
 	return cmd
 }
 

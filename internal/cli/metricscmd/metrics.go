@@ -65,6 +65,7 @@ func newShow(f *command.Factory) *cobra.Command {
 			"  mqadmin metrics show --format prometheus",
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeNames(f),
+		PreRun:            func(*cobra.Command, []string) { f.AllNodes = f.AllNodes && !o.sum }, // a sum already covers all nodes
 		RunE: func(cmd *cobra.Command, words []string) error {
 			o.names = words
 			return show(cmd.Context(), f, o)
@@ -244,6 +245,7 @@ func newReset(f *command.Factory, runF func(context.Context) error) *cobra.Comma
 		},
 	}
 	command.MarkPerNode(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 

@@ -47,7 +47,6 @@ func (t *tally) done() int {
 type importer struct {
 	f         *command.Factory
 	conn      grpc.ClientConnInterface
-	dryRun    bool
 	members   []string // that run; sessions are spread over them
 	clusterID string
 	progress  *command.Progress
@@ -62,12 +61,12 @@ type importer struct {
 
 // newImporter connects to the cluster. It fails for callers without the role, before VerneMQ is
 // read for minutes.
-func newImporter(ctx context.Context, f *command.Factory, dryRun bool) (*importer, error) {
+func newImporter(ctx context.Context, f *command.Factory) (*importer, error) {
 	conn, err := f.Conn(ctx)
 	if err != nil {
 		return nil, err
 	}
-	in := &importer{f: f, conn: conn, dryRun: dryRun}
+	in := &importer{f: f, conn: conn}
 	ctx, cancel := f.Context(ctx)
 	defer cancel()
 	if _, err := pb.NewSessionServiceClient(conn).ImportSession(ctx, &pb.ImportSessionRequest{ClientId: "mqadmin-migrate", ValidateOnly: true}); err != nil {
@@ -174,7 +173,7 @@ func (in *importer) sessions(ctx context.Context, list []*session) error {
 }
 
 func (in *importer) session(ctx context.Context, t *tally, s *session, node string) error {
-	req := &pb.ImportSessionRequest{ClientId: s.id.ClientID, Mountpoint: s.id.Mountpoint, ValidateOnly: in.dryRun}
+	req := &pb.ImportSessionRequest{ClientId: s.id.ClientID, Mountpoint: s.id.Mountpoint}
 	for _, sub := range s.subs {
 		req.Subscriptions = append(req.Subscriptions, &pb.ImportedSubscription{
 			Topic: sub.Filter, Qos: uint32(sub.QoS), NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
@@ -193,9 +192,10 @@ func (in *importer) session(ctx context.Context, t *tally, s *session, node stri
 func (in *importer) summarize(o *options, sessions []*session) error {
 	in.f.DropResponse()
 	table := in.f.Table("Kind", "Created", "Updated", "Unchanged", "Kept", "Failed")
-	failed, kept := 0, 0
+	failed, kept, changed := 0, 0, 0
 	for _, t := range in.tallies {
 		failed += t.failed
+		changed += t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_CREATED] + t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_UPDATED]
 		kept += t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_KEPT]
 		if err := table.Row(t.kind, t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_CREATED], t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_UPDATED],
 			t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_UNCHANGED], t.outcomes[pb.ImportOutcome_IMPORT_OUTCOME_KEPT], t.failed); err != nil {
@@ -208,8 +208,10 @@ func (in *importer) summarize(o *options, sessions []*session) error {
 	for _, n := range in.notes {
 		in.f.Note("%s", n)
 	}
-	if o.dryRun {
+	if in.f.SetChanged(changed > 0); in.f.DryRun {
 		in.f.Note("this was a dry run; nothing was changed")
+	} else if changed == 0 {
+		in.f.Note("note: nothing changed")
 	}
 	if kept > 0 {
 		in.f.Note("note: %d items were not overwritten, because clients have changed them in this cluster", kept)

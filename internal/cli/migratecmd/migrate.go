@@ -31,7 +31,6 @@ type options struct {
 	mountpoint, clientID string
 	topics               []string
 	credentials, ca      string
-	dryRun               bool
 }
 
 // New returns the command "migrate".
@@ -75,10 +74,10 @@ func newMigrate(f *command.Factory, runF func(context.Context, *options) error) 
 	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the VerneMQ listener; retained messages are imported into it")
 	fs.StringVar(&o.credentials, "credentials", "", "file that contains username, password and api-key")
 	fs.StringVar(&o.ca, "vernemq-cacert", "", "CA certificate file for verifying VerneMQ (default: the system's CAs)")
-	fs.BoolVar(&o.dryRun, "dry-run", false, "report what would be imported, without changing anything")
 	kv.CompleteFlag(cmd, "only", cobra.FixedCompletions([]string{onlyRetained, onlySessions}, cobra.ShellCompDirectiveNoFileComp))
 	kv.CompleteFlag(cmd, "topic", cobra.NoFileCompletions)
 	kv.CompleteFlag(cmd, "mountpoint", cobra.NoFileCompletions)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -139,7 +138,7 @@ func (o *options) listener() (address string, tls bool) {
 func run(ctx context.Context, f *command.Factory, o *options) error {
 	ctx, cancel := f.LongContext(ctx)
 	defer cancel()
-	in, err := newImporter(ctx, f, o.dryRun)
+	in, err := newImporter(ctx, f)
 	if err != nil {
 		return err
 	}

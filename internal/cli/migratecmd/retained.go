@@ -85,7 +85,7 @@ func (in *importer) importMessage(ctx context.Context, t *tally, mountpoint stri
 	// of the subscription: 2 has the same effect here.
 	resp, err := pb.NewRetainServiceClient(in.conn).ImportRetained(ctx, &pb.ImportRetainedRequest{
 		Topic: m.Topic, Mountpoint: mountpoint, Payload: m.Payload, Qos: 2, Expiry: m.Expiry,
-		Properties: convertProperties(m.Properties), ValidateOnly: in.dryRun,
+		Properties: convertProperties(m.Properties),
 	})
 	return in.count(t, m.Topic, resp.GetOutcome(), err)
 }

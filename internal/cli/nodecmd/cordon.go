@@ -26,6 +26,7 @@ func newCordon(f *command.Factory) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			f.SetChanged(r.GetChanged())
 			text := "Nothing changed: " + r.GetNode() + " is already cordoned"
 			if r.GetChanged() {
 				text = command.Tense(r.GetDryRun(), "Cordoned ", "Would cordon ") + r.GetNode()
@@ -34,7 +35,7 @@ func newCordon(f *command.Factory) *cobra.Command {
 				append(listFigures(r), command.Figure{Name: "clients", Value: r.GetClients()})...)
 		},
 	}
-	command.AddDryRun(cmd, &req.DryRun)
+	command.MarkChanging(cmd)
 	command.MarkOneNode(cmd)
 	return cmd
 }
@@ -63,6 +64,7 @@ func newUncordon(f *command.Factory) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			f.SetChanged(r.GetChanged())
 			text := "Nothing changed: " + r.GetNode() + " is not cordoned"
 			if r.GetChanged() {
 				text = command.Tense(r.GetDryRun(), "Uncordoned ", "Would uncordon ") + r.GetNode()
@@ -71,8 +73,8 @@ func newUncordon(f *command.Factory) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&req.Standalone, "standalone", false, "let a node that was removed from its cluster serve clients on its own")
-	command.AddDryRun(cmd, &req.DryRun)
-	command.MarkOneNode(cmd)
+	command.MarkChanging(cmd)
+	command.MarkPerNode(cmd)
 	return cmd
 }
 
@@ -94,23 +96,21 @@ func newDrain(f *command.Factory) *cobra.Command {
 	}
 	cmd.Flags().Uint32Var(&req.Rate, "rate", 0, "clients to disconnect per second (default 500)")
 	cmd.Flags().StringVar(&req.Redirect, "redirect", "", "address that MQTT 5 clients are told to use instead")
-	command.AddDryRun(cmd, &req.DryRun)
 	command.MarkDestructive(cmd)
 	command.MarkOneNode(cmd)
 	return cmd
 }
 
 func drain(ctx context.Context, f *command.Factory, req *pb.DrainNodeRequest) error {
-	if !req.GetDryRun() {
-		if err := f.Confirm("The node will refuse new clients and disconnect all of its clients. Continue?"); err != nil {
-			return err
-		}
+	if err := f.Confirm("The node will refuse new clients and disconnect all of its clients. Continue?"); err != nil {
+		return err
 	}
 	resp, err := command.RunJob(ctx, f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.DrainNode, req, command.ShowSessions)
 	if err != nil {
 		return err
 	}
 	r := resp.GetResult()
+	f.SetChanged(r.GetChanged())
 	text := "Nothing changed: " + r.GetNode() + " is cordoned and has no clients"
 	if r.GetChanged() {
 		text = fmt.Sprintf(command.Tense(r.GetDryRun(), "Drained %s: disconnected %s", "Would drain %s and disconnect %s"),

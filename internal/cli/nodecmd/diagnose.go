@@ -58,6 +58,7 @@ func newProfile(f *command.Factory, runF func(context.Context, diagnosis) error)
 		kv.Arg{Key: "kind", Usage: "type of profile", Value: &o.kind, Required: true, Bare: true, Enum: []string{"cpu", "heap", "goroutines"}},
 		kv.Arg{Key: "file", Usage: "output file, or - for standard output (default: a name with the type and time)", Value: &o.file})
 	cmd.Flags().DurationVar(&o.duration, "for", 30*time.Second, "duration of a cpu profile")
+	command.MarkAnyOneNode(cmd)
 	return cmd
 }
 
@@ -106,6 +107,7 @@ func newReport(f *command.Factory, runF func(context.Context, diagnosis) error) 
 	}
 	kv.Bind(cmd, kv.Arg{Key: "file", Usage: "output file, or - for standard output (default: a name with the time)", Value: &o.file})
 	cmd.Flags().DurationVar(&o.duration, "for", 5*time.Second, "duration of the CPU profile; 0 omits it")
+	command.MarkAnyOneNode(cmd)
 	return cmd
 }
 

@@ -29,8 +29,9 @@ func newStatus(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Print the main statistics of a node",
-		Long: "Prints how many sessions, subscriptions and retained messages the node has. The command also prints\n" +
-			"the node's message and queue counters, which count from the start of the node.",
+		Long: "Prints how many sessions and subscriptions the node has. The command also prints the node's message and\n" +
+			"queue counters, which count from the start of the node. Every node has a copy of all retained messages,\n" +
+			"so num_retained is the same on all nodes.",
 		Example: "  mqadmin node status",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -46,7 +47,7 @@ func newStatus(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 }
 
 func status(ctx context.Context, f *command.Factory) error {
-	s, err := command.Ask(ctx, f, pb.NewNodeServiceClient, pb.NodeServiceClient.GetNodeStatus, &pb.GetNodeStatusRequest{})
+	s, err := command.Ask(ctx, f, pb.NewNodeServiceClient, pb.NodeServiceClient.GetNodeStatus, &pb.GetNodeStatusRequest{OwnSubscriptions: true})
 	if err != nil {
 		return err
 	}

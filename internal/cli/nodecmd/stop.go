@@ -48,10 +48,11 @@ func stop(ctx context.Context, f *command.Factory) error {
 	if err := f.Confirm(fmt.Sprintf("%s will disconnect %d clients and stop. Continue?", st.GetNode(), st.GetNumOnline())); err != nil {
 		return err
 	}
-	if _, err := client.StopNode(ctx, &pb.StopNodeRequest{}); err != nil {
+	resp, err := client.StopNode(ctx, &pb.StopNodeRequest{})
+	if err != nil {
 		return err
 	}
-	return f.Done("Done")
+	return f.Changed("Done", command.Counts{"nodes_stopped": 1, "connections_closed": uint64(resp.GetSessions())})
 }
 
 func newStart(f *command.Factory, runF func(context.Context) error) *cobra.Command {
@@ -69,6 +70,8 @@ func newStart(f *command.Factory, runF func(context.Context) error) *cobra.Comma
 			return start(cmd.Context(), f)
 		},
 	}
+	command.MarkPerNode(cmd)
+	command.MarkReading(cmd)
 	return cmd
 }
 

@@ -311,7 +311,7 @@ func TestWriteSections(t *testing.T) {
 	WriteSections(&b, []Section{
 		{Title: "Clients\x1b", Columns: []string{"name", "mountpoint"}, Rows: [][]any{{"oven-12", "m"}}, Hidden: []string{"mountpoint"}},
 		{Title: "Topics", Columns: []string{"topic"}},
-	})
+	}, false)
 	want := `Clients\x1b
 +---------+
 | name    |

@@ -16,7 +16,11 @@ type Section struct {
 
 // WriteSections writes each section as a title and a table, with an empty line between sections.
 // It ignores write errors, so w must be a buffer that reports them when it is flushed.
-func WriteSections(w io.Writer, sections []Section) {
+func WriteSections(w io.Writer, sections []Section, noHeaders bool) {
+	format := Human
+	if noHeaders {
+		format = format.WithoutHeader()
+	}
 	for i, s := range sections {
 		if i > 0 {
 			fmt.Fprintln(w)
@@ -26,7 +30,7 @@ func WriteSections(w io.Writer, sections []Section) {
 			fmt.Fprintln(w, "  none")
 			continue
 		}
-		t := NewTable(w, Human, s.Columns...)
+		t := NewTable(w, format, s.Columns...)
 		t.Hide(s.Hidden...)
 		for _, row := range s.Rows {
 			_ = t.Row(row...) // rows for people are kept until Close

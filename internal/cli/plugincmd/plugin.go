@@ -176,6 +176,7 @@ func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOpt
 	if !on {
 		command.MarkDestructive(cmd)
 	}
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -200,8 +201,7 @@ func turn(ctx context.Context, f *command.Factory, name string, on bool) error {
 		return err
 	}
 	if !changed {
-		state := map[bool]string{true: "on", false: "off"}[on]
-		f.Note("note: %s was already %s", name, state)
+		return f.Unchanged("Done", name+" was already "+map[bool]string{true: "on", false: "off"}[on])
 	}
-	return f.Done("Done")
+	return f.Changed("Done", command.Counts{map[bool]string{true: "plugins_enabled", false: "plugins_disabled"}[on]: 1})
 }

@@ -54,6 +54,7 @@ func newAdd(f *command.Factory) *cobra.Command {
 		kv.Arg{Key: "token-file", Usage: "file that contains an API key", Value: &p.TokenFile},
 		kv.Arg{Key: "server-name", Usage: "name to expect in the broker's certificate", Value: &p.ServerName})
 	command.MarkOffline(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -83,14 +84,24 @@ func add(f *command.Factory, name string, p command.Profile) error {
 	if err != nil {
 		return err
 	}
+	if all.Contexts[name] == p && all.Current != "" {
+		return f.Unchanged("Done", "the context "+name+" already has these settings")
+	}
 	all.Contexts[name] = p
 	if all.Current == "" {
 		all.Current = name
 	}
-	if err := f.SaveProfiles(all); err != nil {
-		return err
+	return save(f, all, "contexts_saved")
+}
+
+// save writes the contexts, except in a dry run, and reports the change of one context.
+func save(f *command.Factory, all *command.Profiles, countKey string) error {
+	if !f.DryRun {
+		if err := f.SaveProfiles(all); err != nil {
+			return err
+		}
 	}
-	return f.Done("Done")
+	return f.Changed("Done", command.Counts{countKey: 1})
 }
 
 func newList(f *command.Factory) *cobra.Command {
@@ -132,8 +143,21 @@ func table(f *command.Factory, all *command.Profiles, names []string) error {
 	return f.CloseTable(t, "there are no contexts; to add one, run: "+f.Name+" context add")
 }
 
+// contextFunc acts on the context with the given name.
+type contextFunc func(all *command.Profiles, name string) error
+
+// requireContext makes run fail if the context does not exist.
+func requireContext(run contextFunc) contextFunc {
+	return func(all *command.Profiles, name string) error {
+		if _, ok := all.Contexts[name]; !ok {
+			return command.Usage("there is no context %q", name)
+		}
+		return run(all, name)
+	}
+}
+
 // named returns a command about one context.
-func named(f *command.Factory, cmd *cobra.Command, required bool, run func(all *command.Profiles, name string) error) *cobra.Command {
+func named(f *command.Factory, cmd *cobra.Command, required bool, run contextFunc) *cobra.Command {
 	var name string
 	cmd.RunE = func(*cobra.Command, []string) error {
 		all, err := f.LoadProfiles()
@@ -142,9 +166,6 @@ func named(f *command.Factory, cmd *cobra.Command, required bool, run func(all *
 		}
 		if name == "" {
 			name = all.Current
-		}
-		if _, ok := all.Contexts[name]; !ok {
-			return command.Usage("there is no context %q", name)
 		}
 		return run(all, name)
 	}
@@ -162,23 +183,25 @@ func newShow(f *command.Factory) *cobra.Command {
 		Short:   "Print one context, by default the current one",
 		Long:    "Prints the settings of a context. The command shows the paths of credential files, not their contents.",
 		Example: "  mqadmin context show\n  mqadmin context show prod",
-	}, false, func(all *command.Profiles, name string) error { return table(f, all, []string{name}) })
+	}, false, requireContext(func(all *command.Profiles, name string) error { return table(f, all, []string{name}) }))
 }
 
 func newUse(f *command.Factory) *cobra.Command {
-	return named(f, &cobra.Command{
+	cmd := named(f, &cobra.Command{
 		Use:   "use",
 		Short: "Make a context the current one",
 		Long: "Selects the default context, which is used by every command that does not specify a broker. To\n" +
 			"select a context for one shell only, set MQADMIN_CONTEXT instead.",
 		Example: "  mqadmin context use prod",
-	}, true, func(all *command.Profiles, name string) error {
-		all.Current = name
-		if err := f.SaveProfiles(all); err != nil {
-			return err
+	}, true, requireContext(func(all *command.Profiles, name string) error {
+		if all.Current == name {
+			return f.Unchanged("Done", name+" is already the current context")
 		}
-		return f.Done("Done")
-	})
+		all.Current = name
+		return save(f, all, "contexts_selected")
+	}))
+	command.MarkChanging(cmd)
+	return cmd
 }
 
 func newRemove(f *command.Factory) *cobra.Command {
@@ -190,6 +213,9 @@ func newRemove(f *command.Factory) *cobra.Command {
 			"select another context in its place.",
 		Example: "  mqadmin context remove prod",
 	}, true, func(all *command.Profiles, name string) error {
+		if _, ok := all.Contexts[name]; !ok {
+			return f.Unchanged("Done", fmt.Sprintf("there is no context %q", name))
+		}
 		if err := f.Confirm(fmt.Sprintf("The context %s will be removed. Continue?", name)); err != nil {
 			return err
 		}
@@ -197,10 +223,7 @@ func newRemove(f *command.Factory) *cobra.Command {
 		if all.Current == name {
 			all.Current = ""
 		}
-		if err := f.SaveProfiles(all); err != nil {
-			return err
-		}
-		return f.Done("Done")
+		return save(f, all, "contexts_removed")
 	})
 	command.MarkDestructive(cmd)
 	return cmd

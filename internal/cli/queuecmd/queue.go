@@ -120,6 +120,5 @@ func purge(ctx context.Context, f *command.Factory, req *pb.PurgeQueueRequest) e
 	if err != nil {
 		return err
 	}
-	f.Note("%s deleted", command.Count(resp.GetDeleted(), "message was", "messages were"))
-	return f.Done("Done")
+	return f.Changed("Done", command.Counts{"messages_deleted": resp.GetDeleted()})
 }

@@ -99,10 +99,7 @@ func show(ctx context.Context, f *command.Factory, o *showOptions, req *pb.ShowR
 	})
 }
 
-type deleteOptions struct {
-	topic, mountpoint string
-	dryRun            bool
-}
+type deleteOptions struct{ topic, mountpoint string }
 
 func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) error) *cobra.Command {
 	var o deleteOptions
@@ -130,7 +127,6 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 	fs := cmd.Flags()
 	fs.StringVarP(&o.topic, "topic", "t", "", "topic, or topic filter with wildcards")
 	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the topic")
-	fs.BoolVar(&o.dryRun, "dry-run", false, "report how many messages would be deleted, without deleting them")
 	kv.CompleteFlag(cmd, "mountpoint", cobra.NoFileCompletions)
 	kv.CompleteFlag(cmd, "topic", func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		return kv.Candidates(Topics(f)(cmd.Context(), typed)), cobra.ShellCompDirectiveNoFileComp
@@ -141,7 +137,7 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 
 func remove(ctx context.Context, f *command.Factory, o deleteOptions) error {
 	wild := strings.ContainsAny(o.topic, "+#")
-	if !o.dryRun {
+	if !f.DryRun {
 		if wild && !f.Yes && (!f.IO.InTTY || !f.IO.OutTTY) {
 			return command.Usage("the filter %q may match many topics, so --yes is required when there is no terminal for a prompt", o.topic)
 		}
@@ -159,22 +155,14 @@ func remove(ctx context.Context, f *command.Factory, o deleteOptions) error {
 	if err != nil {
 		return err
 	}
-	resp, err := pb.NewRetainServiceClient(conn).DeleteRetained(ctx, &pb.DeleteRetainedRequest{
-		Topic: o.topic, Mountpoint: o.mountpoint, ValidateOnly: o.dryRun,
-	})
+	resp, err := pb.NewRetainServiceClient(conn).DeleteRetained(ctx, &pb.DeleteRetainedRequest{Topic: o.topic, Mountpoint: o.mountpoint})
 	if err != nil {
 		return err
 	}
-	if o.dryRun {
-		return f.Done(command.Count(resp.GetDeleted(), "retained message", "retained messages") + " would be deleted")
+	if resp.GetDeleted() == 0 {
+		return f.Unchanged("Done", "there was no retained message")
 	}
-	switch n := resp.GetDeleted(); {
-	case n == 0:
-		f.Note("note: there was no retained message")
-	case wild:
-		f.Note("%s deleted", command.Count(n, "retained message was", "retained messages were"))
-	}
-	return f.Done("Done")
+	return f.Changed("Done", command.Counts{"retained_messages_deleted": resp.GetDeleted()})
 }
 
 func newDeleteExpired(f *command.Factory) *cobra.Command {
@@ -199,6 +187,7 @@ func newDeleteExpired(f *command.Factory) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			f.NoteChanges(command.Counts{"retained_messages_deleted": resp.GetExpired()})
 			t := f.Table("expired")
 			if err := t.Row(resp.GetExpired()); err != nil {
 				return err

@@ -38,6 +38,7 @@ func newChange(f *command.Factory, cmd *cobra.Command, loaded bool, runF, change
 	}
 	kv.Bind(cmd, path)
 	command.MarkPerNode(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 

@@ -23,7 +23,6 @@ type batchOptions struct {
 	nodes      []string
 	mountpoint string
 	cleanup    bool
-	dryRun     bool
 }
 
 func newClients(f *command.Factory, runF func(context.Context, *pb.DisconnectSessionsRequest) error) *cobra.Command {
@@ -71,13 +70,12 @@ func (o *batchOptions) bind(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the clients")
 	fs.BoolVarP(&o.cleanup, "cleanup", "c", false, "also delete the sessions, with their subscriptions and queued messages")
-	fs.BoolVar(&o.dryRun, "dry-run", false, "report how many clients would be affected, without changing anything")
 	kv.CompleteFlag(cmd, "mountpoint", cobra.NoFileCompletions)
 	command.MarkDestructive(cmd)
 }
 
 func (o *batchOptions) request() (*pb.DisconnectSessionsRequest, error) {
-	req := &pb.DisconnectSessionsRequest{Mountpoint: o.mountpoint, Cleanup: o.cleanup, ValidateOnly: o.dryRun}
+	req := &pb.DisconnectSessionsRequest{Mountpoint: o.mountpoint, Cleanup: o.cleanup}
 	if o.clientIDs != "" {
 		for id := range strings.SplitSeq(o.clientIDs, ",") {
 			if id == "" {
@@ -103,10 +101,8 @@ func (o *batchOptions) run(ctx context.Context, f *command.Factory, runF func(co
 	if runF != nil {
 		return runF(ctx, req)
 	}
-	if !o.dryRun {
-		if err := f.Confirm(question(req)); err != nil {
-			return err
-		}
+	if err := f.Confirm(question(req)); err != nil {
+		return err
 	}
 	ctx, cancel := f.LongContext(ctx)
 	defer cancel()
@@ -128,13 +124,13 @@ func (o *batchOptions) run(ctx context.Context, f *command.Factory, runF func(co
 		if err != nil {
 			return err
 		}
-		if p := resp.GetProgress(); p != nil && !o.dryRun {
+		if p := resp.GetProgress(); p != nil && !f.DryRun {
 			report.Report(fmt.Sprintf("Disconnected %d/%d", p.GetDone(), p.GetTotal()),
 				command.Bar{Name: "Disconnected", Done: int64(p.GetDone()), Total: int64(p.GetTotal())})
 		}
 		if r := resp.GetResult(); r != nil {
 			report.Close()
-			return o.finish(f, r)
+			return printResult(f, r)
 		}
 	}
 }
@@ -150,24 +146,12 @@ func question(req *pb.DisconnectSessionsRequest) string {
 	return fmt.Sprintf("This will disconnect %s. Continue?", who)
 }
 
-// finish prints the result, and then the failures.
-func (o *batchOptions) finish(f *command.Factory, r *pb.DisconnectResult) error {
+// printResult prints the result, and then the failures.
+func printResult(f *command.Factory, r *pb.DisconnectResult) error {
 	for _, id := range r.GetUnknownClientIds() {
 		f.Note("note: there was nothing to do for client id %q", id)
 	}
-	text := "Done"
-	switch {
-	case o.dryRun && o.cleanup:
-		text = command.Count(r.GetCleaned(), "session", "sessions") + " would be deleted"
-	case o.dryRun:
-		text = command.Count(r.GetDisconnected(), "connection", "connections") + " would be closed"
-	default:
-		f.Note("%s closed", command.Count(r.GetDisconnected(), "connection was", "connections were"))
-		if o.cleanup {
-			f.Note("%s deleted", command.Count(r.GetCleaned(), "session was", "sessions were"))
-		}
-	}
-	if err := f.Done(text); err != nil {
+	if err := f.Changed("Done", command.Counts{"connections_closed": r.GetDisconnected(), "sessions_deleted": r.GetCleaned()}); err != nil {
 		return err
 	}
 	if r.GetFailed() == 0 && len(r.GetFailures()) == 0 {

@@ -36,12 +36,10 @@ type bulkOptions struct {
 	filters   []*pb.Filter
 	fromStdin bool
 	rate      uint32
-	dryRun    bool
 }
 
 func (o *bulkOptions) bind(cmd *cobra.Command) {
 	cmd.Flags().Uint32Var(&o.rate, "rate", 0, "maximum number of sessions per second on each node (default 2000)")
-	command.AddDryRun(cmd, &o.dryRun)
 	command.MarkDestructive(cmd)
 }
 
@@ -54,7 +52,7 @@ func (o *bulkOptions) parse(cmd *cobra.Command, words []string) (err error) {
 
 // run completes the request with the selection, and sends it.
 func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseSessionsRequest, mountpoint string) error {
-	req.Filters, req.Rate, req.DryRun = o.filters, o.rate, o.dryRun
+	req.Filters, req.Rate, req.DryRun = o.filters, o.rate, f.DryRun
 	namesMountpoint := slices.ContainsFunc(o.filters, func(f *pb.Filter) bool { return f.GetField() == "mountpoint" })
 	if cmd.Flags().Changed("mountpoint") || (o.fromStdin || req.GetClientIds() != nil) && !namesMountpoint {
 		req.Filters = append(req.Filters, &pb.Filter{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: mountpoint})
@@ -66,7 +64,7 @@ func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseS
 			return err
 		}
 	}
-	if !o.dryRun && !f.Yes && f.IO.InTTY && f.IO.OutTTY {
+	if !f.DryRun && !f.Yes && f.IO.InTTY && f.IO.OutTTY {
 		trial := proto.CloneOf(req)
 		trial.DryRun = true
 		plan, err := closeSessions(command.Unrecorded(cmd.Context()), f, trial, parts)
@@ -81,6 +79,7 @@ func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseS
 	if err != nil {
 		return err
 	}
+	f.SetChanged(r.GetDisconnected()+r.GetDeleted() > 0)
 	f.SetField("result", command.Message{Message: r}) // the sum of all requests
 	if err := f.Summary(describeClosed(r),
 		command.Figure{Name: "disconnected", Value: r.GetDisconnected()}, command.Figure{Name: "deleted", Value: r.GetDeleted()},
@@ -112,7 +111,7 @@ func readClientIDs(in io.Reader) (parts [][]string, err error) {
 
 // closeSessions sends the request once for each part of the client ids, and adds up the results.
 func closeSessions(ctx context.Context, f *command.Factory, req *pb.CloseSessionsRequest, parts [][]string) (*pb.CloseSessionsResult, error) {
-	sum := &pb.CloseSessionsResult{DryRun: req.GetDryRun()}
+	sum := &pb.CloseSessionsResult{DryRun: f.DryRun}
 	for _, req.ClientIds = range parts {
 		resp, err := command.RunJob(ctx, f, pb.NewBulkSessionServiceClient, pb.BulkSessionServiceClient.CloseSessions, req, command.ShowSessions)
 		if err != nil {

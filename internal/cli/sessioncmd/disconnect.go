@@ -37,7 +37,7 @@ func newDisconnect(f *command.Factory, runF func(context.Context, disconnectOpti
 			if runF != nil {
 				return runF(cmd.Context(), o)
 			}
-			if bulk.filters != nil || bulk.fromStdin || bulk.dryRun {
+			if bulk.filters != nil || bulk.fromStdin || f.DryRun {
 				return bulk.run(cmd, f, o.request(), o.mountpoint)
 			}
 			return disconnect(cmd.Context(), f, o)
@@ -68,10 +68,17 @@ func disconnect(ctx context.Context, f *command.Factory, o disconnectOptions) er
 	if err != nil {
 		return err
 	}
-	if !resp.GetDisconnected() && !resp.GetCleaned() {
-		f.Note("note: there was nothing to do for client id %q", o.clientID)
+	changes := command.Counts{}
+	if resp.GetDisconnected() {
+		changes["connections_closed"] = 1
 	}
-	return f.Done("Done")
+	if resp.GetCleaned() {
+		changes["sessions_deleted"] = 1
+	}
+	if len(changes) == 0 {
+		return f.Unchanged("Done", fmt.Sprintf("there was nothing to do for client id %q", o.clientID))
+	}
+	return f.Changed("Done", changes)
 }
 
 // ClientIDs returns the completion of client ids by their beginning.

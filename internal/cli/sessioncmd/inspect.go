@@ -106,7 +106,7 @@ func (i *inspection) print(f *command.Factory) error {
 		for _, p := range i.parts {
 			list = append(list, p.Section)
 		}
-		output.WriteSections(w, list)
+		output.WriteSections(w, list, f.NoHeaders)
 	})
 }
 

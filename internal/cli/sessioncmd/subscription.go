@@ -47,16 +47,9 @@ func Subscribe(ctx context.Context, f *command.Factory, clientID, mountpoint, to
 	if err != nil || n > 2 {
 		return command.Usage("qos %q: valid values are {0|1|2}", qos)
 	}
-	resp, err := command.Ask(ctx, f, pb.NewSessionServiceClient, pb.SessionServiceClient.SubscribeSession, &pb.SubscribeSessionRequest{
+	return command.Do(ctx, f, "Done", pb.NewSessionServiceClient, pb.SessionServiceClient.SubscribeSession, &pb.SubscribeSessionRequest{
 		ClientId: clientID, Mountpoint: mountpoint, Topic: topic, Qos: uint32(n),
 	})
-	if err != nil {
-		return err
-	}
-	if resp.GetExisted() {
-		f.Note("note: replaced the client's existing subscription to %q", topic)
-	}
-	return f.Done("Done")
 }
 
 func newReauthorize(f *command.Factory, runF func(context.Context, *pb.ReauthorizeSessionRequest) error) *cobra.Command {
@@ -91,11 +84,11 @@ func reauthorize(ctx context.Context, f *command.Factory, req *pb.ReauthorizeSes
 	}
 	for what, filters := range map[string][]string{"removed": resp.GetRemoved(), "replaced": resp.GetReplaced()} {
 		if len(filters) > 0 {
-			f.Note("%s: %s", what, strings.Join(filters, ", "))
+			f.Note("%s: %s", command.Tense(f.DryRun, what, "would be "+what), strings.Join(filters, ", "))
 		}
 	}
 	if len(resp.GetRemoved())+len(resp.GetReplaced()) == 0 {
-		return f.Done("Unchanged")
+		return f.Unchanged("Unchanged", "")
 	}
-	return f.Done("Done")
+	return f.Changed("Done", command.Counts{"subscriptions_removed": uint64(len(resp.GetRemoved())), "subscriptions_replaced": uint64(len(resp.GetReplaced()))})
 }

@@ -2,6 +2,7 @@ package settingcmd
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -66,6 +67,7 @@ func newConfigShow(f *command.Factory, runF func(context.Context, configOptions)
 	cmd.Flags().StringVarP(&o.key, "key", "k", "", "select only this setting")
 	kv.CompleteFlag(cmd, "key", keyNames(f))
 	command.MarkReading(cmd)
+	command.MarkPerNode(cmd)
 	return cmd
 }
 
@@ -78,11 +80,18 @@ func configShow(ctx context.Context, f *command.Factory, o configOptions) error 
 	if err != nil {
 		return err
 	}
-	t := f.Table("Config", "Env", "Node", "Global", "Origin")
+	columns := []string{"Config", "Env", "Node", "Global", "Origin"}
+	if f.All { // the usual column Node has the values here
+		columns = slices.Insert(columns, 0, "node")
+	}
+	t := f.Table(columns...)
 	for _, n := range resp.GetNodes() {
 		for _, s := range n.GetSettings() {
 			row := []any{s.GetKey(), nil, nil, nil, s.GetPlace()}
 			row[column(s.GetOrigin())] = s.GetValue()
+			if f.All {
+				row = slices.Insert(row, 0, any(n.GetNode()))
+			}
 			if err := t.Row(row...); err != nil {
 				return err
 			}
@@ -138,7 +147,7 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 	fs.BoolVar(&o.global, "global", false, "reset only changes made with \"set --all\"")
 	o.bind(f, cmd)
 	command.MarkDestructive(cmd)
-	command.MarkOneNode(cmd)
+	command.MarkPerNode(cmd)
 	return cmd
 }
 
@@ -163,7 +172,7 @@ func configReset(ctx context.Context, f *command.Factory, o configOptions) error
 	if !all && !o.local {
 		noteShared(command.Unrecorded(ctx), f, client, o)
 	}
-	return changed(f, resp.GetNodes(), all, "reset")
+	return changed(f, resp.GetNodes(), all, command.Tense(f.DryRun, "reset", "would be reset"))
 }
 
 // noteShared names the selected settings that stay, because they were set on every member.

@@ -69,7 +69,7 @@ func newConfigReload(f *command.Factory) *cobra.Command {
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return reloadConfig(cmd.Context(), f, req) },
 	}
-	command.AddDryRun(cmd, &req.DryRun)
+	command.MarkChanging(cmd)
 	command.MarkPerNode(cmd)
 	return cmd
 }
@@ -79,6 +79,7 @@ func reloadConfig(ctx context.Context, f *command.Factory, req *pb.ReloadConfigR
 	if err != nil {
 		return err
 	}
+	f.SetChanged(len(resp.GetApplied()) > 0)
 	restarts := 0
 	for _, d := range resp.GetPending() {
 		if d.GetNeeds() == "restart" {
@@ -86,15 +87,15 @@ func reloadConfig(ctx context.Context, f *command.Factory, req *pb.ReloadConfigR
 			f.Note("warning: %s must be restarted to apply %s = %s", d.GetNode(), d.GetKey(), d.GetFileValue())
 		}
 	}
-	text := command.Tense(req.GetDryRun(), "No setting changed", "No setting would change")
+	text := command.Tense(f.DryRun, "No setting changed", "No setting would change")
 	for i, d := range resp.GetApplied() {
 		if text += ", "; i == 0 {
-			text = command.Tense(req.GetDryRun(), "Changed ", "Would change ") + command.Count(len(resp.GetApplied()), "setting", "settings") + ": "
+			text = command.Tense(f.DryRun, "Changed ", "Would change ") + command.Count(len(resp.GetApplied()), "setting", "settings") + ": "
 		}
 		text += fmt.Sprintf("%s = %s", d.GetKey(), d.GetFileValue())
 	}
 	err = f.Summary(text, command.Figure{Name: "changed", Value: len(resp.GetApplied())}, command.Figure{Name: "need_restart", Value: restarts},
-		command.Figure{Name: "dry_run", Value: req.GetDryRun()})
+		command.Figure{Name: "dry_run", Value: f.DryRun})
 	if err == nil && resp.GetFileError() != "" {
 		return command.Partial("some files could not be reloaded, so their previous contents stay in use: %s", resp.GetFileError())
 	}

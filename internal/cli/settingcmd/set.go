@@ -16,7 +16,6 @@ import (
 type setOptions struct {
 	scope
 	changes []*pb.SettingChange
-	dryRun  bool
 }
 
 func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *cobra.Command {
@@ -49,9 +48,8 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 		},
 	}
 	o.bind(f, cmd)
-	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "validate the values without changing anything")
 	command.MarkDestructive(cmd)
-	command.MarkOneNode(cmd)
+	command.MarkPerNode(cmd)
 	return cmd
 }
 
@@ -84,28 +82,25 @@ func parse(words []string) ([]*pb.SettingChange, error) {
 }
 
 func set(ctx context.Context, f *command.Factory, o setOptions) error {
-	if o.all && !o.dryRun {
+	if o.all {
 		if err := f.Confirm(fmt.Sprintf("%d settings will change on every node. Continue?", len(o.changes))); err != nil {
 			return err
 		}
 	}
 	resp, err := command.Ask(ctx, f, pb.NewSettingServiceClient, pb.SettingServiceClient.SetSettings, &pb.SetSettingsRequest{
-		Changes: o.changes, Node: o.node, All: o.all, ValidateOnly: o.dryRun,
+		Changes: o.changes, Node: o.node, All: o.all,
 	})
 	if err != nil {
 		return err
 	}
-	verb := "set"
-	if o.dryRun {
-		verb = "would be set"
-	}
-	return changed(f, resp.GetNodes(), o.all, verb)
+	return changed(f, resp.GetNodes(), o.all, command.Tense(f.DryRun, "set", "would be set"))
 }
 
 // changed prints the results of changed settings: a sentence for each, as vmq-admin does, or for
 // several members a table.
 func changed(f *command.Factory, nodes []*pb.NodeSettingsChanged, all bool, verb string) error {
 	notes(f, nodes)
+	f.NoteChanges(command.Counts{"settings_changed": countChanged(nodes)})
 	if !all {
 		var lines []string
 		for _, n := range nodes {
@@ -142,6 +137,19 @@ func changed(f *command.Factory, nodes []*pb.NodeSettingsChanged, all bool, verb
 		return command.Partial("%d of %d nodes did not apply the change", failed, len(nodes))
 	}
 	return nil
+}
+
+// countChanged returns the number of settings that have changed on at least one node.
+func countChanged(nodes []*pb.NodeSettingsChanged) uint64 {
+	keys := map[string]bool{}
+	for _, n := range nodes {
+		for _, c := range n.GetChanges() {
+			if !c.GetUnchanged() {
+				keys[c.GetKey()] = true
+			}
+		}
+	}
+	return uint64(len(keys))
 }
 
 func sentence(c *pb.SettingChanged, verb string) string {

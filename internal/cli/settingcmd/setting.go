@@ -35,7 +35,7 @@ type scope struct {
 func (s *scope) bind(f *command.Factory, cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVarP(&s.node, "node", "n", "", "apply the command to this node instead of the connected one")
-	fs.BoolVarP(&s.all, "all", "a", false, "apply the command to every node")
+	fs.BoolVarP(&s.all, "all", "a", false, "the same as --all-nodes")
 	kv.CompleteFlag(cmd, "node", command.Complete(f.NodeNames()))
 }
 

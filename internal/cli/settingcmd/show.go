@@ -41,6 +41,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	}
 	o.bind(f, cmd)
 	command.MarkReading(cmd)
+	command.MarkPerNode(cmd)
 	return cmd
 }
 
@@ -82,7 +83,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 }
 
 func newDescribe(f *command.Factory, runF func(context.Context, []string) error) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "describe <key>...",
 		Short: "Explain settings",
 		Long: "Shows the purpose of a setting, its valid values and its default. The command also shows when a\n" +
@@ -99,6 +100,9 @@ func newDescribe(f *command.Factory, runF func(context.Context, []string) error)
 			return describe(cmd.Context(), f, words)
 		},
 	}
+	command.MarkPerNode(cmd)
+	command.MarkReading(cmd)
+	return cmd
 }
 
 func describe(ctx context.Context, f *command.Factory, keys []string) error {

@@ -159,6 +159,7 @@ func newReload(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 		},
 	}
 	command.MarkPerNode(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -168,7 +169,8 @@ func reload(ctx context.Context, f *command.Factory) error {
 		return err
 	}
 	if err := failed(resp.GetFailures()); err != nil {
+		f.SetChanged(resp.GetEffect().GetChanged())
 		return err
 	}
-	return f.Done("Done")
+	return f.PrintEffect("Done", resp.GetEffect(), nil)
 }

@@ -71,7 +71,7 @@ func queueRows(r *pb.ShowActivityResponse) (rows [][]any) {
 }
 
 // writeAll writes all tables in the human format.
-func writeAll(w io.Writer, r *pb.ShowActivityResponse) {
+func writeAll(w io.Writer, r *pb.ShowActivityResponse, noHeaders bool) {
 	var list []output.Section
 	for _, s := range sections() {
 		t := output.Section{Title: s.title, Columns: s.columns, Rows: s.rows(r)}
@@ -80,7 +80,7 @@ func writeAll(w io.Writer, r *pb.ShowActivityResponse) {
 		}
 		list = append(list, t)
 	}
-	output.WriteSections(w, list)
+	output.WriteSections(w, list, noHeaders)
 }
 
 // hasMountpoint reports whether any row is of another namespace than the default one.

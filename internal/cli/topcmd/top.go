@@ -81,7 +81,7 @@ func printOnce(ctx context.Context, f *command.Factory, o *options) error {
 		return err
 	}
 	if f.OutputFormat() == output.Human && o.show == "" {
-		err = f.Lines(func(w io.Writer) { writeAll(w, resp) })
+		err = f.Lines(func(w io.Writer) { writeAll(w, resp, f.NoHeaders) })
 	} else {
 		s := sections()[0]
 		for _, other := range sections() {

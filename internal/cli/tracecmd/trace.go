@@ -202,6 +202,7 @@ func newStopAll(f *command.Factory, runF func(context.Context) error) *cobra.Com
 		},
 	}
 	command.MarkPerNode(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -211,7 +212,7 @@ func stopAll(ctx context.Context, f *command.Factory) error {
 		return err
 	}
 	if resp.GetStopped() == 0 {
-		f.Note("note: no trace was running")
+		return f.Unchanged("Done", "no trace was running")
 	}
-	return f.Done("Done")
+	return f.Changed("Done", command.Counts{"traces_stopped": uint64(resp.GetStopped())})
 }

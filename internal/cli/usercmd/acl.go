@@ -60,7 +60,7 @@ func newAddRule(f *command.Factory) *cobra.Command {
 		kv.Arg{Key: "topic", Usage: "topic filter", Value: &req.Topic, Required: true},
 		kv.Arg{Key: "access", Usage: "the access that the rule grants", Value: &req.Access, Required: true, Enum: []string{"read", "write", "readwrite"}})
 	addAllClientsFlag(cmd, &req.AllClients)
-	addDryRunFlag(cmd, &req.DryRun)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -78,7 +78,7 @@ func newDeleteRule(f *command.Factory) *cobra.Command {
 				return err
 			}
 			question := fmt.Sprintf("Delete the rule for %s on %s? Subscriptions that need it will be removed.", describeSubject(req.GetUser()), req.GetTopic())
-			if err := confirm(f, req.GetDryRun(), question); err != nil {
+			if err := f.Confirm(question); err != nil {
 				return err
 			}
 			return change(cmd.Context(), f, pb.UserServiceClient.DeleteRule, req)
@@ -86,7 +86,6 @@ func newDeleteRule(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, userArg(f, &req.User), kv.Arg{Key: "topic", Usage: "topic filter of the rule", Value: &req.Topic, Required: true})
 	addAllClientsFlag(cmd, &req.AllClients)
-	addDryRunFlag(cmd, &req.DryRun)
 	command.MarkDestructive(cmd)
 	return cmd
 }

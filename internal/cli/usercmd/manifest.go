@@ -115,7 +115,6 @@ func newApply(f *command.Factory) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return apply(cmd.Context(), f, o) },
 	}
 	o.addFlags(cmd, "delete the entries that the file does not list")
-	addDryRunFlag(cmd, &o.dryRun)
 	command.MarkDestructive(cmd)
 	return cmd
 }
@@ -126,7 +125,7 @@ func apply(ctx context.Context, f *command.Factory, o applyOptions) error {
 		return err
 	}
 	if o.prune {
-		if err := confirm(f, o.dryRun, "Apply the file, and delete the entries that it does not list?"); err != nil {
+		if err := f.Confirm("Apply the file, and delete the entries that it does not list?"); err != nil {
 			return err
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
@@ -12,18 +11,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
-
-func addDryRunFlag(cmd *cobra.Command, dryRun *bool) {
-	cmd.Flags().BoolVar(dryRun, "dry-run", false, "report what would change, without changing it")
-}
-
-// confirm asks before a deletion, except in a dry run.
-func confirm(f *command.Factory, dryRun bool, question string) error {
-	if dryRun {
-		return nil
-	}
-	return f.Confirm(question)
-}
 
 // reporter is a response with a report of changes.
 type reporter interface {
@@ -72,6 +59,7 @@ func printWarnings(f *command.Factory, r *pb.ChangeReport) {
 // printReport prints a sentence for people, and a row for each kind of entries in the other formats.
 func printReport(f *command.Factory, r *pb.ChangeReport) error {
 	printWarnings(f, r)
+	f.SetChanged(r.GetChanged())
 	if f.OutputFormat() == output.Human {
 		return f.Done(summarize(r))
 	}

@@ -63,7 +63,7 @@ func newAdd(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, kv.Arg{Key: "name", Usage: "user name", Value: &req.Name, Required: true, Bare: true})
 	addPasswordFlag(cmd, &fromStdin)
-	addDryRunFlag(cmd, &req.DryRun)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -84,7 +84,7 @@ func newPasswd(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, nameArg(f, &req.Name, true))
 	addPasswordFlag(cmd, &fromStdin)
-	addDryRunFlag(cmd, &req.DryRun)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -98,14 +98,13 @@ func newDelete(f *command.Factory) *cobra.Command {
 		Example: "  mqadmin user delete name=ann --dry-run\n  mqadmin user delete name=ann",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			question := fmt.Sprintf("Delete user %s and the user's rules? The user's clients will be disconnected.", req.GetName())
-			if err := confirm(f, req.GetDryRun(), question); err != nil {
+			if err := f.Confirm(question); err != nil {
 				return err
 			}
 			return change(cmd.Context(), f, pb.UserServiceClient.DeleteUser, req)
 		},
 	}
 	kv.Bind(cmd, nameArg(f, &req.Name, true))
-	addDryRunFlag(cmd, &req.DryRun)
 	command.MarkDestructive(cmd)
 	return cmd
 }
@@ -152,7 +151,6 @@ func showUsers(ctx context.Context, f *command.Factory, name string) error {
 
 func newImport(f *command.Factory) *cobra.Command {
 	var passwordFile, aclFile string
-	first := &pb.ImportUsersRequest{}
 	cmd := &cobra.Command{
 		Use:   "import",
 		Short: "Copy a password file and an ACL file into the cluster",
@@ -171,17 +169,17 @@ func newImport(f *command.Factory) *cobra.Command {
 			case passwordFile == stdinName && aclFile == stdinName:
 				return command.Usage("only one of the files can be standard input")
 			}
-			return importFiles(cmd.Context(), f, first, passwordFile, aclFile)
+			return importFiles(cmd.Context(), f, passwordFile, aclFile)
 		},
 	}
 	kv.Bind(cmd,
 		kv.Arg{Key: "password-file", Usage: "path of a password file", Value: &passwordFile},
 		kv.Arg{Key: "acl-file", Usage: "path of an ACL file", Value: &aclFile})
-	addDryRunFlag(cmd, &first.DryRun)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
-func importFiles(ctx context.Context, f *command.Factory, first *pb.ImportUsersRequest, passwordFile, aclFile string) error {
+func importFiles(ctx context.Context, f *command.Factory, passwordFile, aclFile string) error {
 	passwords, err := readParts(f, passwordFile)
 	if err != nil {
 		return err
@@ -190,7 +188,7 @@ func importFiles(ctx context.Context, f *command.Factory, first *pb.ImportUsersR
 	if err != nil {
 		return err
 	}
-	requests := []*pb.ImportUsersRequest{first}
+	requests := []*pb.ImportUsersRequest{{DryRun: f.DryRun}}
 	for _, part := range passwords {
 		requests = append(requests, &pb.ImportUsersRequest{PasswordFile: part})
 	}

@@ -37,24 +37,15 @@ func newCacheShow(f *command.Factory, runF func(context.Context, bool) error) *c
 	cmd.Flags().BoolVar(&reset, "reset", false, "reset hits and misses to 0 instead of printing them")
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 
 func showCache(ctx context.Context, f *command.Factory, reset bool) error {
-	ctx, cancel := f.Context(ctx)
-	defer cancel()
-	conn, err := f.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	client := pb.NewWebhookServiceClient(conn)
 	if reset {
-		if _, err := client.ResetWebhookCacheStats(ctx, &pb.ResetWebhookCacheStatsRequest{}); err != nil {
-			return err
-		}
-		return f.Done("Done")
+		return command.Do(ctx, f, "Done", pb.NewWebhookServiceClient, pb.WebhookServiceClient.ResetWebhookCacheStats, &pb.ResetWebhookCacheStatsRequest{})
 	}
-	resp, err := client.ShowWebhookCache(ctx, &pb.ShowWebhookCacheRequest{})
+	resp, err := command.Ask(ctx, f, pb.NewWebhookServiceClient, pb.WebhookServiceClient.ShowWebhookCache, &pb.ShowWebhookCacheRequest{})
 	if err != nil {
 		return err
 	}
@@ -88,6 +79,7 @@ func newCacheClear(f *command.Factory, runF func(context.Context, clearOptions) 
 	}
 	kv.Bind(cmd, kv.Arg{Key: "user", Usage: "clear only the responses for this user", Value: &o.user},
 		kv.Arg{Key: "client-id", Usage: "clear only the responses for this client", Value: &o.clientID})
+	command.MarkChanging(cmd)
 	return cmd
 }
 
@@ -97,14 +89,15 @@ func clearCache(ctx context.Context, f *command.Factory, o clearOptions) error {
 	if err != nil {
 		return err
 	}
-	failed := 0
+	failed, cleared := 0, uint64(0)
 	for _, n := range resp.GetNodes() {
+		cleared += n.GetCleared()
 		if n.GetError() != "" {
 			failed++
 			f.Note("warning: %s did not clear its cache: %s", n.GetNode(), n.GetError())
 		}
 	}
-	if err := f.Done("Done"); err != nil || failed == 0 {
+	if err := f.Changed("Done", command.Counts{"cached_responses_deleted": cleared}); err != nil || failed == 0 {
 		return err
 	}
 	return command.Partial("%d of %d nodes did not clear their cache; repeat the command when they are reachable (a restart also clears the cache)", failed,

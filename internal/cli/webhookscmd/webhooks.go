@@ -114,6 +114,7 @@ func newRegister(f *command.Factory, runF func(context.Context, registerOptions)
 	fs.BoolVar(&o.noPayload, "no_payload", false, "leave the payload out of auth_on_publish")
 	fs.Uint32Var(&o.timeout, "response_timeout", 5000, "timeout for the endpoint's response, in milliseconds")
 	command.MarkPerNode(cmd)
+	command.MarkChanging(cmd)
 	return cmd
 }
 

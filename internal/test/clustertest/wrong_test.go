@@ -116,12 +116,8 @@ func TestWrongMembership(t *testing.T) {
 			[]string{`n1@127\.0\.0\.1`, `nodename`},
 		},
 		{
-			"leave unknown node", admin(pair[0], "cluster", "leave", "node=n9@127.0.0.1"), exitFailed,
-			[]string{`n9@127\.0\.0\.1`, `n1@127\.0\.0\.1, n2@127\.0\.0\.1`},
-		},
-		{
-			"leave unknown node with -k", admin(pair[0], "cluster", "leave", "node=n9@127.0.0.1", "-k"), exitFailed,
-			[]string{`n9@127\.0\.0\.1`, `cluster show`},
+			"cancel the leave of an unknown node", admin(pair[0], "cluster", "leave", "node=n9@127.0.0.1", "--cancel"), exitFailed,
+			[]string{`n9@127\.0\.0\.1`, `n1@127\.0\.0\.1, n2@127\.0\.0\.1`, `cluster show`},
 		},
 		{"misspelt command", admin(single, "cluster", "shwo"), exitUsage, []string{`did you mean "show"`}},
 		{"misspelt key", admin(single, "cluster", "join", "discovery_node=n1@127.0.0.1"), exitUsage, []string{`did you mean "discovery-node"`}},

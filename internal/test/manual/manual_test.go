@@ -51,7 +51,7 @@ func TestMistakesAreFound(t *testing.T) {
 		"[x](README.md#nothing)":                                   "no heading #nothing",
 		"```ini\nlistener.tcp.a.certfil = x\n```":                  "no setting listener.tcp.a.certfil",
 		"```sh\nx=$(sudo mqadmin api-key make)\n```":               "no command make",
-		"```text\n$ bin/mqadmin cluster show --all-nodes | x\n```": "no flag --all-nodes",
+		"```text\n$ bin/mqadmin cluster show --any-nodes | x\n```": "no flag --any-nodes",
 	} {
 		if got := c.checkPage(parsePage("test.md", text)); len(got) != 1 || !strings.Contains(got[0], want) {
 			t.Errorf("%q: got %q, want %q", text, got, want)

@@ -1,0 +1,139 @@
+package command
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+)
+
+// Counts has the numbers of things that a command has changed. As in pb.Effect, a key is a regular plural followed by a
+// participle, such as listeners_stopped.
+type Counts map[string]uint64
+
+// describe returns a sentence such as "1 listener was stopped; 2 connections were closed", or "" if all counts are 0.
+func (c Counts) describe(dryRun bool) string {
+	var clauses []string
+	for _, key := range slices.Sorted(maps.Keys(c)) {
+		if c[key] == 0 {
+			continue
+		}
+		words := strings.Split(key, "_")
+		things, done := strings.Join(words[:len(words)-1], " "), words[len(words)-1]
+		one, many := strings.TrimSuffix(things, "s")+Tense(dryRun, " was ", " would be "), things+Tense(dryRun, " were ", " would be ")
+		clauses = append(clauses, Count(c[key], one, many)+done)
+	}
+	return strings.Join(clauses, "; ")
+}
+
+// Changed prints the result of a change. The message done goes to stdout, because scripts written for vmq-admin expect it there,
+// and the numbers go to stderr. In a dry run, the numbers are the result.
+func (f *Factory) Changed(done string, c Counts) error {
+	text := c.describe(f.DryRun)
+	switch {
+	case text == "":
+		return f.Unchanged(done, "")
+	case f.DryRun:
+		f.SetChanged(true)
+		return f.Done(text)
+	}
+	f.NoteChanges(c)
+	return f.Done(done)
+}
+
+// Unchanged prints the result of a command that had nothing to do. The reason may be empty.
+func (f *Factory) Unchanged(done, reason string) error {
+	if f.SetChanged(false); reason != "" {
+		reason = ": " + reason
+	}
+	if f.DryRun {
+		return f.Done("Nothing would change" + reason)
+	}
+	f.noteOfNode("note: nothing changed" + reason)
+	return f.Done(done)
+}
+
+// NoteChanges writes the numbers of a change to stderr. It is for commands that print their own result.
+func (f *Factory) NoteChanges(c Counts) {
+	text := c.describe(f.DryRun)
+	if f.SetChanged(text != ""); text == "" {
+		text = "note: " + Tense(f.DryRun, "nothing changed", "nothing would change")
+	}
+	f.noteOfNode(text)
+}
+
+// noteOfNode writes a note, and adds the name of the node if the command runs on all nodes.
+func (f *Factory) noteOfNode(text string) {
+	if f.merged != nil {
+		text += " (" + f.merged.node + ")"
+	}
+	f.Note("%s", text)
+}
+
+// PrintEffect prints the result of a call that reports its changes as an Effect. It returns err, unless that only says that
+// the goal is already reached.
+func (f *Factory) PrintEffect(done string, effect *pb.Effect, err error) error {
+	switch {
+	case isGoalReached(err) && !f.HTTP: // over HTTP, the error is the only place for the reason, and VerneMQ's API reports it too
+		f.DropResponse()
+		return f.Unchanged(done, status.Convert(err).Message())
+	case err != nil:
+		return err
+	case effect == nil: // the broker is too old to report its changes
+		f.SetChanged(true)
+		return f.Done(done)
+	}
+	return f.Changed(done, effect.GetCounts())
+}
+
+func isGoalReached(err error) bool {
+	e := apierror.FromStatus(status.Convert(err))
+	return e != nil && e.Metadata[apierror.GoalReached] != ""
+}
+
+// dryRunConn turns every request that can be a dry run into one, so that a command cannot forget to pass --dry-run on.
+type dryRunConn struct{ grpc.ClientConnInterface }
+
+// Invoke implements grpc.ClientConnInterface.
+func (c dryRunConn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	return c.ClientConnInterface.Invoke(ctx, method, setDryRun(req), resp, opts...)
+}
+
+// NewStream implements grpc.ClientConnInterface.
+func (c dryRunConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	stream, err := c.ClientConnInterface.NewStream(ctx, desc, method, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return dryRunStream{stream}, nil
+}
+
+type dryRunStream struct{ grpc.ClientStream }
+
+// SendMsg implements grpc.ClientStream.
+func (s dryRunStream) SendMsg(req any) error { return s.ClientStream.SendMsg(setDryRun(req)) }
+
+// DryRunField returns the field that makes a request a dry run, or nil if it has none.
+func DryRunField(request protoreflect.MessageDescriptor) protoreflect.FieldDescriptor {
+	if field := request.Fields().ByName("dry_run"); field != nil {
+		return field
+	}
+	return request.Fields().ByName("validate_only")
+}
+
+func setDryRun(req any) any {
+	if m, ok := req.(proto.Message); ok {
+		if field := DryRunField(m.ProtoReflect().Descriptor()); field != nil {
+			m.ProtoReflect().Set(field, protoreflect.ValueOfBool(true))
+		}
+	}
+	return req
+}

@@ -1,0 +1,184 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/api/client"
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/admintest"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+// contractCluster is a cluster of the real brokers n1 and n2, and the standalone brokers n3 to n5.
+type contractCluster struct {
+	t         *testing.T
+	nodes     []*realNode
+	variables map[string]string
+	files     atomic.Int64   // numbers the paths of {new}
+	running   sync.WaitGroup // clients and commands in the background
+}
+
+func startContractCluster(t *testing.T) *contractCluster {
+	t.Helper()
+	old := (&vernemqtest.VerneMQ{Retained: map[string]string{"old/1": "one"}, Username: "admin", Password: "secret", APIKey: "key"}).Start(t)
+	cert, key := admintest.New(t).Issue("broker", "")
+	c := &contractCluster{t: t, variables: map[string]string{"dir": t.TempDir(), "vernemq": old.Address, "vernemq-api": old.API, "cert": cert, "key": key}}
+	t.Cleanup(c.running.Wait)
+	for name, text := range contractFiles() {
+		c.check(os.WriteFile(filepath.Join(c.variables["dir"], name), []byte(text), 0o600))
+	}
+	for i := 1; i <= 5; i++ {
+		n := newRealNode(t, i, "plugins.vmq_webhooks = on", "plugins.vmq_bridge = on")
+		n.start(t)
+		t.Cleanup(func() { n.end(t) })
+		c.nodes, c.variables[fmt.Sprint("n", i)], c.variables[fmt.Sprint("socket", i)] = append(c.nodes, n), n.name, n.socket()
+		c.variables[fmt.Sprint("mqtt", i)] = "127.0.0.1:" + strings.TrimSpace(run(t, n, "listener", "show", "--jq", `.listeners[] | select(.type == "mqtt").port`))
+	}
+	free, err := clustertest.FreeAddress()
+	c.check(err)
+	c.variables["port"] = strings.TrimPrefix(free, "127.0.0.1:")
+	c.variables["cluster"] = "n1@" + strings.TrimSpace(run(t, c.nodes[0], "cluster", "show", "--jq", ".members[0].address"))
+	c.prepare("cluster join {cluster} --socket={socket2}")
+	c.prepare("cluster wait --members 2")
+	return c
+}
+
+func (c *contractCluster) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// await waits until isDone reports true. If that never happens, it ends the test and prints the details.
+func (c *contractCluster) await(what string, isDone func() bool, details ...any) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	defer cancel()
+	if err := clustertest.Await(ctx, func() error {
+		if !isDone() {
+			return errors.New("timed out")
+		}
+		return nil
+	}); err != nil {
+		c.t.Fatalf("waiting for %s: %v %s", what, err, fmt.Sprint(details...))
+	}
+}
+
+var contractVariable = regexp.MustCompile(`\{[a-z0-9-]+\}`)
+
+func (c *contractCluster) expand(text string) string {
+	return contractVariable.ReplaceAllStringFunc(text, func(name string) string {
+		if name == "{new}" {
+			return filepath.Join(c.variables["dir"], fmt.Sprint("new", c.files.Add(1)))
+		}
+		return c.variables[strings.Trim(name, "{}")]
+	})
+}
+
+type commandResult struct {
+	line, stdout, stderr string
+	code                 int
+}
+
+func (r commandResult) text() string { return r.stdout + r.stderr }
+
+func (r commandResult) String() string {
+	return fmt.Sprintf("mqadmin %s: exit code %d\n%.1000s%.1000s", r.line, r.code, r.stdout, r.stderr)
+}
+
+// execute runs a command line against n1, unless the line names another socket.
+func (c *contractCluster) execute(line, stdin string) commandResult {
+	var stdout, stderr strings.Builder
+	env := map[string]string{"MQADMIN_SOCKET": c.nodes[0].socket(), "XDG_CONFIG_HOME": c.variables["dir"]}
+	f := &command.Factory{
+		Name: "mqadmin", IO: command.IO{In: strings.NewReader(stdin), Out: &stdout, Err: &stderr}, Getenv: func(name string) string { return env[name] },
+	}
+	command.Connect(f)
+	defer f.Close()
+	code := executeLine(c.t.Context(), f, newTree(f), strings.Fields(c.expand(line))) // without completion, which cobra never frees
+	return commandResult{line: line, stdout: stdout.String(), stderr: stderr.String(), code: code}
+}
+
+// prepare runs a step, which is a command line or one of these:
+//
+//	connect ID...   connects clients with durable sessions to n2; those whose id begins with r move to n1 when they are disconnected
+//	trace ID        starts a trace
+//	expire TOPIC    stores a retained message that expires after a second
+//	edit KEY=VALUE  adds a setting to the configuration file of n1
+//	cache ID        connects a client to n1, which caches the response of a webhook for it
+func (c *contractCluster) prepare(step string) {
+	c.t.Helper()
+	switch verb, rest, _ := strings.Cut(step, " "); verb {
+	case "connect":
+		for id := range strings.FieldsSeq(rest) {
+			conn, err := c.connect("mqtt2", id)
+			c.check(err)
+			if id[0] == 'r' {
+				c.running.Go(func() {
+					_, _ = io.Copy(io.Discard, conn) // ends with the connection
+					_, _ = c.connect("mqtt1", id)    // the rebalance fails if this does
+				})
+			}
+		}
+	case "trace":
+		c.running.Go(func() { c.execute("trace client client-id="+rest, "") })
+	case "expire":
+		conn, err := client.Dial(c.t.Context(), client.Config{Socket: c.nodes[0].socket()})
+		c.check(err)
+		defer conn.Close()
+		_, err = pb.NewRetainServiceClient(conn).ImportRetained(c.t.Context(), &pb.ImportRetainedRequest{Topic: rest, Payload: []byte("x"), Expiry: 1})
+		c.check(err)
+	case "edit":
+		text, err := os.ReadFile(c.nodes[0].file())
+		c.check(err)
+		c.check(os.WriteFile(c.nodes[0].file(), append(text, rest+"\n"...), 0o600))
+	case "cache":
+		endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Cache-Control", "max-age=3600")
+			fmt.Fprint(w, `{"result":"ok"}`)
+		}))
+		defer endpoint.Close()
+		c.prepare("webhooks register hook=auth_on_register endpoint=" + endpoint.URL)
+		c.prepare("set allow_anonymous=off")
+		_, err := c.connect("mqtt1", rest)
+		c.check(err)
+	default:
+		if result := c.execute(step, ""); result.code != 0 {
+			c.t.Fatal(result)
+		}
+	}
+}
+
+// connect connects an MQTT 3.1.1 client, which stays silent until the test ends. listener is the name of a variable.
+func (c *contractCluster) connect(listener, id string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(c.t.Context(), "tcp", c.variables[listener])
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(c.t.Context(), func() { conn.Close() })
+	if _, err := conn.Write(append([]byte{0x10, byte(12 + len(id)), 0, 4, 'M', 'Q', 'T', 'T', 4, 0, 0, 0, 0, byte(len(id))}, id...)); err != nil {
+		return nil, err
+	}
+	connack := make([]byte, 4)
+	if _, err := io.ReadFull(conn, connack); err != nil || connack[3] != 0 {
+		return nil, errors.Join(fmt.Errorf("connecting %s: CONNACK % x", id, connack), err)
+	}
+	return conn, nil
+}
