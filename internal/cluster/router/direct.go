@@ -73,7 +73,7 @@ func (r *Router) deliverDirect(from peer.Identity, f peer.Direct, w wake.Waker, 
 		if f.Repeated && r.sendViaFormerOwners(f.Session, r.deliveryOf(&f), r.answerDirect(f, nil, done)) {
 			return
 		}
-	case f.Repeated || f.Applied >= s.Since:
+	case f.Repeated || f.Applied >= max(s.Since, 1): // Since is 0 after a move without a quorum; see sendViaFormerOwners
 		r.forwardToOwner(f, remote, done)
 		return
 	default:

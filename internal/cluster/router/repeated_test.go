@@ -142,3 +142,15 @@ func TestRepeatedMessageFollowsItsSession(t *testing.T) {
 		t.Errorf("answered %v, after sending to %v", code, last)
 	}
 }
+
+// TestRepeatedMessageAfterMoveWithoutQuorum: such a move has no index. The former owner still checks the message,
+// instead of sending it back to the owner.
+func TestRepeatedMessageAfterMoveWithoutQuorum(t *testing.T) {
+	w := newWorld(t, nil)
+	w.changeSession(20, state.Session{Owner: other, Sources: sourcesAt(self)})
+	f := &peer.Direct{Session: clientID("d"), QoS: 2, Relayed: true, Message: &message.Message{Topic: "t", QoS: 2}}
+	w.Receive(context.Background(), peer.Identity{Node: other}, f, func(peer.Code) {})
+	if len(w.queues.got["d"]) != 1 || len(w.links.sent) != 0 {
+		t.Errorf("%d deliveries here, %d frames sent", len(w.queues.got["d"]), len(w.links.sent))
+	}
+}
