@@ -177,7 +177,13 @@ func (k *checker) excuseResets() bool {
 		k.allow(allowUnknownSession, k.mayHaveMissedJoin(time.Time{}, time.Now()))
 }
 
+// hasAnnouncedReset also looks at the metadata, because a node may be killed between deciding a reset and logging it.
 func (k *checker) hasAnnouncedReset() bool {
+	for s := range k.w.c.Nodes[0].Parts().Meta.Sessions {
+		if s.Forgotten != 0 {
+			return true
+		}
+	}
 	return slices.ContainsFunc(k.w.c.History.Events(), func(e simulation.Event) bool { return strings.Contains(e.Text, "gets session present = 0") })
 }
 

@@ -63,10 +63,8 @@ func (w *workload) verify() *checker {
 	if w.hasFailed() {
 		return &checker{w: w, findings: w.findings}
 	}
-	deadline := time.Now().Add(recoveryTime / 2)
-	for wait := time.Second; slices.ContainsFunc(w.check().findings, finding.mayPass) && time.Now().Before(deadline); wait += wait / 2 {
-		time.Sleep(wait)
-		w.connectAll()
+	if k := w.checkWhenSettled(); slices.ContainsFunc(k.findings, finding.mayPass) {
+		return k
 	}
 	quiet := time.Now().Add(3 * time.Second) // for duplicates, and for wills that should have been cancelled
 	for _, d := range w.devices {
@@ -75,7 +73,19 @@ func (w *workload) verify() *checker {
 		}
 	}
 	time.Sleep(time.Until(quiet))
-	return w.check()
+	return w.checkWhenSettled() // a late will may be on its way
+}
+
+// checkWhenSettled repeats the check, for a limited time, while it has findings that can disappear by waiting.
+func (w *workload) checkWhenSettled() *checker {
+	deadline := time.Now().Add(recoveryTime / 2)
+	for wait := time.Second; ; wait += wait / 2 {
+		if k := w.check(); !slices.ContainsFunc(k.findings, finding.mayPass) || !time.Now().Before(deadline) {
+			return k
+		}
+		time.Sleep(wait)
+		w.connectAll()
+	}
 }
 
 func (w *workload) check() *checker {
