@@ -169,7 +169,7 @@ func New(cfg Config) (*Server, error) {
 			"Admin API calls that were refused because the caller was not authenticated or lacked the required role."),
 	}
 	s.overLimit = cfg.Registry.Counter("admin_calls_over_limit",
-		"Admin API calls that were refused because they exceeded admin.max_streams, admin.max_regexp_size, admin.max_list_entries, "+
+		"Admin API calls that were refused because they exceeded one of these limits: admin.max_streams, admin.max_regexp_size, admin.max_list_entries, "+
 			"admin.max_viewer_bytes or admin.max_viewer_message_size.")
 	s.lists = &query.Engine{
 		Node: cfg.Name, Sessions: cfg.Sessions, Queues: cfg.Queues, Retained: cfg.Retained, Routes: cfg.Routes,

@@ -240,11 +240,11 @@ func (b *Broker) measureDisk() {
 	if _, err := usage(); err != nil {
 		return
 	}
-	b.metrics.Gauge("disk_free_bytes", "Free space available to the broker on the disk of message_store.directory, in bytes.", func() int64 {
+	b.metrics.Gauge("disk_free_bytes", "Free space available to the broker on the disk that holds message_store.directory, in bytes.", func() int64 {
 		du, _ := usage()
 		return int64(du.AvailBytes)
 	})
-	b.metrics.Gauge("disk_size_bytes", "Size of the disk of message_store.directory, in bytes.", func() int64 {
+	b.metrics.Gauge("disk_size_bytes", "Size of the disk that holds message_store.directory, in bytes.", func() int64 {
 		du, _ := usage()
 		return int64(du.TotalBytes)
 	})

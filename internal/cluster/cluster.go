@@ -203,10 +203,9 @@ func New(cfg Config) *Cluster {
 	c.seeking.Store(cfg.Seeking)
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.initHandover()
-	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node declared another node down while "+
-		"this node was the leader.")
-	c.counters.ended = cfg.Metrics.Counter("cluster_spool_ended", "Messages stored on disk for an unreachable node that were deleted "+
-		"because the receiving sessions had ended.")
+	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
+	c.counters.ended = cfg.Metrics.Counter("cluster_spool_ended", "Messages that were deleted from the disk buffer (spool) for an "+
+		"unreachable node, because the sessions of their recipients had ended.")
 	return c
 }
 

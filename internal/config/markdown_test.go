@@ -160,7 +160,7 @@ these ways, the most specific setting applies. The first table uses a letter for
 const missingHead = `
 ## Settings of VerneMQ that do nothing
 
-A configuration file may contain these settings. A setting prevents the broker from starting only if its status in the table says so.
+The broker recognizes the following VerneMQ settings but does not use them. If one of them can prevent the broker from starting, the table says so.
 
 `
 

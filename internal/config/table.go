@@ -44,7 +44,7 @@ func nodeSettings() []Setting {
 			Doc: "The directory for all data that must survive a restart. Without a configuration file, the default is ./data. " +
 				"With a configuration file, the default is /var/lib/mqadmin. If the configuration file is DIR/etc/vernemq.conf and " +
 				"the directory DIR/data exists, the default is DIR/data/mqadmin instead. " +
-				"The directory DIR/data/mqadmin is not chosen if /var/lib/mqadmin already contains data. " +
+				"However, if /var/lib/mqadmin already contains data, it remains the default. " +
 				"Other settings can refer to this directory as <data>.",
 		},
 		{
@@ -59,15 +59,15 @@ func nodeSettings() []Setting {
 		},
 		{
 			Key: "accept_eula",
-			Doc: "Accepts the license agreement of VerneMQ's packages. " +
-				"This broker has no such agreement, and accepts any value so that existing configuration files keep working.",
+			Doc: "In VerneMQ's packages, you use this setting to accept the license agreement. " +
+				"This broker has no license agreement to accept. It allows any value, so that existing configuration files keep working.",
 		},
 		{
 			Key: containerKey, Type: TypeDir,
 			Doc: "The directory in which VerneMQ's container image keeps its files. " +
 				"In the mqadmin container image, this directory is /vernemq. " +
-				"Like VerneMQ's image, the broker can detect its node name, listeners, files and cluster members from the container. " +
-				"The broker uses this detection if a volume or file is mounted in this directory. " +
+				"In a container, the broker can detect its node name, listeners, files and cluster members automatically, as VerneMQ's image does. " +
+				"Mounting a volume or a file in this directory turns on the automatic detection. " +
 				"Setting a DOCKER_VERNEMQ_ environment variable also turns on the detection, unless the variable only defines a user. " +
 				"An empty value disables the detection.",
 		},
@@ -97,7 +97,7 @@ func sessionSettings() []Setting {
 		{
 			Key: "queue_type", Type: TypeEnum, Words: []string{"fifo", "lifo"}, Default: "fifo", Runtime: true, Connect: true,
 			Doc: "The order in which a queue delivers messages. " +
-				"The order also determines which message a full queue drops: the newest with fifo, and the oldest with lifo.",
+				"The order also determines which message a full queue drops. A fifo queue drops the newest message, and a lifo queue drops the oldest.",
 		},
 		{
 			Key: "queue_deliver_mode", Type: TypeEnum, Words: []string{"fanout", "balance"}, Default: "fanout", Needs: "allow_multiple_sessions",
@@ -123,13 +123,13 @@ func sessionSettings() []Setting {
 			Key: "persistent_client_expiration", Type: TypePeriod, Words: []string{"never"}, Default: "never", Runtime: true, Connect: true,
 			Doc: "Delete a durable session after its client has been offline for this long. " +
 				"This setting does not apply to MQTT 5 clients, which set their own session expiry. " +
-				"A new or shorter value also applies to sessions that are already offline. " +
-				"Such sessions are deleted at the latest when the new period has passed, counted from the change of the setting. " +
-				"A longer value applies to a session only after its client has connected again.",
+				"If you set an expiry time for the first time or shorten it, the change also applies to sessions that are already offline. " +
+				"For example, if you change the value to 1h, the broker deletes those sessions within one hour of the change. " +
+				"If you increase the expiry time, the change applies to a session only after its client has connected again.",
 		},
 		{
 			Key: "max_last_will_delay", Type: TypePeriod, Words: []string{"client"}, Default: "client", Runtime: true, Connect: true,
-			Doc: "The maximum will delay for MQTT 5 clients. If the value is `client`, the broker uses the delay that the client requests.",
+			Doc: "The maximum Will Delay Interval for MQTT 5 clients. If the value is `client`, the broker uses the delay that the client requests.",
 		},
 	}, flowControlSettings()...)
 }
@@ -145,7 +145,7 @@ func flowControlSettings() []Setting {
 			Key: "max_inflight_bytes", Type: TypeBytes, Default: "0", Runtime: true, Connect: true,
 			Doc: "The maximum total size of the unacknowledged QoS 1 and 2 messages sent to a client of any MQTT version. " +
 				"When the limit is reached, further messages wait in the queue, and the metric queue_window_full_bytes increases. " +
-				"The value 0 removes this limit, but max_online_bytes and the limit on the number of in-flight messages still apply. " +
+				"The value 0 removes this size limit. The number of in-flight messages is still limited, and max_online_bytes still applies. " +
 				"The broker can always send one message at a time, even if that message is larger than the limit.",
 		},
 		{
@@ -160,7 +160,7 @@ func flowControlSettings() []Setting {
 		},
 		{
 			Key: "max_incoming_inflight", Type: TypeInt, Min: 1, Max: 65535, Default: "1000",
-			Doc: "The maximum number of PUBLISH packets from an MQTT 3 client that the broker has not acknowledged yet. " +
+			Doc: "The maximum number of PUBLISH packets that the broker has received from one MQTT 3 client but has not acknowledged yet. " +
 				"When a client reaches this limit, the broker pauses reading from the client's connection.",
 		},
 		{
@@ -185,7 +185,7 @@ func flowControlSettings() []Setting {
 			Doc: "The maximum total size of the messages that the broker holds in memory for one connected client; 0 means no limit. " +
 				"The limit covers both queued and in-flight messages. " +
 				"When the limit is reached, further QoS 1 and 2 messages of a durable session wait on disk. " +
-				"All other messages above the limit are dropped and counted in the metric queue_message_drop_bytes. " +
+				"The broker drops any other message that does not fit within the limit, and counts it in the metric queue_message_drop_bytes. " +
 				"The broker always accepts at least one message for a client, even if that message is larger than the limit.",
 		},
 		{
@@ -202,12 +202,13 @@ func flowControlSettings() []Setting {
 			Key: "max_remembered_nodes", Type: TypeInt, Min: 1, Max: atLeast, Default: "8",
 			Doc: "The number of nodes that a session tracks in order to detect duplicate QoS 2 messages. " +
 				"To detect duplicates, each session remembers which messages it has received from each node. " +
-				"A node that has restarted counts as an additional node. " +
+				"When a node restarts, the session tracks it as a new node. " +
 				"The value should be at least the number of nodes in the cluster.",
 		},
 		{
 			Key: "max_remembered_messages", Type: TypeInt, Min: 1, Max: 65535, Default: "256",
-			Doc: "The number of QoS 2 messages from each node that a session remembers in order to detect duplicates. " +
+			Doc: "How many QoS 2 messages a session remembers in order to detect duplicates. " +
+				"The limit applies separately to the messages from each node. " +
 				"See also max_remembered_nodes. " +
 				"Regardless of this setting, a session remembers up to 65535 messages from the last 30 seconds.",
 		},
@@ -224,8 +225,9 @@ func flowControlSettings() []Setting {
 		},
 		{
 			Key: "max_connect_rate", Type: TypeInt, Min: 0, Max: atLeast, Default: "600", Runtime: true, Connect: true,
-			Doc: "The maximum number of connections per minute from one client id to this node; 0 means no limit. If a client " +
-				"connects more often, the broker logs the client and delays each of its CONNECT packets by max_connect_rate_pause. A " +
+			Doc: "The maximum number of connections per minute from one client id to this node; 0 means no limit. " +
+				"If a client connects more often, the broker reports this in the log. " +
+				"Each CONNECT packet from that client is then delayed by max_connect_rate_pause. A " +
 				"high connection rate usually means that two devices use the same client id, or that a refused client reconnects " +
 				"immediately.",
 		},
@@ -236,7 +238,7 @@ func flowControlSettings() []Setting {
 		},
 		{
 			Key: "max_bans", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
-			Doc: "The maximum number of bans, including bans of client ids, users and addresses. Every node keeps all bans in memory.",
+			Doc: "The maximum total number of banned client ids, users and addresses. Every node keeps all bans in memory.",
 		},
 		{
 			Key: "events.kept", Type: TypeInt, Min: 1, Max: 1000000, Default: "1000",
@@ -265,7 +267,7 @@ func protocolSettings() []Setting {
 			Doc: "The maximum size of a CONNECT packet, in bytes. The size is measured as the Remaining Length of the MQTT packet. " +
 				"With the value 0, max_message_size applies instead. " +
 				"CONNECT packets have their own limit because the broker reads them before the client is authenticated. " +
-				"The default is enough for the longest possible client id, will, user name and password. If a CONNECT packet is too " +
+				"The default leaves room for a client id, a will message, a user name and a password of the maximum length. If a CONNECT packet is too " +
 				"large, the broker closes the connection and increases the metric mqtt_invalid_msg_size_error.",
 		},
 		{
@@ -274,8 +276,8 @@ func protocolSettings() []Setting {
 		},
 		{
 			Key: "overlapping_subscriptions", Type: TypeEnum, Words: []string{"merge", "separate"}, Default: "merge",
-			Doc: "How a message is delivered if it matches several subscriptions of one client. With `merge`, the client receives one " +
-				"copy, which has the highest QoS and the identifiers of all matching subscriptions. " +
+			Doc: "How a message is delivered if it matches several subscriptions of one client. With `merge`, the client receives one copy. " +
+				"That copy uses the highest QoS of the matching subscriptions, and carries all their subscription identifiers. " +
 				"With `separate`, the client receives one copy per subscription, as in VerneMQ.",
 		},
 		{
@@ -287,7 +289,7 @@ func protocolSettings() []Setting {
 			Key: "max_keepalive", Type: TypeInt, Min: 0, Max: 65535, Default: "0", Runtime: true, Connect: true,
 			Doc: "The maximum keep-alive interval for MQTT 5 clients, in seconds; 0 means no limit. " +
 				"If a client requests a longer interval or disables keep-alive, the broker tells the client to use this maximum. " +
-				"MQTT 3 clients keep their own interval, because MQTT 3 does not let the broker override the interval.",
+				"The limit does not apply to MQTT 3 clients, because MQTT 3 does not let the broker override a client's keep-alive interval.",
 		},
 		{
 			Key: "topic_alias_max_client", Type: TypeInt, Min: 0, Max: 65535, Default: "0", Runtime: true, Connect: true,
@@ -309,7 +311,7 @@ func protocolSettings() []Setting {
 			Key: "topic_max_depth", Type: TypeInt, Min: 0, Max: 65535, Default: "10",
 			Doc: "The maximum number of levels in a topic; 0 means no limit. " +
 				"If a client publishes to a topic with too many levels, the broker closes the connection. " +
-				"If a client subscribes to a filter with too many levels, the broker refuses the subscription.",
+				"If a client subscribes to a topic filter with too many levels, the broker refuses the subscription.",
 		},
 		{
 			Key: "shared_subscription_policy", Type: TypeEnum,
@@ -319,7 +321,8 @@ func protocolSettings() []Setting {
 				"The policy `local_only` chooses only among the subscribers on this node. The policy `prefer_online_before_local` " +
 				"prefers a connected subscriber on any node to an offline subscriber on this node. " +
 				"The policy `by_topic` sends all messages of one topic to the same subscriber, like hash_topic in EMQX. " +
-				"With `by_topic`, the messages of each topic stay in order unless a subscriber joins, leaves or has a full queue.",
+				"With `by_topic`, the messages of each topic stay in order. " +
+				"The order can change when the group of subscribers changes, or when a subscriber's queue is full.",
 		},
 		{
 			Key: "shared_subscription_timeout_action", Type: TypeEnum, Words: []string{"ignore", "requeue"}, Default: "ignore", Status: NoEffect,
@@ -340,9 +343,9 @@ func protocolSettings() []Setting {
 			Key: "max_retained_message_size", Type: TypeBytes, Default: "1MB", Runtime: true,
 			Doc: "The maximum payload size of a retained message. " +
 				"With the value 0, a retained message may be up to 32 MB, including its topic and properties. " +
-				"A message that exceeds the limit is not retained, and is counted in a metric. If an MQTT 5 client publishes an " +
-				"oversized retained message with QoS 1 or 2, the broker refuses it with reason code 0x97. " +
-				"An oversized retained message with QoS 0, or from an MQTT 3 client, is still delivered to the current subscribers.",
+				"A message that exceeds the limit is not retained, and is counted in a metric. " +
+				"If an MQTT 5 client publishes an oversized retained message with QoS 1 or 2, the broker refuses the message with reason code 0x97. " +
+				"If the oversized message has QoS 0 or comes from an MQTT 3 client, the broker still delivers it to the current subscribers.",
 		},
 		{
 			Key: "max_retained_bytes", Type: TypeBytes, Words: []string{infinity}, Default: "1GB", Runtime: true,
@@ -400,7 +403,7 @@ func sessionInternals() []Setting {
 			"implementations that VerneMQ starts."},
 		{
 			Key: "coordinate_registrations", Type: TypeFlag, Default: on, Runtime: true, Status: NoEffect,
-			Reason: "the broker always registers connections in the cluster metadata. " +
+			Reason: "the broker always records client connections in the cluster metadata. " +
 				"If a node cannot reach a majority of the cluster, allow_register_during_netsplit applies",
 			Doc: "Whether VerneMQ handles simultaneous connections with the same client id one at a time.",
 		},

@@ -24,14 +24,14 @@ func authSettings() []Setting {
 		},
 		{
 			Key: "vmq_passwd.max_checks_per_address", Type: TypeInt, Min: 0, Max: atLeast, Default: "1000", Runtime: true,
-			Doc: "The maximum number of password checks for one IP address that may be running or waiting at the same time; " +
-				"0 means no limit. When the limit is reached, further clients are refused with the reason that the server is busy. " +
+			Doc: "The maximum number of pending password checks per IP address; 0 means no limit. A check is pending while it is waiting or running. " +
+				"When the limit is reached, the broker refuses further clients and tells them that the server is busy. " +
 				"Clients whose password was verified earlier do not count toward the limit.",
 		},
 		{
 			Key: "vmq_passwd.max_checks_per_user", Type: TypeInt, Min: 0, Max: atLeast, Default: "20", Runtime: true,
-			Doc: "The maximum number of different passwords for one user name that the broker checks or queues at the same time; " +
-				"0 means no limit. When the limit is reached, further clients are refused with the reason that the server is busy.",
+			Doc: "The maximum number of pending password checks per user name; 0 means no limit. Pending checks of the same password count as one. " +
+				"When the limit is reached, the broker refuses further clients and tells them that the server is busy.",
 		},
 		{
 			Key: "vmq_acl.acl_file", Type: TypeFile, Default: "<etc>/vmq.acl", Runtime: true,
@@ -71,7 +71,7 @@ func adminSettings() []Setting {
 		{
 			Key: "admin.socket", Type: TypeFile, Default: "<run>/admin.sock",
 			Doc: "The Unix socket through which mqadmin connects to the broker. " +
-				"The root user and the user that runs the broker have the admin role on this socket.",
+				"Two system users have the admin role on this socket: root, and the user that runs the broker.",
 		},
 		{Key: "admin.socket.group", Doc: "A system group whose members also have the admin role on admin.socket."},
 		{
@@ -90,8 +90,8 @@ func adminSettings() []Setting {
 		{
 			Key: "admin.max_concurrent_calls", Type: TypeInt, Min: 1, Max: 65536, Default: "64",
 			Doc: "The maximum number of concurrent admin API calls; further calls wait. " +
-				"Calls on admin.socket are counted separately from calls on admin.listener and calls over HTTP. " +
-				"On admin.listener and over HTTP, each role has its own limit.",
+				"Calls on admin.socket are counted separately from calls over the network (admin.listener and HTTP). " +
+				"For calls over the network, the limit applies separately to each role.",
 		},
 		{
 			Key: "admin.max_streams", Type: TypeInt, Min: 1, Max: 65536, Default: "64",
@@ -100,26 +100,26 @@ func adminSettings() []Setting {
 		},
 		{
 			Key: "admin.max_regexp_size", Type: TypeInt, Min: 1, Max: 1 << 24, Default: "100000",
-			Doc: "The maximum total size of the regular expressions in the filters of one request. " +
+			Doc: "The maximum total size of the regular expressions in the search conditions of one request. " +
 				"The size of a regular expression is its length after repetitions such as a{3} have been written out. " +
 				"Each character class or range with non-ASCII characters adds 1000 to the size. " +
 				"In a case-insensitive expression (?i), each non-ASCII class or range adds 10,000 instead.",
 		},
 		{
 			Key: "admin.max_list_entries", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "2000",
-			Doc: "The maximum number of fields, filters, metric names or other list entries in a read request to the admin API. " +
+			Doc: "The maximum length of a list in a read request to the admin API, such as a list of fields, search conditions or metric names. " +
 				"The limit applies to each list separately. A request with a longer list is refused.",
 		},
 		{
 			Key: "admin.max_viewer_message_size", Type: TypeBytes, Default: "24MB",
-			Doc: "The size of the largest queued message that a caller with the viewer role may list from disk; 0 means no limit. " +
-				"Listing a message takes up to three times its size in memory, even if the payload is not shown. " +
+			Doc: "The maximum size of a queued message that the broker reads from disk for a caller with the viewer role; 0 means no limit. " +
+				"To list a message, the broker needs up to three times the size of that message in memory, even if the payload is not shown. " +
 				"The broker refuses a viewer's request if the response would require reading a message above this limit.",
 		},
 		{
 			Key: "admin.max_viewer_bytes", Type: TypeBytes, Default: "8MB",
 			Doc: "A memory limit for callers with the viewer role; 0 means no limit. " +
-				"No single payload in a list may exceed this limit. " +
+				"When a viewer lists messages, each payload must fit within this limit. " +
 				"The limit also applies to the total size of the rows that one call holds in memory for sorting or merging. " +
 				"The complete response may be larger than the limit.",
 		},
@@ -130,13 +130,13 @@ func adminSettings() []Setting {
 		{
 			Key: "admin.max_failed_logins", Type: TypeInt, Min: 0, Max: 1 << 20, Default: "10",
 			Doc: "The maximum number of failed logins per minute from one address; 0 means no limit. " +
-				"A failed login is a request with an invalid or expired API key, on admin.listener or over HTTP. " +
+				"A failed login is a request with an invalid or expired API key. Requests to admin.listener and to HTTP listeners both count. " +
 				"When an address reaches the limit, the broker refuses its further attempts. " +
 				"A valid API key of at least 16 characters is accepted even from an address that has reached the limit.",
 		},
 		{
 			Key: "admin.max_failed_addresses", Type: TypeInt, Min: 2, Max: 1 << 24, Default: "4096",
-			Doc: "The maximum number of addresses that are tracked for admin.max_failed_logins. " +
+			Doc: "The maximum number of addresses for which the broker counts failed logins (see admin.max_failed_logins). " +
 				"When the limit is exceeded, the broker forgets the older half of the tracked addresses.",
 		},
 		{Key: "max_api_keys", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "1000", Doc: "The maximum number of API keys."},
@@ -163,14 +163,14 @@ func httpSettings() []Setting {
 			Key: "http_module.vmq_http_mgmt_api.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "apikey",
 			Doc: "Authentication for /api/v1. With `apikey`, each request needs an API key with the scope mgmt. " +
 				"With `noauth`, all requests are allowed. " +
-				"If other machines can reach a listener, the global value `noauth` does not apply to that listener. " +
+				"Setting this global option to `noauth` has no effect on listeners that other machines can reach. " +
 				"To turn off authentication on such a listener, set listener.http.NAME.http_module.vmq_http_mgmt_api.auth.mode. " +
 				"The other HTTP APIs also ignore a global `noauth` on listeners that other machines can reach.",
 		},
 		{
 			Key: "http_module.vmq_http_pub.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "apikey",
 			Doc: "Authentication for publishing over HTTP. With `apikey`, each request needs an API key with the scope httppub. " +
-				"With `noauth`, no API key is needed. In both modes, the plugins also check the MQTT client that the request names.",
+				"With `noauth`, no API key is needed. In both modes, the plugins also check the MQTT identity under which the message is published.",
 		},
 		{
 			Key: "http_module.vmq_http_v2_api.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "apikey",
@@ -183,7 +183,7 @@ func httpSettings() []Setting {
 		{
 			Key: "http_module.console.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "apikey",
 			Doc: "Authentication for the web console at /console. " +
-				"With `apikey`, users log in with a client certificate or an API key that has the scope mgmt. " +
+				"With `apikey`, users log in either with a client certificate or with an API key. The key must have the scope mgmt. " +
 				"With `noauth`, everyone has administrator access.",
 		},
 		{

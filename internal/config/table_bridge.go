@@ -24,7 +24,7 @@ func bridgeSettings() []Setting {
 func bridgeOptions(bridgeType string) []Setting {
 	const stored = "messages for the remote broker are always queued in the message store"
 	rows := []Setting{
-		{Key: "", Doc: "The address (host:port) of the remote broker for this " + bridgeType + " bridge. " +
+		{Key: "", Doc: "The address (host:port) of the remote broker for this bridge of type `" + bridgeType + "`. " +
 			"You can configure the same bridge on all nodes of a cluster, and only one node at a time runs the bridge. " +
 			"Removing a bridge deletes its queued messages."},
 		{
@@ -55,7 +55,7 @@ func bridgeOptions(bridgeType string) []Setting {
 		{
 			Key: ".topic.$topic_id",
 			Doc: "A forwarding rule: PATTERN [out|in|both] [QOS] [retain] [LOCAL_PREFIX REMOTE_PREFIX]. " +
-				"Give both prefixes or neither, and write $empty for an empty prefix. " +
+				"Specify both LOCAL_PREFIX and REMOTE_PREFIX, or omit both. Write $empty for an empty prefix. " +
 				"An asterisk (*) at the end of the pattern is treated as the MQTT wildcard #.",
 		},
 		{
@@ -64,7 +64,7 @@ func bridgeOptions(bridgeType string) []Setting {
 		},
 		{
 			Key: ".try_private", Type: TypeFlag, Default: on,
-			Doc: "If the bridge uses MQTT 3, first try to connect with the bridge variant of the protocol. " +
+			Doc: "Try the bridge variant of the MQTT protocol first when connecting. This setting applies only to MQTT 3. " +
 				"The bridge variant tells the remote broker not to send the bridge's own messages back.",
 		},
 		{
@@ -94,7 +94,8 @@ func bridgeOptions(bridgeType string) []Setting {
 		},
 		{
 			Key: ".max_attempts", Type: TypeInt, Min: 3, Max: 1000, Default: "5",
-			Doc: "How often the bridge tries to send a message that the remote broker refuses, before it drops the message. " +
+			Doc: "How many times the bridge tries to send a message that the remote broker refuses. " +
+				"After the last attempt, the bridge drops the message. " +
 				"If the remote broker reports an exceeded quota, the bridge makes twice as many attempts. " +
 				"The bridge drops a refused message only if the remote broker is accepting other messages.",
 		},

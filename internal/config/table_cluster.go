@@ -26,45 +26,47 @@ func clusterSettings() []Setting {
 		{
 			Key: "cluster.announced_address", Form: "host:port, where the host is a name or an IP address",
 			Doc: "The address at which other nodes reach this node's cluster port. Set this address if it differs from the listening " +
-				"address, for example behind NAT or in a container with a mapped port. By default, if the cluster port listens on all " +
-				"addresses, the node announces the host from nodename to the other nodes.",
+				"address, for example behind NAT or in a container with a mapped port. " +
+				"If this setting is empty and the cluster port listens on all addresses, the node announces the host part of its node name.",
 		},
 		{
 			Key: "cluster.seeds", Form: "names or addresses, separated by commas, each as host, host:port or name@host", check: checkSeeds,
-			Doc: "The nodes that this node contacts at its first start to find its cluster, so that `cluster join` is not needed. " +
+			Doc: "The nodes that this node contacts to find its cluster when it starts for the first time. " +
+				"With this list, you do not need to run `cluster join`. " +
 				"List all nodes, including this one, and use the same list on every node. " +
 				"If none of the listed nodes is in a cluster yet, they form a new cluster as soon as all of them are running. " +
 				"The node accepts no clients until the cluster has formed. " +
-				"A node that restarts with an empty disk automatically rejoins the cluster as the same member. " +
+				"If a node restarts with an empty disk, it automatically rejoins the cluster as the same member. " +
 				"Each entry in the list must resolve to a single node. " +
-				"If an entry ends with a question mark, the node skips that entry as long as its name cannot be found in DNS.",
+				"If a host name in the list ends with a question mark, the node skips that host while the name cannot be found in DNS.",
 		},
 		{
 			Key: "netsplit_grace", Type: TypeDuration, Default: "3s",
-			Doc: "How long a node waits for a majority of the cluster to become reachable before the allow_*_during_netsplit settings " +
-				"apply. During this time, client operations wait instead of failing.",
+			Doc: "How long a node waits for a majority of the cluster to become reachable. " +
+				"After this time, the allow_*_during_netsplit settings apply. During this time, client operations wait instead of failing.",
 		},
 		{
 			Key: "metadata.leader_timeout", Type: TypeDuration, Min: 200, Max: 60_000, Default: "1500",
 			Doc: "How long the nodes wait to hear from the Raft leader before they elect a new leader. " +
 				"The leader also steps down if it does not hear from a majority of the nodes for this long. " +
-				"If a node's own process is paused, the node does not count the pause toward this timeout. " +
-				"Raise this setting on machines with long pauses, and use the same value on all nodes.",
+				"Time during which a node's own process is paused does not count toward this timeout. " +
+				"Raise this timeout if your machines sometimes freeze for a long time. Use the same value on all nodes.",
 		},
 		{
 			Key: "remote_enqueue_timeout", Type: TypeDuration, Words: []string{infinity}, Default: "5000", Runtime: true,
-			Doc: "How long a client that reconnects to a different node waits for its queued messages to arrive from the previous " +
-				"node. If the messages do not arrive in time, the client is connected without them.",
+			Doc: "How long a client waits for its queued messages after it reconnects to a different node. " +
+				"The messages have to be fetched from the previous node. If the messages do not arrive in time, the client is connected without them.",
 		},
 		{
 			Key: "link_ack_timeout", Type: TypeDuration, Default: "2s",
-			Doc: "How long a node waits for an acknowledgement from another node before it considers the connection between them down. " +
+			Doc: "How long a node waits for an acknowledgement from another node. " +
+				"After this time, the connection between the two nodes is considered down. " +
 				"While the connection is down, messages for the other node are stored on disk.",
 		},
 		{
 			Key: "outgoing_clustering_buffer_size", Type: TypeBytes, Default: "67108864",
 			Doc: "The size of the memory buffer for each slow or unreachable node. " +
-				"When the buffer is full, the broker drops and counts the messages that are addressed only to clean sessions.",
+				"When the buffer is full, the broker drops messages whose recipients all have clean sessions. The dropped messages are counted.",
 		},
 		{
 			Key: "incoming_clustering_buffer_size", Type: TypeBytes, Default: "268500992",
@@ -86,7 +88,7 @@ func clusterSettings() []Setting {
 		},
 		{
 			Key: "cluster_spool_full", Type: TypeEnum, Words: []string{"refuse", "drop"}, Default: "refuse", Runtime: true,
-			Doc: "What happens to a message for an unreachable node when the disk buffer (spool) for that node is full. " +
+			Doc: "What the broker does with new messages when the disk buffer (spool) for an unreachable node is full. " +
 				"With `refuse`, the publisher gets no acknowledgement. With `drop`, the message is dropped and counted in a metric.",
 		},
 		{
@@ -113,9 +115,10 @@ func metadataSettings() []Setting {
 		{
 			Key: "metadata.max_tombstones", Type: TypeInt, Min: 1, Max: atLeast, Default: "1000000",
 			Doc: "The maximum number of deleted metadata entries, such as ended sessions, that the cluster remembers while a node is " +
-				"unreachable. The cluster remembers deletions so that the node cannot restore deleted entries when it comes back. " +
-				"When the limit is exceeded, the cluster forgets the oldest deletions. If the unreachable node had changed an entry " +
-				"before its deletion, the entry can reappear once the deletion is forgotten.",
+				"unreachable. The cluster remembers deletions to prevent an unreachable node from restoring deleted entries when that node returns. " +
+				"When the limit is exceeded, the cluster forgets the oldest deletions. " +
+				"After the cluster has forgotten a deletion, the deleted entry can reappear. " +
+				"This can happen if the unreachable node changed the entry before the entry was deleted.",
 		},
 		{
 			Key: "metadata.log_store", Type: TypeEnum, Words: []string{"raft-wal", "bbolt"}, Default: "raft-wal", Status: NoEffect,
@@ -125,7 +128,7 @@ func metadataSettings() []Setting {
 		{
 			Key: "metadata.snapshot_min_bytes", Type: TypeBytes, Default: "16MB",
 			Doc: "How much the metadata log must grow before a node takes a snapshot. " +
-				"If half the size of the last snapshot is more than this value, the node uses that larger threshold. " +
+				"The actual threshold is this value or half the size of the last snapshot, whichever is larger. " +
 				"The nodes normally take their snapshots one after another. " +
 				"If the log has grown by twice the threshold, a node takes its snapshot without waiting for the other nodes.",
 		},
@@ -166,13 +169,13 @@ func storeSettings() []Setting {
 	return append([]Setting{
 		{
 			Key: "message_store.sync", Type: TypeEnum, Words: []string{"always", "interval", "never"}, Default: "always",
-			Doc: "When messages are flushed to disk (fsync). With `always`, a message is flushed before it is acknowledged. " +
+			Doc: "Determines when the broker flushes messages to disk (fsync). With `always`, a message is flushed before it is acknowledged. " +
 				"With `interval`, messages are flushed periodically. With `never`, the operating system decides when to flush. " +
 				"Only `always` preserves all acknowledged messages when the whole machine fails, as in a power failure.",
 		},
 		{
 			Key: "message_store.sync_interval", Type: TypeDuration, Default: "1s",
-			Doc: "How often messages are flushed to disk if message_store.sync is interval.",
+			Doc: "How often messages are flushed to disk when message_store.sync is set to `interval`.",
 		},
 		{
 			Key: "message_store.directory", Aliases: []string{"vmq_generic_msg_store.store_dir", "leveldb_message_store.directory"}, Type: TypeDir,

@@ -5,6 +5,7 @@ import "strings"
 // database describes one kind of database that can hold users.
 type database struct {
 	name   string
+	title  string // the product name, for descriptions
 	port   string
 	tls    string // default of ssl, "" when it has none
 	hashes []string
@@ -14,20 +15,20 @@ type database struct {
 func databases() []database {
 	passwords := []string{"password", "md5", "sha1", "sha256"}
 	return []database{
-		{name: "postgres", port: "5432", tls: off, hashes: []string{"crypt", "bcrypt"}, hash: "crypt"},
-		{name: "cockroachdb", port: "5432", tls: on, hashes: []string{"sha256", "bcrypt"}, hash: "bcrypt"},
-		{name: "mysql", port: "3306", hashes: passwords, hash: "password"},
-		{name: "mysql2", port: "3306", tls: off, hashes: passwords, hash: "sha256"},
-		{name: "mongodb", port: "27017", tls: off},
-		{name: "redis", port: "6379"},
+		{name: "postgres", title: "PostgreSQL", port: "5432", tls: off, hashes: []string{"crypt", "bcrypt"}, hash: "crypt"},
+		{name: "cockroachdb", title: "CockroachDB", port: "5432", tls: on, hashes: []string{"sha256", "bcrypt"}, hash: "bcrypt"},
+		{name: "mysql", title: "MySQL", port: "3306", hashes: passwords, hash: "password"},
+		{name: "mysql2", title: "MySQL", port: "3306", tls: off, hashes: passwords, hash: "sha256"},
+		{name: "mongodb", title: "MongoDB", port: "27017", tls: off},
+		{name: "redis", title: "Redis", port: "6379"},
 	}
 }
 
 // settings returns the settings of one database, without the prefix "vmq_diversity.".
 func (d database) settings() []Setting {
-	server := " the " + d.name + " server."
+	server := " the " + d.title + " server."
 	rows := []Setting{
-		{Key: "auth_" + d.name + ".enabled", Type: TypeFlag, Default: off, Doc: "Authenticate clients and read their topic permissions from " + d.name + "."},
+		{Key: "auth_" + d.name + ".enabled", Type: TypeFlag, Default: off, Doc: "Authenticate clients and read their topic permissions from " + d.title + "."},
 		{
 			Key: "auth_" + d.name + ".script", Type: TypeFile, Default: "<share>/lua/auth/" + d.name + ".lua",
 			Doc: "A custom Lua script that replaces the built-in authentication script for this database.",
@@ -54,7 +55,7 @@ func (d database) settings() []Setting {
 					"If an SRV record is set, the settings host and port are not used. " +
 					"An SRV record also enables TLS, unless the setting ssl is explicitly off.",
 			},
-			Setting{Key: "mongodb.auth_source", Default: "admin", Doc: "The MongoDB database in which the login user is defined."},
+			Setting{Key: "mongodb.auth_source", Default: "admin", Doc: "The MongoDB database that holds the account with which the broker logs in."},
 			Setting{Key: "mongodb.database", Doc: "The name of the database on" + server},
 			Setting{Key: "mongodb.w_mode", Default: "safe", Doc: "The MongoDB write concern. With the value `unsafe`, writes are not acknowledged."},
 			Setting{Key: "mongodb.r_mode", Status: NoEffect, Reason: "VerneMQ has removed this setting; use read_preference instead", Doc: "Read mode."},
@@ -108,8 +109,8 @@ func databaseSettings() []Setting {
 			Key: "vmq_diversity.max_rights_age", Type: TypeDuration, Words: []string{"infinity"}, Default: "infinity",
 			Doc: "How long the permissions of a connected client are cached. " +
 				"When the cached permissions have expired, the broker reloads them the next time the client publishes or subscribes. " +
-				"With the value `infinity`, a change in the database takes effect only when the client reconnects, or when you run " +
-				"`mqadmin session reauthorize`.",
+				"With the value `infinity`, the cached permissions never expire. " +
+				"A change in the database then takes effect when the client reconnects, or when you run `mqadmin session reauthorize`.",
 		},
 		{
 			Key: "vmq_diversity.max_acl_size", Type: TypeBytes, Default: "256KB",

@@ -14,7 +14,7 @@ func jwtSettings() []Setting {
 			Key: "key_file", Type: TypeFile,
 			Doc: "A file with the public keys of the token issuers: PEM blocks (public keys or certificates), a JWK, or a JWK set. " +
 				"RSA keys verify tokens that use the RS and PS algorithms. " +
-				"ECDSA keys verify the ES algorithms, and Ed25519 keys verify EdDSA.",
+				"ECDSA keys verify tokens that use the ES algorithms, and Ed25519 keys verify tokens that use EdDSA.",
 		},
 		{Key: "secret_file", Type: TypeFile, Doc: "A file with the shared secrets for tokens signed with HS256, HS384 or HS512, one secret per line."},
 		{
@@ -41,8 +41,8 @@ func jwtSettings() []Setting {
 		},
 		{
 			Key: "jwks_retry_interval", Type: TypeDuration, Unit: Seconds, Min: 1000, Max: maxPause, Default: "5s",
-			Doc: "The minimum time between two requests to vmq_jwt.jwks_url. This minimum applies when the broker retries a failed " +
-				"request, and when it fetches the keys because a token has an unknown key id.",
+			Doc: "The minimum time between two requests to vmq_jwt.jwks_url. This minimum applies to retries after a failed request. " +
+				"It also applies when a token with an unknown key id makes the broker fetch the keys again.",
 		},
 		{
 			Key: "jwks_timeout", Type: TypeDuration, Unit: Seconds, Min: 100, Max: maxPause, Default: "5s",
@@ -55,13 +55,14 @@ func jwtSettings() []Setting {
 		},
 		{
 			Key: "audience_claim", Default: "aud",
-			Doc: "The claim that is compared with vmq_jwt.audience. Some issuers put the audience of access tokens into the claim client_id or azp.",
+			Doc: "The claim that is compared with vmq_jwt.audience. " +
+				"Some issuers put the audience of an access token into a different claim, such as client_id or azp.",
 		},
 		{
 			Key: "token_type", Form: list,
 			Doc: "The accepted token types (header typ), such as at+jwt. " +
-				"By default, the broker refuses token types that end in +jwt, except at+jwt, and accepts all other types. " +
-				"Types that end in +jwt, other than at+jwt, mark tokens that are not access tokens.",
+				"By default, the broker accepts the type at+jwt and every type that does not end in +jwt. " +
+				"The remaining +jwt types are refused because such tokens are not access tokens.",
 		},
 		{
 			Key: "leeway", Type: TypeDuration, Unit: Seconds, Min: 0, Max: maxPause, Default: "30s",

@@ -108,21 +108,22 @@ func listenerOptions() []option {
 		{Setting{
 			Key: "max_connections", Type: TypeInt, Min: 0, Max: math.MaxInt64, Words: []string{infinity}, Default: "10000",
 			Doc: "the maximum number of open connections. " +
-				"The values 0 and `infinity` mean no limit, and -1 inherits the more general setting. " +
+				"The values 0 and `infinity` mean no limit. With the value -1, the limit that is set for the listener type or for all listeners applies. " +
 				"When the limit is reached, the listener refuses further connections. " +
-				"A listener without TLS refuses them with CONNACK code 3 (0x9F in MQTT 5) or HTTP status 503. " +
+				"A listener without TLS answers the excess connections with CONNACK code 3 (0x9F in MQTT 5) or HTTP status 503. " +
 				"A TLS listener closes the excess connections before the handshake. " +
-				"The open file limit of the process also limits the total number of connections on all MQTT listeners.",
+				"The total number of connections on all MQTT listeners is also limited by the number of files that the process may open.",
 		}, allTypes, all},
 		{Setting{
 			Key: "max_connection_refusals", Type: TypeInt, Min: 0, Max: 65536, Default: "64",
-			Doc: "the maximum number of connections above max_connections to which the listener sends a refusal at the same time. " +
-				"Any further connections are closed without a response, and counted in the metric listener_refusals_unanswered.",
+			Doc: "the maximum number of refusals that the listener sends at the same time. " +
+				"A refusal is the response to a connection that would exceed max_connections. " +
+				"When too many refusals are in progress, further connections are closed without a response and counted in the metric listener_refusals_unanswered.",
 		}, allTypes, global},
 		{Setting{
 			Key: "max_tls_handshakes", Type: TypeInt, Min: 0, Max: 65536, Default: "0",
-			Doc: "the maximum number of TLS handshakes with clients that the broker computes at the same time. " +
-				"The limit leaves CPU time for messages when many clients connect at once. " +
+			Doc: "the maximum number of client TLS handshakes that the broker processes at the same time. " +
+				"When many clients connect at once, this limit keeps some CPU time free for processing messages. " +
 				"The value 0 allows one handshake for every two CPUs. " +
 				"Further handshakes wait, and are counted in the metric listener_tls_handshakes_waited.",
 		}, allTypes, global},
@@ -163,7 +164,7 @@ func listenerOptions() []option {
 		{Setting{
 			Key: "proxy_protocol_use_cn_as_username", Type: TypeFlag, Default: on,
 			Doc: "use the certificate's common name from the PROXY version 2 header as the user name. " +
-				"If you explicitly turn this option on, a client is refused if its PROXY header has no common name. " +
+				"If you explicitly turn this option on, the broker refuses clients whose PROXY header has no common name. " +
 				"By default, a client without a common name keeps the user name that it sends.",
 		}, []string{"tcp", "ws", "http"}, perName | perType},
 		{Setting{
@@ -190,7 +191,7 @@ func listenerOptions() []option {
 		}, httpTypes, perName},
 		{Setting{
 			Key: "forward_connection_opts", Type: TypeFlag, Default: off,
-			Doc: "pass the client certificate and the listener's name and address to plugin hooks.",
+			Doc: "give plugin hooks the client certificate, the listener's name and the listener's address.",
 		}, mqttTypes, perName | perType},
 		{Setting{
 			Key: "auth_plugins", Type: TypeList, Form: "a list of enabled plugins",
@@ -225,7 +226,8 @@ func listenerOptions() []option {
 		}, webTypes, perName | perType},
 		{Setting{
 			Key: "proxy_xff_use_cn_as_username", Type: TypeFlag, Default: off,
-			Doc: "take the user name from the HTTP header that proxy_xff_cn_header names. Requests without that header are refused.",
+			Doc: "take the user name from an HTTP header. The option proxy_xff_cn_header specifies which header is used. " +
+				"Requests without that header are refused.",
 		}, webTypes, perName},
 		{Setting{
 			Key: "proxy_xff_cn_header", Default: "x-ssl-client-cn",

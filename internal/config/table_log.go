@@ -24,7 +24,7 @@ func logSettings() []Setting {
 		{Key: "log.error", Type: TypeFlag, Default: on, Doc: "Also write errors to a separate file."},
 		{Key: "log.error.file", Type: TypeFile, Default: "<log>/error.log", Doc: "The file of the error log."},
 		{Key: "log.error.file.format", Type: TypeEnum, Words: formats, Default: "text", Doc: "The format of the error log."},
-		{Key: "log.crash", Type: TypeFlag, Default: on, Doc: "Write internal errors (Go panics) that the broker survives to a separate file. " +
+		{Key: "log.crash", Type: TypeFlag, Default: on, Doc: "Use a separate log file for internal errors (Go panics) from which the broker recovers. " +
 			"Each of these errors closes one connection."},
 		{Key: "log.crash.file", Type: TypeFile, Default: "<log>/crash.log", Doc: "The file of the crash log."},
 		{
@@ -55,7 +55,8 @@ func logSettings() []Setting {
 			Key: "log.clients.limit", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
 			Doc: "The maximum number of log lines about clients per minute; 0 means no limit. " +
 				"The limit prevents a flood of clients from filling the disk. " +
-				"The limit applies separately to lines about connects and disconnects, and to all other lines about clients. " +
+				"Two groups of lines are counted separately. " +
+				"One group is the lines about connects and disconnects, and the other is all remaining lines about clients. " +
 				"The broker logs how many lines it has suppressed.",
 		},
 		{

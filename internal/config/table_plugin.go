@@ -7,10 +7,12 @@ import (
 func pluginSettings() []Setting {
 	foreign := "third-party plugins cannot be loaded; use Lua scripts (vmq_diversity) or webhooks (vmq_webhooks) instead"
 	return []Setting{
-		{Key: "plugins.vmq_diversity", Type: TypeFlag, Default: off, Doc: "Enable Lua scripts, and authentication and authorization against databases."},
+		{Key: "plugins.vmq_diversity", Type: TypeFlag, Default: off, Doc: "Enable Lua scripts. " +
+			"This plugin can also authenticate and authorize clients against a database."},
 		{
 			Key: "plugins.vmq_webhooks", Type: TypeFlag, Default: off,
-			Doc: "Enable webhooks: HTTP endpoints that authenticate and authorize clients, and receive events. " +
+			Doc: "Enable webhooks. A webhook is an HTTP endpoint that the broker calls to authenticate a client, to authorize a " +
+				"request or to report an event. " +
 				"Configure them with vmq_webhooks.NAME.hook and vmq_webhooks.NAME.endpoint.",
 		},
 		{Key: "plugins.vmq_bridge", Type: TypeFlag, Default: off, Doc: "Enable bridges to other MQTT brokers."},
@@ -27,8 +29,9 @@ func pluginSettings() []Setting {
 		},
 		{
 			Key: "max_plugin_events", Type: TypeInt, Min: 1, Max: 10_000_000, Default: "10000",
-			Doc: "The maximum number of events that may wait to be passed to plugins. The limit covers events about queues and " +
-				"sessions, such as dropped messages, messages stored for offline clients, expired sessions and published wills. " +
+			Doc: "The maximum number of events that may wait to be passed to plugins. The limit covers events about queues and sessions. " +
+				"Such an event occurs, for example, when a message is dropped or stored for an offline client, a session expires, " +
+				"or a will is published. " +
 				"When the limit is reached, further events are dropped and counted in the metric plugin_events_dropped.",
 		},
 		{Key: "wait_for_proc", Default: "vmq_server_sup", Status: NoEffect, Reason: "it refers to an Erlang process", Doc: "The " +

@@ -15,8 +15,8 @@ func scriptSettings() []Setting {
 		},
 		{
 			Key: "vmq_diversity.$script.file", Type: TypeFile,
-			Doc: "An additional Lua script to load at startup. Additional scripts are loaded after the scripts in script_dir, in the " +
-				"alphabetical order of the names in their setting keys.",
+			Doc: "An additional Lua script to load at startup. Additional scripts are loaded after the scripts in script_dir. " +
+				"They are loaded in alphabetical order of NAME in the key vmq_diversity.NAME.file.",
 		},
 		{
 			Key: "vmq_diversity.nr_lua_states", Type: TypeInt, Min: 1, Max: 1024, Default: "1", Runtime: true,
@@ -25,9 +25,10 @@ func scriptSettings() []Setting {
 		},
 		{
 			Key: "vmq_diversity.keep_state", Type: TypeFlag, Default: off, Runtime: true,
-			Doc: "Keep the variables of a script between calls. If this setting is off, the variables are reset before each call to " +
-				"the values that they had after the script was loaded. A script can override this setting with keep_state. " +
-				"A change of this setting applies only to scripts that are loaded after the change.",
+			Doc: "Keep the variables of a script between calls. " +
+				"If this setting is off, every call starts with the values that the variables had just after the script was loaded. " +
+				"A script can override this setting with keep_state. " +
+				"If you change this setting, only scripts that are loaded afterwards use the new value.",
 		},
 		{
 			Key: "vmq_diversity.call_timeout", Type: TypeDuration, Min: 1, Max: 86_400_000, Default: "10s", Runtime: true,

@@ -11,7 +11,7 @@ func userSettings() []Setting {
 		},
 		{
 			Key: "vmq_users.allow_stale", Type: TypeFlag, Default: off, Runtime: true,
-			Doc: "Accept logins of the cluster's users even when this node's copy of the users may be out of date. " +
+			Doc: "Let users that are stored in the cluster log in even when this node's copy of the user list may be out of date. " +
 				"The copy may be out of date if the node cannot reach a majority of the cluster, or is still catching up. " +
 				"A node with an outdated copy may accept a deleted user or an old password. " +
 				"During a netsplit, clients can log in only if allow_register_during_netsplit is also on.",
@@ -31,9 +31,9 @@ func userSettings() []Setting {
 		{
 			Key: "admin.max_change_size", Type: TypeBytes, Form: "a size in bytes, KB or MB, from 1KB to 60MB", check: checkChangeSize,
 			Default: "32MB", Runtime: true,
-			Doc: "The maximum size of the entries that one `mqadmin apply` or `mqadmin user import` may change. The default is enough " +
-				"for about 200,000 users with one rule each. The nodes replicate a change as a whole, so raise the limit only if they " +
-				"can send each other that much data within ten seconds.",
+			Doc: "The maximum total size of the changes that one run of `mqadmin apply` or `mqadmin user import` may make. The default is enough " +
+				"for about 200,000 users with one rule each. All changes of one run are replicated in one piece. " +
+				"Raise the limit only if the nodes can send each other that much data within ten seconds.",
 		},
 	}
 }

@@ -15,7 +15,8 @@ func webhookSettings() []Setting {
 	rows := []Setting{
 		{
 			Key: "$name.hook", Type: TypeEnum, Words: hooks,
-			Doc: "The hook that calls this endpoint. MQTT 5 clients use separate hooks, whose names end in _m5. Several webhooks can share one URL. " +
+			Doc: "The hook (broker event) for which the broker calls this endpoint. MQTT 5 clients use separate hooks, whose names end in _m5. " +
+				"Several webhooks can share one URL. " +
 				"Webhooks for the same hook are called in the order of their names.",
 		},
 		{
@@ -74,7 +75,7 @@ func webhookSettings() []Setting {
 		{
 			Key: "max_failures", Type: TypeInt, Min: 0, Max: atLeast, Default: "5", Runtime: true,
 			Doc: "The number of consecutive connection failures or timeouts after which an endpoint is considered down. " +
-				"The broker tries an endpoint that is down only once per retry_interval. " +
+				"While an endpoint is down, the broker calls it only once per retry_interval. " +
 				"While an endpoint is down, clients that need it are refused immediately, without waiting for response_timeout. " +
 				"With the value 0, an endpoint is never considered down.",
 		},

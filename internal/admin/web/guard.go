@@ -55,9 +55,9 @@ type counters struct {
 func newCounters(r *metrics.Registry) counters {
 	return counters{
 		requests: r.Counter("http_requests", "Requests to HTTP listeners."),
-		refused:  r.Counter("http_requests_refused", "Requests to HTTP listeners that were refused because they lacked a valid API key."),
-		tooLarge: r.Counter("http_requests_too_large", "Requests to HTTP listeners that were refused because the body was too long, "+
-			"or because the endpoint accepts no body."),
+		refused:  r.Counter("http_requests_refused", "HTTP requests that were refused because they had no valid API key."),
+		tooLarge: r.Counter("http_requests_too_large", "HTTP requests that were refused because the body was too long, or because "+
+			"the endpoint accepts no body."),
 
 		published:      r.Counter("http_pub_published", "Messages published over HTTP."),
 		publishInvalid: r.Counter("http_pub_api_error", "HTTP publish requests that were malformed."),

@@ -128,8 +128,8 @@ func New(cfg Config) *Keyring {
 	return &Keyring{
 		cfg: cfg,
 		failures: newFailures(cfg.MaxFailures, cfg.MaxAddresses,
-			cfg.Registry.Counter("api_key_addresses_forgotten", "Number of addresses whose count of failed logins was reset early, "+
-				"because the broker was already tracking admin.max_failed_addresses addresses.")),
+			cfg.Registry.Counter("api_key_addresses_forgotten", "Number of addresses whose failed logins the broker forgot early, "+
+				"because the number of tracked addresses had reached admin.max_failed_addresses.")),
 		failed:  cfg.Registry.Counter("api_key_failed", "Logins with an invalid or expired API key."),
 		limited: cfg.Registry.Counter("api_key_limited", "API key logins that were refused because too many logins from the same address had failed."),
 		full:    cfg.Registry.Counter("api_key_full", "API keys that were not created because max_api_keys was reached."),

@@ -41,11 +41,11 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 		failures: cfg.Metrics.Counter("cluster_move_errors", "Failed attempts to fetch the queue of a session from another node. Failed attempts are retried."),
 		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Clients that were told that they have no stored session "+
 			"(session present = 0), although the session still exists. "+
-			"This happens when the in-flight messages of a session cannot be fetched from two nodes that owned the session earlier."),
+			"This happens when two nodes that previously held the session both fail to hand over the session's in-flight messages."),
 	}
 	r.opened = sync.NewCond(&r.mu)
 	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions on this node that may still have queued messages on another node. "+
-		"Such messages are delayed because the node that holds them does not respond, or is itself waiting for a third node.", r.countIncomplete)
+		"Such messages are delayed while the node that holds them is not responding or is waiting for a third node.", r.countIncomplete)
 	return r
 }
 

@@ -60,8 +60,8 @@ const waitTime = "cluster_handover_wait_microseconds"
 func peerLabel(member string) metrics.Label { return metrics.Label{Name: "peer", Value: member} }
 
 func (r *Receiver) waitTimes(member string) *metrics.Histogram {
-	return r.cfg.Metrics.Histogram(waitTime, "Time that a connecting client waited while its queued messages were fetched from the "+
-		"previous node of its session. The measured wait ends when the messages arrive, or when the broker stops waiting for them.",
+	return r.cfg.Metrics.Histogram(waitTime, "Time that a connecting client waited for its queued messages to arrive from the "+
+		"node that previously held the session. The measured wait ends when the messages arrive, or when the broker stops waiting for them.",
 		metrics.Latencies(), peerLabel(member))
 }
 

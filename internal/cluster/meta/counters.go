@@ -20,14 +20,15 @@ func (c *counters) register(m *metrics.Registry) {
 	c.tombstonesForgotten = m.Counter("metadata_tombstones_forgotten", "Records of deleted metadata entries that were discarded "+
 		"before an unreachable node had received them. "+
 		"The broker discards such records when their number reaches metadata.max_tombstones.")
-	c.overlayRefusals = m.Counter("metadata_overlay_full", "Metadata changes that this node refused because it had already stored the "+
-		"maximum number of changes while it could not reach a majority of the cluster.")
+	c.overlayRefusals = m.Counter("metadata_overlay_full", "Metadata changes that this node refused while it could not reach a "+
+		"majority of the cluster. A node in that state accepts only a limited number of changes.")
 	c.latency = latencies{
-		propose: m.Histogram("metadata_put_microseconds", "Time between the submission of a metadata change on this node and the "+
-			"moment when this node applied the change.", metrics.Decades()),
+		propose: m.Histogram("metadata_put_microseconds", "Time from when this node submits a metadata change until it has "+
+			"applied the change.", metrics.Decades()),
 		commit: m.Histogram("raft_commit_microseconds", "Time that Raft took to commit and apply one log entry, measured on the leader.",
 			metrics.Latencies()),
-		apply: m.Histogram("raft_apply_microseconds", "Time to apply a Raft log entry on this node, including the updates of routing tables and other derived state.", metrics.Latencies()),
+		apply: m.Histogram("raft_apply_microseconds", "Time that this node takes to apply a Raft log entry. "+
+			"This includes updating the routing tables and other data that depends on the entry.", metrics.Latencies()),
 		fsync: m.Histogram("raft_fsync_microseconds", "Time to write to the metadata log and sync it to disk.", metrics.Latencies()),
 		commands: m.Histogram("raft_entry_commands", "Number of metadata changes in each Raft log entry that this node wrote while it was the leader.",
 			metrics.Sizes()),

@@ -68,7 +68,7 @@ func (p *Port) startLink(m Member) *link {
 	l := newLink(p, m, p.firstSeq)
 	l.label = metrics.Label{Name: "peer", Value: m.Name}
 	l.ackTimes = p.cfg.Metrics.Histogram(ackTime, "Time between sending data to another node and receiving that node's acknowledgement. "+
-		"The broker measures a sample of the writes, one at a time.", metrics.Latencies(), l.label)
+		"The broker times only one write at a time, so not every write is measured.", metrics.Latencies(), l.label)
 	p.cfg.Metrics.Gauge(lastAckTime, "The most recently measured time between sending data to another node and receiving that node's "+
 		"acknowledgement. The value is 0 before the first measurement.", l.lastAckMicros.Load, l.label)
 	p.cfg.Metrics.Gauge(bufferedBytes, "Bytes that are buffered in memory for another node. "+

@@ -78,9 +78,10 @@ func New(c Config) (*Port, error) {
 			received: c.Metrics.Counter("cluster_bytes_received", "Bytes received on the connections that carry messages between nodes."),
 			sent:     c.Metrics.Counter("cluster_bytes_sent", "Bytes sent on the connections that carry messages between nodes."),
 			dropped:  c.Metrics.Counter("cluster_bytes_dropped", "Bytes dropped because the send buffer for another node was full."),
-			refused: c.Metrics.Counter("cluster_spool_refused", "Messages that another node refused after they had been stored on "+
-				"disk while that node was unreachable."),
-			spoolTimes: c.Metrics.Histogram("cluster_spool_append_microseconds", "Time to store a message for an unreachable node on disk.",
+			refused: c.Metrics.Counter("cluster_spool_refused", "Messages from the disk buffer (spool) that the destination node "+
+				"refused after it became reachable again."),
+			spoolTimes: c.Metrics.Histogram("cluster_spool_append_microseconds", "Time taken to write a message to the disk "+
+				"buffer (spool) for an unreachable node.",
 				metrics.Latencies()),
 			writeSizes: c.Metrics.Histogram("cluster_link_write_bytes", "Size of each write to another node, in bytes. "+
 				"Larger values mean that more messages are sent in one write.", metrics.Sizes()),

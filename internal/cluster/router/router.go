@@ -214,32 +214,32 @@ func (r *Router) startTask(fn func()) bool {
 
 func (r *Router) registerMetrics(m *metrics.Registry) {
 	r.counters = counters{
-		matchesLocal:   m.Counter("router_matches_local", "Number of times that a message matched a subscription on this node."),
-		matchesRemote:  m.Counter("router_matches_remote", "Messages forwarded to other nodes."),
-		sharedNoMember: m.Counter("router_shared_no_member", "Messages of a shared subscription that had no subscriber available to receive them."),
-		sharedRedispatch: m.Counter("router_shared_redispatched", "Messages of a shared subscription that were not accepted by the "+
-			"first subscriber that the broker chose."),
+		matchesLocal:     m.Counter("router_matches_local", "Number of times that a message matched a subscription on this node."),
+		matchesRemote:    m.Counter("router_matches_remote", "Messages forwarded to other nodes."),
+		sharedNoMember:   m.Counter("router_shared_no_member", "Messages for a shared subscription that no subscriber was available to receive."),
+		sharedRedispatch: m.Counter("router_shared_redispatched", "Messages for a shared subscription that the first chosen subscriber did not accept."),
 		sharedLost: m.Counter("router_shared_lost", "QoS 2 messages of shared subscriptions that may be lost. "+
-			"The broker counts a message here if it was assigned to a clean-session subscriber on a node that then went down. "+
+			"A message is counted if its subscriber had a clean session and the subscriber's node went down. "+
 			"The failed node may have delivered the message before it went down."),
-		sharedFull: m.Counter("router_shared_copies_full", "Number of times that a shared subscription skipped a clean-session "+
-			"subscriber on another node because a buffer was full. "+
-			"This node keeps a copy of each message until such a subscriber acknowledges it. "+
+		sharedFull: m.Counter("router_shared_copies_full", "Number of times that a shared subscription skipped a subscriber on "+
+			"another node because the buffer for message copies was full. "+
+			"If a subscriber on another node has a clean session, this node keeps a copy of each message until the subscriber acknowledges the message. "+
 			"The setting outgoing_clustering_buffer_size limits the size of these copies for each node."),
 		retainTooLarge: m.Counter("retain_message_too_large", "Messages that were not retained because a limit was reached. "+
-			"Subscribers normally still receive these messages. However, if an MQTT 5 client exceeds max_retained_message_size with "+
-			"QoS 1 or 2, the broker refuses the message and returns an error."),
+			"Subscribers normally still receive these messages. "+
+			"However, if a QoS 1 or 2 message from an MQTT 5 client exceeds max_retained_message_size, the broker refuses the "+
+			"message and returns an error."),
 		retainUnavailable: m.Counter("retain_unavailable", "Messages that were routed to subscribers but not retained, because the "+
 			"node could not reach a majority of the cluster."),
-		retried: m.Counter("router_deliveries_retried", "Number of times that this node retried storing a message that "+
-			"another node had buffered on disk for it."),
+		retried: m.Counter("router_deliveries_retried", "Number of times that this node tried again to store a message that came "+
+			"from another node's disk buffer (spool)."),
 		remoteFailed: m.Counter("router_remote_failed", "Messages that this node forwarded to another node, and that the other node did not accept."),
 	}
 	m.Gauge("router_subscriptions", "Subscriptions in the routing tables of this node.", func() int64 { return r.tables.countEntries() })
 	m.Gauge("router_memory", "Approximate size of the routing tables, in bytes.", func() int64 { return r.tables.countEntries() * bytesPerEntry })
-	m.Gauge("router_shared_copies", "Copies of shared subscription messages that this node keeps after sending the messages to other nodes. "+
-		"The node keeps a copy only if the subscriber has a clean session, and deletes it when the subscriber acknowledges the "+
-		"message.", r.copies.Count)
+	m.Gauge("router_shared_copies", "Number of message copies that this node keeps after it has sent the messages to shared subscribers on other nodes. "+
+		"The node keeps a copy only if the subscriber has a clean session. "+
+		"The copy is deleted when the subscriber acknowledges the message.", r.copies.Count)
 	m.Gauge("retain_messages", "Retained messages.", r.tables.countRetained)
 	m.Gauge("retain_memory", "Bytes of retained messages.", r.tables.retainedBytes.Load)
 }

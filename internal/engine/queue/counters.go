@@ -15,7 +15,7 @@ type counters struct {
 }
 
 func (m *Manager) registerMetrics(r *metrics.Registry) {
-	m.setup = r.Counter("queue_setup", "Queues created for sessions or restored from the message store at startup.")
+	m.setup = r.Counter("queue_setup", "Queues created for sessions, including the queues that were restored from the message store at startup.")
 	m.teardown = r.Counter("queue_teardown", "Queues removed because their session ended.")
 	m.initialized = r.Counter("queue_initialized_from_storage", "Queues of durable sessions restored from the message store at startup.")
 	m.messagesIn = r.Counter("queue_message_in", "Messages that were routed to queues. "+
@@ -25,18 +25,18 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.droppedBytes = r.Counter("queue_message_drop_bytes", "Messages dropped because a queue had reached max_online_bytes or max_offline_bytes. "+
 		"These messages are also counted in queue_message_drop.")
 	m.heavyWindows = r.Counter("queue_window_full_bytes", "Number of times that delivery to a client paused because its in-flight "+
-		"messages reached max_inflight_bytes. For a durable session, pauses because of max_online_bytes are also counted.")
+		"messages reached max_inflight_bytes. For a durable session, the metric also counts pauses that are caused by max_online_bytes.")
 	m.expired = r.Counter("queue_message_expired", "Messages that expired before they were sent.")
-	m.unhandled = r.Counter("queue_message_unhandled", "Messages discarded because their session ended. The count also includes "+
-		"messages that were not queued for an offline session, because they have QoS 0 or match online_only_topics.")
+	m.unhandled = r.Counter("queue_message_unhandled", "Messages discarded because their session ended. "+
+		"The count also includes messages that the broker does not queue for offline sessions. "+
+		"These are QoS 0 messages and messages that match online_only_topics.")
 	m.purged = r.Counter("queue_message_purged", "Queued messages that were deleted with `mqadmin queue purge`.")
 	m.storeErrors = r.Counter("queue_store_errors", "Queue updates that the message store failed to write.")
 	m.sharedLost = r.Counter("queue_shared_message_lost", "QoS 2 messages of shared subscriptions that were in flight when their session ended.")
 	m.inboundForgotten = r.Counter("queue_inbound_forgotten", "QoS 2 messages that may have been published twice, because several "+
 		"connections share the publisher's session.")
-	m.dedupForgotten = r.Counter("queue_given_forgotten", "Number of times that a session may have missed a duplicate QoS 2 message. "+
-		"A session can miss duplicates after it has discarded message ids to stay within max_remembered_nodes or "+
-		"max_remembered_messages.")
+	m.dedupForgotten = r.Counter("queue_given_forgotten", "Number of times that a session may have failed to detect a duplicate QoS 2 message. "+
+		"A duplicate can go undetected after a session has discarded message ids because of the limit max_remembered_nodes or max_remembered_messages.")
 	r.Gauge("queue_processes", "Queues on this node, one per session.", func() int64 { return int64(m.Len()) })
 	r.Gauge("queue_message_waiting", "Messages waiting in queues, excluding those in flight.", m.Waiting)
 }

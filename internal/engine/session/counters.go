@@ -129,9 +129,9 @@ func (c *counters) register(r *metrics.Registry) {
 	c.bytesReceived = r.Counter("bytes_received", "Bytes read from clients.")
 	c.bytesSent = r.Counter("bytes_sent", "Bytes written to clients.")
 	c.tooLargeForClient = r.Counter("mqtt_publish_too_large_drop", "Messages not sent because they exceed the maximum packet size of the client.")
-	c.withheld = r.Counter("mqtt_publish_withheld", "Queued messages that were not sent because the client lost the permission for "+
-		"their subscription. A client can lose a permission when it connects as another user, or when its session is reauthorized.")
-	c.inboundInterrupted = r.Counter("mqtt_publish_resumed", "QoS 2 messages from clients that the broker finished routing after an interruption.")
+	c.withheld = r.Counter("mqtt_publish_withheld", "Queued messages that were not sent because the client was no longer "+
+		"authorized for the matching subscription. A client can lose a permission when it connects as another user, or when its session is reauthorized.")
+	c.inboundInterrupted = r.Counter("mqtt_publish_resumed", "Incoming QoS 2 messages whose routing was interrupted and later resumed.")
 	c.inboundUnasked = r.Counter("mqtt_publish_unasked", "QoS 2 messages that a client resent after its session moved away from an "+
 		"unreachable node. These messages may be delivered twice, because the unreachable node may already have routed them.")
 
@@ -197,5 +197,5 @@ func (c *counters) registerReasons(r *metrics.Registry) {
 	for _, text := range legacyConnack {
 		r.Counter("mqtt_connack_"+text+"_sent", "Always 0. Use mqtt_connack_sent to count CONNACK packets.", versionLabel(v4))
 	}
-	r.Counter("client_expired", "Always 0. Kept for compatibility with existing dashboards.")
+	r.Counter("client_expired", "Always 0. This metric exists only for compatibility with existing dashboards.")
 }

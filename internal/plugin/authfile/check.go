@@ -41,8 +41,8 @@ func NewChecks(atOnce int, m *metrics.Registry) *Checks {
 	}
 	c := &Checks{
 		turns: newTurns(atOnce),
-		busy: m.Counter("auth_password_busy", "CONNECT packets refused because too many password checks were pending for the address or user "+
-			"(vmq_passwd.max_checks_per_address, vmq_passwd.max_checks_per_user)."),
+		busy: m.Counter("auth_password_busy", "CONNECT packets refused because too many password checks were pending. "+
+			"The limits are vmq_passwd.max_checks_per_address and vmq_passwd.max_checks_per_user."),
 		gone:     m.Counter("auth_password_unchecked", "CONNECT packets whose client disconnected before its password was checked."),
 		attempts: map[attemptKey]*attempt{},
 	}

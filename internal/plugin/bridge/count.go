@@ -39,7 +39,7 @@ func newCounters(m *metrics.Registry, name string) (c counters) {
 		c.sent[qos] = m.Counter("bridge_publish_sent", "Messages that bridges sent to the remote broker.", l, q)
 		c.received[qos] = m.Counter("bridge_publish_received", "Messages that bridges received from the remote broker.", l, q)
 	}
-	c.dropped = m.Counter("bridge_messages_dropped", "Messages that a bridge dropped. `mqadmin bridge show` lists the reasons.", l)
+	c.dropped = m.Counter("bridge_messages_dropped", "Messages that a bridge dropped. To see why the messages were dropped, run `mqadmin bridge show`.", l)
 	return c
 }
 

@@ -24,8 +24,8 @@ type hookCounters struct {
 
 func newCounters(m *metrics.Registry, p *Plugin) *counters {
 	c := &counters{
-		failures: m.Counter("webhooks_endpoint_failures", "Webhook calls that failed because the endpoint was unreachable, too slow, or returned an "+
-			"invalid response."),
+		failures: m.Counter("webhooks_endpoint_failures", "Webhook calls that failed because the endpoint was unreachable, was "+
+			"too slow, or returned an invalid response."),
 		refusals: m.Counter("webhooks_endpoint_refusals", "Webhook calls that the endpoint answered with a refusal."),
 		skipped:  m.Counter("webhooks_endpoint_skipped", "Webhook calls that were skipped because the endpoint had failed several times in a row."),
 		dropped: m.Counter("webhooks_notifications_dropped", "Webhook notifications dropped because vmq_webhooks.max_notifications or "+
@@ -35,9 +35,8 @@ func newCounters(m *metrics.Registry, p *Plugin) *counters {
 		name := "webhooks_" + h.String()
 		c.of[h] = hookCounters{
 			requests: m.Counter(name+"_requests", "Webhook calls for the hook "+h.String()+"."),
-			errors: m.Counter(name+"_errors", "Webhook calls for the hook "+h.String()+" that failed, or in which the endpoint "+
-				"refused the request."),
-			sent: m.Counter(name+"_bytes_sent", "Total size in bytes of the request bodies sent to webhooks for the hook "+h.String()+"."),
+			errors:   m.Counter(name+"_errors", "Webhook calls for the hook "+h.String()+" that either failed or were refused by the endpoint."),
+			sent:     m.Counter(name+"_bytes_sent", "Total size in bytes of the request bodies sent to webhooks for the hook "+h.String()+"."),
 		}
 		if h == vernemq.AuthOnRegister || h == vernemq.AuthOnRegister5 {
 			c.of[h].cancelled = m.Counter(name+"_cancelled", "Webhook calls for the hook "+h.String()+" that were cancelled "+

@@ -113,8 +113,8 @@ func (s *Store) register(m *metrics.Registry) {
 		refused:  m.Counter("message_store_refused", "Batches of writes that the message store refused because the disk has too little free space."),
 		reclaims: m.Counter("message_store_reclaims", "Compactions that reclaimed the disk space of deleted messages."),
 		purged:   m.Counter("message_store_purged", "Queued messages deleted together with their session."),
-		commit: m.Histogram("message_store_commit_microseconds", "Time between the submission of a batch to the message store and "+
-			"the moment when the batch is on disk.", metrics.Latencies()),
+		commit: m.Histogram("message_store_commit_microseconds", "Time from when a batch of writes is passed to the message store "+
+			"until the batch is on disk.", metrics.Latencies()),
 		sync: m.Histogram("message_store_sync_microseconds", "Duration of a group commit in the message store, from the first "+
 			"write until all data is on disk.", metrics.Latencies()),
 		together: m.Histogram("message_store_group_batches", "Number of batches in each group commit.", metrics.Sizes()),
