@@ -26,17 +26,20 @@ Generated from the comments in ` + "`proto/`" + ` by ` + "`make proto`" + `; do 
 
 | endpoint | authentication |
 |---|---|
-| ` + "`admin.socket`" + `, a unix socket | The kernel identifies the caller. root, the broker's user and members of ` + "`admin.socket.group`" + ` have the role admin. |
-| HTTP listeners with the module ` + "`rest_api`" + ` | An API key with the scope mgmt. Each call below shows its HTTP method and path. [The OpenAPI document](../../internal/admin/rest/openapi.json) lists all of them, and is also served as ` + "`/api/v3/openapi.json`" + `. |
-| ` + "`admin.listener`" + `, TLS 1.3 | A client certificate that is signed by a CA in ` + "`admin.cafile`" + ` and whose organizational unit is a role, or an API key with the scope mgmt in the metadata ` + "`authorization: Bearer KEY`" + `. |
+| ` + "`admin.socket`" + `, a unix socket | The kernel identifies the caller. The role admin is given to root, to the user that runs the broker, and to members of ` + "`admin.socket.group`" + `. |
+| HTTP listeners with the module ` + "`rest_api`" + ` | The caller sends an API key with the scope mgmt. Each call below shows its HTTP method and path. [The OpenAPI document](../../internal/admin/rest/openapi.json) lists all REST calls. The broker also serves that document at ` + "`/api/v3/openapi.json`" + `. |
+| ` + "`admin.listener`" + `, TLS 1.3 | The caller presents a client certificate or an API key. The certificate must be signed by a CA in ` + "`admin.cafile`" + `, and its organizational unit (OU) must be the name of a role. The API key must have the scope mgmt, and is sent as the gRPC metadata ` + "`authorization: Bearer KEY`" + `. |
 
 Every call requires a role. The roles are viewer, operator and admin, in order of increasing permissions.
-To have another node handle a call, send the metadata ` + "`mqadmin-node: NAME`" + `. The broker also serves gRPC reflection, which
-requires the role viewer, and the gRPC health service.
+To have another node handle a call, send the gRPC metadata ` + "`mqadmin-node: NAME`" + `. The broker also serves the gRPC health
+service and gRPC reflection. Reflection requires the role viewer.
 
-Errors carry a google.rpc.ErrorInfo with the domain ` + "`mqadmin`" + ` and a reason from [ErrorReason](#errorreason). Each call lists
-its specific status codes, with the reasons in parentheses. In addition, any call can fail because of authentication, a missing
-role, a limit or a timeout. The REST API returns errors as JSON, with one exception. If the request line and the headers together
+Errors carry a google.rpc.ErrorInfo with the domain ` + "`mqadmin`" + ` and a reason from [ErrorReason](#errorreason). The description
+of each call lists the status codes and error reasons that are specific to that call. Where a status code is listed without an error
+reason, the reason has the same name as the code. General errors apply to every call: failed authentication, an insufficient role,
+an exceeded limit or a timeout.
+
+The REST API returns errors as JSON, with one exception. If the request line and the headers together
 exceed about 28 KB, the HTTP server responds with status 431 in plain text.
 `
 
