@@ -40,7 +40,7 @@ func (as activityService) ShowActivity(ctx context.Context, req *pb.ShowActivity
 		period = req.GetPeriod().AsDuration()
 	}
 	if period <= 0 || period > maxActivityPeriod {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the period must be greater than 0 and at most 10s", "argument", "period")
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the measuring period must be greater than 0 and at most 10s", "argument", "period")
 	}
 	limit := int(min(cmp.Or(req.GetLimit(), defaultActivityRows), maxActivityRows))
 	if req.GetLocalOnly() {

@@ -164,7 +164,7 @@ func (s *Server) keepEntry(e audit.Entry) {
 	e.Node = s.cfg.Name
 	if err := s.cfg.Audit.Add(e); err != nil {
 		s.unkept.Inc()
-		s.cfg.Logger.Error("cannot write an admin API call to the audit log", "method", e.Method, "caller", e.Caller, "error", err)
+		s.cfg.Logger.Error("could not write an admin API call to the audit log", "method", e.Method, "caller", e.Caller, "error", err)
 	}
 }
 

@@ -43,7 +43,7 @@ func (b backupService) RestoreBackup(stream grpc.ClientStreamingServer[pb.Restor
 			req, err = stream.Recv()
 		}
 		if req.GetDryRun() && !first.GetDryRun() || req.GetCancel() && !first.GetCancel() { // to ignore a late dry_run would change the cluster
-			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "dry_run and cancel must be set in the first message")
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "dry_run and cancel can be set only in the first message of a restore request")
 		}
 		return req.GetData(), err
 	})
@@ -66,5 +66,5 @@ func expectNoFile(file io.Reader) error {
 	case err != nil:
 		return err
 	}
-	return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a file cannot be sent together with cancel", "argument", "cancel")
+	return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a request that cancels a restore must not contain a backup file", "argument", "cancel")
 }

@@ -120,11 +120,12 @@ func banTarget(req interface {
 	case given > 1:
 		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "specify only one of client id, user and address", "argument", "client-id")
 	case len(t.Name)+len(t.Mountpoint) > maxBanName:
-		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the name is longer than 65536 bytes", "argument", "client-id")
+		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+			"the client id or user name, together with the mountpoint, is longer than 65536 bytes", "argument", "client-id")
 	case t.Kind != ban.ByAddress:
 		return t, nil
 	case t.Mountpoint != "":
-		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a mountpoint cannot be combined with an address", "argument", "mountpoint")
+		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a mountpoint is not allowed when you ban an IP address", "argument", "mountpoint")
 	}
 	if t.Name, err = ban.Range(t.Name); err != nil {
 		return t, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, err.Error(), "argument", "address")

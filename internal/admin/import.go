@@ -68,7 +68,7 @@ func importedSubscriptions(list []*pb.ImportedSubscription) ([]message.Subscript
 }
 
 func badQoS(qos uint32) *apierror.Error {
-	return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("qos %d: valid values are {0|1|2}", qos), "argument", "qos")
+	return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("invalid qos %d: valid values are {0|1|2}", qos), "argument", "qos")
 }
 
 func (rs retainService) ImportRetained(ctx context.Context, req *pb.ImportRetainedRequest) (*pb.ImportRetainedResponse, error) {

@@ -139,7 +139,7 @@ func (r *rebalance) run(ctx context.Context) (*pb.RebalanceResult, error) {
 			if r.req.GetDryRun() {
 				counts[m.from], counts[m.to] = counts[m.from]-moved, counts[m.to]+moved
 			} else if moved, err = r.moveBetween(ctx, m); err != nil {
-				return nil, fmt.Errorf("could not move clients from node %s failed after %d were disconnected: %w",
+				return nil, fmt.Errorf("could not move more clients from node %s after %d clients were disconnected: %w",
 					r.nodes[m.from].GetNode(), result.GetDisconnected(), err)
 			}
 			r.nodes[m.from].Disconnected += moved

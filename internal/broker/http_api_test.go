@@ -224,7 +224,7 @@ func TestPublishOverHTTP(t *testing.T) {
 		{own + "?topic=lab/t", "400 the topic is in both the header and the URL", append(who, "-H", "topic: lab/t", "-d", "x"), nil},
 		{own + "?topic=lab/%23", "400 topic: topic name contains a wildcard", append(who, "-d", "x"), nil},
 		{own + "?topic=%24SYS/x", "400 topic: topics that start with $", append(who, "-d", "x"), nil},
-		{own + "?topic=lab/t&qos=3", `400 qos "3": valid values are {0|1|2}`, append(who, "-d", "x"), nil},
+		{own + "?topic=lab/t&qos=3", `400 invalid qos "3": valid values are {0|1|2}`, append(who, "-d", "x"), nil},
 		{own, "400 the body is not a JSON object", []string{"-d", `{"topic":`}, nil},
 		{own, "400 payload is missing or is not a string", []string{"-d", `{"topic":"lab/t","payload":{"a":1}}`}, nil},
 		{own + "?encoding=hex", "400 encoding=hex: valid values are {plain|base64}", []string{"-d", `{"topic":"lab/t","payload":"x"}`}, nil},

@@ -122,7 +122,7 @@ func (b *Broker) describeConn(info *listener.Info) *session.ListenerInfo {
 	if len(info.AuthPlugins)+len(info.AuthzPlugins) > 0 {
 		var err error
 		if chain, err = b.hooks.Chain(info.AuthPlugins, info.AuthzPlugins); err != nil {
-			b.log.Error("the plugins that are configured for a listener cannot be used, so the listener refuses its clients",
+			b.log.Error("a listener refuses all clients, because the plugins that are configured for it cannot be used",
 				"listener", info.Key.String(), "error", err)
 			chain = nil
 		}

@@ -58,6 +58,6 @@ func (b *Broker) recordRestore(ctx context.Context) {
 	}
 	b.cluster.RecordLostQueues(b.id.node, b.name)
 	if err := b.id.fs.Remove(path); err != nil {
-		b.log.Warn("could not clear the marker of a restored data directory; the next start will report the restore again", "error", err)
+		b.log.Warn("could not delete the file that marks the data directory as restored; the next start will report the restore again", "error", err)
 	}
 }

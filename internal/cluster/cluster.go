@@ -259,7 +259,7 @@ func (c *Cluster) announceStart() {
 		if err == nil {
 			break
 		}
-		c.log.Warn("could not announce the start of this node to the cluster; retrying", "error", err)
+		c.log.Warn("could not tell the cluster that this node has started; retrying", "error", err)
 		cadence.Sleep(c.ctx, time.Second)
 	}
 	c.cfg.Router.AnnounceAgain()

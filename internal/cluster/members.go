@@ -206,7 +206,7 @@ func (c *Cluster) declareDown(m *state.Member, since time.Time) {
 	defer cancel()
 	if _, err := c.cfg.Meta.NodeDown(ctx, m.ID, m.Incarnation); err != nil {
 		if c.ctx.Err() == nil {
-			c.log.Warn("could not declare an unreachable node down", "node", m.Name, "error", err)
+			c.log.Warn("could not mark an unreachable node as down", "node", m.Name, "error", err)
 		}
 		return
 	}

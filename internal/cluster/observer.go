@@ -59,7 +59,8 @@ func (c *Cluster) Quorum(ok bool) {
 	} else {
 		c.quorumSince.Store(0)
 		c.lease.behind.Store(true)
-		c.log.Warn("cannot reach a leader with a majority; this node allows only the operations that the allow_..._during_netsplit settings permit")
+		c.log.Warn("this node cannot reach a leader that a majority of the nodes supports; " +
+			"the node allows only the operations that the allow_..._during_netsplit settings permit")
 	}
 }
 

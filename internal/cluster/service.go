@@ -71,7 +71,7 @@ const dialBackTimeout = 5 * time.Second
 func (s *service) Admit(ctx context.Context, req *clusterpb.AdmitRequest) (*clusterpb.AdmitResponse, error) {
 	remote, m := caller(ctx), req.GetMember()
 	if message.NodeID(m.GetId()) != remote.Node {
-		return nil, status.Error(codes.PermissionDenied, "a node can ask to join only on its own behalf")
+		return nil, status.Error(codes.PermissionDenied, "a join request must come from the node that wants to join")
 	}
 	if req.GetValidateOnly() {
 		return &clusterpb.AdmitResponse{}, toStatus(s.c.checkAdmission(ctx, m))

@@ -124,7 +124,7 @@ func (s *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // Reasons for refusing a form.
 var (
 	errNoLogin      = errors.New("the form was sent without a valid login")
-	errForeignToken = errors.New("the form was opened under a different login")
+	errForeignToken = errors.New("the form belongs to a different login session")
 )
 
 func (s *Console) reportRefusal(r *http.Request, id admin.Identity, reason error) {

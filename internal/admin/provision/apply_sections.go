@@ -82,11 +82,11 @@ func parseBan(e manifest.Ban) (_ *ban.Ban, err error) {
 	case given != 1:
 		return nil, errors.New("a ban needs exactly one of client_id, user and address")
 	case len(b.Name)+len(b.Mountpoint) > maxBanName:
-		return nil, fmt.Errorf("the name and the mountpoint exceed the limit of %d bytes", maxBanName)
+		return nil, fmt.Errorf("the client id or user name, together with the mountpoint, exceeds the limit of %d bytes", maxBanName)
 	case len(b.Reason) > maxBanReason:
 		return nil, fmt.Errorf("the reason exceeds the limit of %d bytes", maxBanReason)
 	case b.Kind == ban.ByAddress && b.Mountpoint != "":
-		return nil, errors.New("a ban of an address cannot have a mountpoint")
+		return nil, errors.New("a mountpoint is not allowed when you ban an IP address")
 	case b.Kind == ban.ByAddress:
 		b.Name, err = ban.Range(b.Name)
 	}
@@ -169,7 +169,7 @@ func (a *applier) checkKeyExpiry(expires time.Time) error {
 		return nil
 	}
 	if days := c.Int(setting); days > 0 && (expires.IsZero() || expires.After(a.now.AddDate(0, 0, days))) {
-		return fmt.Errorf("%s requires an expires_at within %d days", setting, days)
+		return fmt.Errorf("the setting %s requires the key to expire within %d days; set expires_at accordingly", setting, days)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func checkRuleKey(user string, allClients bool, topic string) error {
 	case allClients && user != "":
 		return errors.New("a rule applies either to one user or to all clients, not to both")
 	case !allClients && user == "":
-		return errors.New("a rule needs a user, or all_clients set to true")
+		return errors.New("a rule must either name a user or set all_clients to true")
 	case topic == "":
 		return errors.New("the topic is missing")
 	case !utf8.ValidString(topic):

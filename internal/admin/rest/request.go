@@ -58,7 +58,7 @@ func (e *endpoint) read(w http.ResponseWriter, r *http.Request, req proto.Messag
 func (e *endpoint) readQuery(raw string, req proto.Message) error {
 	query, err := url.ParseQuery(raw)
 	if err != nil {
-		return &badRequest{"the query is malformed: " + err.Error() + "; write ; as %3B and % as %25"}
+		return &badRequest{"the query is malformed: " + err.Error() + "; encode a semicolon as %3B and a percent sign as %25"}
 	}
 	var empty string
 	hasText := len(e.Fields) > 0

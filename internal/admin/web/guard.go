@@ -196,7 +196,7 @@ func (h *handler) reportRefusal(r *http.Request, reason error) {
 func parseQuery(r *http.Request) (url.Values, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return nil, fmt.Errorf("the query is malformed: %w; write ; as %%3B and %% as %%25", err)
+		return nil, fmt.Errorf("the query is malformed: %w; encode a semicolon as %%3B and a percent sign as %%25", err)
 	}
 	for name, values := range query {
 		if len(values) > 1 {

@@ -204,13 +204,13 @@ func (p *Publication) parseFlags(qos, retain string) error {
 			p.QoS = qos[0] - '0'
 		}
 	default:
-		return fmt.Errorf("qos %q: valid values are {0|1|2}", qos)
+		return fmt.Errorf("invalid qos %q: valid values are {0|1|2}", qos)
 	}
 	switch retain {
 	case "", "true", "false", "null":
 		p.Retain = retain == "true"
 	default:
-		return fmt.Errorf("retain %q: valid values are {true|false}", retain)
+		return fmt.Errorf("invalid retain %q: valid values are {true|false}", retain)
 	}
 	if strings.HasPrefix(p.Topic, "$") {
 		return errors.New("topic: topics that start with $ are reserved for the broker")

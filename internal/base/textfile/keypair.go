@@ -45,7 +45,7 @@ func PrivateKey(data []byte, password string) (crypto.Signer, error) {
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, fmt.Errorf("a key of type %T cannot sign; use an RSA, ECDSA or Ed25519 key", key)
+		return nil, fmt.Errorf("a key of type %T cannot create signatures; use an RSA, ECDSA or Ed25519 key", key)
 	}
 	return signer, nil
 }

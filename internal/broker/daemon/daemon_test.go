@@ -228,7 +228,8 @@ func TestLock(t *testing.T) {
 	cmd, in, out := process(t, "lock", dir)
 	line(t, out, "locked")
 	_, err := LockDir(dir)
-	want := fmt.Sprintf("data directory is in use: process %d holds %s; stop it or use another directory", cmd.Process.Pid, filepath.Join(dir, "LOCK"))
+	want := fmt.Sprintf("data directory is in use: process %d holds the lock file %s; stop that process or use another directory",
+		cmd.Process.Pid, filepath.Join(dir, "LOCK"))
 	if !errors.Is(err, ErrLocked) || err.Error() != want {
 		t.Errorf("%v\nwant %s", err, want)
 	}

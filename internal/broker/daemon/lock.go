@@ -40,7 +40,7 @@ func LockDir(dir string) (*Lock, error) {
 		if pid, err := readPID(path); err == nil {
 			owner = "process " + strconv.Itoa(pid)
 		}
-		return nil, fmt.Errorf("%w: %s holds %s; stop it or use another directory", ErrLocked, owner, path)
+		return nil, fmt.Errorf("%w: %s holds the lock file %s; stop that process or use another directory", ErrLocked, owner, path)
 	}
 	l := &Lock{file: f}
 	if err := writePID(f); err != nil {

@@ -17,10 +17,11 @@ func NewWhoami(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "whoami",
 		Short: "Show your name and role as the broker sees them",
-		Long: "Prints the name under which the audit log records your commands, and your role. If you use an API key\n" +
-			"that expires, the command also prints the expiry time. It exits with 4 if the broker rejects your\n" +
-			"credentials, or if you have no role.\n\n" +
-			"The connected node always answers, even with --node, because it is the node that checks your credentials.",
+		Long: "Prints the name under which the audit log records your commands, and your role. If you use an API\n" +
+			"key that expires, the command also prints the expiry time. The command exits with code 4 if the\n" +
+			"broker rejects your credentials, or if you have no role.\n\n" +
+			"The answer always comes from the node that mqadmin is connected to, because that node checks your\n" +
+			"credentials. The flag --node does not change this.",
 		Example: "  mqadmin whoami\n  mqadmin whoami --jq .caller_role",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return showIdentity(cmd.Context(), f) },

@@ -38,12 +38,14 @@ func newBackup(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Save the running cluster to a file",
-		Long: "Saves the durable sessions with their subscriptions and queued messages, the retained messages, users,\n" +
-			"ACL rules, bans, API keys and cluster-wide settings. Clients stay connected. The file has every\n" +
-			"message that was acknowledged before the backup began and was still waiting for its client.\n\n" +
+		Long: "Saves the durable sessions with their subscriptions and queued messages, the retained messages,\n" +
+			"users, ACL rules, bans, API keys and cluster-wide settings. Clients stay connected. The backup\n" +
+			"contains every message that the broker had acknowledged, but not yet delivered, when the backup\n" +
+			"began.\n\n" +
 			"An existing FILE is replaced only when the new backup is complete. If FILE is -, the backup goes to\n" +
-			"standard output. The file is not encrypted, so only its owner may read it. The command needs the\n" +
-			"admin role, and fails if a node is down unless you add --partial.",
+			"standard output. The file is not encrypted, so it is created with permissions that let only its\n" +
+			"owner read it. The command needs the admin role, and fails if a node is down unless you add\n" +
+			"--partial.",
 		Example: "  mqadmin backup cluster.backup\n  mqadmin backup cluster.backup --partial --rate 100\n  mqadmin backup verify cluster.backup",
 		Args:    oneFile,
 		RunE: func(cmd *cobra.Command, words []string) error {

@@ -27,8 +27,9 @@ func newRestore(f *command.Factory) *cobra.Command {
 			"bans, API keys and settings are added to those of the cluster. If FILE is -, the command reads\n" +
 			"standard input. It needs the admin role.\n\n" +
 			"The whole file is checked first, so a damaged file changes nothing. The cluster then refuses clients\n" +
-			"until the restore has finished. If the restore is interrupted, run the command again, or give up with\n" +
-			"--cancel. Clients receive the messages in the backup even if they have received them since.",
+			"until the restore has finished. If the restore is interrupted, run the command again, or give up\n" +
+			"with --cancel. A client receives a restored message again if the message was delivered after the\n" +
+			"backup was made.",
 		Example: "  mqadmin restore cluster.backup --dry-run\n  mqadmin restore cluster.backup\n  mqadmin restore --cancel",
 		Args: func(cmd *cobra.Command, words []string) error {
 			switch {

@@ -63,8 +63,8 @@ func newAdd(f *command.Factory, runF func(context.Context, addOptions) error) *c
 		Use:   "add",
 		Short: "Ban clients and disconnect them",
 		Long: "Disconnects the matching clients and refuses their connections until the ban expires or is deleted.\n" +
-			"MQTT 5 clients get the reason code Banned, and MQTT 3 clients get Not authorized. A new ban replaces\n" +
-			"an existing ban of the same client id, user or address.\n\n" +
+			"MQTT 5 clients get the reason code Banned, and MQTT 3 clients get Not authorized. If the client id,\n" +
+			"user or address is already banned, the new ban replaces the old one.\n\n" +
 			"The sessions and queued messages of banned clients are kept. To delete a session, use \"session\n" +
 			"disconnect -c\".",
 		Example: "  mqadmin ban add client-id=alpha --for 2h --reason=flood\n" +

@@ -87,7 +87,7 @@ func TestAStreamWithoutResultIsAnError(t *testing.T) {
 		clitest.Execute(t, newJoin(f, nil), "a@h"),
 		clitest.Execute(t, newLeave(f, nil), "node=a@h"),
 	} {
-		if err == nil || err.Error() != "the broker ended the call without a result" || out.Len() > 0 {
+		if err == nil || err.Error() != "the broker ended its response without sending a result" || out.Len() > 0 {
 			t.Errorf("%v, stdout %q", err, out)
 		}
 	}

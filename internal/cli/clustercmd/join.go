@@ -86,7 +86,7 @@ func join(ctx context.Context, f *command.Factory, o joinOptions) error {
 // explainEOF turns the end of a stream that had no result into an error that says so.
 func explainEOF(err error) error {
 	if errors.Is(err, io.EOF) {
-		return errors.New("the broker ended the call without a result")
+		return errors.New("the broker ended its response without sending a result")
 	}
 	return err
 }

@@ -22,8 +22,8 @@ func newRemove(f *command.Factory) *cobra.Command {
 			"A running node disconnects its clients, moves its queues to the other nodes, and stops. If a removed\n" +
 			"node is started again, it refuses clients until you run \"cluster join\" and \"node uncordon\" on it.\n\n" +
 			"If the node is down, the other nodes take over its durable sessions, but the messages that were\n" +
-			"queued on it are lost. The command refuses to remove a node if a majority of the remaining nodes\n" +
-			"would not be running.",
+			"queued on it are lost. The command removes a node only if a majority of the remaining nodes are\n" +
+			"running.",
 		Example: "  mqadmin cluster remove node=VerneMQ@192.168.100.124 --dry-run\n  mqadmin cluster remove node=VerneMQ@192.168.100.124 --yes",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return remove(cmd.Context(), f, node) },
 	}

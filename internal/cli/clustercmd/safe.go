@@ -23,9 +23,9 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"reason and exits with code 8. The command changes nothing.\n\n" +
 			"A node is safe to stop if a majority of the voting nodes would still be running, and no other\n" +
 			"running node is catching up. A node counts as catching up until it is ready for clients, can vote,\n" +
-			"and has applied the latest metadata changes. The node must also have received all messages that\n" +
-			"other nodes stored on disk for it. In a cluster of one or two nodes, it is never safe to stop a\n" +
-			"node.\n\n" +
+			"and has applied the latest metadata changes. A node also counts as catching up until it has received\n" +
+			"all messages that other nodes stored on disk for it. In a cluster of one or two nodes, it is never\n" +
+			"safe to stop a node.\n\n" +
 			"The command does not prevent others from stopping another node at the same moment, so check and stop\n" +
 			"only one node at a time.",
 		Example: "  mqadmin node safe-to-stop\n  mqadmin node safe-to-stop --wait --timeout 5m",

@@ -34,7 +34,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			"The cluster is healthy if all of these conditions are met:\n\n" +
 			"  - A majority of the nodes is reachable.\n" +
 			"  - Every node is running and accepts clients, and no node is in the state diverged.\n" +
-			"  - All nodes can vote. A cluster of more than five nodes needs only five voting nodes.\n\n" +
+			"  - All nodes can vote. If the cluster has more than five nodes, five voting nodes are enough.\n\n" +
 			"With --check, the command exits with code 8 if the cluster is not healthy. With --wait-ready, the\n" +
 			"command waits until the cluster is healthy, and exits with code 8 if --timeout expires first. The\n" +
 			"Lag column does not affect the result of --check or --wait-ready.",

@@ -38,7 +38,8 @@ func newEvents(f *command.Factory, runF func(context.Context, *pb.WatchEventsReq
 		Use:   "events",
 		Short: "Show recent events, such as connects and disconnects",
 		Long: "Prints the recent events of all nodes, oldest first. With --follow, the command also prints new\n" +
-			"events until you press Ctrl-C. If you give several filters, an event must match all of them.\n\n" +
+			"events until you press Ctrl-C. If you give several conditions, the command prints only the events\n" +
+			"that meet all of them.\n\n" +
 			"type= accepts a comma-separated list of these types:\n" +
 			"  " + wrapped(typeNames()) + "\n\n" +
 			"Each node keeps its recent events in memory, so the events are lost when the node stops. The setting\n" +

@@ -138,7 +138,7 @@ func newSessionList(f *command.Factory, l listing) *cobra.Command {
 		case "transient":
 			filters = append(filters, equal("clean_session", "true"))
 		default:
-			return command.Usage("kind %q: valid values are {persistent|transient}", kind)
+			return command.Usage("unknown session kind %q: valid values are {persistent|transient}", kind)
 		}
 		if err := o.Check(); err != nil {
 			return err

@@ -65,7 +65,7 @@ func timeFilters(f *pb.Filter, now time.Time) ([]*pb.Filter, error) {
 	case !ok:
 		return nil, fmt.Errorf("%s: %q is not a time such as 2027-01-31T23:59:59Z, a date such as 2027-01-31, or an age such as 30d", f.GetField(), f.GetValue())
 	case op == pb.Filter_OPERATOR_NOT_EQUAL && length != time.Second, op == pb.Filter_OPERATOR_EQUAL && length == time.Millisecond:
-		return nil, fmt.Errorf("%s: compare %q with < (earlier) or > (later)", f.GetField(), f.GetValue())
+		return nil, fmt.Errorf("%s: the time %q can be compared only with the operators < (earlier) and > (later)", f.GetField(), f.GetValue())
 	}
 	ms := func(op pb.Filter_Operator, t time.Time) *pb.Filter {
 		return &pb.Filter{Field: f.GetField(), Operator: op, Value: strconv.FormatInt(t.UnixMilli(), 10)}

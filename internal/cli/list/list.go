@@ -24,16 +24,16 @@ import (
 )
 
 // Grammar explains columns and filters in the help of a command.
-const Grammar = "To show a field as a column, give its flag without a value, such as --topic. To filter the rows, compare\n" +
-	"a field with a value. A row is shown if it matches all filters.\n\n" +
+const Grammar = "To show a field as a column, give the field name as a flag without a value, such as --topic. To\n" +
+	"filter the rows, compare a field with a value. A row is shown if it passes all comparisons.\n\n" +
 	"  field=value      equal; write field==value if the value starts with an operator\n" +
 	"  field=~regexp    contains a match of the regular expression (RE2); !~ means no match\n" +
 	"  'field!=value'   not equal; >, >=, < and <= also work and need quotes in a shell\n"
 
 // Times explains fields with a time in the help of a command.
-const Times = "In a filter, write a time as a timestamp (2027-01-31T23:59:59Z), as a date in UTC (2027-01-31), or\n" +
-	"as an age (12h or 30d). An age is converted to a time in the past, so '<30d' means \"earlier than 30\n" +
-	"days ago\". In JSON and CSV output, times are in Unix milliseconds."
+const Times = "When you filter rows by time, write the time as a timestamp (2027-01-31T23:59:59Z), as a date in UTC\n" +
+	"(2027-01-31), or as an age (12h or 30d). An age is converted to a time in the past, so '<30d' means\n" +
+	"\"earlier than 30 days ago\". In JSON and CSV output, times are in Unix milliseconds."
 
 // Column is one field of a row, its name and usage, in the order in which columns are printed.
 type Column [2]string
@@ -341,7 +341,7 @@ func each[R proto.Message](next Stream[R], fn func(R) error) (Summary, error) {
 	for {
 		rows, sum, err := next()
 		if errors.Is(err, io.EOF) {
-			return nil, errors.New("the broker ended the list without a summary")
+			return nil, errors.New("the broker's response ended before the summary that completes the list")
 		}
 		if err != nil {
 			return nil, err

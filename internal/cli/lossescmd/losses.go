@@ -21,8 +21,8 @@ import (
 // New returns the command "losses".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("losses", "Show how many messages were lost, and why",
-		"The broker drops a message if it exceeds a limit or expires. Messages are also lost when a queue is\n"+
-			"full, when a publish is refused, and when a session ends. Each node counts these losses.",
+		"The broker drops messages that have expired or that exceed a limit. Messages are also lost when a\n"+
+			"queue is full, when a publish is refused, and when a session ends. Each node counts these losses.",
 		"  mqadmin losses show",
 		newShow(f, nil))
 }
@@ -44,9 +44,9 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesReques
 		Use:   "show",
 		Short: "Count lost messages by reason, client, topic or node",
 		Long: "Counts the messages that all nodes have lost during the last hour. Use --since to choose another\n" +
-			"period, up to 24h. The clients or topics with the most losses each have their own row, and the last\n" +
-			"row shows the total for all others. The counts are kept in memory, so they are reset when a node\n" +
-			"restarts.",
+			"period, up to 24h. The output has one row for each of the clients or topics that lost the most\n" +
+			"messages. The last row adds up the remaining losses. The counts are kept in memory, so they are\n" +
+			"reset when a node restarts.",
 		Example: "  mqadmin losses show\n" +
 			"  mqadmin losses show --by client --since 24h\n" +
 			"  mqadmin losses show by=topic since=10m --limit=10\n" +

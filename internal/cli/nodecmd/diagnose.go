@@ -148,7 +148,7 @@ func save(ctx context.Context, f *command.Factory, name, otherwise string, write
 	ctx, cancel := f.LongContext(ctx)
 	defer cancel()
 	if name == "-" && f.IsAPIFormat() {
-		return command.Usage("file=- cannot be used with --format api or --jq")
+		return command.Usage("writing to standard output (file=-) cannot be combined with --format api or --jq")
 	}
 	if name == "-" {
 		return write(ctx, f.IO.Out)

@@ -59,8 +59,8 @@ func newStart(f *command.Factory, runF func(context.Context) error) *cobra.Comma
 	cmd := &cobra.Command{
 		Use:   "start",
 		Short: "Confirm that the broker is running (for vmq-admin scripts)",
-		Long: "Succeeds if the broker is already running. This command cannot start a stopped broker. To start a\n" +
-			"broker, run \"broker start\" on its host.",
+		Long: "Confirms that the broker is already running. This command cannot start a stopped broker.\n" +
+			"To start a broker, run \"broker start\" on its host.",
 		Example: "  mqadmin node start",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -146,7 +146,7 @@ func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOpt
 	cmd := &cobra.Command{
 		Use: "disable", Short: "Disable a plugin",
 		Long: "Disables a plugin until the broker stops. If you disable the last authentication or authorization\n" +
-			"plugin, the broker allows only the access that the setting allow_anonymous grants.",
+			"plugin, the setting allow_anonymous alone decides what clients may do.",
 		Example: "  mqadmin plugin disable --name=vmq_passwd",
 		Args:    kv.NoWords,
 	}

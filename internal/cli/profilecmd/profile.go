@@ -18,11 +18,11 @@ func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("context", "Save connection settings under a name",
 		"A context stores the address of a broker and the paths of your credential files, so that you do not\n"+
 			"have to type them for every command. Commands use the current context by default. Use --context to\n"+
-			"choose another context. If a flag or an environment variable selects a broker, the context is not\n"+
-			"used.\n\n"+
+			"choose another context. If you specify a broker with a flag or an environment variable, mqadmin\n"+
+			"ignores the current context.\n\n"+
 			"Contexts are stored in the file $XDG_CONFIG_HOME/mqadmin/config.yaml, which is\n"+
-			"~/.config/mqadmin/config.yaml by default. Keys and certificates are not copied into the file of\n"+
-			"contexts.",
+			"~/.config/mqadmin/config.yaml by default. That file contains only the paths of keys and\n"+
+			"certificates, not their contents.",
 		"  mqadmin context list",
 		newAdd(f), newList(f), newShow(f), newUse(f), newRemove(f))
 }
@@ -37,8 +37,8 @@ func newAdd(f *command.Factory) *cobra.Command {
 			"that you add becomes the current context. The context stores only the path of an API key file, never\n" +
 			"the key.\n\n" +
 			"If a context has several addresses, mqadmin connects to the first address that accepts a connection.\n" +
-			"In such a context, commands that change a single node, such as \"node stop\", require --node. This\n" +
-			"rule prevents a command from changing the wrong node.",
+			"With several addresses, you must add --node to commands that change a single node, such as \"node\n" +
+			"stop\". Otherwise, such a command could change the wrong node.",
 		Example: "  mqadmin context add prod address=mqtt1.example.com:8443 cacert=/etc/mq/ca.pem token-file=/etc/mq/token\n" +
 			"  mqadmin context add ha address=mqtt1.example.com:8443,mqtt2.example.com:8443 token-file=/etc/mq/token\n" +
 			"  mqadmin context add name=local socket=/run/mqadmin/admin.sock",

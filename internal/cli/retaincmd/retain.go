@@ -60,9 +60,9 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowRetainedRequ
 		Short: "List retained messages",
 		Long: list.Grammar + "\n" +
 			"The argument topic= takes a topic filter, which can have wildcards. The default columns are payload\n" +
-			"and topic. By default, the command lists only the default mountpoint. To list all mountpoints, add\n" +
-			"the filter 'mountpoint=~.*'. Rows are sorted by mountpoint and topic. Expired messages are not\n" +
-			"shown.\n\n" + list.Times,
+			"and topic. The command lists the messages of the default mountpoint, unless you select another one.\n" +
+			"To list the messages of all mountpoints, add the argument 'mountpoint=~.*'. Rows are sorted by\n" +
+			"mountpoint and topic. Expired messages are not shown.\n\n" + list.Times,
 		Example: "  mqadmin retain show\n" +
 			"  mqadmin retain show topic=sensors/#\n" +
 			"  mqadmin retain show --topic=sensors/# --topic --payload --limit=1000\n" +

@@ -119,7 +119,7 @@ func (o *batchOptions) run(ctx context.Context, f *command.Factory, runF func(co
 	for {
 		resp, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
-			return errors.New("the broker ended the call without a result")
+			return errors.New("the broker ended its response without sending a result")
 		}
 		if err != nil {
 			return err

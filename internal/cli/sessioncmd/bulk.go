@@ -27,9 +27,9 @@ const (
 // selectionHelp explains the arguments that select sessions.
 const selectionHelp = "You can select sessions with the same filters as in \"session show\", such as user=ann,\n" +
 	"peer_host=10.1.0.0/16 or client_id=~^sensor-. If you give a dash (-) as the argument, the command\n" +
-	"reads client ids from standard input, one per line. By default, filters search all mountpoints, but\n" +
-	"client ids refer to the default mountpoint. Use -m to select one mountpoint. The sessions of bridges\n" +
-	"are never selected."
+	"reads client ids from standard input, one per line. Use -m to select one mountpoint. Without -m, a\n" +
+	"condition such as user=ann selects sessions in all mountpoints. A client id without -m refers to the\n" +
+	"default mountpoint. The sessions of bridges are never selected."
 
 // bulkOptions select the sessions of "session disconnect" and "session delete".
 type bulkOptions struct {
@@ -153,9 +153,9 @@ func newDelete(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete [<field>=<value>]... [-]",
 		Short: "Delete offline sessions",
-		Long: "Deletes offline sessions with their subscriptions and queued messages. The conditions are checked on\n" +
-			"the node that owns each session, so a client that has just reconnected keeps its session. To delete\n" +
-			"the sessions of connected clients too, use \"session disconnect -c\".\n\n" + selectionHelp,
+		Long: "Deletes offline sessions with their subscriptions and queued messages. The node that owns a session\n" +
+			"checks your conditions before it deletes the session. A client that has just reconnected therefore\n" +
+			"keeps its session. To delete the sessions of connected clients too, use \"session disconnect -c\".\n\n" + selectionHelp,
 		Example: "  mqadmin session delete --offline-for 30d --dry-run\n  mqadmin session delete --offline-for 12h user=ann",
 		Args:    o.parse,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -33,8 +33,8 @@ func newShow(f *command.Factory, runF func(context.Context, *showOptions) error)
 			"Rows are sorted by mountpoint, client id and node. There is one row per session. If you select a\n" +
 			"subscription field, such as --topic, there is one row per subscription instead. If you select a\n" +
 			"message field, there is one row per queued message. For an offline session, the row shows the user\n" +
-			"name of the last connection, but no address. The filter peer_host also accepts a subnet, such as\n" +
-			"10.1.0.0/16.\n\n" + list.Times,
+			"name of the last connection, but no address. When you filter rows by peer_host, you can also give a\n" +
+			"subnet, such as 10.1.0.0/16.\n\n" + list.Times,
 		Example: "  mqadmin session show\n" +
 			"  mqadmin session show client-id=sensor-17\n" +
 			"  mqadmin session show --client_id --is_online --offline_messages --is_online=false\n" +

@@ -45,7 +45,7 @@ func Unsubscribe(ctx context.Context, f *command.Factory, req *pb.UnsubscribeSes
 func Subscribe(ctx context.Context, f *command.Factory, clientID, mountpoint, topic, qos string) error {
 	n, err := strconv.ParseUint(qos, 10, 8)
 	if err != nil || n > 2 {
-		return command.Usage("qos %q: valid values are {0|1|2}", qos)
+		return command.Usage("invalid qos %q: valid values are {0|1|2}", qos)
 	}
 	return command.Do(ctx, f, "Done", pb.NewSessionServiceClient, pb.SessionServiceClient.SubscribeSession, &pb.SubscribeSessionRequest{
 		ClientId: clientID, Mountpoint: mountpoint, Topic: topic, Qos: uint32(n),
@@ -57,10 +57,11 @@ func newReauthorize(f *command.Factory, runF func(context.Context, *pb.Reauthori
 	cmd := &cobra.Command{
 		Use:   "reauthorize",
 		Short: "Check a client's subscriptions against the current permissions",
-		Long: "Checks again whether each subscription of a client is allowed, by calling the auth_on_subscribe hook\n" +
-			"with the given user name. If the plugins deny a subscription, the broker removes it. If the plugins\n" +
-			"modify a subscription, the broker replaces it with the modified version. Run this command after you\n" +
-			"change ACL rules, because changed rules otherwise apply only to new subscriptions.",
+		Long: "Checks again whether each subscription of a client is allowed. To do so, the broker calls the\n" +
+			"auth_on_subscribe hook with the user name that you give. If the plugins deny a subscription, the\n" +
+			"broker removes it. If the plugins modify a subscription, the broker replaces it with the modified\n" +
+			"version. Run this command after you change ACL rules, because changed rules otherwise apply only to\n" +
+			"new subscriptions.",
 		Example: "  mqadmin session reauthorize username=ann client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {

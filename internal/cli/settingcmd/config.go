@@ -119,10 +119,10 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 		Short: "Undo changes made with \"set\"",
 		Long: "Undoes changes made with \"set\", so that the values from the configuration file, the environment and\n" +
 			"the command line apply again.\n\n" +
-			"By default, the command resets only the changes that were made on a single node. With --global, the\n" +
-			"command resets the cluster-wide changes that were made with \"set --all\". With --all, the command\n" +
-			"resets both the per-node changes and the cluster-wide changes on every node. With --all --local, the\n" +
-			"command resets the per-node changes on every node and keeps the cluster-wide changes.",
+			"By default, the command resets only the per-node changes, not the cluster-wide changes. With\n" +
+			"--global, the command resets the cluster-wide changes that were made with \"set --all\". With --all,\n" +
+			"the command resets both the per-node changes and the cluster-wide changes on every node. With --all\n" +
+			"--local, the command resets the per-node changes on every node and keeps the cluster-wide changes.",
 		Example: "  mqadmin config reset app=vmq_server\n" +
 			"  mqadmin config reset key=max_client_id_size --local\n" +
 			"  mqadmin config reset --global",

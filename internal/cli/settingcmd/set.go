@@ -23,7 +23,7 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 	cmd := &cobra.Command{
 		Use:   "set key=<value>... [flags]",
 		Short: "Change settings of a running broker",
-		Long: "Changes settings without a restart. The command checks the values in the same way as the\n" +
+		Long: "Changes settings without a restart. The values must follow the same rules as values in the\n" +
 			"configuration file. If any value is invalid, no setting is changed. Settings that require a restart\n" +
 			"are rejected. A note tells you when a change applies only to new connections.\n\n" +
 			"By default, a change applies to one node and lasts until that node stops. To make a change\n" +

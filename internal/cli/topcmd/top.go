@@ -40,8 +40,8 @@ func New(f *command.Factory) *cobra.Command {
 			"show one table, 0 to show all, p to pause, and q to quit. A CPU value of 100 % means that one\n" +
 			"processor is fully used.\n\n" +
 			"Without a terminal, or with --once, the command measures one interval and exits. In machine-readable\n" +
-			"formats, the command prints only one table, which you select with show=. The default is the table of\n" +
-			"nodes.",
+			"formats, the command prints only one table, which you select with show=. Without show=, the command\n" +
+			"prints the table of nodes.",
 		Example: "  mqadmin top\n" +
 			"  mqadmin top --once\n" +
 			"  mqadmin top --once show=clients --limit=3 --format=json",

@@ -42,9 +42,9 @@ func newClient(f *command.Factory, runF func(context.Context, clientOptions) err
 		Short: "Print the packets that a client sends and receives",
 		Long: "Prints every packet that a client sends or receives, on any node. The trace also covers connections\n" +
 			"that the client opens later, and connections that the broker refuses. Passwords are not shown.\n\n" +
-			"The trace ends when you press Ctrl-C, when --for has passed, or when there are more than --rate-max\n" +
-			"packets within --rate-interval. If the trace ends with \"Trace rate limit triggered\", increase\n" +
-			"--rate-max.",
+			"The trace ends when you press Ctrl-C, or after the duration given with --for. The trace also ends if\n" +
+			"it sees more than --rate-max packets within one --rate-interval. If the trace ends with \"Trace rate\n" +
+			"limit triggered\", increase --rate-max.",
 		Example: "  mqadmin trace client client-id=alpha\n" +
 			"  mqadmin trace client client-id=alpha --rate-max=100 --trunc-payload=20 --for 30s",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -43,10 +43,10 @@ func newAddRule(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add",
 		Short: "Allow access to topics",
-		Long: "Adds a rule that allows subscribing (read) or publishing (write) to the topics that match a filter.\n" +
-			"A rule applies to one user or to all clients. In the filter, the placeholders %u, %c and %m stand\n" +
-			"for the user name, the client id and the mountpoint. If a rule with the same user and filter exists,\n" +
-			"the new rule replaces it.",
+		Long: "Adds a rule that grants access to the topics that match a topic filter. Read access allows\n" +
+			"subscribing, and write access allows publishing. A rule applies to one user or to all clients. In\n" +
+			"the filter, the placeholders %u, %c and %m stand for the user name, the client id and the\n" +
+			"mountpoint. If a rule with the same user and filter exists, the new rule replaces it.",
 		Example: "  mqadmin acl add user=ann topic=plant/# access=readwrite\n" +
 			"  mqadmin acl add --all-clients topic=devices/%u/# access=write",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -143,7 +143,7 @@ func newCheck(f *command.Factory) *cobra.Command {
 		Short: "Test whether a user may publish or subscribe",
 		Long: "Reports whether a client may publish to a topic (write) or subscribe to a filter (read), and which\n" +
 			"rule allows it. The exit code is 8 if no rule allows the access. If you omit user=, the command\n" +
-			"checks a client that has no user name.\n\n" +
+			"checks the access of a client that has no user name.\n\n" +
 			"The command checks the rules stored in the cluster and the ACL file of the node. The check does not\n" +
 			"call other plugins, such as webhooks. The check also ignores the authz_plugins option of the\n" +
 			"listeners.",

@@ -54,7 +54,7 @@ func (o *applyOptions) addFlags(cmd *cobra.Command, pruneUsage string) {
 	cmd.Flags().BoolVar(&o.prune, "prune", false, pruneUsage)
 	cmd.Args = func(cmd *cobra.Command, words []string) error {
 		if o.file == "" {
-			return command.Usage("give the file with -f FILE")
+			return command.Usage("no file was specified; use -f FILE")
 		}
 		return kv.NoWords(cmd, words)
 	}

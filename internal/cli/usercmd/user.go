@@ -167,7 +167,7 @@ func newImport(f *command.Factory) *cobra.Command {
 			case cmp.Or(passwordFile, aclFile) == "":
 				return command.Usage("give password-file=, acl-file= or both")
 			case passwordFile == stdinName && aclFile == stdinName:
-				return command.Usage("only one of the files can be standard input")
+				return command.Usage("only one of the two files can be read from standard input")
 			}
 			return importFiles(cmd.Context(), f, passwordFile, aclFile)
 		},

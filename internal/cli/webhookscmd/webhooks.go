@@ -19,9 +19,9 @@ import (
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("webhooks", "List, register and deregister webhooks",
 		"Webhooks are HTTP endpoints that authenticate and authorize clients, or receive events. At startup,\n"+
-			"the broker registers the webhooks that the settings vmq_webhooks.NAME.hook and\n"+
-			"vmq_webhooks.NAME.endpoint specify. Changes made with the webhooks commands apply to one node and\n"+
-			"last until that node stops.",
+			"the broker registers the webhooks that are configured with the settings vmq_webhooks.NAME.hook and\n"+
+			"vmq_webhooks.NAME.endpoint. Changes made with the webhooks commands apply to one node and last until\n"+
+			"that node stops.",
 		"  mqadmin webhooks show",
 		newShow(f, nil), newRegister(f, nil), newDeregister(f, nil), newCache(f))
 }

@@ -163,7 +163,7 @@ func (s *Service) prepareNode(ctx context.Context, m *state.Member) (_ *snapshot
 	case err == nil:
 		return &snapshotClient{id: m.ID, name: m.Name, stream: stream, cancel: cancel}, resp.GetCurrent(), nil
 	case status.Code(err) == codes.Unimplemented:
-		err = fmt.Errorf("its version %s does not support backups; upgrade it first", m.Version)
+		err = fmt.Errorf("the node runs version %s, which does not support backups; upgrade the node first", m.Version)
 	case ctx.Err() != nil:
 		err = errors.New("it does not answer")
 	}
@@ -192,9 +192,9 @@ func (s *Service) pauseStores(ctx context.Context, c *cut) (mayRetry bool, err e
 		return true, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY,
 			fmt.Sprintf("the nodes could not take their snapshots within %v; a node is overloaded, or the cluster has no leader", maxPause))
 	case !c.hasAllMembers():
-		return true, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, "a node joined the cluster while the backup began")
+		return true, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, "a node joined the cluster while the backup was starting")
 	case c.view.UnfinishedRestore() != 0:
-		return false, apierror.New(pb.ErrorReason_ERROR_REASON_RESTORE_UNFINISHED, "the cluster cannot be saved while a restore is unfinished")
+		return false, apierror.New(pb.ErrorReason_ERROR_REASON_RESTORE_UNFINISHED, "a backup is not possible until the current restore has finished")
 	}
 	return false, nil
 }

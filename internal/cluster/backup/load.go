@@ -142,7 +142,7 @@ func (l *loader) writePage(ctx context.Context) error {
 	}
 	l.queues[id].Restore(page, func(err error) {
 		if err != nil {
-			l.fail(fmt.Errorf("storing the messages of %s: %w", id, err))
+			l.fail(fmt.Errorf("could not store the messages of session %s: %w", id, err))
 		}
 		l.room.Release(size)
 	})

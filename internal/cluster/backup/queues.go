@@ -52,7 +52,7 @@ func sessionOf(page *clusterpb.QueuePage) message.SessionID {
 func decodeEntry(session message.SessionID, e *clusterpb.Entry) (backupfile.Queued, error) {
 	m, err := message.Decode(e.GetMessage())
 	if err != nil {
-		return backupfile.Queued{}, fmt.Errorf("reading the queue of %s: %w", session, err)
+		return backupfile.Queued{}, fmt.Errorf("could not read the queue of session %s: %w", session, err)
 	}
 	return backupfile.Queued{Session: session, Message: m, Entry: msgstore.Entry{
 		QoS: byte(e.GetQos()), Retain: e.GetRetain(), State: msgstore.State(e.GetState()), SubscriptionIDs: e.GetSubscriptionIds(),

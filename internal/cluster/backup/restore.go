@@ -89,7 +89,7 @@ func (s *Service) checkTarget(ctx context.Context) (*state.View, error) {
 	if view.UnfinishedRestore() == 0 {
 		for session := range view.ClientSessions {
 			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_SESSIONS, fmt.Sprintf(
-				"a backup can be restored only into a cluster without sessions, but this one has %d, for example %q", countClientSessions(view), session.ID))
+				"a backup can be restored only into a cluster without sessions; this cluster has %d session(s), for example %q", countClientSessions(view), session.ID))
 		}
 	}
 	return view, nil

@@ -113,7 +113,7 @@ func (w *saver) readRedispatched(ctx context.Context, page *clusterpb.QueuePage,
 func (w *saver) readSpooled(holder string, spooled *clusterpb.SpooledFrame, fn func(backupfile.Queued) error) error {
 	frame, err := peer.DecodeSpooled(peer.Spooled{Frame: spooled.GetFrame()})
 	if err != nil {
-		return fmt.Errorf("reading a spool of %s: %w", holder, err)
+		return fmt.Errorf("could not read a message that node %s stored on disk for another node: %w", holder, err)
 	}
 	for id, d := range w.s.cfg.Router.ListSpooled(w.cut.view, message.NodeID(spooled.GetNode()), frame) {
 		if !id.IsBridge() && !w.s.cfg.QueueOptions().UpgradeQoS {

@@ -230,7 +230,7 @@ func (s *Store) journalPending() {
 	}
 	if err := s.journal.append(commands); err != nil { // the commands wait, as they would for a quorum
 		s.loop.journalRetryAt = time.Now().Add(retryJournal)
-		s.log.Warn("could not save the changes made during a netsplit; they are delayed until the disk can be written",
+		s.log.Warn("could not save the changes made during a netsplit; the changes wait until the disk is writable again",
 			"error", err)
 		return
 	}

@@ -17,16 +17,16 @@ var (
 	// ErrLastMember: the only member cannot be removed.
 	ErrLastMember = errors.New("the only member cannot be removed")
 	// ErrOtherMembers: a node that has other members cannot join a cluster.
-	ErrOtherMembers = errors.New("this node already has other members")
+	ErrOtherMembers = errors.New("this node is already in a cluster with other members")
 	// ErrJoining: a join is under way; ErrNotJoining: none is.
 	ErrJoining    = errors.New("a join is under way")
 	ErrNotJoining = errors.New("no join is under way")
 	// ErrQuorum: a forced recovery is refused while there is a leader with quorum.
 	ErrQuorum = errors.New("the cluster has a quorum")
 	// ErrTooLarge: the command is larger than the limit of the metadata log.
-	ErrTooLarge = errors.New("too large for the metadata of the cluster")
+	ErrTooLarge = errors.New("the change is too large for the metadata of the cluster")
 	// ErrOtherHistory: this node and the leader disagree on committed entries.
-	ErrOtherHistory = errors.New("the metadata of this node contradicts that of the cluster")
+	ErrOtherHistory = errors.New("this node's metadata conflicts with the cluster's metadata")
 	// ErrHungDisk: a write of the log took more than five seconds.
-	ErrHungDisk = errors.New("metadata log: a write has hung")
+	ErrHungDisk = errors.New("a write to the metadata log is taking too long")
 )

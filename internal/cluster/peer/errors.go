@@ -50,7 +50,7 @@ var (
 	ErrUnknownOutcome = errors.New("the connection failed before the node answered")
 	// ErrAbandoned accompanies ErrClosed or ErrNotSpooled for a frame for one session that had been written: the
 	// other node may have the message.
-	ErrAbandoned = errors.New("the other node had not acknowledged the message")
+	ErrAbandoned = errors.New("the message was sent, but the other node did not acknowledge it")
 	// ErrBufferFull: outgoing_clustering_buffer_size is reached. A publish of QoS 0 is dropped and
 	// counted; for other frames the publisher must wait.
 	ErrBufferFull = errors.New("the send buffer for the node is full")

@@ -238,7 +238,7 @@ func (l *link) run() {
 		}
 		if text := err.Error(); text != lastError { // once per cause, not per attempt
 			lastError = text
-			l.p.log.Warn("link to a node is down", slog.String("node", l.name()), slog.String("error", text))
+			l.p.log.Warn("the link to a node is down", slog.String("node", l.name()), slog.String("error", text))
 		}
 		l.waitToRetry(pause)
 		pause = backoff.Next(pause, minBackoff, maxBackoff)

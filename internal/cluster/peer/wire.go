@@ -145,7 +145,7 @@ func (f *frameReader) next() (byte, []byte, error) {
 	if err == nil {
 		n := int64(binary.BigEndian.Uint32(b))
 		if n < 1 || n > int64(f.limit) {
-			return 0, nil, fmt.Errorf("a message of %d bytes exceeds the limit of %d bytes between nodes: %w", n, f.limit, ErrProtocol)
+			return 0, nil, fmt.Errorf("a message of %d bytes exceeds the limit of %d bytes for messages between nodes: %w", n, f.limit, ErrProtocol)
 		}
 		b, err = f.readFrame(headerSize + int(n))
 	}

@@ -191,7 +191,8 @@ func (s *Spool) logUse(node message.NodeID, b *backlog) {
 		}
 	}
 	if now > b.told {
-		s.Logger.Warn("messages wait on disk for a node that cannot be reached", "node", node.String(), "bytes", b.bytes, "percent_of_cluster_spool_max_bytes", now)
+		s.Logger.Warn("messages for an unreachable node are accumulating on disk",
+			"node", node.String(), "bytes", b.bytes, "percent_of_cluster_spool_max_bytes", now)
 	}
 	b.told = now
 }

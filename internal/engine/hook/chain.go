@@ -104,7 +104,7 @@ func exhausted(cause string) Result {
 // invalid reports a modifier that is not valid, and refuses the operation.
 func (c *Chain) invalid(p *plugin, at Point, err error) Result {
 	p.errors.Inc()
-	c.registry.log.Error("plugin returned an invalid modifier, so the operation is refused",
+	c.registry.log.Error("a plugin returned an invalid modifier (a value that it wants to change), so the operation is refused",
 		"plugin", p.name, "hook", at.String(), "error", err)
 	return Deny(packet.NotAuthorized, "").Because("plugin " + p.name + " returned an invalid modifier")
 }

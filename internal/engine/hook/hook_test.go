@@ -420,7 +420,7 @@ func TestInvalidModifiersRefuse(t *testing.T) {
 		}}, "topic"},
 		{"publish qos", fake{publish: func(*Publish) (*PublishModifiers, Result) {
 			return &PublishModifiers{QoS: ptr(byte(3))}, Allow()
-		}}, "qos 3"},
+		}}, "qos is 3"},
 		{"publish format", fake{publish: func(*Publish) (*PublishModifiers, Result) {
 			return &PublishModifiers{PropertyModifiers: PropertyModifiers{PayloadFormat: ptr(byte(2))}}, Allow()
 		}}, "payload_format_indicator"},

@@ -30,13 +30,13 @@ func (m *RegisterModifiers) check() error {
 		}
 	}
 	if m.QueueType != nil && *m.QueueType != "fifo" && *m.QueueType != "lifo" {
-		return fmt.Errorf("queue_type %q: must be fifo or lifo", *m.QueueType)
+		return fmt.Errorf("queue_type is %q, but it must be fifo or lifo", *m.QueueType)
 	}
 	for name, v := range map[string]*int{
 		"max_online_messages": m.MaxOnlineMessages, "max_offline_messages": m.MaxOfflineMessages,
 	} {
 		if v != nil && *v < -1 {
-			return fmt.Errorf("%s %d: must be -1 or greater", name, *v)
+			return fmt.Errorf("%s is %d, but it must be -1 or greater", name, *v)
 		}
 	}
 	for name, v := range map[string]*int{
@@ -44,7 +44,7 @@ func (m *RegisterModifiers) check() error {
 		"max_inflight_messages": m.MaxInflightMessages, "max_msgs_per_drain_step": m.MaxMsgsPerDrainStep,
 	} {
 		if v != nil && *v < 0 {
-			return fmt.Errorf("%s %d: must not be negative", name, *v)
+			return fmt.Errorf("%s is %d, but it must not be negative", name, *v)
 		}
 	}
 	return checkUser(m.User)
@@ -79,7 +79,7 @@ func (m *PublishModifiers) check() error {
 		}
 	}
 	if m.QoS != nil && *m.QoS > 2 {
-		return fmt.Errorf("qos %d: must be 0, 1 or 2", *m.QoS)
+		return fmt.Errorf("qos is %d, but it must be 0, 1 or 2", *m.QoS)
 	}
 	if m.Mountpoint != nil {
 		if err := checkStrings("mountpoint", *m.Mountpoint); err != nil {
@@ -87,7 +87,7 @@ func (m *PublishModifiers) check() error {
 		}
 	}
 	if m.Throttle != nil && *m.Throttle < 0 {
-		return fmt.Errorf("throttle %s: must not be negative", *m.Throttle)
+		return fmt.Errorf("throttle is %s, but it must not be negative", *m.Throttle)
 	}
 	return m.PropertyModifiers.check()
 }
@@ -126,7 +126,7 @@ func (m *DeliverModifiers) apply(d *Deliver) {
 
 func (m *PropertyModifiers) check() error {
 	if m.PayloadFormat != nil && *m.PayloadFormat > 1 {
-		return fmt.Errorf("payload_format_indicator %d: must be 0 or 1", *m.PayloadFormat)
+		return fmt.Errorf("payload_format_indicator is %d, but it must be 0 or 1", *m.PayloadFormat)
 	}
 	if m.ContentType != nil {
 		if err := checkStrings("content_type", *m.ContentType); err != nil {

@@ -170,7 +170,7 @@ func opensslName(iana string) string {
 func (s *secrets) clients(c *tls.Config) error {
 	if s.cfg.CAFile == "" {
 		if s.cfg.RequireCertificate {
-			return s.fail("cafile", fmt.Errorf("must be set when require_certificate is on: %w", ErrConfig))
+			return s.fail("cafile", fmt.Errorf("a CA file must be set when require_certificate is on: %w", ErrConfig))
 		}
 		return nil
 	}

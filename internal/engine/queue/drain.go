@@ -98,7 +98,7 @@ func (q *Queue) readPart(from uint64, limit int) (h Part, err error) {
 	h.Next = from
 	if from == 0 {
 		if h.Inbound, err = q.m.cfg.Store.Inbound(q.id); err != nil {
-			return h, fmt.Errorf("could not read the identifiers of the packets received from client %s: %w", q.id, err)
+			return h, fmt.Errorf("could not read the stored packet identifiers of messages from client %s: %w", q.id, err)
 		}
 	}
 	size := 0

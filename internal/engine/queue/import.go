@@ -206,7 +206,7 @@ func (m *Manager) ImportProgress(id message.SessionID, pull ImportPart) (uint64,
 	}
 	value, err := m.cfg.Store.Meta(pull.ProgressKey(id))
 	if err != nil {
-		return 0, fmt.Errorf("could not read the progress of moving session %s to this node: %w", id, err)
+		return 0, fmt.Errorf("could not read how much of session %s has already moved to this node: %w", id, err)
 	}
 	return pull.DecodeProgress(value), nil
 }

@@ -139,7 +139,7 @@ func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, usernam
 	}
 	if errors.Is(err, hook.ErrUndecided) && client.Connection == nil {
 		if failed := m.postponeAuthorization(ctx, s); failed != nil {
-			return nil, nil, fmt.Errorf("could not postpone the authorization of the subscriptions of client %s: %w", id, failed)
+			return nil, nil, fmt.Errorf("could not mark the subscriptions of client %s to be authorized later: %w", id, failed)
 		}
 		err = fmt.Errorf("%w; the subscriptions are kept and will be authorized when the client connects", err)
 	}

@@ -27,7 +27,7 @@ type Request struct {
 // Errors of PublishRequest, beside those of routing and topic.ErrLevels.
 var (
 	ErrLoginRefused    = errors.New("the client's login was refused")
-	ErrPublishRefused  = errors.New("the client may not publish to this topic")
+	ErrPublishRefused  = errors.New("the client is not allowed to publish to this topic")
 	ErrMessageTooLarge = errors.New("topic, properties and payload exceed max_message_size")
 	ErrRateExceeded    = errors.New("rate limit exceeded")
 )

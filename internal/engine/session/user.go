@@ -36,7 +36,8 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 	}
 	if isNew = hasRemoved || registration.OtherUser && registration.SubscriptionsRemoved; isNew {
 		if err := registration.Queue.ResetInFlight(); err != nil {
-			c.m.log.Error("a client's permissions have changed, and the broker failed to reset its in-flight messages", "client", c.client.ID.String(), "error", err)
+			c.m.log.Error("a client's permissions have changed, and the broker failed to reset the client's in-flight messages",
+				"client", c.client.ID.String(), "error", err)
 			return false, deny(packet.ServerUnavailable, "the client's permissions have changed, and its in-flight messages could not be reset")
 		}
 	}

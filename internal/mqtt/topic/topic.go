@@ -25,9 +25,9 @@ var (
 	// ErrWildcard: a name contains + or # [MQTT-3.3.2-2], [MQTT-4.7.1-1].
 	ErrWildcard = errors.New("topic name contains a wildcard")
 	// ErrHash: # must be the last level and fill it [MQTT-4.7.1-1].
-	ErrHash = errors.New("# must be alone in the last level")
+	ErrHash = errors.New("the wildcard # must be alone in the last level of a topic filter")
 	// ErrPlus: + must fill its level [MQTT-4.7.1-2].
-	ErrPlus = errors.New("+ must be alone in its level")
+	ErrPlus = errors.New("the wildcard + must be alone in its level of a topic filter")
 	// ErrShare: $share/ must be followed by a group without + # and by a
 	// filter [MQTT-4.8.2-1], [MQTT-4.8.2-2].
 	ErrShare = errors.New("a shared subscription must have the form $share/group/filter")

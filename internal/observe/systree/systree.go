@@ -119,7 +119,7 @@ func (t *Tree) published(err error) {
 	if err != nil {
 		t.failed.Inc()
 		if !t.loggedAsFailing.Swap(true) {
-			t.cfg.Logger.Warn("messages on $SYS could not be routed", "error", err)
+			t.cfg.Logger.Warn("could not route the broker's $SYS messages to their subscribers", "error", err)
 		}
 	} else {
 		t.loggedAsFailing.Store(false)

@@ -121,7 +121,7 @@ func (r *relay) onAttemptFailed(f *flow, t *transfer) {
 	}
 	r.b.setError(fmt.Sprintf("%s: message on topic %s was not accepted: %s", destination, t.names[0], t.cause))
 	if f.streak == 1 && t.failures == 1 && !t.isSingledOut {
-		r.b.log.Warn("a message was not accepted; the bridge will retry it", "by", destination, "topic", t.names[0], "cause", t.cause)
+		r.b.log.Warn("the destination broker did not accept a message; the bridge will retry it", "by", destination, "topic", t.names[0], "cause", t.cause)
 	}
 }
 

@@ -29,7 +29,7 @@ func (e *end) next() (packet.Packet, error) {
 			return nil, err
 		case size == 0:
 		case packet.Type(e.buf[0]>>4) != packet.TypePublish && size > maxControl:
-			return nil, fmt.Errorf("%s of %d bytes exceeds the limit of %d bytes", packet.Type(e.buf[0]>>4), size, maxControl)
+			return nil, fmt.Errorf("a %s packet of %d bytes exceeds the limit of %d bytes", packet.Type(e.buf[0]>>4), size, maxControl)
 		case packet.Type(e.buf[0]>>4) == packet.TypePublish && e.maxMessage > 0 && size-e.headerSize() > e.maxMessage:
 			return e.skipPublish(size)
 		case size <= len(e.buf):

@@ -73,7 +73,7 @@ func (r *Rule) check() error {
 	case topic.HasWildcard(r.Local + r.Remote):
 		return errors.New("a prefix must not contain a wildcard")
 	case shared && r.Local+r.Remote != "":
-		return errors.New("a shared subscription cannot have prefixes")
+		return errors.New("topic prefixes are not allowed with a shared subscription")
 	}
 	for _, filter := range []string{r.localFilter(), r.remoteFilter()} {
 		if err := topic.ValidateFilter(filter, 0); err != nil {

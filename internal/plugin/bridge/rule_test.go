@@ -30,7 +30,7 @@ func TestParseRule(t *testing.T) {
 		"a 3":                    "both prefixes or neither",
 		"a out 1 a/+ b":          "wildcard",
 		"a/#/b":                  "a/#/b: ",
-		"$share/g/a out 1 x y":   "cannot have prefixes",
+		"$share/g/a out 1 x y":   "prefixes are not allowed",
 		"a in 1 retain x y more": "both prefixes or neither",
 	} {
 		if _, err := ParseRule(line); err == nil || !strings.Contains(err.Error(), want) {

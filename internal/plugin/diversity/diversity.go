@@ -69,7 +69,7 @@ func open(env plugin.Env, c *config.Config, sessions lua.Sessions, cache *rights
 	p.chainLogins(c)
 	p.loadScripts(scriptPaths(c))
 	if err := checkLoginModules(c); err != nil {
-		env.Logger.Warn("a Lua module is not used", "plugin", lua.Name, "reason", err)
+		env.Logger.Warn("the broker ignores a Lua module", "plugin", lua.Name, "reason", err)
 	}
 	return p, nil
 }

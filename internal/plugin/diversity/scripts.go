@@ -86,7 +86,7 @@ func checkLoginModules(c *config.Config) error {
 		}
 		for _, name := range modules {
 			if path := filepath.Join(folder, name); mayExist(path) {
-				errs = append(errs, fmt.Errorf("%s has no effect on the built-in login for %s: to use this setting, copy VerneMQ's %s.lua to %s",
+				errs = append(errs, fmt.Errorf("the Lua module %s has no effect on the built-in login for %s; to use the module, copy VerneMQ's %s.lua to %s",
 					path, database,
 					database, folder))
 			}
@@ -101,7 +101,7 @@ func checkScripts(c *config.Config) error {
 	var errs []error
 	for _, path := range scriptPaths(c) {
 		if err := lua.Check(path); err != nil {
-			errs = append(errs, config.MarkInvalid(fmt.Errorf("a Lua script cannot be loaded, so clients would be refused: %w", err)))
+			errs = append(errs, config.MarkInvalid(fmt.Errorf("a Lua script failed to load, so the broker would refuse clients: %w", err)))
 		}
 	}
 	return errors.Join(errs...)

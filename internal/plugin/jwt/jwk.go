@@ -90,7 +90,7 @@ func parseJWKs(data []byte, allowSecrets bool) (*keySet, error) {
 			k, err = j.toKey(allowSecrets)
 		}
 		if err != nil {
-			set.unusable = append(set.unusable, fmt.Errorf("key %d of the file (kid %.64q): %w", i+1, j.ID, err))
+			set.unusable = append(set.unusable, fmt.Errorf("key number %d in the file (kid %.64q): %w", i+1, j.ID, err))
 			continue
 		}
 		set.keys = append(set.keys, k)

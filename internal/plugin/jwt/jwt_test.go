@@ -363,7 +363,7 @@ func TestBadFiles(t *testing.T) {
 		"damaged PEM":            {public[:100], "", "has no END line"},
 		"damaged JSON":           {`{"keys": [`, "", "not a JSON Web Key"},
 		"private JWK":            {`{"kty":"EC","crv":"P-256","x":"AA","y":"AA","d":"AA"}`, "", "extract the public key"},
-		"point off the curve":    {`{"kty":"EC","crv":"P-256","x":"AA","y":"AA"}`, "", "key 1 of the file"},
+		"point off the curve":    {`{"kty":"EC","crv":"P-256","x":"AA","y":"AA"}`, "", "key number 1 in the file"},
 		"algorithm of another":   {strings.Replace(jwkOf(t, rsaKey, "a"), `"kid"`, `"alg":"HS256","kid"`, 1), "", "does not match its algorithm"},
 		"public key as secret":   {"", public, "set vmq_jwt.key_file to this file"},
 		"JWK as secret":          {"", jwkOf(t, rsaKey, ""), "set vmq_jwt.key_file to this file"},

@@ -139,11 +139,11 @@ func parseSecrets(data []byte, encoding string) (out keyring, weak int, err erro
 		}
 		if bytes.Contains(line, []byte("-----BEGIN")) || bytes.HasPrefix(line, []byte("{")) && bytes.Contains(data, []byte(`"kty"`)) {
 			// Every holder of the public key could sign tokens with it.
-			return nil, 0, fmt.Errorf("line %d is the start of a key, not a secret: set vmq_jwt.key_file to this file instead", n)
+			return nil, 0, fmt.Errorf("line %d starts a PEM or JWK key, but this file must contain shared secrets: set vmq_jwt.key_file to this file instead", n)
 		}
 		secret, err := decodeSecret(string(line), encoding)
 		if err != nil {
-			return nil, 0, fmt.Errorf("line %d is not %s: see vmq_jwt.secret_encoding", n, encoding)
+			return nil, 0, fmt.Errorf("line %d is not encoded as %s: see vmq_jwt.secret_encoding", n, encoding)
 		}
 		if len(secret) < 32 && weak == 0 {
 			weak = n

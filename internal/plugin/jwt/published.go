@@ -226,7 +226,7 @@ func (p *published) newClient(s Source) (*http.Client, error) {
 	t := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: p.dial, ForceAttemptHTTP2: true, TLSClientConfig: secured}
 	return &http.Client{Transport: t, CheckRedirect: func(next *http.Request, via []*http.Request) error {
 		if len(via) >= 5 || via[0].URL.Scheme == "https" && next.URL.Scheme != "https" {
-			return errors.New("the server redirects too often, or to a URL without TLS")
+			return errors.New("the server sent too many redirects, or redirected to a URL without TLS")
 		}
 		return nil
 	}}, nil

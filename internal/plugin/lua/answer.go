@@ -65,7 +65,7 @@ func topicsOf(v any, version byte) ([]any, error) {
 	if t, ok := v.(vernemq.Table); ok && version == packet.V5 {
 		for key := range t {
 			if key != "topics" {
-				return nil, fmt.Errorf("%.100q is not a modifier of this hook", key)
+				return nil, fmt.Errorf("%.100q is not a modifier that this hook may return", key)
 			}
 		}
 		v = t["topics"]

@@ -34,7 +34,7 @@ func (f fields[M]) fill(m *M, t Table, o Format) (err error) {
 		}
 		set, ok := f[key]
 		if !ok {
-			first, err = key, fmt.Errorf("%.100q is not a modifier of this hook", key)
+			first, err = key, fmt.Errorf("%.100q is not a modifier that this hook may return", key)
 		} else if e := set(m, v, o); e != nil {
 			first, err = key, fmt.Errorf("%s: %w", key, e)
 		}

@@ -49,7 +49,7 @@ func ParseSyncMode(s string) (SyncMode, error) {
 			return m, nil
 		}
 	}
-	return 0, errors.New("must be always, interval or never")
+	return 0, errors.New("the value must be \"always\", \"interval\" or \"never\"")
 }
 
 // Defaults of Config.

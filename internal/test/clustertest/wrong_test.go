@@ -206,7 +206,7 @@ func TestWrongStart(t *testing.T) {
 		{"data directory below a file", nil, filepath.Join(file, "data"), exitFailed, []string{regexp.QuoteMeta(file), `data_dir`, `--data-dir`}},
 		{
 			"data directory of another broker", nil, taken.DataDir(), exitFailed,
-			[]string{regexp.QuoteMeta(taken.DataDir()), `in use`, `process \d+`, `stop it or use another directory`},
+			[]string{regexp.QuoteMeta(taken.DataDir()), `in use`, `process \d+`, `stop that process or use another directory`},
 		},
 	} {
 		for _, how := range []string{"console", "start"} {

@@ -55,7 +55,7 @@ func NewWriter(out io.Writer, h *Header) (*Writer, error) {
 
 func (w *Writer) write(r *clusterpb.BackupRecord) error {
 	if size := proto.Size(r); size > maxRecord {
-		return fmt.Errorf("a record of %d bytes exceeds the limit of %d bytes of a backup file", size, maxRecord)
+		return fmt.Errorf("a record of %d bytes exceeds the limit of %d bytes per record in a backup file", size, maxRecord)
 	}
 	_, err := protodelim.MarshalTo(w.records, r)
 	return err
