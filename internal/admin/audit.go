@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"time"
@@ -91,6 +92,9 @@ type call struct {
 // many refused calls only the first are written, see refusals.
 func (s *Server) audit(ctx context.Context, c call, err error) {
 	code := status.Code(err)
+	if errors.Is(err, context.Canceled) { // gRPC converts this error only when it sends the status
+		code = codes.Canceled
+	}
 	refused := code == codes.Unauthenticated || code == codes.PermissionDenied
 	reads := s.isReadOnly(c.method) && !refused
 	if reads && isChartRecorder(ctx, c.id) {
