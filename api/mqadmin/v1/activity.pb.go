@@ -25,7 +25,7 @@ const (
 // ShowActivityRequest sets the period and the number of rows.
 type ShowActivityRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Length of the measurement, at most 10s. The default is 1s.
+	// Duration of the measurement, at most 10 seconds. The default is 1s.
 	Period *durationpb.Duration `protobuf:"bytes,1,opt,name=period,proto3" json:"period,omitempty"`
 	// Maximum number of rows in each list, at most 100. The value 0 selects the
 	// default of 10 rows.
@@ -181,7 +181,7 @@ type NodeActivity struct {
 	Received float64 `protobuf:"fixed64,2,opt,name=received,proto3" json:"received,omitempty"`
 	// Messages sent to clients per second.
 	Sent float64 `protobuf:"fixed64,3,opt,name=sent,proto3" json:"sent,omitempty"`
-	// Messages dropped per second because of limits.
+	// Number of messages per second that the node dropped because a limit was reached.
 	Dropped float64 `protobuf:"fixed64,4,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// New client connections per second.
 	Connects float64 `protobuf:"fixed64,5,opt,name=connects,proto3" json:"connects,omitempty"`
@@ -189,8 +189,7 @@ type NodeActivity struct {
 	Clients int64 `protobuf:"varint,6,opt,name=clients,proto3" json:"clients,omitempty"`
 	// Number of messages waiting in queues.
 	Waiting int64 `protobuf:"varint,7,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// CPU usage of the broker. The value 1 means that one processor is fully
-	// used.
+	// CPU usage of the broker. A CPU usage of 1 means that one processor is fully used.
 	Cpu float64 `protobuf:"fixed64,8,opt,name=cpu,proto3" json:"cpu,omitempty"`
 	// Memory used by the broker, in bytes.
 	Memory        int64 `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`

@@ -28,12 +28,11 @@ const (
 //
 // ActivityService reports the current load of nodes, clients and topics.
 type ActivityServiceClient interface {
-	// ShowActivity counts messages on all nodes for a short period. It returns
-	// the busiest clients and topics of that period, and the longest queues.
-	// Nodes that do not respond are listed. The broker collects these counts only
-	// while a ShowActivity call is running.
+	// ShowActivity counts messages on all nodes for a short period. It returns the busiest clients
+	// and topics of that period, and the longest queues. The response lists the nodes that did not
+	// respond. The broker collects these counts only while a ShowActivity call is running.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowActivity(ctx context.Context, in *ShowActivityRequest, opts ...grpc.CallOption) (*ShowActivityResponse, error)
 }
 
@@ -61,12 +60,11 @@ func (c *activityServiceClient) ShowActivity(ctx context.Context, in *ShowActivi
 //
 // ActivityService reports the current load of nodes, clients and topics.
 type ActivityServiceServer interface {
-	// ShowActivity counts messages on all nodes for a short period. It returns
-	// the busiest clients and topics of that period, and the longest queues.
-	// Nodes that do not respond are listed. The broker collects these counts only
-	// while a ShowActivity call is running.
+	// ShowActivity counts messages on all nodes for a short period. It returns the busiest clients
+	// and topics of that period, and the longest queues. The response lists the nodes that did not
+	// respond. The broker collects these counts only while a ShowActivity call is running.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowActivity(context.Context, *ShowActivityRequest) (*ShowActivityResponse, error)
 	mustEmbedUnimplementedActivityServiceServer()
 }

@@ -26,8 +26,8 @@ const (
 // CreateApiKeyRequest describes the new key.
 type CreateApiKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The API that the key gives access to: mgmt (the admin API, which is the
-	// default), status, metrics, health, api2 or httppub.
+	// The scope names the API that the key gives access to: mgmt, status, metrics, health, api2 or
+	// httppub. The default is mgmt, which is the admin API.
 	Scope string `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
 	// Role of the key: viewer, operator or admin (the default). Only keys with
 	// the scope mgmt have a role.
@@ -37,13 +37,12 @@ type CreateApiKeyRequest struct {
 	// The secret of the new key. If this field is empty, the broker generates a
 	// random secret.
 	Secret string `protobuf:"bytes,4,opt,name=secret,proto3" json:"secret,omitempty"`
-	// Optional name, which the audit log shows next to the id. It has at most 64
-	// ASCII letters, digits and the characters . _ - @. Several keys may have the
-	// same name, such as a key and its successor.
+	// Optional name, which the audit log shows next to the id. The name has at most 64 characters. It
+	// may contain ASCII letters, digits, dots, underscores, hyphens and the @ sign. Several keys may
+	// have the same name. For example, a new key can have the same name as the key that it replaces.
 	Name string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
-	// Lifetime of the key, measured by the broker's clock. It takes precedence
-	// over expires_at. Older brokers ignore this field, so a client that supports
-	// them sets both.
+	// Lifetime of the key, measured by the broker's clock. It takes precedence over expires_at. Older
+	// brokers ignore expires_in. To support those brokers, set both expires_in and expires_at.
 	ExpiresIn *durationpb.Duration `protobuf:"bytes,6,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun        bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -310,10 +309,9 @@ func (x *ApiKey) GetName() string {
 // DeleteApiKeyRequest identifies the key to delete.
 type DeleteApiKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The secret, the id or the name of the key. A name that several keys have is
-	// refused.
+	// The secret, the id or the name of the key. If several keys have the given name, the call fails.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Scope of the key; mgmt if empty.
+	// Scope of the key. The default scope is mgmt.
 	Scope string `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

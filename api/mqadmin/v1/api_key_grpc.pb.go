@@ -35,18 +35,25 @@ type ApiKeyServiceClient interface {
 	// CreateApiKey creates a key and returns its secret. The secret is not stored
 	// and cannot be retrieved later.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// ALREADY_EXISTS (API_KEY_EXISTS), FAILED_PRECONDITION (VERSION_MISMATCH),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - ALREADY_EXISTS, with the error reason API_KEY_EXISTS
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	CreateApiKey(ctx context.Context, in *CreateApiKeyRequest, opts ...grpc.CallOption) (*CreateApiKeyResponse, error)
 	// DeleteApiKey revokes a key on all nodes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason API_KEY_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	DeleteApiKey(ctx context.Context, in *DeleteApiKeyRequest, opts ...grpc.CallOption) (*DeleteApiKeyResponse, error)
 	// ShowApiKeys lists the keys without their secrets, ordered by scope and id.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowApiKeys(ctx context.Context, in *ShowApiKeysRequest, opts ...grpc.CallOption) (*ShowApiKeysResponse, error)
 }
 
@@ -99,18 +106,25 @@ type ApiKeyServiceServer interface {
 	// CreateApiKey creates a key and returns its secret. The secret is not stored
 	// and cannot be retrieved later.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// ALREADY_EXISTS (API_KEY_EXISTS), FAILED_PRECONDITION (VERSION_MISMATCH),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - ALREADY_EXISTS, with the error reason API_KEY_EXISTS
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	CreateApiKey(context.Context, *CreateApiKeyRequest) (*CreateApiKeyResponse, error)
 	// DeleteApiKey revokes a key on all nodes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (API_KEY_UNKNOWN), UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason API_KEY_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	DeleteApiKey(context.Context, *DeleteApiKeyRequest) (*DeleteApiKeyResponse, error)
 	// ShowApiKeys lists the keys without their secrets, ordered by scope and id.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowApiKeys(context.Context, *ShowApiKeysRequest) (*ShowApiKeysResponse, error)
 	mustEmbedUnimplementedApiKeyServiceServer()
 }

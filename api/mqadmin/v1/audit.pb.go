@@ -32,9 +32,8 @@ type ShowAuditRequest struct {
 	// Selects the entries that were written at or after this time. If the field
 	// is absent, entries of any age are selected.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	// Selects entries in which the name of the caller contains this text. For a
-	// call that another node forwarded, the text may also match the name of the
-	// original caller.
+	// Selects entries in which the name of the caller contains this text. If another node forwarded a
+	// call, the name of the original caller is searched too.
 	Caller string `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`
 	// Selects entries in which the name of the API method contains this text.
 	Method string `protobuf:"bytes,4,opt,name=method,proto3" json:"method,omitempty"`
@@ -174,8 +173,8 @@ type AuditEntry struct {
 	Method string `protobuf:"bytes,6,opt,name=method,proto3" json:"method,omitempty"`
 	// The request as JSON, without secrets.
 	Arguments string `protobuf:"bytes,7,opt,name=arguments,proto3" json:"arguments,omitempty"`
-	// The node that the caller asked to handle the call. The field is empty if
-	// that is the node that wrote the audit entry.
+	// The node that the caller asked to handle the call. The field is empty if the requested node is
+	// the node that wrote the audit entry.
 	Target string `protobuf:"bytes,8,opt,name=target,proto3" json:"target,omitempty"`
 	// Status code, such as OK or NOT_FOUND.
 	Code string `protobuf:"bytes,9,opt,name=code,proto3" json:"code,omitempty"`

@@ -32,8 +32,10 @@ type AuditServiceClient interface {
 	// oldest first. The call also searches the rotated audit log files that still
 	// exist.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// FAILED_PRECONDITION (AUDIT_OFF).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - FAILED_PRECONDITION, with the error reason AUDIT_OFF
 	ShowAudit(ctx context.Context, in *ShowAuditRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowAuditResponse], error)
 }
 
@@ -74,8 +76,10 @@ type AuditServiceServer interface {
 	// oldest first. The call also searches the rotated audit log files that still
 	// exist.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// FAILED_PRECONDITION (AUDIT_OFF).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - FAILED_PRECONDITION, with the error reason AUDIT_OFF
 	ShowAudit(*ShowAuditRequest, grpc.ServerStreamingServer[ShowAuditResponse]) error
 	mustEmbedUnimplementedAuditServiceServer()
 }

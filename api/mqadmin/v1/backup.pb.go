@@ -28,7 +28,8 @@ type CreateBackupRequest struct {
 	// Make the backup even if nodes are missing or there is no quorum. The file then lacks the messages
 	// that are stored on the missing nodes.
 	Partial bool `protobuf:"varint,1,opt,name=partial,proto3" json:"partial,omitempty"`
-	// The highest rate at which queued messages are read. 0 selects the default of 32 MiB per second.
+	// The highest rate at which queued messages are read. The value 0 selects the default of 32 MiB
+	// per second.
 	BytesPerSecond uint64 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -156,7 +157,7 @@ type BackupContents struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The version of the file format.
 	Format uint32 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	// The moment that the backup shows.
+	// The point in time at which the backup captured the state of the cluster.
 	Created *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created,proto3" json:"created,omitempty"`
 	// The id of the cluster that was saved.
 	Cluster string `protobuf:"bytes,3,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -164,19 +165,22 @@ type BackupContents struct {
 	Version string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
 	// The nodes whose messages are in the file.
 	Nodes []string `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// The nodes whose messages are not in the file. Only a partial backup has any.
+	// The nodes whose messages are not in the file. The list is empty unless the backup is partial.
 	MissingNodes []string `protobuf:"bytes,6,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
-	// True if a node had no quorum, so the latest changes to sessions, users or settings may be missing.
+	// True if a node had no quorum during the backup. The file may then lack the latest changes to
+	// sessions, users or settings.
 	WithoutQuorum bool `protobuf:"varint,7,opt,name=without_quorum,json=withoutQuorum,proto3" json:"without_quorum,omitempty"`
 	// The number of durable sessions.
 	Sessions uint64 `protobuf:"varint,8,opt,name=sessions,proto3" json:"sessions,omitempty"`
-	// The number of subscriptions of these sessions.
+	// The number of subscriptions that the durable sessions have.
 	Subscriptions uint64 `protobuf:"varint,9,opt,name=subscriptions,proto3" json:"subscriptions,omitempty"`
-	// The number of queued messages. A message counts once for each session that it is queued for.
+	// The number of queued messages. A message that is queued for several sessions is counted once
+	// for each session.
 	Messages uint64 `protobuf:"varint,10,opt,name=messages,proto3" json:"messages,omitempty"`
 	// The total size of the payloads of the queued messages.
 	PayloadBytes uint64 `protobuf:"varint,11,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
-	// The number of messages of shared groups that were left out because the group had no durable member.
+	// The number of messages for shared subscriptions that the backup leaves out. Such a message is
+	// left out if no subscriber in its group has a durable session.
 	OmittedMessages uint64 `protobuf:"varint,12,opt,name=omitted_messages,json=omittedMessages,proto3" json:"omitted_messages,omitempty"`
 	// The number of retained messages.
 	Retained uint64 `protobuf:"varint,13,opt,name=retained,proto3" json:"retained,omitempty"`
@@ -366,8 +370,8 @@ type RestoreBackupRequest struct {
 	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	// Check the file and the cluster, and report what would be restored, without changing anything.
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Give up an unfinished restore: delete the sessions that it has created, and accept clients again.
-	// No file is sent.
+	// If true, the call cancels an unfinished restore. The cluster deletes the sessions that the
+	// restore has created, and accepts clients again. No file is sent.
 	Cancel        bool `protobuf:"varint,3,opt,name=cancel,proto3" json:"cancel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -427,20 +431,22 @@ func (x *RestoreBackupRequest) GetCancel() bool {
 // RestoreBackupResponse reports what was restored.
 type RestoreBackupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the file contains. It is absent if the request has cancel.
+	// What the file contains. The field is absent if the request set `cancel`.
 	Contents *BackupContents `protobuf:"bytes,1,opt,name=contents,proto3" json:"contents,omitempty"`
-	// False if cancel found no unfinished restore.
+	// False if the request set `cancel` but there was no unfinished restore to cancel.
 	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// True if the call was a dry run, so nothing was changed.
 	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// The number of sessions of an unfinished restore that were deleted.
+	// The number of sessions that an unfinished restore had created and that this call deleted.
 	DeletedSessions uint64 `protobuf:"varint,4,opt,name=deleted_sessions,json=deletedSessions,proto3" json:"deleted_sessions,omitempty"`
-	// The number of sessions in the file whose expiry interval has passed. They end as soon as they are
-	// restored.
+	// The number of sessions in the file whose expiry interval has passed. These expired sessions end
+	// as soon as they are restored.
 	ExpiredSessions uint64 `protobuf:"varint,5,opt,name=expired_sessions,json=expiredSessions,proto3" json:"expired_sessions,omitempty"`
-	// The client ids of the bridges in the file that this cluster does not run. Their messages are not restored.
+	// The client ids of bridges that are in the backup file but do not run in this cluster. Their
+	// messages are not restored.
 	SkippedBridges []string `protobuf:"bytes,6,rep,name=skipped_bridges,json=skippedBridges,proto3" json:"skipped_bridges,omitempty"`
-	// The number of messages of these bridges.
+	// The number of messages that were not restored because they belong to the bridges in
+	// skipped_bridges.
 	SkippedMessages uint64 `protobuf:"varint,7,opt,name=skipped_messages,json=skippedMessages,proto3" json:"skipped_messages,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

@@ -31,21 +31,29 @@ const (
 // file contains message payloads and the hashes of passwords and API keys. These calls are not part
 // of the REST API.
 type BackupServiceClient interface {
-	// CreateBackup streams a backup file while clients stay connected. The file has the durable
-	// sessions with their subscriptions and queued messages, the retained messages, users, ACL rules,
-	// bans, API keys and cluster-wide settings. The file is complete only if the call succeeds.
+	// CreateBackup streams a backup file while clients stay connected. The file contains the durable
+	// sessions with their subscriptions and queued messages. It also contains the retained messages,
+	// users, ACL rules, bans, API keys and cluster-wide settings. The file is complete only if the
+	// call succeeds.
 	//
-	// Status codes: UNAVAILABLE (BACKUP_INCOMPLETE, NOT_READY, NODE_DOWN), FAILED_PRECONDITION
-	// (RESTORE_UNFINISHED).
+	// The call can fail with these status codes:
+	//
+	//   - UNAVAILABLE, with the error reason BACKUP_INCOMPLETE, NOT_READY or NODE_DOWN
+	//   - FAILED_PRECONDITION, with the error reason RESTORE_UNFINISHED
 	CreateBackup(ctx context.Context, in *CreateBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CreateBackupResponse], error)
-	// RestoreBackup loads a backup file into a cluster that has no sessions. The node checks the whole
-	// file before it changes anything. The cluster then refuses clients until the restore has finished.
-	// If the call fails after that point, repeat or cancel the restore. Send the options in the first
-	// message, and the file in parts of less than 1 MiB.
+	// RestoreBackup loads a backup file into a cluster that has no sessions. The node checks the
+	// whole file before it changes anything. The cluster then refuses clients until the restore has
+	// finished. If the call fails after the cluster has begun to refuse clients, repeat or cancel the
+	// restore. Put the options in the first message of the stream. Send the file in chunks of less
+	// than 1 MiB.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_FILE), FAILED_PRECONDITION (HAS_SESSIONS,
-	// VERSION_MISMATCH), UNAVAILABLE (NO_QUORUM, NODE_DOWN), RESOURCE_EXHAUSTED (LIMIT_REACHED),
-	// ABORTED (OPERATION_RUNNING).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_FILE
+	//   - FAILED_PRECONDITION, with the error reason HAS_SESSIONS or VERSION_MISMATCH
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NODE_DOWN
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - ABORTED, with the error reason OPERATION_RUNNING
 	RestoreBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreBackupRequest, RestoreBackupResponse], error)
 }
 
@@ -97,21 +105,29 @@ type BackupService_RestoreBackupClient = grpc.ClientStreamingClient[RestoreBacku
 // file contains message payloads and the hashes of passwords and API keys. These calls are not part
 // of the REST API.
 type BackupServiceServer interface {
-	// CreateBackup streams a backup file while clients stay connected. The file has the durable
-	// sessions with their subscriptions and queued messages, the retained messages, users, ACL rules,
-	// bans, API keys and cluster-wide settings. The file is complete only if the call succeeds.
+	// CreateBackup streams a backup file while clients stay connected. The file contains the durable
+	// sessions with their subscriptions and queued messages. It also contains the retained messages,
+	// users, ACL rules, bans, API keys and cluster-wide settings. The file is complete only if the
+	// call succeeds.
 	//
-	// Status codes: UNAVAILABLE (BACKUP_INCOMPLETE, NOT_READY, NODE_DOWN), FAILED_PRECONDITION
-	// (RESTORE_UNFINISHED).
+	// The call can fail with these status codes:
+	//
+	//   - UNAVAILABLE, with the error reason BACKUP_INCOMPLETE, NOT_READY or NODE_DOWN
+	//   - FAILED_PRECONDITION, with the error reason RESTORE_UNFINISHED
 	CreateBackup(*CreateBackupRequest, grpc.ServerStreamingServer[CreateBackupResponse]) error
-	// RestoreBackup loads a backup file into a cluster that has no sessions. The node checks the whole
-	// file before it changes anything. The cluster then refuses clients until the restore has finished.
-	// If the call fails after that point, repeat or cancel the restore. Send the options in the first
-	// message, and the file in parts of less than 1 MiB.
+	// RestoreBackup loads a backup file into a cluster that has no sessions. The node checks the
+	// whole file before it changes anything. The cluster then refuses clients until the restore has
+	// finished. If the call fails after the cluster has begun to refuse clients, repeat or cancel the
+	// restore. Put the options in the first message of the stream. Send the file in chunks of less
+	// than 1 MiB.
 	//
-	// Status codes: INVALID_ARGUMENT (INVALID_FILE), FAILED_PRECONDITION (HAS_SESSIONS,
-	// VERSION_MISMATCH), UNAVAILABLE (NO_QUORUM, NODE_DOWN), RESOURCE_EXHAUSTED (LIMIT_REACHED),
-	// ABORTED (OPERATION_RUNNING).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_FILE
+	//   - FAILED_PRECONDITION, with the error reason HAS_SESSIONS or VERSION_MISMATCH
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NODE_DOWN
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - ABORTED, with the error reason OPERATION_RUNNING
 	RestoreBackup(grpc.ClientStreamingServer[RestoreBackupRequest, RestoreBackupResponse]) error
 	mustEmbedUnimplementedBackupServiceServer()
 }

@@ -22,7 +22,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Ban describes clients that may not connect. Exactly one of client_id, user and address is set.
+// Ban describes clients that may not connect. Exactly one of the fields `client_id`, `user` and
+// `address` is set.
 type Ban struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Bans the client with this id.
@@ -299,7 +300,8 @@ func (x *AddBanResponse) GetEffect() *Effect {
 	return nil
 }
 
-// DeleteBanRequest identifies a ban by exactly one of client_id, user and address.
+// DeleteBanRequest identifies a ban. Set exactly one of the fields `client_id`, `user` and
+// `address`.
 type DeleteBanRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Client id.
@@ -469,7 +471,7 @@ func (*ShowBansRequest) Descriptor() ([]byte, []int) {
 // ShowBansResponse contains the bans.
 type ShowBansResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Ordered by client id, user and address.
+	// The bans, ordered by client id, user and address.
 	Bans          []*Ban `protobuf:"bytes,1,rep,name=bans,proto3" json:"bans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

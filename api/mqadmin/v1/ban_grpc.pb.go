@@ -34,18 +34,23 @@ type BanServiceClient interface {
 	// client id, user or address is already banned, the new ban replaces the old
 	// ban.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
-	// (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	AddBan(ctx context.Context, in *AddBanRequest, opts ...grpc.CallOption) (*AddBanResponse, error)
 	// DeleteBan lifts a ban, so that the banned clients can connect again.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (BAN_UNKNOWN), UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason BAN_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	DeleteBan(ctx context.Context, in *DeleteBanRequest, opts ...grpc.CallOption) (*DeleteBanResponse, error)
 	// ShowBans lists the active bans, ordered by client id, user and address.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowBans(ctx context.Context, in *ShowBansRequest, opts ...grpc.CallOption) (*ShowBansResponse, error)
 }
 
@@ -97,18 +102,23 @@ type BanServiceServer interface {
 	// client id, user or address is already banned, the new ban replaces the old
 	// ban.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
-	// (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	AddBan(context.Context, *AddBanRequest) (*AddBanResponse, error)
 	// DeleteBan lifts a ban, so that the banned clients can connect again.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (BAN_UNKNOWN), UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason BAN_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	DeleteBan(context.Context, *DeleteBanRequest) (*DeleteBanResponse, error)
 	// ShowBans lists the active bans, ordered by client id, user and address.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowBans(context.Context, *ShowBansRequest) (*ShowBansResponse, error)
 	mustEmbedUnimplementedBanServiceServer()
 }

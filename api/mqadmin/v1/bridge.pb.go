@@ -108,7 +108,7 @@ func (x *ShowBridgesResponse) GetBridges() []*Bridge {
 // Bridge is a connection to a remote broker.
 type Bridge struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name, as in the setting vmq_bridge.tcp.NAME.
+	// Name of the bridge, which is the NAME in the setting vmq_bridge.tcp.NAME.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Address of the remote broker.
 	Endpoint string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
@@ -119,7 +119,7 @@ type Bridge struct {
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	// When the bridge entered this state.
 	Since *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
-	// The node that runs the bridge. The field is empty if it is not known.
+	// The node that runs the bridge. The field is empty if that node is not known.
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
 	// The most recent error of the bridge. The error is still shown after its
 	// cause has been fixed.
@@ -259,9 +259,9 @@ func (x *Bridge) GetMissingSubscriptions() []*BridgeSubscription {
 // BridgeLoss counts the messages that a bridge has dropped for one reason.
 type BridgeLoss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Why the messages were dropped: refused, undeliverable, too_large,
-	// invalid_topic, no_rule or too_slow. Messages that the queue of the bridge
-	// dropped have a reason such as queue_full, expired or offline.
+	// Why the messages were dropped: refused, undeliverable, too_large, invalid_topic, no_rule or
+	// too_slow. If the bridge's queue dropped the messages, the reason is a value such as queue_full,
+	// expired or offline.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Number of messages.
 	Messages      uint64 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`

@@ -28,25 +28,27 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BridgeService shows and controls the bridges to other brokers. The calls
-// apply to the node that handles them.
+// BridgeService shows and controls the bridges to other brokers. Each call applies only to the node
+// that handles it.
 type BridgeServiceClient interface {
 	// ShowBridges returns the bridges in this node's configuration, ordered by
 	// name.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowBridges(ctx context.Context, in *ShowBridgesRequest, opts ...grpc.CallOption) (*ShowBridgesResponse, error)
 	// StartBridge makes a bridge reconnect on this node. It also starts a bridge
 	// that was stopped with StopBridge.
 	//
-	// Status codes (and error reasons): NOT_FOUND (BRIDGE_UNKNOWN).
+	// The call can fail with the status code NOT_FOUND and the error reason BRIDGE_UNKNOWN.
 	StartBridge(ctx context.Context, in *StartBridgeRequest, opts ...grpc.CallOption) (*StartBridgeResponse, error)
 	// StopBridge stops a bridge on this node until StartBridge is called or the
 	// broker restarts. If the same bridge is configured on another node, the
 	// other node takes over the bridge.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (BRIDGE_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason BRIDGE_UNKNOWN
 	StopBridge(ctx context.Context, in *StopBridgeRequest, opts ...grpc.CallOption) (*StopBridgeResponse, error)
 }
 
@@ -92,25 +94,27 @@ func (c *bridgeServiceClient) StopBridge(ctx context.Context, in *StopBridgeRequ
 // All implementations must embed UnimplementedBridgeServiceServer
 // for forward compatibility.
 //
-// BridgeService shows and controls the bridges to other brokers. The calls
-// apply to the node that handles them.
+// BridgeService shows and controls the bridges to other brokers. Each call applies only to the node
+// that handles it.
 type BridgeServiceServer interface {
 	// ShowBridges returns the bridges in this node's configuration, ordered by
 	// name.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowBridges(context.Context, *ShowBridgesRequest) (*ShowBridgesResponse, error)
 	// StartBridge makes a bridge reconnect on this node. It also starts a bridge
 	// that was stopped with StopBridge.
 	//
-	// Status codes (and error reasons): NOT_FOUND (BRIDGE_UNKNOWN).
+	// The call can fail with the status code NOT_FOUND and the error reason BRIDGE_UNKNOWN.
 	StartBridge(context.Context, *StartBridgeRequest) (*StartBridgeResponse, error)
 	// StopBridge stops a bridge on this node until StartBridge is called or the
 	// broker restarts. If the same bridge is configured on another node, the
 	// other node takes over the bridge.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (BRIDGE_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason BRIDGE_UNKNOWN
 	StopBridge(context.Context, *StopBridgeRequest) (*StopBridgeResponse, error)
 	mustEmbedUnimplementedBridgeServiceServer()
 }

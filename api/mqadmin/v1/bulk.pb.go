@@ -84,8 +84,9 @@ type CloseSessionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The action to apply.
 	Action CloseAction `protobuf:"varint,1,opt,name=action,proto3,enum=mqadmin.v1.CloseAction" json:"action,omitempty"`
-	// Filters with the same meaning as in ShowSessions. A session is selected if
-	// at least one of its ShowSessions rows matches every filter.
+	// Conditions that select sessions. They work like the field `filters` of ShowSessionsRequest.
+	// ShowSessions can return several rows for one session. The session is selected if at least one
+	// of those rows meets every condition.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
 	// If not empty, only sessions with one of these client ids are selected.
 	ClientIds []string `protobuf:"bytes,3,rep,name=client_ids,json=clientIds,proto3" json:"client_ids,omitempty"`
@@ -337,7 +338,7 @@ type CloseSessionsResult struct {
 	// Number of selected sessions that were skipped because the client connected
 	// or disconnected after the session was selected.
 	Skipped uint64 `protobuf:"varint,4,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// Nodes that failed to process all of their sessions.
+	// Nodes that could not finish processing their sessions.
 	Failures []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
 	// The call was a dry run.
 	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

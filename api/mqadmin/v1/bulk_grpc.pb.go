@@ -26,7 +26,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BulkSessionService acts on all sessions that match a filter.
+// BulkSessionService acts on all sessions that meet given conditions.
 type BulkSessionServiceClient interface {
 	// CloseSessions disconnects or deletes the sessions that meet all conditions
 	// of the request. The request must have at least one condition. Each node
@@ -34,8 +34,10 @@ type BulkSessionServiceClient interface {
 	// its session was selected, the session is skipped. Sessions of bridges are
 	// never selected. The last message of the stream contains the result.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT, UNKNOWN_FIELD), UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT, INVALID_ARGUMENT or UNKNOWN_FIELD
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	CloseSessions(ctx context.Context, in *CloseSessionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CloseSessionsResponse], error)
 }
 
@@ -70,7 +72,7 @@ type BulkSessionService_CloseSessionsClient = grpc.ServerStreamingClient[CloseSe
 // All implementations must embed UnimplementedBulkSessionServiceServer
 // for forward compatibility.
 //
-// BulkSessionService acts on all sessions that match a filter.
+// BulkSessionService acts on all sessions that meet given conditions.
 type BulkSessionServiceServer interface {
 	// CloseSessions disconnects or deletes the sessions that meet all conditions
 	// of the request. The request must have at least one condition. Each node
@@ -78,8 +80,10 @@ type BulkSessionServiceServer interface {
 	// its session was selected, the session is skipped. Sessions of bridges are
 	// never selected. The last message of the stream contains the result.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT, UNKNOWN_FIELD), UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT, INVALID_ARGUMENT or UNKNOWN_FIELD
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	CloseSessions(*CloseSessionsRequest, grpc.ServerStreamingServer[CloseSessionsResponse]) error
 	mustEmbedUnimplementedBulkSessionServiceServer()
 }

@@ -32,8 +32,8 @@ const (
 	// A forced recovery removed the node from the cluster. The node serves no
 	// clients until it joins again.
 	PartingKind_PARTING_KIND_GIVEN_UP PartingKind = 1
-	// A forced recovery split the node from the cluster, and both now serve
-	// clients independently.
+	// A forced recovery split the node from the cluster. The node and the cluster now serve clients
+	// independently of each other.
 	PartingKind_PARTING_KIND_DIVERGED PartingKind = 2
 )
 
@@ -261,9 +261,9 @@ const (
 	LeavePhase_LEAVE_PHASE_UNSPECIFIED LeavePhase = 0
 	// Suspending the listeners.
 	LeavePhase_LEAVE_PHASE_CORDON LeavePhase = 1
-	// Closing sessions and waiting until none is online.
+	// The node is disconnecting its clients and waiting until no session is online.
 	LeavePhase_LEAVE_PHASE_DRAIN LeavePhase = 2
-	// Moving queues to the other members.
+	// The node is moving its queues to the other members.
 	LeavePhase_LEAVE_PHASE_MIGRATE LeavePhase = 3
 	// Removing the member.
 	LeavePhase_LEAVE_PHASE_REMOVE LeavePhase = 4
@@ -420,12 +420,12 @@ type ShowClusterResponse struct {
 	Members []*Member `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
 	// Name of the node that handled the call.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Name of the leader. The field is empty when there is none.
+	// Name of the leader. The field is empty if the cluster has no leader.
 	Leader string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
 	// Whether this node is in contact with a leader that has the support of a
 	// majority of the cluster.
 	HasQuorum bool `protobuf:"varint,4,opt,name=has_quorum,json=hasQuorum,proto3" json:"has_quorum,omitempty"`
-	// Identity of the cluster, 16 hexadecimal digits.
+	// Id of the cluster, as 16 hexadecimal digits.
 	ClusterId string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// Number of forced recoveries in the history of the cluster. A forced
 	// recovery removes unreachable nodes without the agreement of a majority.
@@ -524,8 +524,8 @@ type PartedNode struct {
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Why the node is not part of the cluster.
 	Kind PartingKind `protobuf:"varint,2,opt,name=kind,proto3,enum=mqadmin.v1.PartingKind" json:"kind,omitempty"`
-	// Number of forced recoveries in the history of the cluster that this node
-	// now belongs to.
+	// The separated node now belongs to a cluster. This field counts the forced recoveries in the
+	// history of that cluster.
 	Generation uint32 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	// The cluster member that the separated node must contact to join the cluster
 	// again. The field is empty if no such member is known.
@@ -602,17 +602,17 @@ type Member struct {
 	Running bool `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
 	// Raft role of the node.
 	Role MemberRole `protobuf:"varint,3,opt,name=role,proto3,enum=mqadmin.v1.MemberRole" json:"role,omitempty"`
-	// Position in the Raft log of the last metadata change that the node has
-	// applied. The field is absent if the position is unknown.
+	// Raft log index of the last metadata change that the node has applied. The field is absent if
+	// the position is unknown.
 	Applied *uint64 `protobuf:"varint,4,opt,name=applied,proto3,oneof" json:"applied,omitempty"`
-	// Number of metadata changes that the most up-to-date node has applied and
-	// this node has not. The field is absent if the number is unknown.
+	// Number of metadata changes by which this node lags behind the most up-to-date node. The field
+	// is absent if the number is unknown.
 	Lag *uint64 `protobuf:"varint,5,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
 	// Version of the broker on the node.
 	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
 	// Address of the node's cluster port.
 	Address string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
-	// Identity of the node's data directory, 16 hexadecimal digits.
+	// Id of the node's data directory, as 16 hexadecimal digits.
 	NodeId string `protobuf:"bytes,8,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// When the node came up. For a node that is not running, this is the time
 	// when it went down.
@@ -996,8 +996,8 @@ type JoinResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Names of all members, sorted.
 	Members []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
-	// Names of the settings and keys of the joining node that were replaced by
-	// the cluster's values.
+	// Names of the joining node's own users, ACL rules, API keys, settings and bans that were lost
+	// because the cluster's data replaced them.
 	Dropped []string `protobuf:"bytes,2,rep,name=dropped,proto3" json:"dropped,omitempty"`
 	// What the call changed. It counts nodes_added.
 	Effect        *Effect `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
@@ -1240,8 +1240,7 @@ type LeaveClusterResponse_Progress struct {
 }
 
 type LeaveClusterResponse_Result struct {
-	// The result of the completed leave. This is the last message of the
-	// stream.
+	// The result of the completed LeaveCluster call. This is the last message of the stream.
 	Result *LeaveResult `protobuf:"bytes,2,opt,name=result,proto3,oneof"`
 }
 

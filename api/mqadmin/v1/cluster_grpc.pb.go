@@ -29,15 +29,15 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ClusterService shows and changes the membership of the cluster. You can send
-// any call to any node. If a step needs the leader, the node forwards that step
-// to the leader.
+// ClusterService shows and changes the membership of the cluster. You can send any call to any
+// node. If part of a call must run on the cluster's leader, the node forwards that part to the
+// leader.
 type ClusterServiceClient interface {
 	// ShowCluster returns the members of the cluster as this node sees them,
 	// ordered by name. The call works even if the node cannot reach a majority of
 	// the cluster.
 	//
-	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
+	// The call can fail with the status code UNAVAILABLE and the error reason SHUTTING_DOWN.
 	ShowCluster(ctx context.Context, in *ShowClusterRequest, opts ...grpc.CallOption) (*ShowClusterResponse, error)
 	// JoinCluster adds the node that handles the call to an existing cluster. The
 	// request names one member of that cluster, which is called the discovery
@@ -46,34 +46,41 @@ type ClusterServiceClient interface {
 	// nor the cluster is changed. Do not call JoinCluster on a node that is
 	// already in a cluster with other nodes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// BAD_NODE_NAME), FAILED_PRECONDITION (NODE_UNREACHABLE, SELF_JOIN,
-	// HAS_MEMBERS, COOKIE_MISMATCH, VERSION_MISMATCH, RISK_NOT_ACCEPTED,
-	// DIVERGED), ALREADY_EXISTS (ALREADY_MEMBER, NAME_TAKEN), ABORTED
-	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or BAD_NODE_NAME
+	//   - FAILED_PRECONDITION, with the error reason NODE_UNREACHABLE, SELF_JOIN, HAS_MEMBERS, COOKIE_MISMATCH, VERSION_MISMATCH, RISK_NOT_ACCEPTED or DIVERGED
+	//   - ALREADY_EXISTS, with the error reason ALREADY_MEMBER or NAME_TAKEN
+	//   - ABORTED, with the error reason OPERATION_RUNNING
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NO_LEADER
 	JoinCluster(ctx context.Context, in *JoinClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[JoinClusterResponse], error)
-	// LeaveCluster takes a node out of service. Without kill_sessions, the node
-	// only stops accepting connections and remains a member. With kill_sessions,
-	// the node sends its clients to other nodes, moves its queues, and is removed
-	// from the cluster. If the node is unreachable, the cluster removes it and
-	// assigns its durable sessions to the other nodes. If the node is the only
-	// member, kill_sessions stops the node and keeps its data. The last message
-	// of the stream contains the result.
+	// LeaveCluster takes a node out of service. Without kill_sessions, the node only stops accepting
+	// connections and remains a member. With kill_sessions, the node sends its clients to other
+	// nodes, moves its queues, and is removed from the cluster. If the node is unreachable, the
+	// cluster removes it and assigns its durable sessions to the other nodes. If the node is the only
+	// member of the cluster, a call with kill_sessions stops the node and keeps its data. The last
+	// message of the stream contains the result.
 	//
 	// If the caller accepts the risk RISK_QUORUM_LOSS, all unreachable nodes are
 	// removed, even if the remaining nodes are not a majority. Call PlanRecovery
 	// first to see the consequences of such a forced recovery.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN), FAILED_PRECONDITION
-	// (RISK_NOT_ACCEPTED, LAST_NODE, SESSIONS_ONLINE, NOTHING_TO_FORCE), ABORTED
-	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason RISK_NOT_ACCEPTED, LAST_NODE, SESSIONS_ONLINE or NOTHING_TO_FORCE
+	//   - ABORTED, with the error reason OPERATION_RUNNING
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NO_LEADER
 	LeaveCluster(ctx context.Context, in *LeaveClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LeaveClusterResponse], error)
 	// PlanRecovery previews a forced recovery, which removes failed nodes from a
 	// cluster that has lost its majority. The call changes nothing.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (NODE_UNKNOWN), FAILED_PRECONDITION (NOTHING_TO_FORCE).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason NOTHING_TO_FORCE
 	PlanRecovery(ctx context.Context, in *PlanRecoveryRequest, opts ...grpc.CallOption) (*PlanRecoveryResponse, error)
 }
 
@@ -147,15 +154,15 @@ func (c *clusterServiceClient) PlanRecovery(ctx context.Context, in *PlanRecover
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// ClusterService shows and changes the membership of the cluster. You can send
-// any call to any node. If a step needs the leader, the node forwards that step
-// to the leader.
+// ClusterService shows and changes the membership of the cluster. You can send any call to any
+// node. If part of a call must run on the cluster's leader, the node forwards that part to the
+// leader.
 type ClusterServiceServer interface {
 	// ShowCluster returns the members of the cluster as this node sees them,
 	// ordered by name. The call works even if the node cannot reach a majority of
 	// the cluster.
 	//
-	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
+	// The call can fail with the status code UNAVAILABLE and the error reason SHUTTING_DOWN.
 	ShowCluster(context.Context, *ShowClusterRequest) (*ShowClusterResponse, error)
 	// JoinCluster adds the node that handles the call to an existing cluster. The
 	// request names one member of that cluster, which is called the discovery
@@ -164,34 +171,41 @@ type ClusterServiceServer interface {
 	// nor the cluster is changed. Do not call JoinCluster on a node that is
 	// already in a cluster with other nodes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// BAD_NODE_NAME), FAILED_PRECONDITION (NODE_UNREACHABLE, SELF_JOIN,
-	// HAS_MEMBERS, COOKIE_MISMATCH, VERSION_MISMATCH, RISK_NOT_ACCEPTED,
-	// DIVERGED), ALREADY_EXISTS (ALREADY_MEMBER, NAME_TAKEN), ABORTED
-	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or BAD_NODE_NAME
+	//   - FAILED_PRECONDITION, with the error reason NODE_UNREACHABLE, SELF_JOIN, HAS_MEMBERS, COOKIE_MISMATCH, VERSION_MISMATCH, RISK_NOT_ACCEPTED or DIVERGED
+	//   - ALREADY_EXISTS, with the error reason ALREADY_MEMBER or NAME_TAKEN
+	//   - ABORTED, with the error reason OPERATION_RUNNING
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NO_LEADER
 	JoinCluster(*JoinClusterRequest, grpc.ServerStreamingServer[JoinClusterResponse]) error
-	// LeaveCluster takes a node out of service. Without kill_sessions, the node
-	// only stops accepting connections and remains a member. With kill_sessions,
-	// the node sends its clients to other nodes, moves its queues, and is removed
-	// from the cluster. If the node is unreachable, the cluster removes it and
-	// assigns its durable sessions to the other nodes. If the node is the only
-	// member, kill_sessions stops the node and keeps its data. The last message
-	// of the stream contains the result.
+	// LeaveCluster takes a node out of service. Without kill_sessions, the node only stops accepting
+	// connections and remains a member. With kill_sessions, the node sends its clients to other
+	// nodes, moves its queues, and is removed from the cluster. If the node is unreachable, the
+	// cluster removes it and assigns its durable sessions to the other nodes. If the node is the only
+	// member of the cluster, a call with kill_sessions stops the node and keeps its data. The last
+	// message of the stream contains the result.
 	//
 	// If the caller accepts the risk RISK_QUORUM_LOSS, all unreachable nodes are
 	// removed, even if the remaining nodes are not a majority. Call PlanRecovery
 	// first to see the consequences of such a forced recovery.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN), FAILED_PRECONDITION
-	// (RISK_NOT_ACCEPTED, LAST_NODE, SESSIONS_ONLINE, NOTHING_TO_FORCE), ABORTED
-	// (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM, NO_LEADER).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason RISK_NOT_ACCEPTED, LAST_NODE, SESSIONS_ONLINE or NOTHING_TO_FORCE
+	//   - ABORTED, with the error reason OPERATION_RUNNING
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NO_LEADER
 	LeaveCluster(*LeaveClusterRequest, grpc.ServerStreamingServer[LeaveClusterResponse]) error
 	// PlanRecovery previews a forced recovery, which removes failed nodes from a
 	// cluster that has lost its majority. The call changes nothing.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (NODE_UNKNOWN), FAILED_PRECONDITION (NOTHING_TO_FORCE).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason NOTHING_TO_FORCE
 	PlanRecovery(context.Context, *PlanRecoveryRequest) (*PlanRecoveryResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }

@@ -24,7 +24,8 @@ const (
 // DiffConfigRequest has the options of a comparison.
 type DiffConfigRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Also compare the settings that normally differ between nodes: names, addresses and paths.
+	// If true, the call also compares the settings that normally differ between nodes: names,
+	// addresses and paths.
 	IncludeNodeSpecific bool `protobuf:"varint,1,opt,name=include_node_specific,json=includeNodeSpecific,proto3" json:"include_node_specific,omitempty"`
 	// If true, the node that handles the call compares only its own settings with
 	// its configuration file.

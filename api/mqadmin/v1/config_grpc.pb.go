@@ -34,13 +34,13 @@ type ConfigServiceClient interface {
 	// configuration file. Secret values are hidden, and are not compared between
 	// nodes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE).
+	// The call can fail with the status code INVALID_ARGUMENT and the error reason INVALID_FILE.
 	DiffConfig(ctx context.Context, in *DiffConfigRequest, opts ...grpc.CallOption) (*DiffConfigResponse, error)
 	// ReloadConfig makes the node that handles the call reload its configuration
 	// file, certificates, password files and ACL files. If the configuration file
 	// is invalid, nothing changes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE).
+	// The call can fail with the status code INVALID_ARGUMENT and the error reason INVALID_FILE.
 	ReloadConfig(ctx context.Context, in *ReloadConfigRequest, opts ...grpc.CallOption) (*ReloadConfigResponse, error)
 }
 
@@ -83,13 +83,13 @@ type ConfigServiceServer interface {
 	// configuration file. Secret values are hidden, and are not compared between
 	// nodes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE).
+	// The call can fail with the status code INVALID_ARGUMENT and the error reason INVALID_FILE.
 	DiffConfig(context.Context, *DiffConfigRequest) (*DiffConfigResponse, error)
 	// ReloadConfig makes the node that handles the call reload its configuration
 	// file, certificates, password files and ACL files. If the configuration file
 	// is invalid, nothing changes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE).
+	// The call can fail with the status code INVALID_ARGUMENT and the error reason INVALID_FILE.
 	ReloadConfig(context.Context, *ReloadConfigRequest) (*ReloadConfigResponse, error)
 	mustEmbedUnimplementedConfigServiceServer()
 }

@@ -32,16 +32,17 @@ type DiagnosisServiceClient interface {
 	// ProfileNode profiles the broker process and streams the resulting file in
 	// chunks.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), ABORTED (OPERATION_RUNNING) if another CPU profile is
-	// being taken.
-	ProfileNode(ctx context.Context, in *ProfileNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ProfileNodeResponse], error)
-	// ReportNode streams a gzip-compressed tar archive in chunks. The archive
-	// contains the settings without secrets, version numbers, the state of the
-	// cluster and its metadata, the last lines of the log files, metrics and
-	// profiles. The logs contain client ids, user names and topics.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ABORTED, with the error reason OPERATION_RUNNING, if another CPU profile is being taken
+	ProfileNode(ctx context.Context, in *ProfileNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ProfileNodeResponse], error)
+	// ReportNode streams a gzip-compressed tar archive in chunks. The archive contains version
+	// numbers, metrics, profiles, and the state of the cluster and its metadata. It also contains the
+	// settings (without secrets) and the last lines of the log files. The logs contain client ids,
+	// user names and topics.
+	//
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ReportNode(ctx context.Context, in *ReportNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReportNodeResponse], error)
 }
 
@@ -100,16 +101,17 @@ type DiagnosisServiceServer interface {
 	// ProfileNode profiles the broker process and streams the resulting file in
 	// chunks.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), ABORTED (OPERATION_RUNNING) if another CPU profile is
-	// being taken.
-	ProfileNode(*ProfileNodeRequest, grpc.ServerStreamingServer[ProfileNodeResponse]) error
-	// ReportNode streams a gzip-compressed tar archive in chunks. The archive
-	// contains the settings without secrets, version numbers, the state of the
-	// cluster and its metadata, the last lines of the log files, metrics and
-	// profiles. The logs contain client ids, user names and topics.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ABORTED, with the error reason OPERATION_RUNNING, if another CPU profile is being taken
+	ProfileNode(*ProfileNodeRequest, grpc.ServerStreamingServer[ProfileNodeResponse]) error
+	// ReportNode streams a gzip-compressed tar archive in chunks. The archive contains version
+	// numbers, metrics, profiles, and the state of the cluster and its metadata. It also contains the
+	// settings (without secrets) and the last lines of the log files. The logs contain client ids,
+	// user names and topics.
+	//
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ReportNode(*ReportNodeRequest, grpc.ServerStreamingServer[ReportNodeResponse]) error
 	mustEmbedUnimplementedDiagnosisServiceServer()
 }

@@ -33,7 +33,7 @@ type DoctorServiceClient interface {
 	// their configuration. The call works even if the node cannot reach a
 	// majority of the cluster.
 	//
-	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
+	// The call can fail with the status code UNAVAILABLE and the error reason SHUTTING_DOWN.
 	CheckCluster(ctx context.Context, in *CheckClusterRequest, opts ...grpc.CallOption) (*CheckClusterResponse, error)
 }
 
@@ -66,7 +66,7 @@ type DoctorServiceServer interface {
 	// their configuration. The call works even if the node cannot reach a
 	// majority of the cluster.
 	//
-	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
+	// The call can fail with the status code UNAVAILABLE and the error reason SHUTTING_DOWN.
 	CheckCluster(context.Context, *CheckClusterRequest) (*CheckClusterResponse, error)
 	mustEmbedUnimplementedDoctorServiceServer()
 }

@@ -21,10 +21,10 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ErrorReason is the machine-readable cause of a failed call. A failed call
-// returns it in the `reason` field of a google.rpc.ErrorInfo, without the
-// prefix ERROR_REASON_. The domain of that ErrorInfo is "mqadmin". The
-// description of each value lists its metadata keys and its gRPC status code.
+// ErrorReason is the machine-readable cause of a failed call. A failed call returns the error
+// reason in the `reason` field of a google.rpc.ErrorInfo, without the prefix ERROR_REASON_. The
+// `domain` field of the ErrorInfo is "mqadmin". The description of each reason lists the keys in
+// the `metadata` field of the ErrorInfo, and the gRPC status code.
 type ErrorReason int32
 
 const (
@@ -88,14 +88,15 @@ const (
 	// A running member of the cluster has the same name as the joining node.
 	// Metadata: node. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_NAME_TAKEN ErrorReason = 37
-	// The operation would have to proceed without a majority of the nodes, and
-	// the caller has not accepted that risk. Metadata: node, risk, command (the
-	// command line to run instead). Status: FAILED_PRECONDITION.
+	// The operation would have to proceed without a majority of the nodes, and the caller has not
+	// accepted that risk. The metadata key `command` holds the command line to run instead. Metadata:
+	// node, risk, command. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED ErrorReason = 38
-	// The cluster has no other node, or no other node that is ready for clients.
+	// The node is the only one in the cluster, or none of the other nodes is ready for clients.
 	// Metadata: node. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_LAST_NODE ErrorReason = 39
-	// Another join, leave or recovery is running. Metadata: operation. Status: ABORTED.
+	// Another cluster operation (a join, a leave or a recovery) is already running. Metadata:
+	// operation. Status: ABORTED.
 	ErrorReason_ERROR_REASON_OPERATION_RUNNING ErrorReason = 40
 	// Some sessions were still online when the timeout expired. Nothing was removed, and the call can
 	// be repeated. Metadata: node, sessions. Status: FAILED_PRECONDITION.
@@ -106,7 +107,7 @@ const (
 	ErrorReason_ERROR_REASON_DIVERGED ErrorReason = 42
 	// The node name does not contain a usable address. Metadata: node. Status: INVALID_ARGUMENT.
 	ErrorReason_ERROR_REASON_BAD_NODE_NAME ErrorReason = 43
-	// The node that received the call cannot reach the node that must handle it. Metadata: node.
+	// The call must be forwarded to another node, but that node is unreachable. Metadata: node.
 	// Status: UNAVAILABLE.
 	ErrorReason_ERROR_REASON_NODE_DOWN ErrorReason = 44
 	// A forced removal was requested but is not needed. Either the node is
@@ -139,7 +140,7 @@ const (
 	ErrorReason_ERROR_REASON_PLUGIN_OFF ErrorReason = 80
 	// The endpoint is already registered for the hook. Metadata: hook. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_WEBHOOK_EXISTS ErrorReason = 81
-	// The hook has no such endpoint. Metadata: hook. Status: NOT_FOUND.
+	// The given webhook endpoint is not registered for the hook. Metadata: hook. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_WEBHOOK_UNKNOWN ErrorReason = 82
 	// The script is already loaded. Metadata: path. Status: ALREADY_EXISTS.
 	ErrorReason_ERROR_REASON_SCRIPT_LOADED ErrorReason = 83

@@ -138,14 +138,14 @@ func (EventType) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_event_proto_rawDescGZIP(), []int{0}
 }
 
-// WatchEventsRequest selects events. An event must match every filter that is set.
+// WatchEventsRequest selects events. An event is sent only if it meets every condition in the
+// request.
 type WatchEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If true, the stream continues with new events.
 	Follow bool `protobuf:"varint,1,opt,name=follow,proto3" json:"follow,omitempty"`
-	// Maximum number of past events to send. If there are more, the latest events
-	// are sent. If the field is absent, the nodes send all events that they have
-	// kept.
+	// Maximum number of past events to send. If there are more past events than this limit, only the
+	// latest ones are sent. If the field is absent, the nodes send all events that they have kept.
 	Limit *uint32 `protobuf:"varint,2,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
 	// Selects events of these types. If the field is empty, the call applies to
 	// all types.
@@ -160,7 +160,7 @@ type WatchEventsRequest struct {
 	// Selects the events that the named node reported, and the events about that
 	// node.
 	Node string `protobuf:"bytes,7,opt,name=node,proto3" json:"node,omitempty"`
-	// Selects events from this time on.
+	// Selects events that happened at or after this time.
 	Since *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`
 	// If true, the node returns only its own data and does not ask the other
 	// nodes. Nodes set this field when they call each other.
@@ -346,7 +346,7 @@ func (x *WatchEventsResponse) GetOutdated() bool {
 	return false
 }
 
-// Event is one event. Fields that do not apply to its type are empty.
+// Event is one event. Fields that do not apply to the type of the event are empty.
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// When the event happened, according to the clock of the reporting node.
@@ -363,8 +363,8 @@ type Event struct {
 	User string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
 	// Address of the client or listener.
 	Address string `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`
-	// Cause of the event. For an event about a listener, this field holds the
-	// name of the listener instead.
+	// Cause of the event. For an event about a listener, this field holds the name of the listener
+	// instead of a cause.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The node that the event is about.
 	Member string `protobuf:"bytes,9,opt,name=member,proto3" json:"member,omitempty"`

@@ -28,14 +28,13 @@ const (
 //
 // EventService reports events of clients, nodes and listeners.
 type EventServiceClient interface {
-	// WatchEvents streams the recent events of the whole cluster in chronological
-	// order. If `follow` is true, the call then streams new events until the
-	// caller ends the call. If the caller reads too slowly, events are dropped
-	// and their number is reported. If a node does not respond, the stream
-	// reports this, and includes the node's events again as soon as the node is
-	// reachable.
+	// WatchEvents streams the recent events of the whole cluster in chronological order. If `follow`
+	// is true, the call then streams new events until the caller ends the call. If the caller reads
+	// too slowly, the broker drops events and reports how many it dropped. If a node does not
+	// respond, the stream contains a notice. The stream includes the node's events again as soon as
+	// the node is reachable.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
 }
 
@@ -72,14 +71,13 @@ type EventService_WatchEventsClient = grpc.ServerStreamingClient[WatchEventsResp
 //
 // EventService reports events of clients, nodes and listeners.
 type EventServiceServer interface {
-	// WatchEvents streams the recent events of the whole cluster in chronological
-	// order. If `follow` is true, the call then streams new events until the
-	// caller ends the call. If the caller reads too slowly, events are dropped
-	// and their number is reported. If a node does not respond, the stream
-	// reports this, and includes the node's events again as soon as the node is
-	// reachable.
+	// WatchEvents streams the recent events of the whole cluster in chronological order. If `follow`
+	// is true, the call then streams new events until the caller ends the call. If the caller reads
+	// too slowly, the broker drops events and reports how many it dropped. If a node does not
+	// respond, the stream contains a notice. The stream includes the node's events again as soon as
+	// the node is reachable.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error
 	mustEmbedUnimplementedEventServiceServer()
 }

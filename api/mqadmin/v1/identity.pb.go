@@ -66,7 +66,7 @@ type ShowIdentityResponse struct {
 	Caller string `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
 	// Role of the caller: viewer, operator or admin.
 	CallerRole string `protobuf:"bytes,2,opt,name=caller_role,json=callerRole,proto3" json:"caller_role,omitempty"`
-	// The API key that the caller has sent; absent if it has sent none.
+	// The API key that the caller sent. The field is absent if the caller sent no key.
 	Key *ApiKey `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
 	// Name of the node that has authenticated the caller.
 	Node          string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`

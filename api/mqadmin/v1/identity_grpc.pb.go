@@ -28,11 +28,11 @@ const (
 //
 // IdentityService reports how the broker has authenticated the caller.
 type IdentityServiceClient interface {
-	// ShowIdentity returns the name and the role of the caller. The node that
-	// receives the call always answers it, because that node has checked the
+	// ShowIdentity returns the name and the role of the caller. This call is never forwarded to
+	// another node, because the node that receives it is the one that checked the caller's
 	// credentials.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowIdentity(ctx context.Context, in *ShowIdentityRequest, opts ...grpc.CallOption) (*ShowIdentityResponse, error)
 }
 
@@ -60,11 +60,11 @@ func (c *identityServiceClient) ShowIdentity(ctx context.Context, in *ShowIdenti
 //
 // IdentityService reports how the broker has authenticated the caller.
 type IdentityServiceServer interface {
-	// ShowIdentity returns the name and the role of the caller. The node that
-	// receives the call always answers it, because that node has checked the
+	// ShowIdentity returns the name and the role of the caller. This call is never forwarded to
+	// another node, because the node that receives it is the one that checked the caller's
 	// credentials.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowIdentity(context.Context, *ShowIdentityRequest) (*ShowIdentityResponse, error)
 	mustEmbedUnimplementedIdentityServiceServer()
 }

@@ -26,7 +26,7 @@ type ListenerAddress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An IP address, or local:/path for a unix socket.
 	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
-	// The port; 0 for a unix socket.
+	// Port number. The value is 0 for a unix socket.
 	Port          uint32 `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -76,7 +76,8 @@ func (x *ListenerAddress) GetPort() uint32 {
 	return 0
 }
 
-// ListenerOption is one option of a listener, as in the settings listener.TYPE.NAME.OPTION.
+// ListenerOption is one option of a listener. It corresponds to a setting of the form
+// listener.TYPE.NAME.OPTION.
 type ListenerOption struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, such as max_connections.
@@ -728,7 +729,7 @@ type Listener struct {
 	Status string `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	// An IP address, or local:/path for a unix socket.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// The port; 0 for a unix socket.
+	// Port number. The value is 0 for a unix socket.
 	Port uint32 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`
 	// Mountpoint of the listener's clients. An empty value means the default
 	// mountpoint.
@@ -737,8 +738,8 @@ type Listener struct {
 	MaxConns int64 `protobuf:"varint,6,opt,name=max_conns,json=maxConns,proto3" json:"max_conns,omitempty"`
 	// Number of open connections. The field is absent if the value is unknown.
 	ActiveConns *int64 `protobuf:"varint,7,opt,name=active_conns,json=activeConns,proto3,oneof" json:"active_conns,omitempty"`
-	// Total number of connections since the start. The field is absent if the
-	// value is unknown.
+	// Total number of connections since the listener started. The field is absent if the value is
+	// unknown.
 	AllConns *int64 `protobuf:"varint,8,opt,name=all_conns,json=allConns,proto3,oneof" json:"all_conns,omitempty"`
 	// TLS options. The field is absent on listeners without TLS.
 	Tls *ListenerTLS `protobuf:"bytes,9,opt,name=tls,proto3" json:"tls,omitempty"`
@@ -747,7 +748,7 @@ type Listener struct {
 	AllowedProtocolVersions []uint32 `protobuf:"varint,10,rep,packed,name=allowed_protocol_versions,json=allowedProtocolVersions,proto3" json:"allowed_protocol_versions,omitempty"`
 	// Whether anonymous clients are accepted regardless of allow_anonymous.
 	AllowAnonymousOverride bool `protobuf:"varint,11,opt,name=allow_anonymous_override,json=allowAnonymousOverride,proto3" json:"allow_anonymous_override,omitempty"`
-	// Name in the settings, such as listener.tcp.default.
+	// Name of the listener in the configuration, such as listener.tcp.default.
 	Name          string `protobuf:"bytes,12,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -35,33 +35,41 @@ const (
 type ListenerServiceClient interface {
 	// ShowListeners returns every listener, ordered by type, address and port.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowListeners(ctx context.Context, in *ShowListenersRequest, opts ...grpc.CallOption) (*ShowListenersResponse, error)
 	// StartListener opens a new listener. To resume a stopped listener, use
 	// RestartListener.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), ALREADY_EXISTS (LISTENER_EXISTS), FAILED_PRECONDITION
-	// (LISTENER_FAILED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ALREADY_EXISTS, with the error reason LISTENER_EXISTS
+	//   - FAILED_PRECONDITION, with the error reason LISTENER_FAILED
 	StartListener(ctx context.Context, in *StartListenerRequest, opts ...grpc.CallOption) (*StartListenerResponse, error)
 	// StopListener makes a listener stop accepting connections. With
 	// kill_sessions it also closes the existing connections. The cluster port
 	// cannot be stopped.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason LISTENER_UNKNOWN
 	StopListener(ctx context.Context, in *StopListenerRequest, opts ...grpc.CallOption) (*StopListenerResponse, error)
 	// RestartListener opens a listener that was stopped.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN), FAILED_PRECONDITION
-	// (LISTENER_FAILED).
-	RestartListener(ctx context.Context, in *RestartListenerRequest, opts ...grpc.CallOption) (*RestartListenerResponse, error)
-	// DeleteListener stops a listener, closes its connections, and removes it
-	// until the broker restarts. The cluster port cannot be deleted.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason LISTENER_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason LISTENER_FAILED
+	RestartListener(ctx context.Context, in *RestartListenerRequest, opts ...grpc.CallOption) (*RestartListenerResponse, error)
+	// DeleteListener stops a listener and closes its connections. The listener is then removed until
+	// the broker restarts. The cluster port cannot be deleted.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason LISTENER_UNKNOWN
 	DeleteListener(ctx context.Context, in *DeleteListenerRequest, opts ...grpc.CallOption) (*DeleteListenerResponse, error)
 }
 
@@ -132,33 +140,41 @@ func (c *listenerServiceClient) DeleteListener(ctx context.Context, in *DeleteLi
 type ListenerServiceServer interface {
 	// ShowListeners returns every listener, ordered by type, address and port.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowListeners(context.Context, *ShowListenersRequest) (*ShowListenersResponse, error)
 	// StartListener opens a new listener. To resume a stopped listener, use
 	// RestartListener.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), ALREADY_EXISTS (LISTENER_EXISTS), FAILED_PRECONDITION
-	// (LISTENER_FAILED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ALREADY_EXISTS, with the error reason LISTENER_EXISTS
+	//   - FAILED_PRECONDITION, with the error reason LISTENER_FAILED
 	StartListener(context.Context, *StartListenerRequest) (*StartListenerResponse, error)
 	// StopListener makes a listener stop accepting connections. With
 	// kill_sessions it also closes the existing connections. The cluster port
 	// cannot be stopped.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason LISTENER_UNKNOWN
 	StopListener(context.Context, *StopListenerRequest) (*StopListenerResponse, error)
 	// RestartListener opens a listener that was stopped.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN), FAILED_PRECONDITION
-	// (LISTENER_FAILED).
-	RestartListener(context.Context, *RestartListenerRequest) (*RestartListenerResponse, error)
-	// DeleteListener stops a listener, closes its connections, and removes it
-	// until the broker restarts. The cluster port cannot be deleted.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (LISTENER_UNKNOWN).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason LISTENER_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason LISTENER_FAILED
+	RestartListener(context.Context, *RestartListenerRequest) (*RestartListenerResponse, error)
+	// DeleteListener stops a listener and closes its connections. The listener is then removed until
+	// the broker restarts. The cluster port cannot be deleted.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason LISTENER_UNKNOWN
 	DeleteListener(context.Context, *DeleteListenerRequest) (*DeleteListenerResponse, error)
 	mustEmbedUnimplementedListenerServiceServer()
 }

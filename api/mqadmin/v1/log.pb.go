@@ -61,7 +61,7 @@ func (*ShowLoggersRequest) Descriptor() ([]byte, []int) {
 // LogHandler is one log destination.
 type LogHandler struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name: console, error, crash or syslog.
+	// Name of the logger: console, error, crash or syslog.
 	Logger string `protobuf:"bytes,1,opt,name=logger,proto3" json:"logger,omitempty"`
 	// The lowest severity that the logger writes. The field is empty if the
 	// logger has no level.
@@ -135,7 +135,7 @@ func (x *LogHandler) GetFile() string {
 // ShowLoggersResponse contains the log destinations.
 type ShowLoggersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The destinations, in a fixed order.
+	// The log destinations, always in the same order.
 	Loggers       []*LogHandler `protobuf:"bytes,1,rep,name=loggers,proto3" json:"loggers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -181,7 +181,7 @@ func (x *ShowLoggersResponse) GetLoggers() []*LogHandler {
 // SetLogLevelRequest identifies a logger and its new level.
 type SetLogLevelRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the logger, as in LogHandler.
+	// Name of the logger, as returned by ShowLoggers.
 	Logger string `protobuf:"bytes,1,opt,name=logger,proto3" json:"logger,omitempty"`
 	// The new level: debug, info, notice, warning, error, critical, alert or
 	// emergency.

@@ -31,12 +31,14 @@ const (
 type LogServiceClient interface {
 	// ShowLoggers returns the log destinations.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowLoggers(ctx context.Context, in *ShowLoggersRequest, opts ...grpc.CallOption) (*ShowLoggersResponse, error)
 	// SetLogLevel changes the level of one logger until the broker restarts.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (LOGGER_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason LOGGER_UNKNOWN
 	SetLogLevel(ctx context.Context, in *SetLogLevelRequest, opts ...grpc.CallOption) (*SetLogLevelResponse, error)
 }
 
@@ -76,12 +78,14 @@ func (c *logServiceClient) SetLogLevel(ctx context.Context, in *SetLogLevelReque
 type LogServiceServer interface {
 	// ShowLoggers returns the log destinations.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowLoggers(context.Context, *ShowLoggersRequest) (*ShowLoggersResponse, error)
 	// SetLogLevel changes the level of one logger until the broker restarts.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (LOGGER_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason LOGGER_UNKNOWN
 	SetLogLevel(context.Context, *SetLogLevelRequest) (*SetLogLevelResponse, error)
 	mustEmbedUnimplementedLogServiceServer()
 }

@@ -31,8 +31,8 @@ const (
 	LossKey_LOSS_KEY_UNSPECIFIED LossKey = 0
 	// The reason for the loss.
 	LossKey_LOSS_KEY_REASON LossKey = 1
-	// Losses are grouped by client. This is the client that did not receive the
-	// messages, or the client whose publish was refused.
+	// Losses are grouped by client. A loss is attributed to the client that did not receive the
+	// message, or to the client whose publish was refused.
 	LossKey_LOSS_KEY_CLIENT LossKey = 2
 	// Losses are grouped by the first levels of the topic name.
 	LossKey_LOSS_KEY_TOPIC LossKey = 3
@@ -187,8 +187,8 @@ type ShowLossesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The rows, the largest first.
 	Losses []*Loss `protobuf:"bytes,1,rep,name=losses,proto3" json:"losses,omitempty"`
-	// Total of the losses that the returned rows do not cover. The field is
-	// absent if the rows cover all losses.
+	// Total of the lost messages that are not counted in any of the returned rows. The field is
+	// absent if the returned rows account for all lost messages.
 	Others *Loss `protobuf:"bytes,2,opt,name=others,proto3" json:"others,omitempty"`
 	// Total number of lost messages.
 	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
@@ -351,8 +351,8 @@ func (x *LostDisk) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// Loss is one row of the loss report. Of the fields that identify a row, only
-// the field that the request chose with `by` is set.
+// Loss is one row of the loss report. The request's field `by` chooses what identifies a row: a
+// reason, a client, a topic or a node. The other identifying fields are empty.
 type Loss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Reason for the loss, such as queue_full. docs/guides/losses.md explains each reason.
@@ -371,10 +371,9 @@ type Loss struct {
 	// The lost messages of this row, counted by reason. The reason with the most
 	// messages comes first.
 	Reasons []*LossReason `protobuf:"bytes,7,rep,name=reasons,proto3" json:"reasons,omitempty"`
-	// True if the count in this row may be too low, because some earlier losses
-	// of this client or topic were added to the field `others`. The broker adds
-	// losses to `others` when too many clients or topics have losses to track
-	// each one separately.
+	// True if the count in this row may be too low. In that case, some earlier losses of this client
+	// or topic were counted in the field `others` instead. The broker can track only a limited number
+	// of clients and topics separately, and counts the losses of the rest in `others`.
 	Partial bool `protobuf:"varint,8,opt,name=partial,proto3" json:"partial,omitempty"`
 	// When the most recent message in this row was lost. The time is accurate to
 	// one minute.

@@ -28,12 +28,12 @@ const (
 //
 // LossService reports which messages were not delivered, and why.
 type LossServiceClient interface {
-	// ShowLosses counts the messages that the cluster has recently lost because
-	// of a limit, an expiry, a full queue, a refused publish or an ended session.
-	// Nodes that do not respond are listed. Each node keeps its counts in memory
-	// for one day, and a restart resets them.
+	// ShowLosses counts the messages that the cluster has recently lost. The cause of a loss can be a
+	// limit, message expiry, a full queue, a refused publish or the end of a session. The response
+	// lists the nodes that did not respond. Each node keeps its counts in memory for one day, and a
+	// restart resets them.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowLosses(ctx context.Context, in *ShowLossesRequest, opts ...grpc.CallOption) (*ShowLossesResponse, error)
 }
 
@@ -61,12 +61,12 @@ func (c *lossServiceClient) ShowLosses(ctx context.Context, in *ShowLossesReques
 //
 // LossService reports which messages were not delivered, and why.
 type LossServiceServer interface {
-	// ShowLosses counts the messages that the cluster has recently lost because
-	// of a limit, an expiry, a full queue, a refused publish or an ended session.
-	// Nodes that do not respond are listed. Each node keeps its counts in memory
-	// for one day, and a restart resets them.
+	// ShowLosses counts the messages that the cluster has recently lost. The cause of a loss can be a
+	// limit, message expiry, a full queue, a refused publish or the end of a session. The response
+	// lists the nodes that did not respond. Each node keeps its counts in memory for one day, and a
+	// restart resets them.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowLosses(context.Context, *ShowLossesRequest) (*ShowLossesResponse, error)
 	mustEmbedUnimplementedLossServiceServer()
 }

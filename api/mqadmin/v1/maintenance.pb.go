@@ -27,8 +27,8 @@ type CordonNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If true, the call reports what would change, but changes nothing.
 	DryRun bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// True if the node is about to be removed. RemoveNode sets this field when it
-	// cordons the node that it removes.
+	// True if the node is about to be removed. RemoveNode sets this field when it calls CordonNode on
+	// the node that is being removed.
 	ForRemoval    bool `protobuf:"varint,2,opt,name=for_removal,json=forRemoval,proto3" json:"for_removal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -502,8 +502,8 @@ type RemoveNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// If true, the node is removed even if it is down. The messages that are
-	// queued on a node that is down are lost.
+	// If true, the node is removed even if it is down. Removing a node that is down loses the
+	// messages that are queued on it.
 	AcceptLoss bool `protobuf:"varint,2,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
 	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -767,14 +767,13 @@ type RebalanceClusterRequest struct {
 	// How far the number of clients on a node may differ from the average, in
 	// percent. The default is 5.
 	TolerancePercent uint32 `protobuf:"varint,2,opt,name=tolerance_percent,json=tolerancePercent,proto3" json:"tolerance_percent,omitempty"`
-	// Addresses at which clients reach the nodes. When an MQTT 5 client is
-	// disconnected, its Server Reference is the address of a node that has too
-	// few clients.
+	// Addresses at which clients reach the nodes. When the broker disconnects an MQTT 5 client, it
+	// sets the Server Reference property to the address of a node that has too few clients.
 	Redirects []*NodeAddress `protobuf:"bytes,3,rep,name=redirects,proto3" json:"redirects,omitempty"`
 	// If true, the call returns the plan and changes nothing.
 	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Nodes set this field when they call each other. The node that receives the
-	// call performs only the given step of the rebalance.
+	// Nodes set this field when they call each other. If this field is set, the receiving node
+	// performs only this one step of the rebalance.
 	Step          *RebalanceStep `protobuf:"bytes,5,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -907,7 +906,7 @@ type RebalanceStep struct {
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
 	// Only clients that have been connected for at least this long are disconnected.
 	MinAge *durationpb.Duration `protobuf:"bytes,2,opt,name=min_age,json=minAge,proto3" json:"min_age,omitempty"`
-	// Server reference for MQTT 5 clients.
+	// Address that MQTT 5 clients receive as the Server Reference when they are disconnected.
 	Redirect      string `protobuf:"bytes,3,opt,name=redirect,proto3" json:"redirect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1055,11 +1054,11 @@ func (*RebalanceClusterResponse_Result) isRebalanceClusterResponse_Event() {}
 // planned outcome.
 type RebalanceResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The nodes that take part, sorted by name.
+	// The nodes that take part in the rebalance, sorted by name.
 	Nodes []*NodeBalance `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Number of clients that were disconnected. A dry run reports the minimum
-	// number. A real run may disconnect more clients, because a load balancer
-	// sends some clients back to the same node.
+	// Number of clients that were disconnected. A dry run reports the minimum number of clients that
+	// would be disconnected. A real run may disconnect more clients, because a load balancer sends
+	// some clients back to the same node.
 	Disconnected uint64 `protobuf:"varint,2,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
 	// Whether the number of clients on every node is now within tolerance_percent
 	// of the average.
@@ -1135,8 +1134,8 @@ type NodeBalance struct {
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Clients before the rebalance.
 	Before uint64 `protobuf:"varint,2,opt,name=before,proto3" json:"before,omitempty"`
-	// Number of clients after the rebalance. A dry run reports the planned
-	// number.
+	// Number of clients after the rebalance. A dry run reports the number of clients that the node is
+	// expected to have.
 	After uint64 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`
 	// Clients that were disconnected from this node.
 	Disconnected  uint64 `protobuf:"varint,4,opt,name=disconnected,proto3" json:"disconnected,omitempty"`

@@ -35,42 +35,53 @@ const (
 // disconnecting it, so the client's will message is published. MQTT 5 clients
 // get the reason code 0x9C (use another server).
 type MaintenanceServiceClient interface {
-	// CordonNode closes the MQTT listeners of the node that handles the call. The
-	// listeners stay closed until UncordonNode is called, even if the node
-	// restarts. Connected clients stay, and the node remains in the cluster.
+	// CordonNode closes the MQTT listeners of the node that handles the call. The listeners stay
+	// closed until UncordonNode is called, even if the node restarts. Existing clients stay
+	// connected, and the node remains in the cluster.
 	//
-	// Status codes (and error reasons): ABORTED (OPERATION_RUNNING).
+	// The call can fail with the status code ABORTED and the error reason OPERATION_RUNNING.
 	CordonNode(ctx context.Context, in *CordonNodeRequest, opts ...grpc.CallOption) (*CordonNodeResponse, error)
 	// UncordonNode reopens the MQTT listeners of the node that handles the call.
 	// It also aborts a running DrainNode call.
 	//
-	// Status codes (and error reasons): FAILED_PRECONDITION (RISK_NOT_ACCEPTED,
-	// DIVERGED), ABORTED (OPERATION_RUNNING).
-	UncordonNode(ctx context.Context, in *UncordonNodeRequest, opts ...grpc.CallOption) (*UncordonNodeResponse, error)
-	// DrainNode makes the node that handles the call refuse new connections, like
-	// CordonNode, and then disconnects its clients at a limited rate. If the call
-	// is canceled, the node continues to refuse new connections. The last message
-	// of the stream contains the result.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// FAILED_PRECONDITION (SESSIONS_ONLINE), ABORTED (OPERATION_RUNNING).
+	//   - FAILED_PRECONDITION, with the error reason RISK_NOT_ACCEPTED or DIVERGED
+	//   - ABORTED, with the error reason OPERATION_RUNNING
+	UncordonNode(ctx context.Context, in *UncordonNodeRequest, opts ...grpc.CallOption) (*UncordonNodeResponse, error)
+	// DrainNode disconnects the clients of the node that handles the call, at a limited rate. Before
+	// that, the node stops accepting new connections, as it does with CordonNode. If the call is
+	// canceled, the node continues to refuse new connections. The last message of the stream contains
+	// the result.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - FAILED_PRECONDITION, with the error reason SESSIONS_ONLINE
+	//   - ABORTED, with the error reason OPERATION_RUNNING
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainNodeResponse], error)
 	// RemoveNode removes a node from the cluster. A running node first moves its
 	// queues to the other nodes, and then stops. If a removed node is started
 	// again, it refuses clients. The last message of the stream contains the
 	// result.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// FAILED_PRECONDITION (LAST_NODE, RISK_NOT_ACCEPTED, SESSIONS_ONLINE),
-	// ABORTED (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - FAILED_PRECONDITION, with the error reason LAST_NODE, RISK_NOT_ACCEPTED or SESSIONS_ONLINE
+	//   - ABORTED, with the error reason OPERATION_RUNNING
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RemoveNodeResponse], error)
 	// RebalanceCluster disconnects some clients from the nodes that have too
 	// many, so that these clients reconnect to other nodes. The call moves each
 	// client at most once, and ignores nodes that are down, cordoned or not
 	// ready. The last message of the stream contains the result.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// NOT_FOUND (NODE_UNKNOWN), UNAVAILABLE (NO_QUORUM, NODE_DOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NODE_DOWN
 	RebalanceCluster(ctx context.Context, in *RebalanceClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RebalanceClusterResponse], error)
 }
 
@@ -168,42 +179,53 @@ type MaintenanceService_RebalanceClusterClient = grpc.ServerStreamingClient[Reba
 // disconnecting it, so the client's will message is published. MQTT 5 clients
 // get the reason code 0x9C (use another server).
 type MaintenanceServiceServer interface {
-	// CordonNode closes the MQTT listeners of the node that handles the call. The
-	// listeners stay closed until UncordonNode is called, even if the node
-	// restarts. Connected clients stay, and the node remains in the cluster.
+	// CordonNode closes the MQTT listeners of the node that handles the call. The listeners stay
+	// closed until UncordonNode is called, even if the node restarts. Existing clients stay
+	// connected, and the node remains in the cluster.
 	//
-	// Status codes (and error reasons): ABORTED (OPERATION_RUNNING).
+	// The call can fail with the status code ABORTED and the error reason OPERATION_RUNNING.
 	CordonNode(context.Context, *CordonNodeRequest) (*CordonNodeResponse, error)
 	// UncordonNode reopens the MQTT listeners of the node that handles the call.
 	// It also aborts a running DrainNode call.
 	//
-	// Status codes (and error reasons): FAILED_PRECONDITION (RISK_NOT_ACCEPTED,
-	// DIVERGED), ABORTED (OPERATION_RUNNING).
-	UncordonNode(context.Context, *UncordonNodeRequest) (*UncordonNodeResponse, error)
-	// DrainNode makes the node that handles the call refuse new connections, like
-	// CordonNode, and then disconnects its clients at a limited rate. If the call
-	// is canceled, the node continues to refuse new connections. The last message
-	// of the stream contains the result.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// FAILED_PRECONDITION (SESSIONS_ONLINE), ABORTED (OPERATION_RUNNING).
+	//   - FAILED_PRECONDITION, with the error reason RISK_NOT_ACCEPTED or DIVERGED
+	//   - ABORTED, with the error reason OPERATION_RUNNING
+	UncordonNode(context.Context, *UncordonNodeRequest) (*UncordonNodeResponse, error)
+	// DrainNode disconnects the clients of the node that handles the call, at a limited rate. Before
+	// that, the node stops accepting new connections, as it does with CordonNode. If the call is
+	// canceled, the node continues to refuse new connections. The last message of the stream contains
+	// the result.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - FAILED_PRECONDITION, with the error reason SESSIONS_ONLINE
+	//   - ABORTED, with the error reason OPERATION_RUNNING
 	DrainNode(*DrainNodeRequest, grpc.ServerStreamingServer[DrainNodeResponse]) error
 	// RemoveNode removes a node from the cluster. A running node first moves its
 	// queues to the other nodes, and then stops. If a removed node is started
 	// again, it refuses clients. The last message of the stream contains the
 	// result.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// FAILED_PRECONDITION (LAST_NODE, RISK_NOT_ACCEPTED, SESSIONS_ONLINE),
-	// ABORTED (OPERATION_RUNNING), UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - FAILED_PRECONDITION, with the error reason LAST_NODE, RISK_NOT_ACCEPTED or SESSIONS_ONLINE
+	//   - ABORTED, with the error reason OPERATION_RUNNING
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	RemoveNode(*RemoveNodeRequest, grpc.ServerStreamingServer[RemoveNodeResponse]) error
 	// RebalanceCluster disconnects some clients from the nodes that have too
 	// many, so that these clients reconnect to other nodes. The call moves each
 	// client at most once, and ignores nodes that are down, cordoned or not
 	// ready. The last message of the stream contains the result.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// NOT_FOUND (NODE_UNKNOWN), UNAVAILABLE (NO_QUORUM, NODE_DOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NODE_DOWN
 	RebalanceCluster(*RebalanceClusterRequest, grpc.ServerStreamingServer[RebalanceClusterResponse]) error
 	mustEmbedUnimplementedMaintenanceServiceServer()
 }

@@ -27,23 +27,26 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ManifestService exports and applies manifests. A manifest is a YAML file with the
-// users, ACL rules, bans, API keys and cluster-wide settings of a cluster. Both calls fail with
-// NO_QUORUM if the node cannot reach a majority of the cluster.
+// ManifestService exports and applies manifests. A manifest is a YAML file with the users, ACL
+// rules, bans, API keys and cluster-wide settings of a cluster. ExportManifest and ApplyManifest
+// fail with NO_QUORUM if the node cannot reach a majority of the cluster.
 type ManifestServiceClient interface {
-	// ExportManifest returns the manifest of the cluster. The manifest contains
-	// the hashes of passwords and API keys. With more than about 25,000 users the
-	// response exceeds the 4 MiB that gRPC clients accept by default.
+	// ExportManifest returns the manifest of the cluster. The manifest contains the hashes of
+	// passwords and API keys. If the cluster has more than about 25,000 users, the response is larger
+	// than 4 MiB, which is the default size limit of gRPC clients.
 	//
-	// Status codes (and error reasons): UNAVAILABLE (NO_QUORUM).
+	// The call can fail with the status code UNAVAILABLE and the error reason NO_QUORUM.
 	ExportManifest(ctx context.Context, in *ExportManifestRequest, opts ...grpc.CallOption) (*ExportManifestResponse, error)
-	// ApplyManifest makes the cluster match a manifest. Either all changes are
-	// applied or none. A dry run lists the differences. Send the file in chunks
-	// of less than 1 MiB. Put the options in the first message of the stream.
+	// ApplyManifest makes the cluster match a manifest. The call is atomic: it applies either all
+	// changes or none of them. A dry run lists the differences. Send the file in chunks of less than
+	// 1 MiB. Put the options in the first message of the stream.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED), FAILED_PRECONDITION (VERSION_MISMATCH),
-	// UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_FILE
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	ApplyManifest(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ApplyManifestRequest, ApplyManifestResponse], error)
 }
 
@@ -82,23 +85,26 @@ type ManifestService_ApplyManifestClient = grpc.ClientStreamingClient[ApplyManif
 // All implementations must embed UnimplementedManifestServiceServer
 // for forward compatibility.
 //
-// ManifestService exports and applies manifests. A manifest is a YAML file with the
-// users, ACL rules, bans, API keys and cluster-wide settings of a cluster. Both calls fail with
-// NO_QUORUM if the node cannot reach a majority of the cluster.
+// ManifestService exports and applies manifests. A manifest is a YAML file with the users, ACL
+// rules, bans, API keys and cluster-wide settings of a cluster. ExportManifest and ApplyManifest
+// fail with NO_QUORUM if the node cannot reach a majority of the cluster.
 type ManifestServiceServer interface {
-	// ExportManifest returns the manifest of the cluster. The manifest contains
-	// the hashes of passwords and API keys. With more than about 25,000 users the
-	// response exceeds the 4 MiB that gRPC clients accept by default.
+	// ExportManifest returns the manifest of the cluster. The manifest contains the hashes of
+	// passwords and API keys. If the cluster has more than about 25,000 users, the response is larger
+	// than 4 MiB, which is the default size limit of gRPC clients.
 	//
-	// Status codes (and error reasons): UNAVAILABLE (NO_QUORUM).
+	// The call can fail with the status code UNAVAILABLE and the error reason NO_QUORUM.
 	ExportManifest(context.Context, *ExportManifestRequest) (*ExportManifestResponse, error)
-	// ApplyManifest makes the cluster match a manifest. Either all changes are
-	// applied or none. A dry run lists the differences. Send the file in chunks
-	// of less than 1 MiB. Put the options in the first message of the stream.
+	// ApplyManifest makes the cluster match a manifest. The call is atomic: it applies either all
+	// changes or none of them. A dry run lists the differences. Send the file in chunks of less than
+	// 1 MiB. Put the options in the first message of the stream.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_FILE),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED), FAILED_PRECONDITION (VERSION_MISMATCH),
-	// UNAVAILABLE (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_FILE
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	ApplyManifest(grpc.ClientStreamingServer[ApplyManifestRequest, ApplyManifestResponse]) error
 	mustEmbedUnimplementedManifestServiceServer()
 }

@@ -36,7 +36,7 @@ type PublishMessageRequest struct {
 	Retain bool `protobuf:"varint,4,opt,name=retain,proto3" json:"retain,omitempty"`
 	// The mountpoint. It is empty by default.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Check the message, and do not publish it.
+	// If true, the call validates the message but does not publish it.
 	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -177,9 +177,9 @@ type WatchMessagesRequest struct {
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The mountpoint. It is empty by default.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// End the call after this many messages. 0 means no limit.
+	// The call ends after it has received this many messages. The value 0 means no limit.
 	Count uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	// End the call after this time. By default there is no limit.
+	// The call ends after it has run for this long. By default there is no limit.
 	Duration      *durationpb.Duration `protobuf:"bytes,4,opt,name=duration,proto3" json:"duration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

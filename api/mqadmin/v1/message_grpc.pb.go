@@ -29,12 +29,14 @@ const (
 //
 // MessageService publishes and receives MQTT messages without an MQTT login. ACL rules do not apply.
 type MessageServiceClient interface {
-	// PublishMessage publishes one message, and returns when the message has
-	// reached all of its destinations. Each call publishes a new message.
+	// PublishMessage publishes one message, and returns when the message has reached all of its
+	// destinations. Repeating the call publishes the message again.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
-	// (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	PublishMessage(ctx context.Context, in *PublishMessageRequest, opts ...grpc.CallOption) (*PublishMessageResponse, error)
 	// WatchMessages subscribes with a temporary session and streams the matching
 	// messages, including retained ones. The first response only confirms the
@@ -42,9 +44,11 @@ type MessageServiceClient interface {
 	// arrives only when the call ends, so REST callers should set `count` or
 	// `duration`.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
-	// (NOT_READY).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NOT_READY
 	WatchMessages(ctx context.Context, in *WatchMessagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchMessagesResponse], error)
 }
 
@@ -91,12 +95,14 @@ type MessageService_WatchMessagesClient = grpc.ServerStreamingClient[WatchMessag
 //
 // MessageService publishes and receives MQTT messages without an MQTT login. ACL rules do not apply.
 type MessageServiceServer interface {
-	// PublishMessage publishes one message, and returns when the message has
-	// reached all of its destinations. Each call publishes a new message.
+	// PublishMessage publishes one message, and returns when the message has reached all of its
+	// destinations. Repeating the call publishes the message again.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
-	// (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	PublishMessage(context.Context, *PublishMessageRequest) (*PublishMessageResponse, error)
 	// WatchMessages subscribes with a temporary session and streams the matching
 	// messages, including retained ones. The first response only confirms the
@@ -104,9 +110,11 @@ type MessageServiceServer interface {
 	// arrives only when the call ends, so REST callers should set `count` or
 	// `duration`.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
-	// (NOT_READY).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NOT_READY
 	WatchMessages(*WatchMessagesRequest, grpc.ServerStreamingServer[WatchMessagesResponse]) error
 	mustEmbedUnimplementedMessageServiceServer()
 }

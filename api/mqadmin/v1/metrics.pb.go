@@ -86,7 +86,7 @@ type ShowMetricsRequest struct {
 	// If true, metrics with the same name are summed and their labels are
 	// dropped.
 	Aggregate bool `protobuf:"varint,2,opt,name=aggregate,proto3" json:"aggregate,omitempty"`
-	// Selects metrics with these names. If the field is empty, all are selected.
+	// Selects metrics with these names. If the field is empty, all metrics are selected.
 	Names []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
 	// If true, the response includes the node's main metrics over the last hour.
 	History       bool `protobuf:"varint,4,opt,name=history,proto3" json:"history,omitempty"`
@@ -162,7 +162,7 @@ type ShowMetricsResponse struct {
 	// The prefix of every metric name on the /metrics endpoint. The prefix may be
 	// empty.
 	Namespace string `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// Recent values of the main metrics. The field is absent unless requested.
+	// Recent values of the main metrics. The field is present only if the request set `history`.
 	History       *MetricHistory `protobuf:"bytes,4,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -234,7 +234,7 @@ type SumMetricsRequest struct {
 	// If true, metrics with the same name are summed and their labels are
 	// dropped.
 	Aggregate bool `protobuf:"varint,2,opt,name=aggregate,proto3" json:"aggregate,omitempty"`
-	// Selects metrics with these names; empty for all.
+	// Selects metrics with these names. If the field is empty, all metrics are selected.
 	Names         []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -355,9 +355,9 @@ func (x *SumMetricsResponse) GetFailures() []*NodeFailure {
 	return nil
 }
 
-// MetricHistory contains the node's main metrics over the last hour, or since
-// the node started if that is more recent. The history has one sample for every
-// ten seconds, and a final sample for the current time.
+// MetricHistory contains the node's main metrics over the last hour. If the node started less than
+// an hour ago, the history begins at that start. The history has one sample for every ten seconds,
+// and a final sample for the current time.
 type MetricHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Times of the samples in Unix milliseconds, oldest first.
@@ -415,9 +415,9 @@ func (x *MetricHistory) GetSeries() []*MetricSeries {
 // MetricSeries is one metric in a MetricHistory.
 type MetricSeries struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the metric. The values of the metric are summed over all labels.
-	// The extra series mqtt_connack_refused counts the CONNACK packets that
-	// refused a client, which mqtt_connack_sent also includes.
+	// Name of the metric. The values of the metric are summed over all labels. The additional series
+	// mqtt_connack_refused counts the CONNACK packets that refused a client. These packets are also
+	// counted in mqtt_connack_sent.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Type of the metric.
 	Type MetricType `protobuf:"varint,2,opt,name=type,proto3,enum=mqadmin.v1.MetricType" json:"type,omitempty"`
@@ -688,13 +688,13 @@ func (x *Histogram) GetCount() uint64 {
 	return 0
 }
 
-// Bucket counts the values up to a bound.
+// A Bucket of a histogram counts the values that do not exceed an upper bound.
 type Bucket struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Inclusive upper bound of the bucket. The last bucket has no upper bound, so
 	// the field is absent there.
 	Bound *int64 `protobuf:"varint,1,opt,name=bound,proto3,oneof" json:"bound,omitempty"`
-	// Number of values up to the bound.
+	// Number of values that are less than or equal to the upper bound.
 	Count         uint64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,23 +28,23 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// MetricsService reads and resets metrics. Except for SumMetrics, its calls are
-// about the node that handles the call.
+// MetricsService reads and resets metrics. Every call except SumMetrics applies only to the node
+// that handles it.
 type MetricsServiceClient interface {
 	// ShowMetrics returns the metrics ordered by name, then by labels.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT and the error reason MISSING_ARGUMENT.
 	ShowMetrics(ctx context.Context, in *ShowMetricsRequest, opts ...grpc.CallOption) (*ShowMetricsResponse, error)
-	// SumMetrics adds up the metrics of all nodes. If a node does not answer, the
-	// response names it and has the sums of the other nodes.
+	// SumMetrics adds up the metrics of all nodes. If a node does not answer, the response names that
+	// node, and the sums cover only the other nodes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT and the error reason MISSING_ARGUMENT.
 	SumMetrics(ctx context.Context, in *SumMetricsRequest, opts ...grpc.CallOption) (*SumMetricsResponse, error)
 	// ResetMetrics sets the broker's counters to zero. Gauges and the metrics of
 	// the Go runtime are not changed. Do not reset the counters if a monitoring
 	// system computes rates from the counters.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ResetMetrics(ctx context.Context, in *ResetMetricsRequest, opts ...grpc.CallOption) (*ResetMetricsResponse, error)
 }
 
@@ -90,23 +90,23 @@ func (c *metricsServiceClient) ResetMetrics(ctx context.Context, in *ResetMetric
 // All implementations must embed UnimplementedMetricsServiceServer
 // for forward compatibility.
 //
-// MetricsService reads and resets metrics. Except for SumMetrics, its calls are
-// about the node that handles the call.
+// MetricsService reads and resets metrics. Every call except SumMetrics applies only to the node
+// that handles it.
 type MetricsServiceServer interface {
 	// ShowMetrics returns the metrics ordered by name, then by labels.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT and the error reason MISSING_ARGUMENT.
 	ShowMetrics(context.Context, *ShowMetricsRequest) (*ShowMetricsResponse, error)
-	// SumMetrics adds up the metrics of all nodes. If a node does not answer, the
-	// response names it and has the sums of the other nodes.
+	// SumMetrics adds up the metrics of all nodes. If a node does not answer, the response names that
+	// node, and the sums cover only the other nodes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT and the error reason MISSING_ARGUMENT.
 	SumMetrics(context.Context, *SumMetricsRequest) (*SumMetricsResponse, error)
 	// ResetMetrics sets the broker's counters to zero. Gauges and the metrics of
 	// the Go runtime are not changed. Do not reset the counters if a monitoring
 	// system computes rates from the counters.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ResetMetrics(context.Context, *ResetMetricsRequest) (*ResetMetricsResponse, error)
 	mustEmbedUnimplementedMetricsServiceServer()
 }

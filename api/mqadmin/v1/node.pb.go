@@ -209,8 +209,7 @@ type GetNodeStatusResponse struct {
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	// Messages that wait in queues.
 	NumQueued int64 `protobuf:"varint,19,opt,name=num_queued,json=numQueued,proto3" json:"num_queued,omitempty"`
-	// Position in the Raft log of the last metadata change that the node has
-	// applied.
+	// Raft log index of the last metadata change that the node has applied.
 	Applied uint64 `protobuf:"varint,20,opt,name=applied,proto3" json:"applied,omitempty"`
 	// Whether the node refuses new connections because it is cordoned or about to leave the cluster.
 	Cordoned bool `protobuf:"varint,21,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
@@ -418,7 +417,7 @@ type NodeListener struct {
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// The address that the listener is bound to, or the path of a unix socket.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// Port, 0 for a unix socket.
+	// Port number. The value is 0 for a unix socket.
 	Port int32 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`
 	// Mountpoint of the listener's clients.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`

@@ -33,19 +33,19 @@ const (
 type NodeServiceClient interface {
 	// GetNodeStatus returns the node's main statistics.
 	//
-	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
+	// The call can fail with the status code UNAVAILABLE and the error reason SHUTTING_DOWN.
 	GetNodeStatus(ctx context.Context, in *GetNodeStatusRequest, opts ...grpc.CallOption) (*GetNodeStatusResponse, error)
 	// StopNode shuts the broker down in the same way as the command `broker
 	// stop`. Clients are disconnected, and their queued messages are kept. The
 	// node remains a member and keeps its identity. The call returns before the
 	// process has exited. To remove a node from the cluster, use LeaveCluster.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	StopNode(ctx context.Context, in *StopNodeRequest, opts ...grpc.CallOption) (*StopNodeResponse, error)
 	// PingNode succeeds as long as the node is running, even if it is not ready
 	// for clients.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	PingNode(ctx context.Context, in *PingNodeRequest, opts ...grpc.CallOption) (*PingNodeResponse, error)
 }
 
@@ -96,19 +96,19 @@ func (c *nodeServiceClient) PingNode(ctx context.Context, in *PingNodeRequest, o
 type NodeServiceServer interface {
 	// GetNodeStatus returns the node's main statistics.
 	//
-	// Status codes (and error reasons): UNAVAILABLE (SHUTTING_DOWN).
+	// The call can fail with the status code UNAVAILABLE and the error reason SHUTTING_DOWN.
 	GetNodeStatus(context.Context, *GetNodeStatusRequest) (*GetNodeStatusResponse, error)
 	// StopNode shuts the broker down in the same way as the command `broker
 	// stop`. Clients are disconnected, and their queued messages are kept. The
 	// node remains a member and keeps its identity. The call returns before the
 	// process has exited. To remove a node from the cluster, use LeaveCluster.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	StopNode(context.Context, *StopNodeRequest) (*StopNodeResponse, error)
 	// PingNode succeeds as long as the node is running, even if it is not ready
 	// for clients.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	PingNode(context.Context, *PingNodeRequest) (*PingNodeResponse, error)
 	mustEmbedUnimplementedNodeServiceServer()
 }

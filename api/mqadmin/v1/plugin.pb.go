@@ -61,10 +61,10 @@ func (*ShowPluginsRequest) Descriptor() ([]byte, []int) {
 // Plugin describes one plugin.
 type Plugin struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name, as in the setting plugins.NAME.
+	// Name of the plugin, which is the NAME in the setting plugins.NAME.
 	Plugin string `protobuf:"bytes,1,opt,name=plugin,proto3" json:"plugin,omitempty"`
-	// Type of the plugin: application or internal. An internal plugin is a
-	// built-in component that has no plugin setting.
+	// Type of the plugin: application or internal. An internal plugin is a built-in component that
+	// has no plugins.NAME setting.
 	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
 	// Names of the hooks that the plugin implements, in a fixed order.
 	Hooks []string `protobuf:"bytes,3,rep,name=hooks,proto3" json:"hooks,omitempty"`

@@ -30,23 +30,27 @@ const (
 //
 // PluginService lists, enables and disables the built-in plugins of the node that handles the call.
 type PluginServiceClient interface {
-	// ShowPlugins returns the enabled plugins in the order in which they are
-	// called.
+	// ShowPlugins returns the enabled plugins in the order in which they are called, followed by the
+	// disabled plugins.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowPlugins(ctx context.Context, in *ShowPluginsRequest, opts ...grpc.CallOption) (*ShowPluginsResponse, error)
 	// EnablePlugin enables a plugin until the broker restarts. The broker calls
 	// the new plugin after the plugins that are already enabled.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (PLUGIN_UNKNOWN).
-	EnablePlugin(ctx context.Context, in *EnablePluginRequest, opts ...grpc.CallOption) (*EnablePluginResponse, error)
-	// DisablePlugin disables a plugin until the broker restarts. If a listener
-	// has the disabled plugin in its own plugin list, the listener refuses every
-	// request that would have gone to that plugin.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (PLUGIN_UNKNOWN).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason PLUGIN_UNKNOWN
+	EnablePlugin(ctx context.Context, in *EnablePluginRequest, opts ...grpc.CallOption) (*EnablePluginResponse, error)
+	// DisablePlugin disables a plugin until the broker restarts. A listener can have its own list of
+	// plugins. If that list includes the disabled plugin, the listener refuses every request that the
+	// plugin would have handled.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason PLUGIN_UNKNOWN
 	DisablePlugin(ctx context.Context, in *DisablePluginRequest, opts ...grpc.CallOption) (*DisablePluginResponse, error)
 }
 
@@ -94,23 +98,27 @@ func (c *pluginServiceClient) DisablePlugin(ctx context.Context, in *DisablePlug
 //
 // PluginService lists, enables and disables the built-in plugins of the node that handles the call.
 type PluginServiceServer interface {
-	// ShowPlugins returns the enabled plugins in the order in which they are
-	// called.
+	// ShowPlugins returns the enabled plugins in the order in which they are called, followed by the
+	// disabled plugins.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowPlugins(context.Context, *ShowPluginsRequest) (*ShowPluginsResponse, error)
 	// EnablePlugin enables a plugin until the broker restarts. The broker calls
 	// the new plugin after the plugins that are already enabled.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (PLUGIN_UNKNOWN).
-	EnablePlugin(context.Context, *EnablePluginRequest) (*EnablePluginResponse, error)
-	// DisablePlugin disables a plugin until the broker restarts. If a listener
-	// has the disabled plugin in its own plugin list, the listener refuses every
-	// request that would have gone to that plugin.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (PLUGIN_UNKNOWN).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason PLUGIN_UNKNOWN
+	EnablePlugin(context.Context, *EnablePluginRequest) (*EnablePluginResponse, error)
+	// DisablePlugin disables a plugin until the broker restarts. A listener can have its own list of
+	// plugins. If that list includes the disabled plugin, the listener refuses every request that the
+	// plugin would have handled.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason PLUGIN_UNKNOWN
 	DisablePlugin(context.Context, *DisablePluginRequest) (*DisablePluginResponse, error)
 	mustEmbedUnimplementedPluginServiceServer()
 }

@@ -100,8 +100,8 @@ func (Filter_Operator) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_query_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// Filter is a condition on one field of a row. If the field has no value, the
-// row matches only filters with OPERATOR_NOT_EQUAL or OPERATOR_NOT_MATCH.
+// Filter is a condition on one field of a row. A row that has no value in the field matches the
+// condition only if the operator is OPERATOR_NOT_EQUAL or OPERATOR_NOT_MATCH.
 type Filter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of a field of the row.
@@ -165,7 +165,8 @@ func (x *Filter) GetValue() string {
 	return ""
 }
 
-// Order is one field by which rows are sorted. Rows without a value in that field come last.
+// An Order names one field by which the rows are sorted. Rows without a value in that field come
+// last.
 type Order struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of a field of the row.

@@ -31,7 +31,7 @@ type ShowQueueRequest struct {
 	// Names of the QueueRow fields to return. The default fields are state, qos,
 	// topic and payload.
 	Fields []string `protobuf:"bytes,3,rep,name=fields,proto3" json:"fields,omitempty"`
-	// Filters. A row is returned only if it matches all of them.
+	// Conditions on the fields of a row. A row is returned only if it meets all of these conditions.
 	Filters []*Filter `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
 	// Maximum number of rows. The value 0 selects the default of 100 rows. If
 	// order_by is set, a page has at most 10,000 rows.
@@ -42,7 +42,7 @@ type ShowQueueRequest struct {
 	// response. The fields, filters and sort order must be the same as in the
 	// previous request.
 	PageToken string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// If true, the node does not ask the other nodes.
+	// If true, the node returns only its own data and does not ask the other nodes.
 	LocalOnly     bool `protobuf:"varint,8,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -201,7 +201,7 @@ type ShowQueueSummary struct {
 	// The value to send as page_token to get the next page. The field is empty on
 	// the last page.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Number of rows on earlier pages. The field `total` includes these rows.
+	// Number of rows on earlier pages. The field `total` also counts the rows on earlier pages.
 	Before        uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -273,8 +273,8 @@ type QueueRow struct {
 	ClientId *string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
 	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint *string `protobuf:"bytes,2,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
-	// Position in the queue. Later messages have greater numbers, but the numbers
-	// are not always consecutive.
+	// Position in the queue. Messages later in the queue have higher position numbers, but the
+	// numbers are not always consecutive.
 	Position *uint64 `protobuf:"varint,3,opt,name=position,proto3,oneof" json:"position,omitempty"`
 	// State of the message: "waiting" or "in flight". A message is in flight if
 	// it was sent but not yet acknowledged.

@@ -33,16 +33,21 @@ type QueueServiceClient interface {
 	// summary. Any node accepts the call and forwards it to the node that has the
 	// session.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// UNKNOWN_FIELD, INVALID_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE
-	// (NODE_DOWN).
-	ShowQueue(ctx context.Context, in *ShowQueueRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowQueueResponse], error)
-	// PurgeQueue deletes the messages that are waiting for a client, whether or
-	// not it is connected. The call keeps messages that were sent but not yet
-	// acknowledged, and messages that arrive after the call has started.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NOT_READY).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT, UNKNOWN_FIELD or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	ShowQueue(ctx context.Context, in *ShowQueueRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowQueueResponse], error)
+	// PurgeQueue deletes the messages that are waiting for a client, whether or not the client is
+	// connected. The call keeps messages that were sent but not yet acknowledged, and messages that
+	// arrive after the call has started.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NOT_READY
 	PurgeQueue(ctx context.Context, in *PurgeQueueRequest, opts ...grpc.CallOption) (*PurgeQueueResponse, error)
 }
 
@@ -93,16 +98,21 @@ type QueueServiceServer interface {
 	// summary. Any node accepts the call and forwards it to the node that has the
 	// session.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// UNKNOWN_FIELD, INVALID_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE
-	// (NODE_DOWN).
-	ShowQueue(*ShowQueueRequest, grpc.ServerStreamingServer[ShowQueueResponse]) error
-	// PurgeQueue deletes the messages that are waiting for a client, whether or
-	// not it is connected. The call keeps messages that were sent but not yet
-	// acknowledged, and messages that arrive after the call has started.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NOT_READY).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT, UNKNOWN_FIELD or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	ShowQueue(*ShowQueueRequest, grpc.ServerStreamingServer[ShowQueueResponse]) error
+	// PurgeQueue deletes the messages that are waiting for a client, whether or not the client is
+	// connected. The call keeps messages that were sent but not yet acknowledged, and messages that
+	// arrive after the call has started.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NOT_READY
 	PurgeQueue(context.Context, *PurgeQueueRequest) (*PurgeQueueResponse, error)
 	mustEmbedUnimplementedQueueServiceServer()
 }

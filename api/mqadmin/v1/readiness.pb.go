@@ -27,9 +27,9 @@ type WaitForClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Minimum number of nodes. The default is 1.
 	Members uint32 `protobuf:"varint,1,opt,name=members,proto3" json:"members,omitempty"`
-	// How long to wait, at most 60 seconds. By default the call checks once. The
-	// wait ends shortly before the deadline of the call. To wait longer, repeat
-	// the call.
+	// How long to wait, at most 60 seconds. By default, the call checks the cluster once and does not
+	// wait. If the call's deadline comes before max_wait has passed, the node stops waiting shortly
+	// before that deadline. To wait longer, repeat the call.
 	MaxWait       *durationpb.Duration `protobuf:"bytes,2,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -84,7 +84,7 @@ type WaitForClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the cluster is healthy and has enough nodes.
 	Healthy bool `protobuf:"varint,1,opt,name=healthy,proto3" json:"healthy,omitempty"`
-	// The reason why healthy is false; otherwise empty.
+	// The reason why the field `healthy` is false. If `healthy` is true, this field is empty.
 	Problem string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
 	// Number of nodes in the cluster.
 	Members uint32 `protobuf:"varint,3,opt,name=members,proto3" json:"members,omitempty"`
@@ -155,9 +155,9 @@ func (x *WaitForClusterResponse) GetNode() string {
 // CheckSafeToStopRequest has the options of the check.
 type CheckSafeToStopRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How long to wait until stopping is safe, at most 60 seconds. The other
-	// nodes always get one second to apply recent changes. The wait ends shortly
-	// before the deadline of the call.
+	// How long to wait until stopping is safe, at most 60 seconds. Even if max_wait is shorter, the
+	// check gives the other nodes one second to apply recent metadata changes. If the call's deadline
+	// comes before max_wait has passed, the node stops waiting shortly before that deadline.
 	MaxWait       *durationpb.Duration `protobuf:"bytes,1,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -205,7 +205,8 @@ type CheckSafeToStopResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the node can be stopped.
 	SafeToStop bool `protobuf:"varint,1,opt,name=safe_to_stop,json=safeToStop,proto3" json:"safe_to_stop,omitempty"`
-	// The reason why safe_to_stop is false; otherwise empty.
+	// The reason why the node cannot be stopped safely. If `safe_to_stop` is true, this field is
+	// empty.
 	Problem string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
 	// Name of the node that was checked.
 	Node          string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`

@@ -27,25 +27,28 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ReadinessService tells a script whether it can go on with its next step. Its
-// calls change nothing. A negative result is not an error, so the caller must
-// check the first field of the response.
+// ReadinessService lets a script check whether the cluster is healthy, or whether a node can be
+// stopped safely. Its calls change nothing. The calls succeed even if the answer is no, so the
+// caller must check the field `healthy` or `safe_to_stop` in the response.
 type ReadinessServiceClient interface {
-	// WaitForCluster returns when the cluster is healthy and has enough nodes, or
-	// when max_wait has passed. The cluster is healthy if it has a majority,
-	// every node is running and accepts clients, and no node is waiting to become
-	// a voter.
+	// WaitForCluster returns when the cluster is healthy and has enough nodes, or when max_wait has
+	// passed. A healthy cluster has a quorum, and all of its nodes are running and accept clients. In
+	// addition, none of its nodes is waiting to become a Raft voter.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	WaitForCluster(ctx context.Context, in *WaitForClusterRequest, opts ...grpc.CallOption) (*WaitForClusterResponse, error)
-	// CheckSafeToStop reports whether the node that handles the call can be
-	// stopped. That is safe if the other running nodes are a majority of the
-	// voters, and none of them is catching up. The call takes no lock, so check
-	// and stop only one node at a time.
+	// CheckSafeToStop reports whether the node that handles the call can be stopped. Stopping the
+	// node is safe if the other running nodes form a majority of the Raft voters, and none of them is
+	// still catching up with the cluster. The call does not prevent other nodes from being stopped at
+	// the same time, so check and stop only one node at a time.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	CheckSafeToStop(ctx context.Context, in *CheckSafeToStopRequest, opts ...grpc.CallOption) (*CheckSafeToStopResponse, error)
 }
 
@@ -81,25 +84,28 @@ func (c *readinessServiceClient) CheckSafeToStop(ctx context.Context, in *CheckS
 // All implementations must embed UnimplementedReadinessServiceServer
 // for forward compatibility.
 //
-// ReadinessService tells a script whether it can go on with its next step. Its
-// calls change nothing. A negative result is not an error, so the caller must
-// check the first field of the response.
+// ReadinessService lets a script check whether the cluster is healthy, or whether a node can be
+// stopped safely. Its calls change nothing. The calls succeed even if the answer is no, so the
+// caller must check the field `healthy` or `safe_to_stop` in the response.
 type ReadinessServiceServer interface {
-	// WaitForCluster returns when the cluster is healthy and has enough nodes, or
-	// when max_wait has passed. The cluster is healthy if it has a majority,
-	// every node is running and accepts clients, and no node is waiting to become
-	// a voter.
+	// WaitForCluster returns when the cluster is healthy and has enough nodes, or when max_wait has
+	// passed. A healthy cluster has a quorum, and all of its nodes are running and accept clients. In
+	// addition, none of its nodes is waiting to become a Raft voter.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	WaitForCluster(context.Context, *WaitForClusterRequest) (*WaitForClusterResponse, error)
-	// CheckSafeToStop reports whether the node that handles the call can be
-	// stopped. That is safe if the other running nodes are a majority of the
-	// voters, and none of them is catching up. The call takes no lock, so check
-	// and stop only one node at a time.
+	// CheckSafeToStop reports whether the node that handles the call can be stopped. Stopping the
+	// node is safe if the other running nodes form a majority of the Raft voters, and none of them is
+	// still catching up with the cluster. The call does not prevent other nodes from being stopped at
+	// the same time, so check and stop only one node at a time.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT),
-	// RESOURCE_EXHAUSTED (LIMIT_REACHED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	CheckSafeToStop(context.Context, *CheckSafeToStopRequest) (*CheckSafeToStopResponse, error)
 	mustEmbedUnimplementedReadinessServiceServer()
 }

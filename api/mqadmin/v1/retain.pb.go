@@ -27,7 +27,7 @@ type ShowRetainedRequest struct {
 	// Names of the RetainedRow fields to return. The default fields are payload
 	// and topic.
 	Fields []string `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
-	// Filters. A row is returned only if it matches all of them.
+	// Conditions on the fields of a row. A row is returned only if it meets all of these conditions.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
 	// Maximum number of rows. The value 0 selects the default of 100 rows. If
 	// order_by is set, a page has at most 10,000 rows.
@@ -39,8 +39,8 @@ type ShowRetainedRequest struct {
 	// response. The fields, filters and sort order must be the same as in the
 	// previous request.
 	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Selects the topics that match this topic filter. If the field is empty, all
-	// are selected.
+	// Selects the topics that match this topic filter. If the field is empty, all topics are
+	// selected.
 	TopicFilter   string `protobuf:"bytes,6,opt,name=topic_filter,json=topicFilter,proto3" json:"topic_filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -182,12 +182,12 @@ type ShowRetainedSummary struct {
 	Shown uint64 `protobuf:"varint,1,opt,name=shown,proto3" json:"shown,omitempty"`
 	// Number of rows that match the filters, on all pages.
 	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	// Number of messages that match the filters but have expired.
+	// Number of retained messages that match the request but have expired.
 	Expired uint64 `protobuf:"varint,3,opt,name=expired,proto3" json:"expired,omitempty"`
 	// The value to send as page_token to get the next page. The field is empty on
 	// the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Number of rows on earlier pages. The field `total` includes these rows.
+	// Number of rows on earlier pages. The field `total` also counts the rows on earlier pages.
 	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -577,7 +577,7 @@ type ImportRetainedRequest struct {
 	Qos uint32 `protobuf:"varint,4,opt,name=qos,proto3" json:"qos,omitempty"`
 	// Number of seconds until the message expires; 0 for no expiry.
 	Expiry uint32 `protobuf:"varint,5,opt,name=expiry,proto3" json:"expiry,omitempty"`
-	// MQTT 5 properties. The field is absent if the message has none.
+	// MQTT 5 properties. The field is absent if the message has no properties.
 	Properties *MessageProperties `protobuf:"bytes,6,opt,name=properties,proto3" json:"properties,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
 	ValidateOnly  bool `protobuf:"varint,7,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`

@@ -36,31 +36,36 @@ type RetainServiceClient interface {
 	// default, the messages are sorted by mountpoint and topic. Expired messages
 	// are not listed, because clients no longer receive them.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (UNKNOWN_FIELD,
-	// INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
-	ShowRetained(ctx context.Context, in *ShowRetainedRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowRetainedResponse], error)
-	// DeleteRetained deletes the retained message of a topic, or the retained
-	// messages of all topics that match a filter with wildcards. The call
-	// succeeds even if no retained message matches. Clients that have already
-	// received a message are not notified.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), UNAVAILABLE (NO_QUORUM).
+	//   - INVALID_ARGUMENT, with the error reason UNKNOWN_FIELD or INVALID_ARGUMENT
+	//   - DEADLINE_EXCEEDED, with the error reason TIMEOUT
+	ShowRetained(ctx context.Context, in *ShowRetainedRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowRetainedResponse], error)
+	// DeleteRetained deletes the retained message of a topic. Given a topic filter with wildcards, it
+	// deletes the retained messages of all matching topics. The call succeeds even if no retained
+	// message matches. Clients that have already received a message are not notified.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	DeleteRetained(ctx context.Context, in *DeleteRetainedRequest, opts ...grpc.CallOption) (*DeleteRetainedResponse, error)
 	// DeleteExpiredRetained deletes the expired retained messages of all
 	// mountpoints. If a client replaces an expired message during the call, the
 	// new message is kept.
 	//
-	// Status codes (and error reasons): UNAVAILABLE (NO_QUORUM).
+	// The call can fail with the status code UNAVAILABLE and the error reason NO_QUORUM.
 	DeleteExpiredRetained(ctx context.Context, in *DeleteExpiredRetainedRequest, opts ...grpc.CallOption) (*DeleteExpiredRetainedResponse, error)
 	// ImportRetained stores a retained message from another broker. Existing
 	// subscribers do not receive the imported message. Importing the same topic
 	// again replaces the previously imported message. An import never replaces a
 	// retained message that a client published in this cluster.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
-	// (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	ImportRetained(ctx context.Context, in *ImportRetainedRequest, opts ...grpc.CallOption) (*ImportRetainedResponse, error)
 }
 
@@ -132,31 +137,36 @@ type RetainServiceServer interface {
 	// default, the messages are sorted by mountpoint and topic. Expired messages
 	// are not listed, because clients no longer receive them.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (UNKNOWN_FIELD,
-	// INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
-	ShowRetained(*ShowRetainedRequest, grpc.ServerStreamingServer[ShowRetainedResponse]) error
-	// DeleteRetained deletes the retained message of a topic, or the retained
-	// messages of all topics that match a filter with wildcards. The call
-	// succeeds even if no retained message matches. Clients that have already
-	// received a message are not notified.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), UNAVAILABLE (NO_QUORUM).
+	//   - INVALID_ARGUMENT, with the error reason UNKNOWN_FIELD or INVALID_ARGUMENT
+	//   - DEADLINE_EXCEEDED, with the error reason TIMEOUT
+	ShowRetained(*ShowRetainedRequest, grpc.ServerStreamingServer[ShowRetainedResponse]) error
+	// DeleteRetained deletes the retained message of a topic. Given a topic filter with wildcards, it
+	// deletes the retained messages of all matching topics. The call succeeds even if no retained
+	// message matches. Clients that have already received a message are not notified.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	DeleteRetained(context.Context, *DeleteRetainedRequest) (*DeleteRetainedResponse, error)
 	// DeleteExpiredRetained deletes the expired retained messages of all
 	// mountpoints. If a client replaces an expired message during the call, the
 	// new message is kept.
 	//
-	// Status codes (and error reasons): UNAVAILABLE (NO_QUORUM).
+	// The call can fail with the status code UNAVAILABLE and the error reason NO_QUORUM.
 	DeleteExpiredRetained(context.Context, *DeleteExpiredRetainedRequest) (*DeleteExpiredRetainedResponse, error)
 	// ImportRetained stores a retained message from another broker. Existing
 	// subscribers do not receive the imported message. Importing the same topic
 	// again replaces the previously imported message. An import never replaces a
 	// retained message that a client published in this cluster.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED), UNAVAILABLE
-	// (NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	ImportRetained(context.Context, *ImportRetainedRequest) (*ImportRetainedResponse, error)
 	mustEmbedUnimplementedRetainServiceServer()
 }

@@ -27,7 +27,7 @@ type ShowRoutesRequest struct {
 	// Names of the RouteRow fields to return. The default fields are topic and
 	// node.
 	Fields []string `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
-	// Filters. A row is returned only if it matches all of them.
+	// Conditions on the fields of a row. A row is returned only if it meets all of these conditions.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
 	// Maximum number of rows. The value 0 selects the default of 100 rows. If
 	// order_by is set, a page has at most 10,000 rows.
@@ -175,7 +175,7 @@ type ShowRoutesSummary struct {
 	// The value to send as page_token to get the next page. The field is empty on
 	// the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Number of rows on earlier pages. The field `total` includes these rows.
+	// Number of rows on earlier pages. The field `total` also counts the rows on earlier pages.
 	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -239,8 +239,8 @@ func (x *ShowRoutesSummary) GetBefore() uint64 {
 	return 0
 }
 
-// RouteRow states that a node has subscribers for a topic filter. A field of
-// the row is absent if it was not requested or has no value.
+// A RouteRow is one route: a topic filter and a node that has subscribers for it. A field of the
+// row is absent if it was not requested or has no value.
 type RouteRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The topic filter. For a shared subscription, the prefix $share/GROUP/ is

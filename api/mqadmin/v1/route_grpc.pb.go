@@ -32,8 +32,10 @@ type RouteServiceClient interface {
 	// ShowRoutes streams the routes, followed by a summary. By default, the
 	// routes are sorted by mountpoint, topic, group and node.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (UNKNOWN_FIELD,
-	// INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason UNKNOWN_FIELD or INVALID_ARGUMENT
+	//   - DEADLINE_EXCEEDED, with the error reason TIMEOUT
 	ShowRoutes(ctx context.Context, in *ShowRoutesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowRoutesResponse], error)
 }
 
@@ -74,8 +76,10 @@ type RouteServiceServer interface {
 	// ShowRoutes streams the routes, followed by a summary. By default, the
 	// routes are sorted by mountpoint, topic, group and node.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (UNKNOWN_FIELD,
-	// INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason UNKNOWN_FIELD or INVALID_ARGUMENT
+	//   - DEADLINE_EXCEEDED, with the error reason TIMEOUT
 	ShowRoutes(*ShowRoutesRequest, grpc.ServerStreamingServer[ShowRoutesResponse]) error
 	mustEmbedUnimplementedRouteServiceServer()
 }

@@ -29,33 +29,40 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ScriptService lists and changes the Lua scripts of the plugin vmq_diversity.
-// The calls apply only to the node that handles them. Changes are lost when the
-// broker restarts. To load a script permanently, add it to the configuration
-// file.
+// ScriptService lists and changes the Lua scripts of the plugin vmq_diversity. Each call applies
+// only to the node that handles it. Changes are lost when the broker restarts. To load a script
+// permanently, add it to the configuration file.
 type ScriptServiceClient interface {
 	// ShowScripts returns the loaded scripts and the run times of their hooks.
 	//
-	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
+	// The call can fail with the status code FAILED_PRECONDITION and the error reason PLUGIN_OFF.
 	ShowScripts(ctx context.Context, in *ShowScriptsRequest, opts ...grpc.CallOption) (*ShowScriptsResponse, error)
 	// LoadScript loads a script from the node's disk. The broker calls the hooks
 	// of the new script after the hooks of the scripts that are already loaded.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// ALREADY_EXISTS (SCRIPT_LOADED), FAILED_PRECONDITION (SCRIPT_FAILED,
-	// PLUGIN_OFF).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - ALREADY_EXISTS, with the error reason SCRIPT_LOADED
+	//   - FAILED_PRECONDITION, with the error reason SCRIPT_FAILED or PLUGIN_OFF
 	LoadScript(ctx context.Context, in *LoadScriptRequest, opts ...grpc.CallOption) (*LoadScriptResponse, error)
 	// ReloadScript reloads a script. If the reload fails, the previous version of
 	// the script stays active.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (SCRIPT_UNKNOWN), FAILED_PRECONDITION (SCRIPT_FAILED,
-	// PLUGIN_OFF).
-	ReloadScript(ctx context.Context, in *ReloadScriptRequest, opts ...grpc.CallOption) (*ReloadScriptResponse, error)
-	// UnloadScript removes a script. Hook calls in progress run to completion.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (SCRIPT_UNKNOWN), FAILED_PRECONDITION (PLUGIN_OFF).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SCRIPT_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason SCRIPT_FAILED or PLUGIN_OFF
+	ReloadScript(ctx context.Context, in *ReloadScriptRequest, opts ...grpc.CallOption) (*ReloadScriptResponse, error)
+	// UnloadScript removes a script. If a hook of the script is running at that moment, it is allowed
+	// to finish.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SCRIPT_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason PLUGIN_OFF
 	UnloadScript(ctx context.Context, in *UnloadScriptRequest, opts ...grpc.CallOption) (*UnloadScriptResponse, error)
 }
 
@@ -111,33 +118,40 @@ func (c *scriptServiceClient) UnloadScript(ctx context.Context, in *UnloadScript
 // All implementations must embed UnimplementedScriptServiceServer
 // for forward compatibility.
 //
-// ScriptService lists and changes the Lua scripts of the plugin vmq_diversity.
-// The calls apply only to the node that handles them. Changes are lost when the
-// broker restarts. To load a script permanently, add it to the configuration
-// file.
+// ScriptService lists and changes the Lua scripts of the plugin vmq_diversity. Each call applies
+// only to the node that handles it. Changes are lost when the broker restarts. To load a script
+// permanently, add it to the configuration file.
 type ScriptServiceServer interface {
 	// ShowScripts returns the loaded scripts and the run times of their hooks.
 	//
-	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
+	// The call can fail with the status code FAILED_PRECONDITION and the error reason PLUGIN_OFF.
 	ShowScripts(context.Context, *ShowScriptsRequest) (*ShowScriptsResponse, error)
 	// LoadScript loads a script from the node's disk. The broker calls the hooks
 	// of the new script after the hooks of the scripts that are already loaded.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// ALREADY_EXISTS (SCRIPT_LOADED), FAILED_PRECONDITION (SCRIPT_FAILED,
-	// PLUGIN_OFF).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - ALREADY_EXISTS, with the error reason SCRIPT_LOADED
+	//   - FAILED_PRECONDITION, with the error reason SCRIPT_FAILED or PLUGIN_OFF
 	LoadScript(context.Context, *LoadScriptRequest) (*LoadScriptResponse, error)
 	// ReloadScript reloads a script. If the reload fails, the previous version of
 	// the script stays active.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (SCRIPT_UNKNOWN), FAILED_PRECONDITION (SCRIPT_FAILED,
-	// PLUGIN_OFF).
-	ReloadScript(context.Context, *ReloadScriptRequest) (*ReloadScriptResponse, error)
-	// UnloadScript removes a script. Hook calls in progress run to completion.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (SCRIPT_UNKNOWN), FAILED_PRECONDITION (PLUGIN_OFF).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SCRIPT_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason SCRIPT_FAILED or PLUGIN_OFF
+	ReloadScript(context.Context, *ReloadScriptRequest) (*ReloadScriptResponse, error)
+	// UnloadScript removes a script. If a hook of the script is running at that moment, it is allowed
+	// to finish.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SCRIPT_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason PLUGIN_OFF
 	UnloadScript(context.Context, *UnloadScriptRequest) (*UnloadScriptResponse, error)
 	mustEmbedUnimplementedScriptServiceServer()
 }

@@ -32,7 +32,7 @@ const (
 	ImportOutcome_IMPORT_OUTCOME_CREATED ImportOutcome = 1
 	// The item existed from an earlier import and was updated.
 	ImportOutcome_IMPORT_OUTCOME_UPDATED ImportOutcome = 2
-	// The item already existed in the same state.
+	// An identical item already existed, so nothing was changed.
 	ImportOutcome_IMPORT_OUTCOME_UNCHANGED ImportOutcome = 3
 	// The item was not imported, because a client has already created the same
 	// session or retained message in this cluster.
@@ -93,7 +93,7 @@ type ShowSessionsRequest struct {
 	// subscription. If you request a field of a message, the result has one row
 	// per queued message.
 	Fields []string `protobuf:"bytes,1,rep,name=fields,proto3" json:"fields,omitempty"`
-	// Filters. A row is returned only if it matches all of them.
+	// Conditions on the fields of a row. A row is returned only if it meets all of these conditions.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
 	// Maximum number of rows. The value 0 selects the default of 100 rows. If
 	// order_by is set, a page has at most 10,000 rows, and the remaining rows are
@@ -103,25 +103,23 @@ type ShowSessionsRequest struct {
 	// default is 100 ms. A session that cannot be read within this time is left
 	// out of the result.
 	RowTimeout *durationpb.Duration `protobuf:"bytes,4,opt,name=row_timeout,json=rowTimeout,proto3" json:"row_timeout,omitempty"`
-	// If true, the node does not ask the other nodes.
+	// If true, the node returns only its own data and does not ask the other nodes.
 	LocalOnly bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
-	// Sort order of the rows. By default, the rows are sorted by mountpoint,
-	// client id and node. Rows that are equal in the requested order are also
-	// sorted in the default order.
+	// Sort order of the rows. By default, the rows are sorted by mountpoint, client id and node. If
+	// rows have equal values in the requested sort fields, the default order breaks the tie.
 	OrderBy []*Order `protobuf:"bytes,6,rep,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
 	// To get the next page, set this field to the next_page_token of the previous
 	// response. The fields, filters and sort order must be the same as in the
 	// previous request.
 	PageToken string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// If true, the search stops when the page is full. When page_only is set, the
-	// field `total` of the summary is not an exact count. More rows exist if
-	// `total` is greater than `shown` plus `before`.
+	// If true, the search stops when the page is full. When page_only is set, the field `total` of
+	// the summary is not an exact count. There is another page if the summary's field `total` is
+	// greater than the sum of its fields `shown` and `before`.
 	PageOnly bool `protobuf:"varint,8,opt,name=page_only,json=pageOnly,proto3" json:"page_only,omitempty"`
-	// Selects the sessions that have a subscription that matches this topic. The
-	// broker finds these sessions in its routing table. When `receives` is set,
-	// the fields `topic` and `qos` show only the matching subscriptions. The
-	// value may also be a topic filter with wildcards. A subscription is then
-	// selected only if it covers the whole filter.
+	// Selects the sessions that have a subscription that matches this topic. The broker finds these
+	// sessions in its routing table. When `receives` is set, the fields `topic` and `qos` show only
+	// the matching subscriptions. The value may also be a topic filter with wildcards. A subscription
+	// is then selected only if it matches every topic that the given topic filter matches.
 	Receives      string `protobuf:"bytes,9,opt,name=receives,proto3" json:"receives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -284,14 +282,14 @@ type ShowSessionsSummary struct {
 	Shown uint64 `protobuf:"varint,1,opt,name=shown,proto3" json:"shown,omitempty"`
 	// Total number of matching rows. Only nodes that responded are counted.
 	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	// Number of sessions that were skipped because of row_timeout.
+	// Number of sessions that were skipped because reading them took longer than row_timeout.
 	Skipped uint64 `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// Nodes that did not respond.
 	Failures []*NodeFailure `protobuf:"bytes,4,rep,name=failures,proto3" json:"failures,omitempty"`
 	// The value to send as page_token to get the next page. The field is empty on
 	// the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Number of rows on earlier pages. The field `total` includes these rows.
+	// Number of rows on earlier pages. The field `total` also counts the rows on earlier pages.
 	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -416,7 +414,7 @@ type SessionRow struct {
 	PeerHost *string `protobuf:"bytes,18,opt,name=peer_host,json=peerHost,proto3,oneof" json:"peer_host,omitempty"`
 	// Client's port.
 	PeerPort *uint32 `protobuf:"varint,19,opt,name=peer_port,json=peerPort,proto3,oneof" json:"peer_port,omitempty"`
-	// MQTT protocol version: 3, 4 or 5. Bridges use the values 131 and 132.
+	// MQTT protocol version: 3, 4 or 5. Bridge connections have the protocol version 131 or 132.
 	Protocol *uint32 `protobuf:"varint,20,opt,name=protocol,proto3,oneof" json:"protocol,omitempty"`
 	// Messages sent and not acknowledged yet.
 	WaitingAcks *int64 `protobuf:"varint,21,opt,name=waiting_acks,json=waitingAcks,proto3,oneof" json:"waiting_acks,omitempty"`
@@ -440,10 +438,10 @@ type SessionRow struct {
 	Dup *bool `protobuf:"varint,30,opt,name=dup,proto3,oneof" json:"dup,omitempty"`
 	// Payload of the message.
 	Payload []byte `protobuf:"bytes,31,opt,name=payload,proto3,oneof" json:"payload,omitempty"`
-	// Comma-separated names of the nodes that held the session earlier and may
-	// still store some of its queued messages. The field is absent if the current
-	// node has the whole queue. A node in this list may be running, but waiting
-	// for queued messages from another node that is down.
+	// Comma-separated names of the nodes that held the session earlier and may still store some of
+	// its queued messages. The field is absent if the current node has the whole queue. A listed node
+	// is not necessarily down. It may itself be waiting for queued messages from another node that is
+	// down.
 	MissingNodes *string `protobuf:"bytes,32,opt,name=missing_nodes,json=missingNodes,proto3,oneof" json:"missing_nodes,omitempty"`
 	// When the last connection ended, in Unix milliseconds. The field is absent
 	// while the client is connected.
@@ -451,14 +449,13 @@ type SessionRow struct {
 	// Human-readable reason why the last connection ended. The field is absent if
 	// the client is connected or the reason is unknown.
 	OfflineReason *string `protobuf:"bytes,34,opt,name=offline_reason,json=offlineReason,proto3,oneof" json:"offline_reason,omitempty"`
-	// Number of messages dropped because of queue limits since the session began.
-	// If the node has crashed, this count may be too low by up to half.
+	// Number of messages dropped because of queue limits since the session began. After a crash of
+	// the node, this count may be as low as half of the true number.
 	DroppedMessages *int64 `protobuf:"varint,35,opt,name=dropped_messages,json=droppedMessages,proto3,oneof" json:"dropped_messages,omitempty"`
 	// Type and name of the listener through which the client connected, such as tcp.default.
 	Listener *string `protobuf:"bytes,36,opt,name=listener,proto3,oneof" json:"listener,omitempty"`
-	// How long the connecting client had to wait while its queued messages were
-	// moved from other nodes, in milliseconds. The field is absent if the session
-	// did not move between nodes.
+	// Time in milliseconds that the connecting client had to wait while its queued messages were
+	// moved from other nodes. The field is absent if the session did not move between nodes.
 	HandoverWait *int64 `protobuf:"varint,37,opt,name=handover_wait,json=handoverWait,proto3,oneof" json:"handover_wait,omitempty"`
 	// The node that was slowest to hand over the queued messages when the session
 	// moved.
@@ -466,10 +463,11 @@ type SessionRow struct {
 	// Total size in bytes of the messages that were sent but not yet
 	// acknowledged. Nodes that run an older version do not report this field.
 	WaitingAcksBytes *int64 `protobuf:"varint,39,opt,name=waiting_acks_bytes,json=waitingAcksBytes,proto3,oneof" json:"waiting_acks_bytes,omitempty"`
-	// Keep-alive interval of the connection in seconds, as in MQTT. 0 means that it is turned off.
+	// Keep-alive interval of the connection in seconds, as in MQTT. The value 0 means that keep-alive
+	// is turned off.
 	KeepAlive *uint32 `protobuf:"varint,40,opt,name=keep_alive,json=keepAlive,proto3,oneof" json:"keep_alive,omitempty"`
 	// Session expiry interval in seconds, as in MQTT: how long the session is kept after its client
-	// disconnects. 4294967295 means that the session never expires.
+	// disconnects. The value 4294967295 means that the session never expires.
 	SessionExpiry *uint32 `protobuf:"varint,41,opt,name=session_expiry,json=sessionExpiry,proto3,oneof" json:"session_expiry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -882,7 +880,7 @@ type DisconnectSessionResponse struct {
 	Disconnected bool `protobuf:"varint,1,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
 	// Whether the session's subscriptions and queued messages were deleted.
 	Cleaned bool `protobuf:"varint,2,opt,name=cleaned,proto3" json:"cleaned,omitempty"`
-	// Node that held the session. The field is empty when there was none.
+	// Node that held the session. The field is empty if no node held the session.
 	Node          string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1146,7 +1144,7 @@ type DisconnectProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of sessions processed so far.
 	Done uint64 `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
-	// Number of sessions to process that have been found so far.
+	// Number of sessions that the call has selected so far.
 	Total         uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1209,8 +1207,8 @@ type DisconnectResult struct {
 	UnknownClientIds []string `protobuf:"bytes,3,rep,name=unknown_client_ids,json=unknownClientIds,proto3" json:"unknown_client_ids,omitempty"`
 	// Number of sessions that could not be disconnected.
 	Failed uint64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
-	// The nodes that failed. If the call failed for individual sessions, the list
-	// also contains the error and the node of the first failed session.
+	// The nodes that failed. If individual sessions could not be disconnected, the list also has an
+	// entry for the first of them, with its node and the error.
 	Failures      []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

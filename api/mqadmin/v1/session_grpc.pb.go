@@ -34,56 +34,69 @@ const (
 //
 // SessionService lists, changes and ends MQTT sessions in the whole cluster.
 type SessionServiceClient interface {
-	// ShowSessions streams the matching rows in order, followed by a summary. If
-	// a node does not respond, the summary names it, and the rows of the other
-	// nodes are still returned. If the request filters on one exact client_id,
-	// the call looks up the session in the cluster metadata and asks only the
-	// nodes that hold it.
+	// ShowSessions streams the matching rows in order, followed by a summary. If a node does not
+	// respond, the summary names it, and the rows of the other nodes are still returned. If the
+	// request selects one exact client_id, the call looks up the session in the cluster metadata. It
+	// then asks only the nodes that hold the session.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (UNKNOWN_FIELD,
-	// INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason UNKNOWN_FIELD or INVALID_ARGUMENT
+	//   - DEADLINE_EXCEEDED, with the error reason TIMEOUT
 	ShowSessions(ctx context.Context, in *ShowSessionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ShowSessionsResponse], error)
 	// DisconnectSession closes the connection of a session, regardless of which
 	// node the client is connected to. An MQTT 5 client receives DISCONNECT 0x98
 	// (administrative action), and the will is published. If `cleanup` is true,
 	// the session's subscriptions and queued messages are deleted on every node.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// UNAVAILABLE (NO_QUORUM, NO_LEADER).
-	DisconnectSession(ctx context.Context, in *DisconnectSessionRequest, opts ...grpc.CallOption) (*DisconnectSessionResponse, error)
-	// DisconnectSessions disconnects many clients in the same way as
-	// DisconnectSession. The request gives either a list of client ids, or a
-	// number of connected clients that the broker chooses. Disconnecting a number
-	// of clients is useful for rebalancing. The call streams progress reports,
-	// followed by a result. If one session or node fails, the call continues with
-	// the rest and reports the failure in the result.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN), DEADLINE_EXCEEDED (TIMEOUT).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NO_LEADER
+	DisconnectSession(ctx context.Context, in *DisconnectSessionRequest, opts ...grpc.CallOption) (*DisconnectSessionResponse, error)
+	// DisconnectSessions disconnects many clients in the same way as DisconnectSession. The request
+	// either lists client ids or says how many clients to disconnect. In the second case, the broker
+	// chooses among the connected clients. Disconnecting a given number of clients is useful for
+	// rebalancing the load between nodes. The call streams progress reports, followed by a result. If
+	// one session or node fails, the call continues with the rest and reports the failure in the
+	// result.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
+	//   - DEADLINE_EXCEEDED, with the error reason TIMEOUT
 	DisconnectSessions(ctx context.Context, in *DisconnectSessionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DisconnectSessionsResponse], error)
 	// SubscribeSession adds a subscription to an online or offline session, as if
 	// its client had sent SUBSCRIBE. The broker does not check whether the client
 	// is authorized to subscribe. Matching retained messages are delivered. The
 	// client is not notified of the new subscription.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN,
-	// NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
 	SubscribeSession(ctx context.Context, in *SubscribeSessionRequest, opts ...grpc.CallOption) (*SubscribeSessionResponse, error)
 	// UnsubscribeSession removes one subscription from an online or offline
 	// session. The client is not notified.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (SESSION_UNKNOWN, SUBSCRIPTION_UNKNOWN), UNAVAILABLE (NODE_DOWN,
-	// NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN or SUBSCRIPTION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
 	UnsubscribeSession(ctx context.Context, in *UnsubscribeSessionRequest, opts ...grpc.CallOption) (*UnsubscribeSessionResponse, error)
 	// ReauthorizeSession checks again whether each subscription of a session is
 	// allowed, by calling the hook auth_on_subscribe. If the plugins refuse a
 	// subscription, the broker removes it. If the plugins modify a subscription,
 	// the broker replaces it with the modified version.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
 	ReauthorizeSession(ctx context.Context, in *ReauthorizeSessionRequest, opts ...grpc.CallOption) (*ReauthorizeSessionResponse, error)
 	// ImportSession creates a durable session for a client that is migrating from
 	// another broker. The session has the subscriptions that the request lists.
@@ -94,8 +107,10 @@ type SessionServiceClient interface {
 	// this cluster, the import leaves its session unchanged. The broker checks
 	// the permissions for imported subscriptions when the client connects.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), UNAVAILABLE (NODE_DOWN, NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
 	ImportSession(ctx context.Context, in *ImportSessionRequest, opts ...grpc.CallOption) (*ImportSessionResponse, error)
 }
 
@@ -201,56 +216,69 @@ func (c *sessionServiceClient) ImportSession(ctx context.Context, in *ImportSess
 //
 // SessionService lists, changes and ends MQTT sessions in the whole cluster.
 type SessionServiceServer interface {
-	// ShowSessions streams the matching rows in order, followed by a summary. If
-	// a node does not respond, the summary names it, and the rows of the other
-	// nodes are still returned. If the request filters on one exact client_id,
-	// the call looks up the session in the cluster metadata and asks only the
-	// nodes that hold it.
+	// ShowSessions streams the matching rows in order, followed by a summary. If a node does not
+	// respond, the summary names it, and the rows of the other nodes are still returned. If the
+	// request selects one exact client_id, the call looks up the session in the cluster metadata. It
+	// then asks only the nodes that hold the session.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (UNKNOWN_FIELD,
-	// INVALID_ARGUMENT), DEADLINE_EXCEEDED (TIMEOUT).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason UNKNOWN_FIELD or INVALID_ARGUMENT
+	//   - DEADLINE_EXCEEDED, with the error reason TIMEOUT
 	ShowSessions(*ShowSessionsRequest, grpc.ServerStreamingServer[ShowSessionsResponse]) error
 	// DisconnectSession closes the connection of a session, regardless of which
 	// node the client is connected to. An MQTT 5 client receives DISCONNECT 0x98
 	// (administrative action), and the will is published. If `cleanup` is true,
 	// the session's subscriptions and queued messages are deleted on every node.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// UNAVAILABLE (NO_QUORUM, NO_LEADER).
-	DisconnectSession(context.Context, *DisconnectSessionRequest) (*DisconnectSessionResponse, error)
-	// DisconnectSessions disconnects many clients in the same way as
-	// DisconnectSession. The request gives either a list of client ids, or a
-	// number of connected clients that the broker chooses. Disconnecting a number
-	// of clients is useful for rebalancing. The call streams progress reports,
-	// followed by a result. If one session or node fails, the call continues with
-	// the rest and reports the failure in the result.
+	// The call can fail with these status codes:
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (NODE_UNKNOWN), DEADLINE_EXCEEDED (TIMEOUT).
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NO_LEADER
+	DisconnectSession(context.Context, *DisconnectSessionRequest) (*DisconnectSessionResponse, error)
+	// DisconnectSessions disconnects many clients in the same way as DisconnectSession. The request
+	// either lists client ids or says how many clients to disconnect. In the second case, the broker
+	// chooses among the connected clients. Disconnecting a given number of clients is useful for
+	// rebalancing the load between nodes. The call streams progress reports, followed by a result. If
+	// one session or node fails, the call continues with the rest and reports the failure in the
+	// result.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
+	//   - DEADLINE_EXCEEDED, with the error reason TIMEOUT
 	DisconnectSessions(*DisconnectSessionsRequest, grpc.ServerStreamingServer[DisconnectSessionsResponse]) error
 	// SubscribeSession adds a subscription to an online or offline session, as if
 	// its client had sent SUBSCRIBE. The broker does not check whether the client
 	// is authorized to subscribe. Matching retained messages are delivered. The
 	// client is not notified of the new subscription.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN,
-	// NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
 	SubscribeSession(context.Context, *SubscribeSessionRequest) (*SubscribeSessionResponse, error)
 	// UnsubscribeSession removes one subscription from an online or offline
 	// session. The client is not notified.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (SESSION_UNKNOWN, SUBSCRIPTION_UNKNOWN), UNAVAILABLE (NODE_DOWN,
-	// NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN or SUBSCRIPTION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
 	UnsubscribeSession(context.Context, *UnsubscribeSessionRequest) (*UnsubscribeSessionResponse, error)
 	// ReauthorizeSession checks again whether each subscription of a session is
 	// allowed, by calling the hook auth_on_subscribe. If the plugins refuse a
 	// subscription, the broker removes it. If the plugins modify a subscription,
 	// the broker replaces it with the modified version.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT),
-	// NOT_FOUND (SESSION_UNKNOWN), UNAVAILABLE (NODE_DOWN, NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
 	ReauthorizeSession(context.Context, *ReauthorizeSessionRequest) (*ReauthorizeSessionResponse, error)
 	// ImportSession creates a durable session for a client that is migrating from
 	// another broker. The session has the subscriptions that the request lists.
@@ -261,8 +289,10 @@ type SessionServiceServer interface {
 	// this cluster, the import leaves its session unchanged. The broker checks
 	// the permissions for imported subscriptions when the client connects.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), UNAVAILABLE (NODE_DOWN, NO_QUORUM).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
 	ImportSession(context.Context, *ImportSessionRequest) (*ImportSessionResponse, error)
 	mustEmbedUnimplementedSessionServiceServer()
 }

@@ -35,9 +35,9 @@ const (
 	SettingOrigin_SETTING_ORIGIN_ENVIRONMENT SettingOrigin = 3
 	// The command line of the process.
 	SettingOrigin_SETTING_ORIGIN_FLAG SettingOrigin = 4
-	// Set at run time on this node.
+	// The value was set at run time on this node.
 	SettingOrigin_SETTING_ORIGIN_SET SettingOrigin = 5
-	// Set at run time on every node.
+	// The value was set at run time on every node.
 	SettingOrigin_SETTING_ORIGIN_SET_ALL SettingOrigin = 6
 )
 
@@ -158,8 +158,8 @@ type SetSettingsRequest struct {
 	All bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
 	// If true, the changes are only validated.
 	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Nodes set this field when they call each other. If true, the receiving node
-	// records the new value as set on every node.
+	// Nodes set this field when they call each other. If true, the receiving node marks the new value
+	// as a cluster-wide value, which is one that was set on every node.
 	Everywhere    bool `protobuf:"varint,5,opt,name=everywhere,proto3" json:"everywhere,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -461,8 +461,8 @@ type ResetSettingsRequest struct {
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	// Selects only this setting.
 	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	// If true, only values that were set on an individual node are reset. If the
-	// field `all` is false, `local` is the default.
+	// If true, only values that were set on an individual node are reset. Resetting only these values
+	// is the default behavior if the field `all` is false.
 	Local bool `protobuf:"varint,3,opt,name=local,proto3" json:"local,omitempty"`
 	// If true, only values that were set on every node are reset. When nodes call
 	// each other, they set both `local` and `global` to reset both kinds of
@@ -786,8 +786,8 @@ type NodeSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// The settings, in the order in which the request names them. If the request
-	// names no settings, they are ordered by name.
+	// The settings, in the order in which the request names them. If the request names no settings,
+	// the returned settings are ordered by name.
 	Settings []*Setting `protobuf:"bytes,2,rep,name=settings,proto3" json:"settings,omitempty"`
 	// Why the node returned no settings. The field is empty on success.
 	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
@@ -895,7 +895,7 @@ func (x *ShowSettingsResponse) GetNodes() []*NodeSettings {
 // DescribeSettingsRequest selects settings.
 type DescribeSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names, or patterns such as listener.tcp.$name.
+	// Names of settings, or name patterns such as listener.tcp.$name.
 	Keys          []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -33,31 +33,39 @@ const (
 // not need a restart. Changes are kept in memory only: after a restart, the
 // configuration file applies again.
 type SettingServiceClient interface {
-	// SetSettings changes settings. On each node, either all changes of the
-	// request are applied or none. To make a change survive a restart, edit the
-	// configuration file instead.
+	// SetSettings changes settings. Each node applies either all of the requested changes or none of
+	// them. To make a change survive a restart, edit the configuration file instead.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT, SETTING_UNKNOWN), FAILED_PRECONDITION
-	// (SETTING_NEEDS_RESTART), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT, INVALID_ARGUMENT or SETTING_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason SETTING_NEEDS_RESTART
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
 	SetSettings(ctx context.Context, in *SetSettingsRequest, opts ...grpc.CallOption) (*SetSettingsResponse, error)
 	// ResetSettings reverts changes that were made at run time, so that the
 	// values of the configuration file apply again.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT,
-	// SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_ARGUMENT or SETTING_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
 	ResetSettings(ctx context.Context, in *ResetSettingsRequest, opts ...grpc.CallOption) (*ResetSettingsResponse, error)
 	// ShowSettings returns the values of settings and their origin. Secrets are
 	// never shown.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT,
-	// SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_ARGUMENT or SETTING_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
 	ShowSettings(ctx context.Context, in *ShowSettingsRequest, opts ...grpc.CallOption) (*ShowSettingsResponse, error)
 	// DescribeSettings returns the purpose, the accepted values and the current
 	// value of settings.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// SETTING_UNKNOWN).
+	// The call can fail with the status code INVALID_ARGUMENT. The error reason is then
+	// MISSING_ARGUMENT or SETTING_UNKNOWN.
 	DescribeSettings(ctx context.Context, in *DescribeSettingsRequest, opts ...grpc.CallOption) (*DescribeSettingsResponse, error)
 }
 
@@ -117,31 +125,39 @@ func (c *settingServiceClient) DescribeSettings(ctx context.Context, in *Describ
 // not need a restart. Changes are kept in memory only: after a restart, the
 // configuration file applies again.
 type SettingServiceServer interface {
-	// SetSettings changes settings. On each node, either all changes of the
-	// request are applied or none. To make a change survive a restart, edit the
-	// configuration file instead.
+	// SetSettings changes settings. Each node applies either all of the requested changes or none of
+	// them. To make a change survive a restart, edit the configuration file instead.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT, SETTING_UNKNOWN), FAILED_PRECONDITION
-	// (SETTING_NEEDS_RESTART), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT, INVALID_ARGUMENT or SETTING_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason SETTING_NEEDS_RESTART
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
 	SetSettings(context.Context, *SetSettingsRequest) (*SetSettingsResponse, error)
 	// ResetSettings reverts changes that were made at run time, so that the
 	// values of the configuration file apply again.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT,
-	// SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_ARGUMENT or SETTING_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
 	ResetSettings(context.Context, *ResetSettingsRequest) (*ResetSettingsResponse, error)
 	// ShowSettings returns the values of settings and their origin. Secrets are
 	// never shown.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT,
-	// SETTING_UNKNOWN), UNAVAILABLE (NODE_DOWN), NOT_FOUND (NODE_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_ARGUMENT or SETTING_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
 	ShowSettings(context.Context, *ShowSettingsRequest) (*ShowSettingsResponse, error)
 	// DescribeSettings returns the purpose, the accepted values and the current
 	// value of settings.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// SETTING_UNKNOWN).
+	// The call can fail with the status code INVALID_ARGUMENT. The error reason is then
+	// MISSING_ARGUMENT or SETTING_UNKNOWN.
 	DescribeSettings(context.Context, *DescribeSettingsRequest) (*DescribeSettingsResponse, error)
 	mustEmbedUnimplementedSettingServiceServer()
 }

@@ -32,14 +32,13 @@ type TLSServiceClient interface {
 	// ShowCertificates reads every configured certificate file and returns its
 	// certificates.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowCertificates(ctx context.Context, in *ShowCertificatesRequest, opts ...grpc.CallOption) (*ShowCertificatesResponse, error)
-	// ReloadCertificates reloads the certificates, keys and revocation lists of
-	// all listeners. The broker also does this by itself when the files change.
-	// If a file is unusable, the broker keeps using the previous content of that
-	// file.
+	// ReloadCertificates reloads the certificates, keys and revocation lists of all listeners. The
+	// broker also reloads these files automatically when they change. If a file is unusable, the
+	// broker keeps using the previous content of that file.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ReloadCertificates(ctx context.Context, in *ReloadCertificatesRequest, opts ...grpc.CallOption) (*ReloadCertificatesResponse, error)
 }
 
@@ -80,14 +79,13 @@ type TLSServiceServer interface {
 	// ShowCertificates reads every configured certificate file and returns its
 	// certificates.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ShowCertificates(context.Context, *ShowCertificatesRequest) (*ShowCertificatesResponse, error)
-	// ReloadCertificates reloads the certificates, keys and revocation lists of
-	// all listeners. The broker also does this by itself when the files change.
-	// If a file is unusable, the broker keeps using the previous content of that
-	// file.
+	// ReloadCertificates reloads the certificates, keys and revocation lists of all listeners. The
+	// broker also reloads these files automatically when they change. If a file is unusable, the
+	// broker keeps using the previous content of that file.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ReloadCertificates(context.Context, *ReloadCertificatesRequest) (*ReloadCertificatesResponse, error)
 	mustEmbedUnimplementedTLSServiceServer()
 }

@@ -178,16 +178,16 @@ type TraceClientResponse struct {
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
 	// Type of the line.
 	Direction TraceDirection `protobuf:"varint,2,opt,name=direction,proto3,enum=mqadmin.v1.TraceDirection" json:"direction,omitempty"`
-	// Network address of the client. The address tells apart several connections
-	// of the same client.
+	// Network address of the client. If the client has several connections, the address shows which
+	// one the packet belongs to.
 	Connection string `protobuf:"bytes,3,opt,name=connection,proto3" json:"connection,omitempty"`
 	// Name of the packet, such as PUBLISH; empty for a notice.
 	Packet string `protobuf:"bytes,4,opt,name=packet,proto3" json:"packet,omitempty"`
 	// One-line summary of the packet, or the text of the notice.
 	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
-	// Further lines, such as topics and properties.
+	// Additional lines of detail about the packet, such as its topics and properties.
 	Details []string `protobuf:"bytes,6,rep,name=details,proto3" json:"details,omitempty"`
-	// Payload of a message, truncated to trunc_payload.
+	// Payload of a message, truncated to the number of bytes in the request's field `trunc_payload`.
 	Payload []byte `protobuf:"bytes,7,opt,name=payload,proto3,oneof" json:"payload,omitempty"`
 	// True if the payload was truncated.
 	PayloadCut bool `protobuf:"varint,8,opt,name=payload_cut,json=payloadCut,proto3" json:"payload_cut,omitempty"`

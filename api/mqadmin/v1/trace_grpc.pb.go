@@ -27,8 +27,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// TraceService shows the packets that a client sends and receives, on whichever node it is
-// connected to. Only one trace can run at a time.
+// TraceService shows the packets that a client sends and receives. The client can be connected to
+// any node. Only one trace can run at a time.
 type TraceServiceClient interface {
 	// TraceClient streams trace lines until the caller ends the call, a node
 	// exceeds the rate limit, or StopTraces is called on any node. If a node is
@@ -36,14 +36,15 @@ type TraceServiceClient interface {
 	// soon as it is reachable. The trace of a very busy client ends early because
 	// of the rate limit.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), ABORTED (TRACE_RUNNING).
-	TraceClient(ctx context.Context, in *TraceClientRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TraceClientResponse], error)
-	// StopTraces ends the running trace on the node that handles the call, which
-	// also ends that trace on the other nodes. It is not an error if no trace is
-	// running.
+	// The call can fail with these status codes:
 	//
-	// This call has no status codes of its own.
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ABORTED, with the error reason TRACE_RUNNING
+	TraceClient(ctx context.Context, in *TraceClientRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TraceClientResponse], error)
+	// StopTraces ends the trace that is running on the node that handles the call. The same trace
+	// then ends on the other nodes too. It is not an error if no trace is running.
+	//
+	// This call can fail only with the general errors that apply to every call.
 	StopTraces(ctx context.Context, in *StopTracesRequest, opts ...grpc.CallOption) (*StopTracesResponse, error)
 }
 
@@ -88,8 +89,8 @@ func (c *traceServiceClient) StopTraces(ctx context.Context, in *StopTracesReque
 // All implementations must embed UnimplementedTraceServiceServer
 // for forward compatibility.
 //
-// TraceService shows the packets that a client sends and receives, on whichever node it is
-// connected to. Only one trace can run at a time.
+// TraceService shows the packets that a client sends and receives. The client can be connected to
+// any node. Only one trace can run at a time.
 type TraceServiceServer interface {
 	// TraceClient streams trace lines until the caller ends the call, a node
 	// exceeds the rate limit, or StopTraces is called on any node. If a node is
@@ -97,14 +98,15 @@ type TraceServiceServer interface {
 	// soon as it is reachable. The trace of a very busy client ends early because
 	// of the rate limit.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), ABORTED (TRACE_RUNNING).
-	TraceClient(*TraceClientRequest, grpc.ServerStreamingServer[TraceClientResponse]) error
-	// StopTraces ends the running trace on the node that handles the call, which
-	// also ends that trace on the other nodes. It is not an error if no trace is
-	// running.
+	// The call can fail with these status codes:
 	//
-	// This call has no status codes of its own.
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ABORTED, with the error reason TRACE_RUNNING
+	TraceClient(*TraceClientRequest, grpc.ServerStreamingServer[TraceClientResponse]) error
+	// StopTraces ends the trace that is running on the node that handles the call. The same trace
+	// then ends on the other nodes too. It is not an error if no trace is running.
+	//
+	// This call can fail only with the general errors that apply to every call.
 	StopTraces(context.Context, *StopTracesRequest) (*StopTracesResponse, error)
 	mustEmbedUnimplementedTraceServiceServer()
 }

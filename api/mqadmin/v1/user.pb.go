@@ -21,9 +21,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ChangeReport counts the entries that a call has changed, or would change in a
-// dry run. The report leaves out the kinds of entries that the call cannot
-// change.
+// ChangeReport counts the entries that a call has changed, or would change in a dry run. The report
+// has counts only for the kinds of entries (such as users or bans) that the call is able to change.
 type ChangeReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At least one entry was added, updated or deleted.
@@ -137,7 +136,7 @@ type ChangeCount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Entries that did not exist.
 	Added uint32 `protobuf:"varint,1,opt,name=added,proto3" json:"added,omitempty"`
-	// Entries that existed with other values.
+	// Entries that already existed and were given new values.
 	Updated uint32 `protobuf:"varint,2,opt,name=updated,proto3" json:"updated,omitempty"`
 	// Entries that were deleted.
 	Deleted uint32 `protobuf:"varint,3,opt,name=deleted,proto3" json:"deleted,omitempty"`
@@ -260,7 +259,7 @@ func (x *MqttUser) GetRules() uint32 {
 	return 0
 }
 
-// AclRule gives access to the topics that a filter matches.
+// An AclRule gives access to the topics that match a topic filter.
 type AclRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user. The field is empty if all_clients is set.
@@ -340,9 +339,9 @@ type AddUserRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The password. The cluster stores only its hash.
+	// The password. The cluster stores only a hash of the password.
 	Password string `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
-	// Report the change without making it.
+	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -450,9 +449,9 @@ type SetPasswordRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The password. The cluster stores only its hash.
+	// The password. The cluster stores only a hash of the password.
 	Password string `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
-	// Report the change without making it.
+	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -560,7 +559,7 @@ type DeleteUserRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Report the change without making it.
+	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -784,7 +783,7 @@ type ImportUsersRequest struct {
 	PasswordFile []byte `protobuf:"bytes,1,opt,name=password_file,json=passwordFile,proto3" json:"password_file,omitempty"`
 	// An ACL file in the format of VerneMQ or mosquitto.
 	AclFile []byte `protobuf:"bytes,2,opt,name=acl_file,json=aclFile,proto3" json:"acl_file,omitempty"`
-	// Report the change without making it.
+	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -891,8 +890,8 @@ func (x *ImportUsersResponse) GetReport() *ChangeReport {
 // `all_clients`.
 type AddRuleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The user that the rule applies to. This may also be a user that another
-	// plugin authenticates.
+	// The user that the rule applies to. The user does not have to be stored in the cluster, and may
+	// be authenticated by another plugin.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// If true, the rule applies to all clients, including those without a user name.
 	AllClients bool `protobuf:"varint,2,opt,name=all_clients,json=allClients,proto3" json:"all_clients,omitempty"`
@@ -902,7 +901,7 @@ type AddRuleRequest struct {
 	// The access that the rule grants: read (subscribe), write (publish) or
 	// readwrite.
 	Access string `protobuf:"bytes,4,opt,name=access,proto3" json:"access,omitempty"`
-	// Report the change without making it.
+	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1029,7 +1028,7 @@ type DeleteRuleRequest struct {
 	AllClients bool `protobuf:"varint,2,opt,name=all_clients,json=allClients,proto3" json:"all_clients,omitempty"`
 	// The topic filter, exactly as it was added.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Report the change without making it.
+	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1346,19 +1345,19 @@ type CheckAccessResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A rule allows the operation.
 	Allowed bool `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	// The plugin that has the rule. The field is empty if no rule allows the
+	// The plugin whose ACL rule allows the operation. The field is empty if no rule allows the
 	// operation.
 	Plugin string `protobuf:"bytes,2,opt,name=plugin,proto3" json:"plugin,omitempty"`
-	// The rule. The field is absent if there is none.
+	// The rule that allows the operation. The field is absent if there is no such rule.
 	Rule *AclRule `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
 	// Path of the ACL file that contains the rule. The field is empty if the rule
 	// is not from a file.
 	File string `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
 	// Line number of the rule in the ACL file.
 	Line uint32 `protobuf:"varint,5,opt,name=line,proto3" json:"line,omitempty"`
-	// Plugins that this call does not check, such as webhooks. The broker also
-	// asks these plugins when a real client publishes or subscribes, so the real
-	// result may differ.
+	// Plugins that this call does not check, such as webhooks. When a real client publishes or
+	// subscribes, the broker also asks these plugins. The client may therefore get a different result
+	// than this call reports.
 	UncheckedPlugins []string `protobuf:"bytes,6,rep,name=unchecked_plugins,json=uncheckedPlugins,proto3" json:"unchecked_plugins,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

@@ -34,69 +34,75 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// UserService manages the MQTT users and ACL rules that the cluster stores in
-// its metadata. A change is in effect on every reachable node when the call
-// returns. Every call is safe to repeat. Calls that change something fail with
-// NO_QUORUM if the node cannot reach a majority of the cluster. Changes also
-// fail, with VERSION_MISMATCH, while any node runs an older version of the
-// broker.
+// UserService manages the MQTT users and ACL rules that the cluster stores in its metadata. A
+// change is in effect on every reachable node when the call returns. Every call is safe to repeat.
+// Calls that change something fail with NO_QUORUM if the node cannot reach a majority of the
+// cluster. While any node runs an older version of the broker, calls that change something fail
+// with VERSION_MISMATCH.
 type UserServiceClient interface {
 	// AddUser adds a user. If the user already exists with the same password, the
 	// call changes nothing.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), ALREADY_EXISTS (USER_EXISTS), RESOURCE_EXHAUSTED
-	// (LIMIT_REACHED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ALREADY_EXISTS, with the error reason USER_EXISTS
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	AddUser(ctx context.Context, in *AddUserRequest, opts ...grpc.CallOption) (*AddUserResponse, error)
 	// SetPassword changes the password of a user. Connected clients stay
 	// connected.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (USER_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason USER_UNKNOWN
 	SetPassword(ctx context.Context, in *SetPasswordRequest, opts ...grpc.CallOption) (*SetPasswordResponse, error)
 	// DeleteUser deletes a user and the user's rules, and disconnects the user's
 	// clients. If the user does not exist, the call changes nothing.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT. The error reason is then
+	// MISSING_ARGUMENT or INVALID_ARGUMENT.
 	DeleteUser(ctx context.Context, in *DeleteUserRequest, opts ...grpc.CallOption) (*DeleteUserResponse, error)
 	// ShowUsers lists users by name, without their password hashes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowUsers(ctx context.Context, in *ShowUsersRequest, opts ...grpc.CallOption) (*ShowUsersResponse, error)
-	// ImportUsers adds the entries of a password file and an ACL file. Either all
-	// entries are added or none. Imported entries replace existing users and
-	// rules that have the same names. The import deletes nothing. Send the files
-	// in chunks of less than 1 MiB. Set dry_run in the first message of the
-	// stream.
+	// ImportUsers adds the entries of a password file and an ACL file. The import is atomic: it adds
+	// either all entries or none of them. Imported entries replace existing users and rules that have
+	// the same names. The import deletes nothing. Send the files in chunks of less than 1 MiB. Set
+	// dry_run in the first message of the stream.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT, INVALID_FILE), RESOURCE_EXHAUSTED (LIMIT_REACHED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT, INVALID_ARGUMENT or INVALID_FILE
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	ImportUsers(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportUsersRequest, ImportUsersResponse], error)
 	// AddRule adds an ACL rule. If a rule for the same user and topic exists, the
 	// call replaces the access type of that rule.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	AddRule(ctx context.Context, in *AddRuleRequest, opts ...grpc.CallOption) (*AddRuleResponse, error)
 	// DeleteRule deletes an ACL rule. Connected clients lose the subscriptions
 	// that the rule allowed, unless another rule or plugin also allows them. The
 	// call changes nothing if there is no such rule.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT. The error reason is then
+	// MISSING_ARGUMENT or INVALID_ARGUMENT.
 	DeleteRule(ctx context.Context, in *DeleteRuleRequest, opts ...grpc.CallOption) (*DeleteRuleResponse, error)
 	// ShowRules lists ACL rules by user and topic. Rules that apply to all
 	// clients come first.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowRules(ctx context.Context, in *ShowRulesRequest, opts ...grpc.CallOption) (*ShowRulesResponse, error)
 	// CheckAccess reports whether a client may publish or subscribe, and which
 	// rule allows it. The call checks both the ACL rules stored in the cluster
 	// and the ACL file of the node.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT. The error reason is then
+	// MISSING_ARGUMENT or INVALID_ARGUMENT.
 	CheckAccess(ctx context.Context, in *CheckAccessRequest, opts ...grpc.CallOption) (*CheckAccessResponse, error)
 }
 
@@ -205,69 +211,75 @@ func (c *userServiceClient) CheckAccess(ctx context.Context, in *CheckAccessRequ
 // All implementations must embed UnimplementedUserServiceServer
 // for forward compatibility.
 //
-// UserService manages the MQTT users and ACL rules that the cluster stores in
-// its metadata. A change is in effect on every reachable node when the call
-// returns. Every call is safe to repeat. Calls that change something fail with
-// NO_QUORUM if the node cannot reach a majority of the cluster. Changes also
-// fail, with VERSION_MISMATCH, while any node runs an older version of the
-// broker.
+// UserService manages the MQTT users and ACL rules that the cluster stores in its metadata. A
+// change is in effect on every reachable node when the call returns. Every call is safe to repeat.
+// Calls that change something fail with NO_QUORUM if the node cannot reach a majority of the
+// cluster. While any node runs an older version of the broker, calls that change something fail
+// with VERSION_MISMATCH.
 type UserServiceServer interface {
 	// AddUser adds a user. If the user already exists with the same password, the
 	// call changes nothing.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), ALREADY_EXISTS (USER_EXISTS), RESOURCE_EXHAUSTED
-	// (LIMIT_REACHED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ALREADY_EXISTS, with the error reason USER_EXISTS
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	AddUser(context.Context, *AddUserRequest) (*AddUserResponse, error)
 	// SetPassword changes the password of a user. Connected clients stay
 	// connected.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (USER_UNKNOWN).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason USER_UNKNOWN
 	SetPassword(context.Context, *SetPasswordRequest) (*SetPasswordResponse, error)
 	// DeleteUser deletes a user and the user's rules, and disconnects the user's
 	// clients. If the user does not exist, the call changes nothing.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT. The error reason is then
+	// MISSING_ARGUMENT or INVALID_ARGUMENT.
 	DeleteUser(context.Context, *DeleteUserRequest) (*DeleteUserResponse, error)
 	// ShowUsers lists users by name, without their password hashes.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowUsers(context.Context, *ShowUsersRequest) (*ShowUsersResponse, error)
-	// ImportUsers adds the entries of a password file and an ACL file. Either all
-	// entries are added or none. Imported entries replace existing users and
-	// rules that have the same names. The import deletes nothing. Send the files
-	// in chunks of less than 1 MiB. Set dry_run in the first message of the
-	// stream.
+	// ImportUsers adds the entries of a password file and an ACL file. The import is atomic: it adds
+	// either all entries or none of them. Imported entries replace existing users and rules that have
+	// the same names. The import deletes nothing. Send the files in chunks of less than 1 MiB. Set
+	// dry_run in the first message of the stream.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT, INVALID_FILE), RESOURCE_EXHAUSTED (LIMIT_REACHED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT, INVALID_ARGUMENT or INVALID_FILE
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	ImportUsers(grpc.ClientStreamingServer[ImportUsersRequest, ImportUsersResponse]) error
 	// AddRule adds an ACL rule. If a rule for the same user and topic exists, the
 	// call replaces the access type of that rule.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), RESOURCE_EXHAUSTED (LIMIT_REACHED).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	AddRule(context.Context, *AddRuleRequest) (*AddRuleResponse, error)
 	// DeleteRule deletes an ACL rule. Connected clients lose the subscriptions
 	// that the rule allowed, unless another rule or plugin also allows them. The
 	// call changes nothing if there is no such rule.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT. The error reason is then
+	// MISSING_ARGUMENT or INVALID_ARGUMENT.
 	DeleteRule(context.Context, *DeleteRuleRequest) (*DeleteRuleResponse, error)
 	// ShowRules lists ACL rules by user and topic. Rules that apply to all
 	// clients come first.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowRules(context.Context, *ShowRulesRequest) (*ShowRulesResponse, error)
 	// CheckAccess reports whether a client may publish or subscribe, and which
 	// rule allows it. The call checks both the ACL rules stored in the cluster
 	// and the ACL file of the node.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT).
+	// The call can fail with the status code INVALID_ARGUMENT. The error reason is then
+	// MISSING_ARGUMENT or INVALID_ARGUMENT.
 	CheckAccess(context.Context, *CheckAccessRequest) (*CheckAccessResponse, error)
 	mustEmbedUnimplementedUserServiceServer()
 }

@@ -684,9 +684,8 @@ func (x *ResetWebhookCacheStatsResponse) GetEffect() *Effect {
 	return nil
 }
 
-// ClearWebhookCacheRequest selects the cached responses to delete. The request
-// can select all responses, or only the responses for a given user name, client
-// id, or both.
+// ClearWebhookCacheRequest selects the cached responses to delete. The request can select all
+// responses. It can also limit the selection by user name, by client id, or by both.
 type ClearWebhookCacheRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// User name.
@@ -759,7 +758,7 @@ func (x *ClearWebhookCacheRequest) GetDryRun() bool {
 	return false
 }
 
-// NodeWebhookCache reports how the cache was cleared on one node.
+// NodeWebhookCache is the result of clearing the cache on one node.
 type NodeWebhookCache struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.

@@ -31,43 +31,46 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// WebhookService lists and changes the HTTP endpoints of the plugin
-// vmq_webhooks, and manages the cache of their responses. The endpoints belong
-// to the node that handles the call. Endpoints that are registered through this
-// service are lost when the broker restarts. To register an endpoint
-// permanently, add it to the configuration file.
+// WebhookService lists and changes the HTTP endpoints of the plugin vmq_webhooks, and manages the
+// cache of their responses. Each node has its own endpoints, and a call applies to the endpoints of
+// the node that handles it. Endpoints that are registered through this service are lost when the
+// broker restarts. To register an endpoint permanently, add it to the configuration file.
 type WebhookServiceClient interface {
 	// ShowWebhooks returns the endpoints.
 	//
-	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
+	// The call can fail with the status code FAILED_PRECONDITION and the error reason PLUGIN_OFF.
 	ShowWebhooks(ctx context.Context, in *ShowWebhooksRequest, opts ...grpc.CallOption) (*ShowWebhooksResponse, error)
 	// RegisterWebhook adds an endpoint to a hook. The new endpoint is called
 	// after the hook's existing endpoints.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), ALREADY_EXISTS (WEBHOOK_EXISTS), FAILED_PRECONDITION
-	// (PLUGIN_OFF).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ALREADY_EXISTS, with the error reason WEBHOOK_EXISTS
+	//   - FAILED_PRECONDITION, with the error reason PLUGIN_OFF
 	RegisterWebhook(ctx context.Context, in *RegisterWebhookRequest, opts ...grpc.CallOption) (*RegisterWebhookResponse, error)
 	// DeregisterWebhook removes an endpoint from a hook.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (WEBHOOK_UNKNOWN), FAILED_PRECONDITION
-	// (PLUGIN_OFF).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason WEBHOOK_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason PLUGIN_OFF
 	DeregisterWebhook(ctx context.Context, in *DeregisterWebhookRequest, opts ...grpc.CallOption) (*DeregisterWebhookResponse, error)
 	// ShowWebhookCache returns statistics of the response cache.
 	//
-	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
+	// The call can fail with the status code FAILED_PRECONDITION and the error reason PLUGIN_OFF.
 	ShowWebhookCache(ctx context.Context, in *ShowWebhookCacheRequest, opts ...grpc.CallOption) (*ShowWebhookCacheResponse, error)
 	// ResetWebhookCacheStats resets the hit and miss counters to zero. Cached
 	// responses are kept.
 	//
-	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
+	// The call can fail with the status code FAILED_PRECONDITION and the error reason PLUGIN_OFF.
 	ResetWebhookCacheStats(ctx context.Context, in *ResetWebhookCacheStatsRequest, opts ...grpc.CallOption) (*ResetWebhookCacheStatsResponse, error)
 	// ClearWebhookCache deletes cached responses on all nodes, so that the
 	// endpoints are called again. Existing connections and subscriptions are not
 	// affected.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ClearWebhookCache(ctx context.Context, in *ClearWebhookCacheRequest, opts ...grpc.CallOption) (*ClearWebhookCacheResponse, error)
 }
 
@@ -143,43 +146,46 @@ func (c *webhookServiceClient) ClearWebhookCache(ctx context.Context, in *ClearW
 // All implementations must embed UnimplementedWebhookServiceServer
 // for forward compatibility.
 //
-// WebhookService lists and changes the HTTP endpoints of the plugin
-// vmq_webhooks, and manages the cache of their responses. The endpoints belong
-// to the node that handles the call. Endpoints that are registered through this
-// service are lost when the broker restarts. To register an endpoint
-// permanently, add it to the configuration file.
+// WebhookService lists and changes the HTTP endpoints of the plugin vmq_webhooks, and manages the
+// cache of their responses. Each node has its own endpoints, and a call applies to the endpoints of
+// the node that handles it. Endpoints that are registered through this service are lost when the
+// broker restarts. To register an endpoint permanently, add it to the configuration file.
 type WebhookServiceServer interface {
 	// ShowWebhooks returns the endpoints.
 	//
-	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
+	// The call can fail with the status code FAILED_PRECONDITION and the error reason PLUGIN_OFF.
 	ShowWebhooks(context.Context, *ShowWebhooksRequest) (*ShowWebhooksResponse, error)
 	// RegisterWebhook adds an endpoint to a hook. The new endpoint is called
 	// after the hook's existing endpoints.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), ALREADY_EXISTS (WEBHOOK_EXISTS), FAILED_PRECONDITION
-	// (PLUGIN_OFF).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ALREADY_EXISTS, with the error reason WEBHOOK_EXISTS
+	//   - FAILED_PRECONDITION, with the error reason PLUGIN_OFF
 	RegisterWebhook(context.Context, *RegisterWebhookRequest) (*RegisterWebhookResponse, error)
 	// DeregisterWebhook removes an endpoint from a hook.
 	//
-	// Status codes (and error reasons): INVALID_ARGUMENT (MISSING_ARGUMENT,
-	// INVALID_ARGUMENT), NOT_FOUND (WEBHOOK_UNKNOWN), FAILED_PRECONDITION
-	// (PLUGIN_OFF).
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason WEBHOOK_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason PLUGIN_OFF
 	DeregisterWebhook(context.Context, *DeregisterWebhookRequest) (*DeregisterWebhookResponse, error)
 	// ShowWebhookCache returns statistics of the response cache.
 	//
-	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
+	// The call can fail with the status code FAILED_PRECONDITION and the error reason PLUGIN_OFF.
 	ShowWebhookCache(context.Context, *ShowWebhookCacheRequest) (*ShowWebhookCacheResponse, error)
 	// ResetWebhookCacheStats resets the hit and miss counters to zero. Cached
 	// responses are kept.
 	//
-	// Status codes (and error reasons): FAILED_PRECONDITION (PLUGIN_OFF).
+	// The call can fail with the status code FAILED_PRECONDITION and the error reason PLUGIN_OFF.
 	ResetWebhookCacheStats(context.Context, *ResetWebhookCacheStatsRequest) (*ResetWebhookCacheStatsResponse, error)
 	// ClearWebhookCache deletes cached responses on all nodes, so that the
 	// endpoints are called again. Existing connections and subscriptions are not
 	// affected.
 	//
-	// This call has no status codes of its own.
+	// This call can fail only with the general errors that apply to every call.
 	ClearWebhookCache(context.Context, *ClearWebhookCacheRequest) (*ClearWebhookCacheResponse, error)
 	mustEmbedUnimplementedWebhookServiceServer()
 }
