@@ -345,7 +345,7 @@ func TestREST(t *testing.T) {
 		{"POST", "/sessions/c%2F1/disconnect", `{"cleanup":true}`, 200, "disconnected:true"},
 		{"POST", "/sessions/disconnect", `{"client_ids":["c/2","nobody"]}`, 200, "unknown_client_ids:[nobody]"},
 		{"POST", "/sessions/c%2F3/subscriptions", `{"topic":"a/#","qos":1}`, 200, "existed:false"},
-		{"DELETE", "/sessions/c%2F3/subscriptions?topic=a/%23", "", 200, "map[]"},
+		{"DELETE", "/sessions/c%2F3/subscriptions?topic=a/%23", "", 200, "subscriptions_removed:1"},
 		{"DELETE", "/sessions/c%2F3/subscriptions?topic=a/%23", "", 404, "code:SUBSCRIPTION_UNKNOWN"},
 		{"GET", "/node", "", 200, "started_at:"},
 		{"GET", "/settings?keys=max_inflight_messages", "", 200, "max_inflight_messages"},

@@ -57,7 +57,7 @@ func TestAdminCertificatesAreReadAgain(t *testing.T) {
 	if err := b.reloadSecrets(); err == nil || !strings.Contains(err.Error(), "admin.certfile") || string(served()) != string(second.Certificate[0]) {
 		t.Errorf("a broken file: %v", err)
 	}
-	failures, err := b.adminConfig(nil).Certificates.Reload(t.Context())
+	_, failures, err := b.adminConfig(nil).Certificates.Reload(t.Context(), false)
 	if err != nil || len(failures) != 1 || failures[0].GetFile() != "admin.certfile" {
 		t.Error(failures, err)
 	}

@@ -239,7 +239,7 @@ func TestWebhooksOff(t *testing.T) {
 	if e, ok := errors.AsType[*apierror.Error](err); !ok || e.Reason != pb.ErrorReason_ERROR_REASON_PLUGIN_OFF {
 		t.Errorf("%v", err)
 	}
-	if n, err := b.adminConfig(nil).Webhooks.ClearCache(t.Context(), "", ""); n != 0 || err != nil {
+	if n, err := b.adminConfig(nil).Webhooks.ClearCache(t.Context(), "", "", false); n != 0 || err != nil {
 		t.Errorf("%d, %v", n, err)
 	}
 }
