@@ -250,7 +250,7 @@ func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 			return err
 		}
 		failed = append(failed, name+" ("+explain(err, f.Name).Message+")")
-		if first == nil || ExitCode(first) == ExitUnreachable {
+		if first == nil || ExitCode(first) == ExitUnreachable && ExitCode(err) != ExitUnreachable {
 			first = err
 		}
 	}

@@ -44,7 +44,7 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesReques
 		Use:   "show",
 		Short: "Count lost messages by reason, client, topic or node",
 		Long: "Counts the messages that all nodes have lost during the last hour. Use --since to choose another\n" +
-			"period, up to 24h. The output has one row for each of the clients or topics that lost the most\n" +
+			"period, up to 24h. The output ranks clients or topics by their number of lost\n" +
 			"messages. The last row adds up the remaining losses. The counts are kept in memory, so they are\n" +
 			"reset when a node restarts.",
 		Example: "  mqadmin losses show\n" +

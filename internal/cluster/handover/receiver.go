@@ -39,8 +39,8 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 		moved: cfg.Metrics.Counter("cluster_messages_moved", "Queued messages that this node fetched from other nodes when "+
 			"sessions moved to this node."),
 		failures: cfg.Metrics.Counter("cluster_move_errors", "Failed attempts to fetch the queue of a session from another node. Failed attempts are retried."),
-		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Clients that were told that they have no stored session "+
-			"(session present = 0), although the session still exists. "+
+		forgotten: cfg.Metrics.Counter("cluster_sessions_forgotten", "Number of times that a client got session present = 0 "+
+			"although its session exists. "+
 			"This happens when two nodes that previously held the session both fail to hand over the session's in-flight messages."),
 	}
 	r.opened = sync.NewCond(&r.mu)

@@ -69,7 +69,7 @@ func parseHash(s string) (hash, error) {
 	case len(f) == 5 && f[0] == "" && f[1] == "7":
 		n, err := strconv.Atoi(f[2])
 		if err != nil || n < 1 || n > maxIterations {
-			return hash{}, fmt.Errorf("iterations: expected 1 to %d", maxIterations)
+			return hash{}, fmt.Errorf("the number of iterations must be between 1 and %d", maxIterations)
 		}
 		h := hash{slow: n > 200, derive: func(password, salt []byte, size int) ([]byte, error) {
 			return pbkdf2.Key(sha512.New, string(password), salt, n, size)

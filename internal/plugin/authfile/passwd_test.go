@@ -141,7 +141,7 @@ func TestPasswdErrors(t *testing.T) {
 		{"u:", "f:2: not a password hash"},
 		{"u:$6$###$eA==", "f:2: salt"},
 		{"u:$6$$eA==", "f:2: salt"},
-		{"u:$6$c2FsdA==$eA==", "f:2: hash"},
+		{"u:$6$c2FsdA==$eA==", "f:2: the hash must be"},
 		{"u:$6$c2FsdA==$" + base64.StdEncoding.EncodeToString(make([]byte, 32)), "f:2: the hash has 32 bytes, but it must have 64"},
 		{"u:$7$0$c2FsdA==$eA==", "f:2: the number of iterations"},
 		{"u:$7$99999999$c2FsdA==$eA==", "f:2: the number of iterations"},

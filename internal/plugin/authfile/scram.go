@@ -95,7 +95,7 @@ func parseSCRAM(s string) (hash, error) {
 		return hash{}, errSCRAM
 	}
 	if err != nil || n < 1 || n > maxIterations {
-		return hash{}, fmt.Errorf("iterations: expected 1 to %d", maxIterations)
+		return hash{}, fmt.Errorf("the number of iterations must be between 1 and %d", maxIterations)
 	}
 	v := &verifier{iterations: n}
 	h := hash{slow: n > 200, scram: v, derive: func(password, salt []byte, _ int) ([]byte, error) {

@@ -161,7 +161,7 @@ func TestWhatCannotBeUsedIsTold(t *testing.T) {
 	for _, x := range []struct{ publish, want string }{
 		{`["a/b"]`, "publish_acl[0]: expected an object"},
 		{`[{"topic":"a"}]`, "publish_acl[0].pattern: expected a string"},
-		{`[{"pattern":"a/#/b"}]`, "publish_acl[0].pattern: # must be"},
+		{`[{"pattern":"a/#/b"}]`, "publish_acl[0].pattern: the wildcard # must be"},
 		{`[{"pattern":"a","max_qos":"1"}]`, "publish_acl[0].max_qos: expected a number"},
 		{`[{"pattern":"a","max_qos":3}]`, "publish_acl[0].max_qos: expected a number from 0 to 2"},
 		{`[{"pattern":"a","maxqos":1}]`, `unknown key "maxqos"`},
