@@ -183,7 +183,7 @@ func (x *CloseSessionsRequest) GetLocalOnly() bool {
 	return false
 }
 
-// CloseSessionsResponse is a progress report or the result.
+// CloseSessionsResponse carries either a progress report or the final result.
 type CloseSessionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The content of the message.

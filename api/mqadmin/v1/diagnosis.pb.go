@@ -135,7 +135,7 @@ func (x *ProfileNodeRequest) GetDuration() *durationpb.Duration {
 	return nil
 }
 
-// ProfileNodeResponse is the next part of the file.
+// ProfileNodeResponse carries the next part of the file.
 type ProfileNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next bytes of the file.
@@ -228,7 +228,7 @@ func (x *ReportNodeRequest) GetCpuDuration() *durationpb.Duration {
 	return nil
 }
 
-// ReportNodeResponse is the next part of the archive.
+// ReportNodeResponse carries the next part of the archive.
 type ReportNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next bytes of the file.

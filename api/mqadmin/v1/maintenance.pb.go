@@ -336,7 +336,7 @@ func (x *DrainNodeRequest) GetDryRun() bool {
 	return false
 }
 
-// DrainNodeResponse is a progress report or the result.
+// DrainNodeResponse carries either a progress report or the final result.
 type DrainNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The content of the message.
@@ -562,7 +562,7 @@ func (x *RemoveNodeRequest) GetDryRun() bool {
 	return false
 }
 
-// RemoveNodeResponse is a progress report or the result.
+// RemoveNodeResponse carries either a progress report or the final result.
 type RemoveNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The content of the message.
@@ -963,7 +963,7 @@ func (x *RebalanceStep) GetRedirect() string {
 	return ""
 }
 
-// RebalanceClusterResponse is a progress report or the result.
+// RebalanceClusterResponse carries either a progress report or the final result.
 type RebalanceClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The content of the message.
