@@ -317,7 +317,7 @@ func interruptRestore(c *simulation.Cluster, file []byte, coordinator, victim *s
 		c.T.Error("a client was accepted during an unfinished restore")
 	}
 	_, _, err := trySave(victim, false)
-	expectReason(c.T, err, pb.ErrorReason_ERROR_REASON_RESTORE_UNFINISHED, "unfinished")
+	expectReason(c.T, err, pb.ErrorReason_ERROR_REASON_RESTORE_UNFINISHED, "restore has finished")
 }
 
 func TestInterruptedRestore(t *testing.T) {
