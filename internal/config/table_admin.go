@@ -125,7 +125,7 @@ func adminSettings() []Setting {
 		},
 		{
 			Key: "admin.max_connections", Type: TypeInt, Min: 1, Max: 1 << 20, Default: "1000",
-			Doc: "The maximum number of connections to admin.socket. The same limit applies separately to admin.listener. Further connections wait.",
+			Doc: "The maximum number of admin API connections. admin.socket and admin.listener may each have this many. Further connections wait.",
 		},
 		{
 			Key: "admin.max_failed_logins", Type: TypeInt, Min: 0, Max: 1 << 20, Default: "10",
