@@ -26,7 +26,7 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"and has applied the latest metadata changes. A node also counts as catching up until it has received\n" +
 			"all messages that other nodes stored on disk for it. In a cluster of one or two nodes, it is never\n" +
 			"safe to stop a node.\n\n" +
-			"The command does not prevent others from stopping another node at the same moment, so check and stop\n" +
+			"The check reserves nothing, so two checks at the same time can both succeed. Therefore, stop\n" +
 			"only one node at a time.",
 		Example: "  mqadmin node safe-to-stop\n  mqadmin node safe-to-stop --wait --timeout 5m",
 		Args:    kv.NoWords,
