@@ -165,7 +165,7 @@ func (s *service) Pull(ctx context.Context, req *clusterpb.PullRequest) (*cluste
 	if s.c.cfg.Meta.IsGivenUp() { // only the cluster that was recovered without this node may have the queue
 		remote, own := caller(ctx), s.c.cfg.Port.Identity()
 		if remote.Cluster != own.Cluster || remote.Generation.Number <= own.Generation.Number {
-			return nil, status.Errorf(codes.PermissionDenied, "this node was removed by a forced recovery, and node %s does not belong to the recovered cluster",
+			return nil, status.Errorf(codes.PermissionDenied, "node %s may not fetch messages, because it is not a member of the recovered cluster",
 				remote.Name)
 		}
 		return s.c.sender.HandOverGivenUp(ctx, req, s.c.cfg.Meta.IsGivenUp)

@@ -153,7 +153,7 @@ func encodeSpoolRecord(e queuedFrame) []byte {
 // spooledType returns the frame type of a record.
 func spooledType(s Spooled) (byte, error) {
 	if len(s.Frame) < 2 || !carriesFrame(s.Frame[0]) {
-		return 0, fmt.Errorf("record %d in the disk buffer (spool) for another node has an unknown format", s.Seq)
+		return 0, fmt.Errorf("the disk buffer (spool) has an entry in an unknown format (number %d)", s.Seq)
 	}
 	return s.Frame[0], nil
 }
