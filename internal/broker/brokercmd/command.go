@@ -95,8 +95,8 @@ func (c *command) root() *cobra.Command {
 		Short: "Clustered MQTT broker",
 		Long: "A clustered broker for MQTT 3.1, 3.1.1 and 5.0.\n\n" +
 			"Without --config, the broker reads " + installedConfig + " if that file exists.\n" +
-			"If the file does not exist, the broker runs with its default settings. The flags --data-dir and\n" +
-			"--run-dir also make the broker ignore that file. With the default settings, the broker accepts\n" +
+			"If the file does not exist, the broker runs with its default settings. If you give --data-dir or\n" +
+			"--run-dir, the broker does not read that file. With the default settings, the broker accepts\n" +
 			"connections from this machine only, and its data directory is ./data.",
 		Example:       "  " + c.name + " start\n  " + c.name + " console --config broker.conf",
 		SilenceUsage:  true,

@@ -18,9 +18,9 @@ import (
 // New returns the command "api-key".
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("api-key", "Create, list and revoke API keys",
-		"An API key with the scope mgmt grants access to the admin API over TLS. A key with another scope\n"+
-			"grants access to one group of HTTP endpoints, such as the metrics. The cluster stores only a hash of\n"+
-			"each key, so a key is shown only once, when it is created.",
+		"An API key with the scope mgmt grants access to the admin API over TLS. A key with a scope other\n"+
+			"than mgmt grants access to one group of HTTP endpoints, such as the metrics. The cluster stores only\n"+
+			"a hash of each key, so a key is shown only once, when it is created.",
 		"  mqadmin api-key show",
 		newCreate(f, nil), newAdd(f, nil), newDelete(f, nil), newShow(f, nil))
 }
@@ -74,11 +74,11 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 		Use:   "create",
 		Short: "Create a random API key and print it",
 		Long: "Creates a random API key and prints it. The key cannot be shown again.\n\n" +
-			"By default, a key has the scope mgmt and the role admin, as in VerneMQ. Such a key allows every\n" +
-			"command on the admin listener. Give each key the lowest role that it needs, and set an expiry time.\n" +
-			"Keys with other scopes grant access to HTTP endpoints, such as the metrics. The argument expires=\n" +
-			"takes either a duration, such as 30d, or a timestamp. A timestamp is read as local time, unless it\n" +
-			"ends with Z or a UTC offset.\n\n" +
+			"By default, a key has the scope mgmt and the role admin, as in VerneMQ. A key with this scope and\n" +
+			"role can run every command through the admin listener. Give each key the lowest role that it needs,\n" +
+			"and set an expiry time. Keys with a scope other than mgmt grant access to HTTP endpoints, such as\n" +
+			"the metrics. The argument expires= takes either a duration, such as 30d, or a timestamp. A timestamp\n" +
+			"is read as local time, unless it ends with Z or a UTC offset.\n\n" +
 			"Each call creates a new key, even if a key with that name exists. You can therefore create a\n" +
 			"replacement before you revoke the old key.",
 		Example: "  mqadmin api-key create\n" +

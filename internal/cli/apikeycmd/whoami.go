@@ -17,11 +17,11 @@ func NewWhoami(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "whoami",
 		Short: "Show your name and role as the broker sees them",
-		Long: "Prints the name under which the audit log records your commands, and your role. If you use an API\n" +
-			"key that expires, the command also prints the expiry time. The command exits with code 4 if the\n" +
+		Long: "Prints your name and your role. The audit log records your commands under this name. If you use an\n" +
+			"API key that expires, the command also prints the expiry time. The command exits with code 4 if the\n" +
 			"broker rejects your credentials, or if you have no role.\n\n" +
 			"The answer always comes from the node that mqadmin is connected to, because that node checks your\n" +
-			"credentials. The flag --node does not change this.",
+			"credentials. You cannot select a different node with --node.",
 		Example: "  mqadmin whoami\n  mqadmin whoami --jq .caller_role",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return showIdentity(cmd.Context(), f) },

@@ -22,14 +22,15 @@ func newRestore(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore {FILE | --cancel}",
 		Short: "Load a backup file into a cluster without sessions",
-		Long: "Loads a file from \"backup\" into a cluster of any size, and spreads the sessions over its nodes. The\n" +
-			"cluster must have no sessions, and all its nodes must be running. Retained messages, users, ACL rules,\n" +
-			"bans, API keys and settings are added to those of the cluster. If FILE is -, the command reads\n" +
-			"standard input. It needs the admin role.\n\n" +
-			"The whole file is checked first, so a damaged file changes nothing. The cluster then refuses clients\n" +
-			"until the restore has finished. If the restore is interrupted, run the command again, or give up\n" +
-			"with --cancel. A client receives a restored message again if the message was delivered after the\n" +
-			"backup was made.",
+		Long: "Restores a file that the \"backup\" command wrote, and spreads the sessions over the nodes of the\n" +
+			"cluster. The cluster can have any number of nodes. The cluster must have no sessions, and all its\n" +
+			"nodes must be running. The command adds the backup's retained messages, users, ACL rules, bans, API\n" +
+			"keys and settings to the data that the cluster already has. If FILE is -, the command reads standard\n" +
+			"input. The command needs the admin role.\n\n" +
+			"The whole file is checked first, so a damaged file changes nothing. After the file has been checked,\n" +
+			"the cluster refuses clients until the restore has finished. If the restore is interrupted, run the\n" +
+			"command again, or give up with --cancel. If a message in the backup was delivered after the backup\n" +
+			"was made, the client receives that message a second time after the restore.",
 		Example: "  mqadmin restore cluster.backup --dry-run\n  mqadmin restore cluster.backup\n  mqadmin restore --cancel",
 		Args: func(cmd *cobra.Command, words []string) error {
 			switch {

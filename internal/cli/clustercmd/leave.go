@@ -38,9 +38,10 @@ func newLeave(f *command.Factory, runF func(context.Context, leaveOptions) error
 			"and stops.\n\n" +
 			"If the node is unreachable, it is removed from the cluster permanently, even without -k. The other\n" +
 			"nodes take over the durable sessions of the removed node.\n\n" +
-			"If the cluster has permanently lost its majority, use --accept-risk=quorum-loss. With that flag, the\n" +
-			"command shows which data may be lost, and then removes all unreachable nodes. If a removed node\n" +
-			"comes back, it refuses clients until it joins the cluster again.",
+			"If the cluster has permanently lost its majority, use --accept-risk=quorum-loss. With\n" +
+			"--accept-risk=quorum-loss, the command shows which data may be lost, and then removes all\n" +
+			"unreachable nodes. If a removed node comes back, it refuses clients until it joins the cluster\n" +
+			"again.",
 		Example: "  mqadmin cluster leave\n" +
 			"  mqadmin cluster leave node=VerneMQ@192.168.100.124\n" +
 			"  mqadmin cluster leave node=VerneMQ@192.168.100.124 -k -i 5 -t 60\n" +

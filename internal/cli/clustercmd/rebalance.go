@@ -18,10 +18,11 @@ func newRebalance(f *command.Factory) *cobra.Command {
 		Use:   "rebalance",
 		Short: "Even out the number of clients on the nodes",
 		Long: "Spreads the clients evenly over the nodes. The command disconnects randomly chosen clients from the\n" +
-			"nodes that have too many, and waits for these clients to reconnect. The command repeats this step\n" +
-			"until every node has about the average number of clients. The flag --tolerance sets the allowed\n" +
-			"difference. No client is disconnected twice. The broker publishes the will messages of the\n" +
-			"disconnected clients. Nodes that are down or cordoned are ignored.\n\n" +
+			"nodes that have too many, and waits for these clients to reconnect. The command keeps disconnecting\n" +
+			"clients until every node has about the average number of clients. The flag --tolerance sets how far\n" +
+			"a node's number of clients may differ from the average. No client is disconnected twice. The broker\n" +
+			"publishes the will messages of the disconnected clients. Nodes that are down or cordoned are\n" +
+			"ignored.\n\n" +
 			"The command relies on your load balancer to send reconnecting clients to other nodes. If you have no\n" +
 			"load balancer, use --redirect, which tells MQTT 5 clients the address of a node that has too few\n" +
 			"clients. If the clients keep returning to the same nodes, the command stops and exits with code 8.\n" +

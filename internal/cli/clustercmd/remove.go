@@ -18,7 +18,7 @@ func newRemove(f *command.Factory) *cobra.Command {
 		Use:   "remove",
 		Short: "Remove a node permanently, after showing what would be lost",
 		Long: "Removes a node from the cluster permanently. The command first shows which data would be lost, and\n" +
-			"asks for confirmation. In a script, --yes is required.\n\n" +
+			"asks for confirmation. When you run the command from a script, you must confirm with --yes.\n\n" +
 			"A running node disconnects its clients, moves its queues to the other nodes, and stops. If a removed\n" +
 			"node is started again, it refuses clients until you run \"cluster join\" and \"node uncordon\" on it.\n\n" +
 			"If the node is down, the other nodes take over its durable sessions, but the messages that were\n" +

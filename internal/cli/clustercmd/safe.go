@@ -22,12 +22,12 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"exits with code 0 if the node can be stopped safely. If stopping is not safe, the command prints the\n" +
 			"reason and exits with code 8. The command changes nothing.\n\n" +
 			"A node is safe to stop if a majority of the voting nodes would still be running, and no other\n" +
-			"running node is catching up. A node counts as catching up until it is ready for clients, can vote,\n" +
-			"and has applied the latest metadata changes. A node also counts as catching up until it has received\n" +
-			"all messages that other nodes stored on disk for it. In a cluster of one or two nodes, it is never\n" +
-			"safe to stop a node.\n\n" +
-			"The check reserves nothing, so two checks at the same time can both succeed. Therefore, stop\n" +
-			"only one node at a time.",
+			"running node is catching up. A node counts as \"catching up\" until it is ready for clients, can vote,\n" +
+			"and has applied the latest metadata changes. A node also counts as \"catching up\" while other nodes\n" +
+			"still have messages on disk that are waiting to be sent to it. In a cluster of one or two nodes, it\n" +
+			"is never safe to stop a node.\n\n" +
+			"The check takes no lock, so two simultaneous checks can both succeed even if it is not safe to stop\n" +
+			"both nodes. Therefore, stop only one node at a time.",
 		Example: "  mqadmin node safe-to-stop\n  mqadmin node safe-to-stop --wait --timeout 5m",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return checkSafeToStop(cmd.Context(), f, isWaiting) },

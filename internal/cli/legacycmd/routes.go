@@ -38,8 +38,8 @@ func newRouteList(f *command.Factory, noun, use string, one bool) *cobra.Command
 		cmd.Short = "Show which nodes receive the messages of a topic"
 		cmd.Long = "Lists the topic filters that match a topic, and shows which nodes have subscribers for each filter.\n" +
 			"In a shared subscription, only one client of the group receives each message. To see the clients,\n" +
-			"use \"subscriptions list topic=<topic>\". If the argument contains wildcards, the command shows only\n" +
-			"the topic filter that is identical to the argument."
+			"use \"subscriptions list topic=<topic>\". If you give a topic filter with wildcards, the command shows\n" +
+			"only that exact filter."
 		cmd.Example = "  mqadmin " + noun + " show topic=sensors/17/temperature\n  mqadmin " + noun + " show sensors/#"
 		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic name or topic filter", Value: &topic, Required: true, Bare: true})
 		o.BindPaging(cmd, []string{"topic", "node", "group"})

@@ -25,7 +25,8 @@ import (
 
 // Grammar explains columns and filters in the help of a command.
 const Grammar = "To show a field as a column, give the field name as a flag without a value, such as --topic. To\n" +
-	"filter the rows, compare a field with a value. A row is shown if it passes all comparisons.\n\n" +
+	"filter the rows, compare a field with a value. If you give several comparisons, a row is shown only\n" +
+	"if it matches all of them.\n\n" +
 	"  field=value      equal; write field==value if the value starts with an operator\n" +
 	"  field=~regexp    contains a match of the regular expression (RE2); !~ means no match\n" +
 	"  'field!=value'   not equal; >, >=, < and <= also work and need quotes in a shell\n"

@@ -48,9 +48,10 @@ func newShow(f *command.Factory) *cobra.Command {
 		Long: "Prints the metrics of the connected node as \"type.name = value\", sorted by name. You can use * as a\n" +
 			"wildcard in a metric name. Put a name with a wildcard in quotes, so that the shell does not expand\n" +
 			"it.\n\n" +
-			"Series with the same name but different labels are added up, unless you set --aggregate=false. Label\n" +
-			"filters select the series that have all of the given label values. With --format prometheus, the\n" +
-			"command prints the same text as the /metrics endpoint and ignores --aggregate.\n\n" +
+			"Series with the same name but different labels are added up, unless you set --aggregate=false. If\n" +
+			"you give label values, the command shows only the series that have all of those values. With\n" +
+			"--format prometheus, the command prints the same text as the /metrics endpoint and ignores\n" +
+			"--aggregate.\n\n" +
 			"Use --all to print the values of each node, or --sum to print the total of all nodes. If a node does\n" +
 			"not respond, the command reports the name of the node and exits with code 3. Some gauges, such as\n" +
 			"retain_messages, count data that is replicated to every node. With --sum, replicated data is counted\n" +

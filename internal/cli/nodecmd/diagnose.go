@@ -90,7 +90,7 @@ func newReport(f *command.Factory, runF func(context.Context, diagnosis) error) 
 		Short: "Collect diagnostics for a bug report",
 		Long: "Saves an archive with diagnostics of one node and prints its file name. The archive contains the\n" +
 			"settings (without secrets), version numbers, metrics and profiles. The archive also contains the\n" +
-			"state of the cluster and of its metadata, and the last part of each log file.\n\n" +
+			"cluster state, the state of the cluster metadata, and the last part of each log file.\n\n" +
 			"Review the archive before you share it, because the logs contain client ids, user names, addresses\n" +
 			"and topics.",
 		Example: "  mqadmin node report\n" +

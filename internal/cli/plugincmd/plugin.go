@@ -146,7 +146,7 @@ func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOpt
 	cmd := &cobra.Command{
 		Use: "disable", Short: "Disable a plugin",
 		Long: "Disables a plugin until the broker stops. If you disable the last authentication or authorization\n" +
-			"plugin, the setting allow_anonymous alone decides what clients may do.",
+			"plugin, what clients may do depends only on the setting allow_anonymous.",
 		Example: "  mqadmin plugin disable --name=vmq_passwd",
 		Args:    kv.NoWords,
 	}

@@ -17,9 +17,9 @@ import (
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("context", "Save connection settings under a name",
 		"A context stores the address of a broker and the paths of your credential files, so that you do not\n"+
-			"have to type them for every command. Commands use the current context by default. Use --context to\n"+
-			"choose another context. If you specify a broker with a flag or an environment variable, mqadmin\n"+
-			"ignores the current context.\n\n"+
+			"have to type them for every command. Commands use the current context by default. To use a different\n"+
+			"context for one command, add --context. If you specify a broker with a flag or an environment\n"+
+			"variable, mqadmin ignores the current context.\n\n"+
 			"Contexts are stored in the file $XDG_CONFIG_HOME/mqadmin/config.yaml, which is\n"+
 			"~/.config/mqadmin/config.yaml by default. That file contains only the paths of keys and\n"+
 			"certificates, not their contents.",
@@ -33,12 +33,12 @@ func newAdd(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add",
 		Short: "Add or replace a context",
-		Long: "Saves the socket or address of a broker, and the paths of the credential files. The first context\n" +
-			"that you add becomes the current context. The context stores only the path of an API key file, never\n" +
-			"the key.\n\n" +
+		Long: "Saves a context, which holds the socket or address of a broker and the paths of your credential\n" +
+			"files. The first context that you add becomes the current context. The context stores only the path\n" +
+			"of an API key file, never the key.\n\n" +
 			"If a context has several addresses, mqadmin connects to the first address that accepts a connection.\n" +
-			"With several addresses, you must add --node to commands that change a single node, such as \"node\n" +
-			"stop\". Otherwise, such a command could change the wrong node.",
+			"With such a context, you must add --node to commands that change a single node, such as \"node stop\".\n" +
+			"This requirement keeps you from changing the wrong node by accident.",
 		Example: "  mqadmin context add prod address=mqtt1.example.com:8443 cacert=/etc/mq/ca.pem token-file=/etc/mq/token\n" +
 			"  mqadmin context add ha address=mqtt1.example.com:8443,mqtt2.example.com:8443 token-file=/etc/mq/token\n" +
 			"  mqadmin context add name=local socket=/run/mqadmin/admin.sock",

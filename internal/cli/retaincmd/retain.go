@@ -108,8 +108,8 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 		Short: "Delete retained messages by topic or topic filter",
 		Long: "Deletes the retained message of a topic, so that new subscribers no longer receive it. Current\n" +
 			"subscribers are not notified. It is not an error if the topic has no retained message.\n\n" +
-			"A topic filter with wildcards deletes all matching messages. To use wildcards in a script, you must\n" +
-			"add --yes.",
+			"A topic filter with wildcards deletes all matching messages. If you use wildcards from a script, you\n" +
+			"must confirm the deletion with --yes.",
 		Example: "  mqadmin retain delete --topic=sensors/17\n" +
 			"  mqadmin retain delete -t sensors/# --dry-run\n" +
 			"  mqadmin retain delete -t sensors/# --yes",

@@ -15,9 +15,8 @@ import (
 func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("script", "Show, load and unload Lua scripts",
 		"Lua scripts can authenticate and authorize clients, and react to events. At startup, the broker\n"+
-			"loads the scripts that are configured with the settings vmq_diversity.script_dir and\n"+
-			"vmq_diversity.NAME.file. Changes made with the script commands apply to one node and last until that\n"+
-			"node stops.",
+			"loads the scripts that the settings vmq_diversity.script_dir and vmq_diversity.NAME.file specify.\n"+
+			"Changes made with the script commands apply to one node and last until that node stops.",
 		"  mqadmin script show",
 		newShow(f, nil), newLoad(f, nil), newReload(f, nil), newUnload(f, nil))
 }
@@ -70,9 +69,9 @@ func newReload(f *command.Factory, runF func(context.Context, pathOptions) error
 func newUnload(f *command.Factory, runF func(context.Context, pathOptions) error) *cobra.Command {
 	cmd := newChange(f, &cobra.Command{
 		Use: "unload", Short: "Unload a script",
-		Long: "Unloads a script and deletes its key-value (kv) tables. After that, the broker passes the script's\n" +
-			"requests to the next script or plugin. If no other script or plugin handles a request, the request\n" +
-			"is denied.",
+		Long: "Unloads a script and deletes its key-value (kv) tables. The requests that the script used to handle\n" +
+			"then go to the next script or plugin. If no other script or plugin handles a request, the request is\n" +
+			"denied.",
 		Example: "  mqadmin script unload path=/etc/mqadmin/lua/users.lua",
 	}, true, runF, func(ctx context.Context, o pathOptions) error {
 		if err := f.Confirm("Clients that depend on this script for access will be refused. Continue?"); err != nil {

@@ -49,8 +49,9 @@ func newBatch(f *command.Factory, runF func(context.Context, *pb.DisconnectSessi
 		Long: "Disconnects a given number of clients, so that a load balancer can redistribute them when they\n" +
 			"reconnect. The number in count= is the total over all nodes, not a number per node. Use --node to\n" +
 			"disconnect only the clients of certain nodes.\n\n" +
-			"The command starts with the connected node, and picks clients at random on each node. Use -f to\n" +
-			"exclude clients. To spread the clients evenly over the nodes, use \"cluster rebalance\".",
+			"The command begins with the clients of the node that mqadmin is connected to. On each node, it picks\n" +
+			"the clients at random. Use -f to exclude clients. To spread the clients evenly over the nodes, use\n" +
+			"\"cluster rebalance\".",
 		Example: "  mqadmin session disconnect batch count=100\n" +
 			"  mqadmin session disconnect batch count=100 -f backend,monitor -n VerneMQ@192.168.100.124\n" +
 			"  mqadmin session disconnect batch count=100 --dry-run",

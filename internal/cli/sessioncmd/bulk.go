@@ -28,8 +28,9 @@ const (
 const selectionHelp = "You can select sessions with the same filters as in \"session show\", such as user=ann,\n" +
 	"peer_host=10.1.0.0/16 or client_id=~^sensor-. If you give a dash (-) as the argument, the command\n" +
 	"reads client ids from standard input, one per line. Use -m to select one mountpoint. Without -m, a\n" +
-	"condition such as user=ann selects sessions in all mountpoints. A client id without -m refers to the\n" +
-	"default mountpoint. The sessions of bridges are never selected."
+	"condition such as user=ann selects sessions in all mountpoints. If you give a client id without -m,\n" +
+	"the command looks for that client in the default mountpoint. The command always skips sessions that\n" +
+	"belong to bridges."
 
 // bulkOptions select the sessions of "session disconnect" and "session delete".
 type bulkOptions struct {
@@ -153,9 +154,10 @@ func newDelete(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete [<field>=<value>]... [-]",
 		Short: "Delete offline sessions",
-		Long: "Deletes offline sessions with their subscriptions and queued messages. The node that owns a session\n" +
-			"checks your conditions before it deletes the session. A client that has just reconnected therefore\n" +
-			"keeps its session. To delete the sessions of connected clients too, use \"session disconnect -c\".\n\n" + selectionHelp,
+		Long: "Deletes offline sessions with their subscriptions and queued messages. Before a session is deleted,\n" +
+			"the node that owns it checks that it matches the conditions that you gave. A client that has just\n" +
+			"reconnected therefore keeps its session. To delete a session even if its client is connected, use\n" +
+			"\"session disconnect -c\".\n\n" + selectionHelp,
 		Example: "  mqadmin session delete --offline-for 30d --dry-run\n  mqadmin session delete --offline-for 12h user=ann",
 		Args:    o.parse,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -31,10 +31,10 @@ func newShow(f *command.Factory, runF func(context.Context, *showOptions) error)
 		Short: "List sessions",
 		Long: list.Grammar + "\nThe default columns are " + strings.Join(defaultColumns(), ", ") + ".\n" +
 			"Rows are sorted by mountpoint, client id and node. There is one row per session. If you select a\n" +
-			"subscription field, such as --topic, there is one row per subscription instead. If you select a\n" +
-			"message field, there is one row per queued message. For an offline session, the row shows the user\n" +
-			"name of the last connection, but no address. When you filter rows by peer_host, you can also give a\n" +
-			"subnet, such as 10.1.0.0/16.\n\n" + list.Times,
+			"subscription field, such as --topic, the output has one row per subscription instead of one per\n" +
+			"session. If you select a message field as a column, the output has one row per queued message. For\n" +
+			"an offline session, the row shows the user name of the last connection, but no address. When you\n" +
+			"filter rows by peer_host, you can also give a subnet, such as 10.1.0.0/16.\n\n" + list.Times,
 		Example: "  mqadmin session show\n" +
 			"  mqadmin session show client-id=sensor-17\n" +
 			"  mqadmin session show --client_id --is_online --offline_messages --is_online=false\n" +

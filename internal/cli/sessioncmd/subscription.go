@@ -57,11 +57,11 @@ func newReauthorize(f *command.Factory, runF func(context.Context, *pb.Reauthori
 	cmd := &cobra.Command{
 		Use:   "reauthorize",
 		Short: "Check a client's subscriptions against the current permissions",
-		Long: "Checks again whether each subscription of a client is allowed. To do so, the broker calls the\n" +
-			"auth_on_subscribe hook with the user name that you give. If the plugins deny a subscription, the\n" +
-			"broker removes it. If the plugins modify a subscription, the broker replaces it with the modified\n" +
-			"version. Run this command after you change ACL rules, because changed rules otherwise apply only to\n" +
-			"new subscriptions.",
+		Long: "Checks again whether each subscription of a client is allowed. To check a subscription, the broker\n" +
+			"calls the auth_on_subscribe hook with the user name that you give. If the plugins deny a\n" +
+			"subscription, the broker removes it. If the plugins modify a subscription, the broker replaces it\n" +
+			"with the modified version. Run this command after you change ACL rules, because changed rules\n" +
+			"otherwise apply only to new subscriptions.",
 		Example: "  mqadmin session reauthorize username=ann client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runF != nil {

@@ -17,9 +17,9 @@ func newConfigDiff(f *command.Factory) *cobra.Command {
 		Use:   "diff",
 		Short: "Compare the settings between nodes and with their files",
 		Long: "Lists the settings that differ between nodes, and the settings that differ from a node's\n" +
-			"configuration file. If a setting differs from the file, the column \"needs\" shows what makes the\n" +
-			"file's value take effect: \"config reload\", a restart, or \"config reset\". The command exits with\n" +
-			"code 8 if there are differences.\n\n" +
+			"configuration file. If a setting differs from the configuration file, the column \"needs\" shows how\n" +
+			"to apply the value in the file: \"config reload\", a restart, or \"config reset\". The command exits\n" +
+			"with code 8 if there are differences.\n\n" +
 			"Secrets are not compared between nodes. To also compare node names, listener addresses, paths and\n" +
 			"default values, add --node-specific.",
 		Example: "  mqadmin config diff",

@@ -86,8 +86,8 @@ func newDescribe(f *command.Factory, runF func(context.Context, []string) error)
 	cmd := &cobra.Command{
 		Use:   "describe <key>...",
 		Short: "Explain settings",
-		Long: "Shows the purpose of a setting, its valid values and its default. The command also shows when a\n" +
-			"change takes effect, the current value, and where the current value comes from.",
+		Long: "Shows the purpose of a setting, its valid values and its default. The command also shows the current\n" +
+			"value, where that value comes from, and when a change to the setting takes effect.",
 		Example: "  mqadmin describe max_client_id_size\n" +
 			"  mqadmin describe retry_interval allow_anonymous",
 		DisableFlagsInUseLine: true,

@@ -87,8 +87,8 @@ func newCheck(f *command.Factory, runF func(context.Context, time.Duration) erro
 		Short: "Check for certificates that expire soon",
 		Long: "Prints \"All fine\" if every certificate is valid now and will stay valid for the period given with\n" +
 			"--validity. If any certificate fails this check, the command lists it and exits with code 8. For\n" +
-			"each listed certificate, the output shows the seconds until it expires and the seconds until it\n" +
-			"becomes valid.",
+			"each listed certificate, the output shows two times in seconds: how long until the certificate\n" +
+			"expires, and how long until it becomes valid.",
 		Example: "  mqadmin tls check\n  mqadmin tls check -v 604800",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -146,9 +146,9 @@ func newReload(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 		Use:     "clear-pem-cache",
 		Aliases: []string{"reload"},
 		Short:   "Reload the certificate files",
-		Long: "Reloads the certificates, keys and revocation lists of all listeners. The reloaded files apply to\n" +
-			"new connections. If a file is invalid, the broker keeps using the previous contents of that file.\n" +
-			"The command reports each invalid file and exits with code 3.",
+		Long: "Reloads the certificates, keys and revocation lists of all listeners. New connections use the\n" +
+			"reloaded files. If a file is invalid, the broker keeps using the previous contents of that file. The\n" +
+			"command reports each invalid file and exits with code 3.",
 		Example: "  mqadmin tls clear-pem-cache\n  mqadmin tls reload",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -145,8 +145,8 @@ func newCheck(f *command.Factory) *cobra.Command {
 			"rule allows it. The exit code is 8 if no rule allows the access. If you omit user=, the command\n" +
 			"checks the access of a client that has no user name.\n\n" +
 			"The command checks the rules stored in the cluster and the ACL file of the node. The check does not\n" +
-			"call other plugins, such as webhooks. The check also ignores the authz_plugins option of the\n" +
-			"listeners.",
+			"call other plugins, such as webhooks. The check does not take a listener's authz_plugins option into\n" +
+			"account.",
 		Example: "  mqadmin acl check user=ann topic=plant/7/temperature access=write",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return check(cmd.Context(), f, req) },
 	}

@@ -108,8 +108,8 @@ func newApply(f *command.Factory) *cobra.Command {
 		Long: "Adds and updates the users, ACL rules, bans, API keys and cluster-wide settings that a file lists.\n" +
 			"The file has the same format as the output of \"export\". The command makes either all of the changes\n" +
 			"or none of them. If the file has an error, the command reports the line number.\n\n" +
-			"With --prune, the command also deletes entries that exist in the cluster but not in the file. If a\n" +
-			"whole section is missing from the file, the entries of that section are kept. Be careful with\n" +
+			"With --prune, the command also deletes entries that exist in the cluster but not in the file. If the\n" +
+			"file omits a whole section, the cluster keeps its existing entries for that section. Be careful with\n" +
 			"--prune, because it can delete the API key that you are using.",
 		Example: "  mqadmin apply -f cluster.yaml\n  mqadmin apply -f cluster.yaml --prune --dry-run",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return apply(cmd.Context(), f, o) },
