@@ -40,7 +40,7 @@ func (c clusterService) planLeave(ctx context.Context, req *pb.LeaveClusterReque
 		}
 		return result(pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN, counts{"nodes_removed": len(lost)}, lost...)
 	case !view.GetHasQuorum() && (!isRunning || req.GetKillSessions()):
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "a node cannot be removed without a majority")
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "a node cannot be removed without a majority of the cluster")
 	case !isRunning:
 		return result(pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN, counts{"nodes_removed": 1, "sessions_moved": durable}, node.GetNode())
 	}

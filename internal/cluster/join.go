@@ -199,7 +199,7 @@ func (c *Cluster) dialMember(ctx context.Context, m *clusterpb.Member) (*grpc.Cl
 		conn.Close()
 		err = fmt.Errorf("a different node, %s, answers at that address", remote.Name)
 	case errors.Is(err, peer.ErrSelf):
-		err = errors.New("the announced address points to this node itself")
+		err = errors.New("the announced address points to this node itself instead of the other node")
 	}
 	return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("node %s announces the address %s, but node %s "+
 		"cannot reach it there (%s); on node %s, set listener.vmq.clustering to an address that all nodes can reach (behind NAT or in "+
@@ -268,7 +268,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		resp.GetCommit()))
 	c.holdForMerge(true)
 	if err := c.cfg.Meta.CommitJoin(ctx, meta.JoinInfo{Cluster: message.ClusterID(resp.GetCluster()), Commit: resp.GetCommit()}); err != nil {
-		return fmt.Errorf("could not catch up with the cluster: %w", err)
+		return fmt.Errorf("could not catch up with the cluster's metadata: %w", err)
 	}
 	progress(pb.JoinPhase_JOIN_PHASE_PROMOTE, "caught up")
 	return nil

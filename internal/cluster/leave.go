@@ -156,7 +156,7 @@ func (c *Cluster) RecordLostQueues(node message.NodeID, name string) int {
 	n := c.countDurableOn(node)
 	if n > 0 {
 		c.cfg.Losses.AddDisk(name, n)
-		c.log.Warn("an unknown number of queued messages was lost together with the disk of a node", "node", name, "sessions", n)
+		c.log.Warn("a node's disk was lost, and with it an unknown number of queued messages", "node", name, "sessions", n)
 	}
 	return n
 }

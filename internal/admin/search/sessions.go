@@ -215,7 +215,7 @@ func (f *Finder) Subscriptions(_ context.Context, id message.SessionID) ([]messa
 const maxMessages = 1000
 
 // ErrTooLarge is returned by Messages when the messages exceed the caller's limit.
-var ErrTooLarge = errors.New("the messages in the queue exceed the size limit of this request")
+var ErrTooLarge = errors.New("the total size of the messages in the queue exceeds the limit for this request")
 
 // Messages returns the first stored messages of a queue, oldest first. maxBytes limits their total size, unless it is 0.
 func (f *Finder) Messages(ctx context.Context, id message.SessionID, how msgstore.Inspection, maxBytes int) (out []msgstore.Stored, err error) {

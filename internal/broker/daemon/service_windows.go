@@ -67,7 +67,7 @@ func configureService(s *mgr.Service, stopTimeout time.Duration) error {
 	}
 	_ = eventlog.Remove(ServiceName) // of an installation that was not removed
 	if err := eventlog.InstallAsEventCreate(ServiceName, eventlog.Error|eventlog.Warning|eventlog.Info); err != nil {
-		return fmt.Errorf("could not register with the event log: %w", err)
+		return fmt.Errorf("could not register with the Windows event log: %w", err)
 	}
 	return nil
 }

@@ -12,8 +12,8 @@ const stalledAfter = time.Minute
 
 // Results of StallError.
 var (
-	errLoopHangs  = errors.New("metadata store: the run loop is stuck")
-	errNoProgress = errors.New("metadata store: changes cannot be committed, and the cause appears to be in this process")
+	errLoopHangs  = errors.New("metadata store: the main processing loop is stuck")
+	errNoProgress = errors.New("metadata store: changes cannot be committed, and the cause appears to be in this broker process")
 )
 
 // stallWatch has the times that StallError compares, as returned by monotonic.

@@ -11,7 +11,7 @@ import (
 // snapshotSilence is how long the sender of a snapshot may send nothing.
 const snapshotSilence = 5 * time.Second
 
-var errSilentSender = errors.New("the node sending a snapshot stopped responding")
+var errSilentSender = errors.New("the node that was sending a metadata snapshot stopped responding")
 
 // A snapshot that another member sends is read by Raft on the goroutine that votes, applies and stops,
 // and its transport has no deadline. So a sender that hangs would block this member too. wrapSnapshot

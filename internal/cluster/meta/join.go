@@ -155,7 +155,7 @@ func (s *Store) CommitJoin(ctx context.Context, info JoinInfo) error {
 		return ErrNotJoining
 	}
 	if err := s.indexes.raftApplied.wait(ctx, s.ctx.Done(), info.Commit); err != nil {
-		return fmt.Errorf("could not catch up with the cluster: %w", err)
+		return fmt.Errorf("could not catch up with the cluster's metadata: %w", err)
 	}
 	// The leader reaches this node; this node must reach the leader too.
 	if !cadence.Await(ctx, time.Millisecond, func() bool { return s.readStatus().Quorum }) {

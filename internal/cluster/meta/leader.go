@@ -228,7 +228,7 @@ func (l *leadership) updateServer(sv server, members *state.View, mayVote bool) 
 		return false
 	}
 	if err := l.node.setServer(sv.ID, addr, promote || sv.Suffrage == raft.Voter); err != nil {
-		l.store.log.Warn("could not change a member in the Raft configuration", "member", id, "voter", promote, "error", err)
+		l.store.log.Warn("could not update a member's address or voting status in the Raft configuration", "member", id, "voter", promote, "error", err)
 		return false
 	}
 	l.node.raft.Barrier(0) // Raft takes no snapshot while the last applied entry is a configuration

@@ -82,7 +82,7 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 		g.Go(func() error {
 			_, err := s.propose(gctx, &metapb.ImportRetained{Message: m.AppendBinary(nil)}, Options{})
 			if errors.Is(err, ErrTooLarge) { // a former version accepted it
-				s.log.Error("could not merge a retained message into the cluster", "topic", m.Topic, "error", err)
+				s.log.Error("could not merge a retained message into the cluster's metadata", "topic", m.Topic, "error", err)
 				return nil
 			}
 			return err

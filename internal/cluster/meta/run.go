@@ -159,7 +159,7 @@ func (s *Store) startSnapshot() {
 func (s *Store) replaceFenced() {
 	st := s.committed()
 	o, _ := st.Origin(s.self())
-	s.log.Warn("the cluster declared this node down although it is running; the node announces itself to the cluster again")
+	s.log.Warn("the cluster declared this node down although the node is running; the node announces itself to the cluster again")
 	s.reincarnate(o, state.Level, false)
 	if _, ok := st.Member(s.self()); ok {
 		s.enqueue(&metapb.NodeUp{Node: uint64(s.self())}, Options{WithoutQuorum: true})

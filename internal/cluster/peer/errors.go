@@ -24,7 +24,7 @@ var (
 	ErrNotMember = errors.New("not a member of the cluster")
 	// ErrWrongNode: the node at the address is not the expected one, for example because its data
 	// directory was wiped.
-	ErrWrongNode = errors.New("a different node answers at the address")
+	ErrWrongNode = errors.New("a different node answers at the address of the expected node")
 	// ErrSelf: the address is that of this node.
 	ErrSelf = errors.New("the address belongs to this node")
 	// ErrDuplicate: another running process has the id of this node, because a data directory was copied.

@@ -25,7 +25,7 @@ type callerCredentials struct {
 func (callerCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c, ok := raw.(*conn)
 	if !ok {
-		return nil, nil, errors.New("connection did not come through the cluster port")
+		return nil, nil, errors.New("the connection did not come through the cluster port")
 	}
 	return c, c.peer, nil
 }

@@ -32,7 +32,7 @@ func (p *Port) OfferSpooled(node message.NodeID, offer func(f Frame, written boo
 func (l *link) offerPage(from uint64, offer func(Frame, bool, func(bool))) (next uint64, more bool) {
 	page, err := l.p.cfg.Spool.Read(l.node, from, spoolPage)
 	if err != nil || l.ctx.Err() != nil {
-		l.p.log.Warn("could not read the disk buffer (spool); its shared subscription messages will wait until the node is back",
+		l.p.log.Warn("could not read the disk buffer (spool); the shared subscription messages in it will wait until the destination node is reachable again",
 			slog.String("node", l.name()), slog.Any("error", err))
 		return 0, false
 	}

@@ -153,7 +153,7 @@ func (r *Router) redispatchUntilStored(o undelivered, done func(error)) {
 }
 
 // errGroupNotBack keeps a message for a group that has had no member since the metadata was wiped.
-var errGroupNotBack = errors.New("the cluster metadata was replaced, and the shared subscription has no subscriber yet")
+var errGroupNotBack = errors.New("the shared subscription has had no subscriber since the cluster metadata was replaced")
 
 // redispatchOnce tries all members of the group but o.except. done is called once, without an error
 // if a member has stored the message or the group has no other member.

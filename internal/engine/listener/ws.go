@@ -32,7 +32,7 @@ var (
 	errPath        = errors.New("the WebSocket path must be /mqtt or /")
 	errMethod      = errors.New("a WebSocket handshake must use the GET method")
 	errSubprotocol = errors.New("the WebSocket subprotocol must be mqtt")
-	errUnknownConn = errors.New("the request does not belong to a known connection")
+	errUnknownConn = errors.New("the WebSocket request does not belong to a known connection")
 	errUntrusted   = errors.New("the request is not from a trusted proxy (proxy_xff_trusted_intermediate)")
 	errNoHeaderCN  = errors.New("the proxy did not send the header with the user name (proxy_xff_cn_header)")
 )

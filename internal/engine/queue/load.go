@@ -20,7 +20,7 @@ func (q *Queue) loadExtent() error {
 	}
 	first, next, n, err := q.m.cfg.Store.Bounds(q.id)
 	if err != nil {
-		return fmt.Errorf("could not read from the message store where a queue starts and ends: %w", err)
+		return fmt.Errorf("could not read the start and end positions of a queue from the message store: %w", err)
 	}
 	var firstImported, lastImported uint64
 	if n > 0 && first < transfer.OwnBase { // an import was interrupted by a restart

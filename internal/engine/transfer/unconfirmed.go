@@ -117,7 +117,7 @@ func (s *State) RestoreUnconfirmed(value []byte) (lists [][]uint64, err error) {
 		return nil, fmt.Errorf("unknown record format %d", record.Format)
 	}
 	if slices.Contains(record.Doubts, nil) {
-		return nil, errors.New("the record contains an empty entry")
+		return nil, errors.New("the record of unconfirmed queue transfers contains an empty entry")
 	}
 	s.unconfirmed = record.Doubts
 	for _, u := range s.unconfirmed {

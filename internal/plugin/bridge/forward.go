@@ -15,7 +15,7 @@ import (
 func (r *relay) onPublish(f *flow, p *packet.Publish, isOversized bool, now time.Time) error {
 	if t := f.byID[p.PacketID]; t != nil && p.QoS > 0 { // MQTT 3 allows repetitions on an open connection
 		if !p.Dup {
-			return fmt.Errorf("the packet identifier %d was reused while its first message was still in flight", p.PacketID)
+			return fmt.Errorf("the packet identifier %d was reused while an earlier message with that identifier was still in flight", p.PacketID)
 		}
 		if t.stage == stageReceived {
 			f.from.acknowledge(packet.TypePubrec, p.PacketID, packet.Success)

@@ -58,7 +58,7 @@ func (e *end) skipPublish(size int) (packet.Packet, error) {
 	topicEnd := at + int(binary.BigEndian.Uint16(e.buf[at-2:]))
 	idEnd := topicEnd + 2*int(min(p.QoS, 1))
 	if idEnd > size {
-		return nil, errors.New("the topic of a PUBLISH is longer than the packet")
+		return nil, errors.New("the topic length declared in a PUBLISH packet exceeds the size of the packet")
 	}
 	if err := e.fillTo(idEnd); err != nil {
 		return nil, err

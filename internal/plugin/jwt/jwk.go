@@ -127,7 +127,7 @@ func (j *jwk) toKey(allowSecrets bool) (key, error) {
 	case len(j.Private) > 0:
 		return key{}, errPrivate
 	case j.Type == "oct" && !allowSecrets:
-		return key{}, errors.New("a published key set must not contain a shared secret")
+		return key{}, errors.New("a published key set (JWKS) must not contain a shared secret")
 	case j.Type == "EC":
 		j.X, j.Y = j.X.pad(coordinateSizes[j.Curve]), j.Y.pad(coordinateSizes[j.Curve])
 	}

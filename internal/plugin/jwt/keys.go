@@ -41,7 +41,7 @@ func newKey(id string, value any, only string) (key, error) {
 	case *ecdsa.PublicKey:
 		algorithm, ok := map[int]string{256: "ES256", 384: "ES384", 521: "ES512"}[v.Curve.Params().BitSize]
 		if !ok {
-			return key{}, fmt.Errorf("keys on the curve %s cannot be used for tokens", v.Curve.Params().Name)
+			return key{}, fmt.Errorf("keys on the elliptic curve %s cannot be used for tokens", v.Curve.Params().Name)
 		}
 		algorithms = []string{algorithm}
 	case ed25519.PublicKey:

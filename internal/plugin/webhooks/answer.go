@@ -91,7 +91,7 @@ func (a *answer) filters() ([]any, error) {
 	for key, v := range a.modifiers {
 		list, ok := v.([]any)
 		if key != "topics" || !ok {
-			return nil, fmt.Errorf("%.100q: the only allowed modifier is the list \"topics\"", key)
+			return nil, fmt.Errorf("%.100q: the only allowed modifier is \"topics\", and its value must be a list", key)
 		}
 		topics = list
 	}

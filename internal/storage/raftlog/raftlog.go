@@ -279,7 +279,7 @@ func (l *Log) append(entries []*raft.Log) (replaces bool, err error) {
 	defer l.writeMu.Unlock()
 	first, last, cut := l.bounds()
 	if last != 0 && len(entries) > 0 && entries[0].Index != last+1 {
-		return false, fmt.Errorf("could not store entry %d after entry %d: %w", entries[0].Index, last, ErrGap)
+		return false, fmt.Errorf("could not store entry %d after entry %d in the raft log: %w", entries[0].Index, last, ErrGap)
 	}
 	if last -= uint64(len(l.lazy)); len(l.lazy) > 0 {
 		entries = slices.Concat(l.lazy, entries)

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrUserChanged is the result of a Provision command whose condition does not hold.
-var ErrUserChanged = errors.New("another request changed the user at the same time")
+var ErrUserChanged = errors.New("another request changed the same user account concurrently")
 
 // AccountsChanged reports that users or ACL rules changed. Table has all of them.
 type AccountsChanged struct {

@@ -14,7 +14,7 @@ var (
 	// ErrHasSessions: a restore cannot begin in a cluster that has sessions of clients.
 	ErrHasSessions = errors.New("the cluster has sessions")
 	// ErrRestoreReplaced: the command belongs to a restore that another one has replaced.
-	ErrRestoreReplaced = errors.New("a newer restore has replaced this restore")
+	ErrRestoreReplaced = errors.New("a newer restore of a backup has replaced this restore")
 )
 
 // UnfinishedRestore returns the id of the restore that is running or was interrupted, or 0.
