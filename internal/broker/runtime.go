@@ -61,9 +61,13 @@ func runtimeMetrics() []runtimeMetric {
 			objects, stacks,
 			threads,
 		}, nil, 1},
-		{metrics.KindGauge, "vm_memory_system", "Memory that the Go runtime keeps in reserve or uses for its own data, in bytes. " +
-			"The value does not include the heap and stack memory that is in use.",
-			[]string{total}, []string{released, objects, unused, stacks, threads}, 1},
+		{
+			metrics.KindGauge, "vm_memory_system", "Memory that the Go runtime keeps in reserve or uses for its own data, in bytes. " +
+				"The value does not include the heap and stack memory that is in use.",
+			[]string{total},
+			[]string{released, objects, unused, stacks, threads},
+			1,
+		},
 
 		{
 			metrics.KindGauge, "go_gc_heap_live_bytes", "Heap memory that was in use at the last garbage collection, in bytes.",
@@ -75,8 +79,11 @@ func runtimeMetrics() []runtimeMetric {
 			[]string{"/gc/heap/goal:bytes"},
 			nil, 1,
 		},
-		{metrics.KindGauge, "go_gc_heap_objects_objects", "Number of objects in the heap, including garbage that has not been collected yet.",
-			[]string{"/gc/heap/objects:objects"}, nil, 1},
+		{
+			metrics.KindGauge, "go_gc_heap_objects_objects", "Number of objects in the heap, including garbage that has not been collected yet.",
+			[]string{"/gc/heap/objects:objects"},
+			nil, 1,
+		},
 		{metrics.KindCounter, "go_gc_heap_allocs_bytes", "Bytes allocated on the heap since startup.", []string{"/gc/heap/allocs:bytes"}, nil, 1},
 		{metrics.KindGauge, "go_memory_classes_heap_objects_bytes", "Size of the objects in the heap in bytes, including garbage that " +
 			"has not been collected yet.", []string{objects}, nil, 1},

@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -100,7 +101,7 @@ func TestEveryChangingCallHasADryRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r := range rest.Routes() {
-		if r.Method == "GET" || slices.Contains(readingPosts, r.Call.Name()) {
+		if r.Method == http.MethodGet || slices.Contains(readingPosts, r.Call.Name()) {
 			continue
 		}
 		field := command.DryRunField(r.Call.Input())

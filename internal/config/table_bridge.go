@@ -6,8 +6,10 @@ import "slices"
 // connects again.
 func bridgeSettings() []Setting {
 	out := []Setting{
-		{Key: "vmq_bridge.clique_lead_line", Status: NoEffect, Reason: "the help text of mqadmin is built in",
-			Doc: "A line in the help text of vmq-admin."},
+		{
+			Key: "vmq_bridge.clique_lead_line", Status: NoEffect, Reason: "the help text of mqadmin is built in",
+			Doc: "A line in the help text of vmq-admin.",
+		},
 		{Key: "vmq_bridge.registry_mfa", Status: NoEffect, Reason: "it refers to an Erlang function", Doc: "An Erlang function. " +
 			"VerneMQ has removed this setting."},
 	}

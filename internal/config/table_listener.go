@@ -215,6 +215,12 @@ func listenerOptions() []option {
 			Key: "http_module.$module.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "noauth",
 			Doc: "authentication for one HTTP module. By default, the global setting http_module.$module.auth.mode applies.",
 		}, httpTypes, perName},
+	}, forwardingOptions())
+}
+
+// forwardingOptions are the options of listeners behind an HTTP proxy.
+func forwardingOptions() []option {
+	return []option{
 		{Setting{
 			Key: "proxy_xff_support", Type: TypeFlag, Default: off,
 			Doc: "take the client's address from X-Forwarded-For. " +
@@ -233,7 +239,7 @@ func listenerOptions() []option {
 			Key: "proxy_xff_cn_header", Default: "x-ssl-client-cn",
 			Doc: "the name of the HTTP header that contains the user name when proxy_xff_use_cn_as_username is on.",
 		}, webTypes, perName},
-	})
+	}
 }
 
 // tlsOptions are the options of listeners that speak TLS.

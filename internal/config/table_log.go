@@ -72,15 +72,19 @@ func logSettings() []Setting {
 			Key: "logging.keepalive_as_warning", Type: TypeFlag, Default: on, Runtime: true,
 			Doc: "Log keep-alive timeouts at the level warning instead of info.",
 		},
-		{Key: "log.sasl", Type: TypeFlag, Default: off, Status: NoEffect, Reason: "the broker does not produce Erlang's SASL reports",
-			Doc: "Write Erlang's progress reports."},
+		{
+			Key: "log.sasl", Type: TypeFlag, Default: off, Status: NoEffect, Reason: "the broker does not produce Erlang's SASL reports",
+			Doc: "Write Erlang's progress reports.",
+		},
 		{
 			Key: "log.sasl.file", Type: TypeFile, Default: "<log>/sasl.log", Needs: "log.sasl", Status: NoEffect, Reason: "the broker " +
 				"does not produce Erlang's SASL reports",
 			Doc: "The file for Erlang's progress reports.",
 		},
-		{Key: "sasl", Type: TypeFlag, Default: off, Status: NoEffect, Reason: "the broker does not produce Erlang's SASL reports",
-			Doc: "Erlang's progress reports."},
+		{
+			Key: "sasl", Type: TypeFlag, Default: off, Status: NoEffect, Reason: "the broker does not produce Erlang's SASL reports",
+			Doc: "Erlang's progress reports.",
+		},
 		{
 			Key: "log.error.redirect", Type: TypeFlag, Default: on, Status: NoEffect, Reason: "the broker has no separate Erlang error logger",
 			Doc: "Send Erlang's error logger to the log. VerneMQ removed this setting in 2.0.",

@@ -189,7 +189,7 @@ func (in *importer) session(ctx context.Context, t *tally, s *session, node stri
 }
 
 // summarize prints the results, and the data that stays on VerneMQ.
-func (in *importer) summarize(o *options, sessions []*session) error {
+func (in *importer) summarize(sessions []*session) error {
 	in.f.DropResponse()
 	table := in.f.Table("Kind", "Created", "Updated", "Unchanged", "Kept", "Failed")
 	failed, kept, changed := 0, 0, 0

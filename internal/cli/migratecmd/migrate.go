@@ -169,7 +169,7 @@ func run(ctx context.Context, f *command.Factory, o *options) error {
 		return err
 	}
 	progress.Close()
-	return in.summarize(o, sessions)
+	return in.summarize(sessions)
 }
 
 // unreachable returns the error for a VerneMQ that did not answer.
