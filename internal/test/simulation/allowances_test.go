@@ -136,11 +136,11 @@ func (k *checker) wasUnsettledAt(at time.Time, s span) bool {
 	return at.After(s.from.Add(-willMargin)) || !k.w.timeline.isCalm(at, s.from.Add(-time.Nanosecond))
 }
 
-// hasChangedSides reports whether a session with a reset in its past moved during a netsplit between two copies of a
-// message. The sides cannot tell afterwards whether the reset came before the first copy.
+// hasChangedSides reports whether a session with a reset in its past moved during the netsplit in which it got a
+// message twice. The sides cannot tell afterwards whether the reset came before the first copy.
 func (k *checker) hasChangedSides(s *subscriber, first, last simulation.Received) bool {
 	return k.w.plan.isSet("allow_register_during_netsplit", "on") && s.Resets() > 0 &&
-		k.isDisturbed(first.At, first.At) && s.hasMoved(first.At, last.At)
+		k.isDisturbed(first.At, first.At) && s.hasMoved(k.w.timeline.calmBefore(first.At), last.At)
 }
 
 func hasOneCopyPerConnection(copies []simulation.Received) bool {
