@@ -1,6 +1,6 @@
 version: "2"
 run:
-  timeout: 10m
+  timeout: 25m # in CI it runs beside the tests
 linters:
   default: none
   enable:
