@@ -278,7 +278,7 @@ func TestOnlyTheNewestConnectWaits(t *testing.T) {
 		c := n.dial(5)
 		c.send(&packet.Connect{Version: 5, ClientID: "same", ReceiveMaximum: 1, RequestProblem: true})
 		clients = append(clients, c)
-		for waiting() <= i {
+		for waiting() <= i || registered.Load() == 0 { // the first must hold the lock before the others ask for it
 			runtime.Gosched()
 		}
 	}
