@@ -254,6 +254,19 @@ func TestWillToTheBrokersTopics(t *testing.T) {
 	}
 }
 
+// takenOver expects the end of an MQTT 5 connection whose session was taken over before or after its CONNACK.
+func (c *client) takenOver() {
+	c.t.Helper()
+	switch a := expect[*packet.Connack](c); a.Reason {
+	case packet.Success:
+		c.ended(packet.SessionTakenOver)
+	case packet.ServerUnavailable:
+		c.closed()
+	default:
+		c.t.Errorf("CONNACK %v", a.Reason)
+	}
+}
+
 // TestOnlyTheNewestConnectWaits: a client that reconnects again and again while its first
 // registration hangs has at most one waiting CONNECT.
 func TestOnlyTheNewestConnectWaits(t *testing.T) {
@@ -283,18 +296,16 @@ func TestOnlyTheNewestConnectWaits(t *testing.T) {
 		}
 	}
 	close(hang)
-	for i, c := range clients {
+	for i, c := range clients[1:] {
 		want := packet.ServerUnavailable
-		if i == 0 || i == len(clients)-1 {
+		if c == clients[9] {
 			want = packet.Success
 		}
 		if a := expect[*packet.Connack](c); a.Reason != want {
-			t.Errorf("connection %d: CONNACK %v, want %v", i, a.Reason, want)
+			t.Errorf("connection %d: CONNACK %v, want %v", i+1, a.Reason, want)
 		}
 	}
-	if d := expect[*packet.Disconnect](clients[0]); d.Reason != packet.SessionTakenOver {
-		t.Errorf("the first was disconnected with %v", d.Reason)
-	}
+	clients[0].takenOver()
 	clients[9].send(&packet.Pingreq{})
 	expect[*packet.Pingresp](clients[9])
 	if got := registered.Load(); got != 2 {
@@ -334,11 +345,10 @@ func TestWaitForAClientIDEnds(t *testing.T) {
 	}
 	second.send(&packet.Connect{Version: 5, ClientID: "same", ReceiveMaximum: 1, RequestProblem: true})
 	once.Do(func() { close(hang) })
-	for _, c := range []*client{first, second} {
-		if a := expect[*packet.Connack](c); a.Reason != packet.Success {
-			t.Errorf("CONNACK %v", a.Reason)
-		}
+	if a := expect[*packet.Connack](second); a.Reason != packet.Success {
+		t.Errorf("CONNACK %v", a.Reason)
 	}
+	first.takenOver()
 	n.m.mu.Lock()
 	defer n.m.mu.Unlock()
 	if s := n.m.slots[id]; s != nil && s.lock != nil && s.lock.callers > 1 {

@@ -89,6 +89,9 @@ func TestAllowMultipleSessions(t *testing.T) {
 				}
 				b.send(&packet.Disconnect{})
 				b.closed()
+				for len(n.m.connsOf(id)) > 0 { // the queues of the connections are merged after the sockets are closed
+					runtime.Gosched()
+				}
 				publishAll(pub, "t", 1, 2)
 				c := n.joinShared(version, true)
 				if d := cmp.Diff(numbered(2), c.payloads(2)); d != "" {
