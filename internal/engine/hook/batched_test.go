@@ -47,7 +47,7 @@ func TestBeforeWait(t *testing.T) {
 		chain, p := r.Default(), &hook.Publish{Topic: c.topic}
 		var called, allowed bool
 		allocations := testing.AllocsPerRun(10, func() {
-			allowed = chain.AuthOnPublishBatched(t.Context(), p, func() { called = true }).Allowed()
+			allowed = chain.AuthOnPublishBatched(t.Context(), p, func() { called = true }, new(hook.Result))
 		})
 		if called != c.want || !allowed || allocations != 0 {
 			t.Errorf("%s: beforeWait called: %v, allowed: %v, allocations: %v", name, called, allowed, allocations)

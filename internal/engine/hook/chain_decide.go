@@ -81,20 +81,26 @@ func (c *Chain) Renew(ctx context.Context, client *Client) error {
 // AuthOnPublish decides whether a message may be published, and applies the
 // modifiers to p. It changes a copy of p.Properties.
 func (c *Chain) AuthOnPublish(ctx context.Context, p *Publish) Result {
-	return c.AuthOnPublishBatched(ctx, p, func() {})
+	var refusal Result
+	if !c.AuthOnPublishBatched(ctx, p, func() {}, &refusal) {
+		return refusal
+	}
+	return Allow()
 }
 
 // AuthOnPublishBatched is AuthOnPublish for a caller that delays its output. It calls beforeWait before each
-// plugin that may wait. Because it runs for every message, it recovers from panics once instead of using guard.
-func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait func()) (res Result) {
+// plugin that may wait, and sets refusal only if it returns false. Because it runs for every message, it does not
+// return the large Result, and recovers from panics once instead of using guard.
+func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait func(), refusal *Result) (isAllowed bool) {
 	t := c.load()
 	if t == nil {
-		return exhausted("")
+		*refusal = exhausted("")
+		return false
 	}
 	var asked *plugin
 	defer func() {
 		if v := recover(); v != nil {
-			res = c.refusePanicked(asked, PointAuthOnPublish, v)
+			*refusal, isAllowed = c.refusePanicked(asked, PointAuthOnPublish, v), false
 		}
 	}()
 	cause := ""
@@ -102,6 +108,7 @@ func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait
 		s := &t.authOnPublish[i]
 		asked = s.plugin
 		var m *PublishModifiers
+		var res Result
 		answered := false
 		if s.try != nil {
 			m, res, answered = s.try.TryAuthOnPublish(p)
@@ -115,20 +122,23 @@ func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait
 		if res.Verdict == OK {
 			if m != nil {
 				if err := m.check(); err != nil {
-					return c.invalid(s.plugin, PointAuthOnPublish, err)
+					*refusal = c.invalid(s.plugin, PointAuthOnPublish, err)
+					return false
 				}
 				m.apply(p)
 			}
-			return Result{Verdict: OK}
+			return true
 		}
 		if res.Verdict != Next {
-			return completeRefusal(res, s.plugin)
+			*refusal = completeRefusal(res, s.plugin)
+			return false
 		}
 		if cause == "" {
 			cause = res.Cause
 		}
 	}
-	return exhausted(cause)
+	*refusal = exhausted(cause)
+	return false
 }
 
 // AuthOnSubscribe decides about the filters of a SUBSCRIBE, and writes changed

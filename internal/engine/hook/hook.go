@@ -132,7 +132,11 @@ func (r Result) AsUndecided() Result {
 }
 
 // Allow allows the operation.
-func Allow() Result { return Result{Verdict: OK} }
+func Allow() Result { return allowed }
+
+// allowed is the result of Allow. A variable is faster to return than a literal, because the processor stalls when
+// it copies a struct right after it has written a single byte of it.
+var allowed = Result{Verdict: OK}
 
 // Pass leaves the decision to the next plugin.
 func Pass() Result { return Result{} }

@@ -61,9 +61,10 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 		return 0, true
 	}
 	h := c.currentBatch().hookOf(p)
-	if res := c.listener.Chain.AuthOnPublishBatched(c.ctx, h, c.round.Yield); res.Verdict != hook.OK {
-		c.reportDeniedPublish(h.Topic, res.Cause)
-		return h.Throttle, c.refusePublish(slot, res)
+	var refusal hook.Result
+	if !c.listener.Chain.AuthOnPublishBatched(c.ctx, h, c.round.Yield, &refusal) {
+		c.reportDeniedPublish(h.Topic, refusal.Cause)
+		return h.Throttle, c.refusePublish(slot, refusal)
 	}
 	c.routeMessage(h, slot)
 	return h.Throttle, true
@@ -116,12 +117,12 @@ func (c *conn) refusePublish(slot *ackSlot, res hook.Result) bool {
 
 // routeMessage routes an authorized message, the current one of the batch.
 func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot) {
+	mustRetain := c.version == packet.V5 && h.QoS > 0 && c.listener.Internal == nil // a bridge cannot pass a refusal on to the publisher
+	o := PublishOptions{AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Waker: c.round.Waker()}
 	m := c.batch.newMessage(c.client.ID.ClientID)
 	if h.HasExpiry {
 		m.Expires = expiryTime(h.Expiry)
 	}
-	mustRetain := c.version == packet.V5 && h.QoS > 0 && c.listener.Internal == nil // a bridge cannot pass a refusal on to the publisher
-	o := PublishOptions{AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Waker: c.round.Waker()}
 	if slot != nil && slot.kind == packet.TypePubrec {
 		c.routeQoS2(m, o, slot)
 	} else {
@@ -141,7 +142,7 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot) {
 // countNotReady returns a callback for messages of QoS 0, whose results are only counted.
 func (m *Manager) countNotReady(version int) func(PublishResult) {
 	return func(r PublishResult) {
-		if errors.Is(r.Err, ErrNotReady) {
+		if r.Err != nil && errors.Is(r.Err, ErrNotReady) {
 			m.count.publishError[version].Inc()
 		}
 	}
