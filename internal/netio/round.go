@@ -68,12 +68,15 @@ func (r *Round) Waker() wake.Waker { return wake.Through(r) }
 
 // Wake wakes a consumer. If that is a Writer, or embeds one, the reader writes at the end of the round.
 func (r *Round) Wake(c wake.Consumer) {
-	batched, ok := c.(interface{ writer() *Writer })
-	if !ok {
+	if batched, ok := c.(interface{ writer() *Writer }); ok {
+		r.WakeWriter(batched.writer())
+	} else {
 		c.Wake()
-		return
 	}
-	w := batched.writer()
+}
+
+// WakeWriter makes the reader write to w at the end of the round.
+func (r *Round) WakeWriter(w *Writer) {
 	if r.shortening = max(r.shortening, w.shortening); w.claim() {
 		r.due = append(r.due, w)
 	}

@@ -99,7 +99,7 @@ func (c *conn) queueAck(s *ackSlot) {
 		o.encodedAcks.add(s.kind)
 		o.mu.Unlock()
 		s.reset()
-		c.round.Wake(c)
+		c.round.WakeWriter(&c.Writer)
 		return
 	}
 	c.batch.ack = nil
