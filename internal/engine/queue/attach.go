@@ -89,6 +89,7 @@ func (q *Queue) trim() {
 	q.backlog.memory.Trim()
 	q.inbound.byID.trim()
 	q.inflight.trim()
+	q.spare.release()
 }
 
 // shareOptions returns a pointer to o, the one of the last call if the options are the same: most

@@ -103,10 +103,12 @@ func (q *Queue) deliverStored(d *Delivery, now int64, done func(error)) {
 // on disk, too. The entry is nil if the queue has not accepted the message. repeated: the queue has received
 // it before. q.mu is held.
 func (q *Queue) receiveMessage(d *Delivery, now int64, b *msgstore.Batch) (e *entry, repeated bool, err error) {
-	if err := q.loadExtent(); err != nil {
-		return nil, false, err
+	if q.stored {
+		if err := q.loadExtent(); err != nil {
+			return nil, false, err
+		}
 	}
-	if !q.closed && q.checkDuplicate(d) {
+	if d.Message.QoS == 2 && !q.closed && q.checkDuplicate(d) {
 		return nil, true, nil
 	}
 	e, err = q.acceptMessage(d, now)
@@ -197,8 +199,8 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 	}
 	q.groups.addWaiting(d.Group, d.Filter)
 	e := q.newEntry()
-	e.msg, e.size, e.qos, e.retain, e.ready, e.owned = d.Message, d.Message.Size(), qos, d.Retain, true, d.Owned && online
-	e.entryOrigin = originOf(d.SubscriptionIDs, d.Group, d.Filter, d.Copy)
+	e.msg, e.size, e.qos, e.retain, e.ready, e.owned = d.Message, int32(d.Message.Size()), qos, d.Retain, true, d.Owned && online
+	e.entryOrigin = q.originFor(d)
 	return e, nil
 }
 

@@ -11,10 +11,11 @@ import (
 type entry struct {
 	msg *message.Message
 	*entryOrigin
+	next     *entry            // links unused entries; see entryPool
 	seq      uint64            // sequence number in the store; 0 for messages in memory only
 	order    uint64            // position among the messages in flight, from PUBREC on among the PUBRECs
 	sentAt   monotonic.Instant // when its last packet was sent, repetitions and PUBREL included; 0 while one is queued
-	size     int               // of msg, which another processor may have in its cache
+	size     int32             // of msg, which another processor may have in its cache
 	queued   uint32            // at least the number of its packets in inflight.toSend
 	pid      uint16            // packet identifier; 0 outside the window
 	qos      byte
@@ -59,6 +60,18 @@ func originOf(ids []uint32, group, filter string, c Copy) *entryOrigin {
 	return &entryOrigin{ids, group, filter, c}
 }
 
+// originFor is originOf for a delivery. Consecutive messages of a shared group use the same origin, unless they have
+// identifiers or a copy. q.mu is held.
+func (q *Queue) originFor(d *Delivery) *entryOrigin {
+	if d.Group == "" || d.SubscriptionIDs != nil || d.Copy != nil {
+		return originOf(d.SubscriptionIDs, d.Group, d.Filter, d.Copy)
+	}
+	if o := q.groupOrigin; o == nil || o.group != d.Group || o.filter != d.Filter {
+		q.groupOrigin = originOf(nil, d.Group, d.Filter, nil)
+	}
+	return q.groupOrigin
+}
+
 // record returns the store's form of the entry.
 func (e *entry) record() msgstore.Entry {
 	r := msgstore.Entry{QoS: e.qos, Retain: e.retain, PacketID: e.pid, SubscriptionIDs: e.ids, Group: e.group, Filter: e.filter}
@@ -74,7 +87,7 @@ func (e *entry) record() msgstore.Entry {
 // entryOf returns the entry of a stored message. If it may have been sent before, it is sent
 // with DUP [MQTT-3.3.1-1].
 func entryOf(s Stored) *entry {
-	e := &entry{msg: s.Message, size: s.Message.Size(), seq: s.Seq, qos: s.Entry.QoS, retain: s.Entry.Retain, pid: s.Entry.PacketID, order: s.Entry.Order, ready: true}
+	e := &entry{msg: s.Message, size: int32(s.Message.Size()), seq: s.Seq, qos: s.Entry.QoS, retain: s.Entry.Retain, pid: s.Entry.PacketID, order: s.Entry.Order, ready: true}
 	switch s.Entry.State {
 	case msgstore.Queued:
 	case msgstore.Sent:

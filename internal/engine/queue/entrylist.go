@@ -9,7 +9,7 @@ type entryList struct {
 }
 
 func (l *entryList) Push(e *entry) {
-	l.bytes += e.size
+	l.bytes += int(e.size)
 	l.Queue.Push(e)
 }
 
@@ -18,7 +18,7 @@ func (l *entryList) PopFront() *entry { return l.subtractSize(l.Queue.PopFront()
 func (l *entryList) PopBack() *entry { return l.subtractSize(l.Queue.PopBack()) }
 
 func (l *entryList) subtractSize(e *entry) *entry {
-	l.bytes -= e.size
+	l.bytes -= int(e.size)
 	return e
 }
 

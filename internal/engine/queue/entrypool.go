@@ -3,15 +3,38 @@ package queue
 import "sync"
 
 // entryPool has the entries of clean sessions. Most are used for an instant only, and would be the only garbage of
-// their messages.
+// their messages. Each value is a list, linked by entry.next, so a burst of messages needs the pool only once.
 var entryPool = sync.Pool{New: func() any { return new(entry) }}
 
-// newEntry returns an empty entry.
+// spareEntries are the unused entries that a queue holds until its next Pull. The two lists are never joined, so
+// no list grows beyond the number of messages that one queue completes between two Pulls. Guarded by Queue.mu.
+type spareEntries struct {
+	taken *entry // the rest of a list from the pool
+	freed *entry
+}
+
+// release returns the entries to the pool.
+func (s *spareEntries) release() {
+	if s.taken != nil {
+		entryPool.Put(s.taken)
+	}
+	if s.freed != nil {
+		entryPool.Put(s.freed)
+	}
+	*s = spareEntries{}
+}
+
+// newEntry returns an empty entry. q.mu is held.
 func (q *Queue) newEntry() *entry {
 	if q.stored {
 		return new(entry)
 	}
-	return entryPool.Get().(*entry)
+	e := q.spare.taken
+	if e == nil {
+		e = entryPool.Get().(*entry)
+	}
+	q.spare.taken, e.next = e.next, nil
+	return e
 }
 
 // freeEntry is called when the client has the message of e. The collector frees the entries to which something may
@@ -19,6 +42,6 @@ func (q *Queue) newEntry() *entry {
 func (q *Queue) freeEntry(e *entry) {
 	if !q.stored && (e.qos < 2 || e.entryOrigin == &plainOrigin) && e.queued == 0 {
 		*e = entry{}
-		entryPool.Put(e)
+		e.next, q.spare.freed = q.spare.freed, e
 	}
 }

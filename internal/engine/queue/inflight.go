@@ -39,12 +39,12 @@ type tally struct{ messages, bytes int }
 
 func (t *tally) add(e *entry) {
 	t.messages++
-	t.bytes += e.size
+	t.bytes += int(e.size)
 }
 
 func (t *tally) subtract(e *entry) {
 	t.messages--
-	t.bytes -= e.size
+	t.bytes -= int(e.size)
 }
 
 // packetOut is the next packet of an entry. It is stale, and skipped, once the entry has
@@ -184,7 +184,7 @@ func (w *inflight) addEntry(e *entry) {
 	delete(w.reservedIDs, e.pid)
 	w.byID.set(e.pid, e)
 	wasHeavy := w.isHeavy()
-	w.bytes += e.size
+	w.bytes += int(e.size)
 	if !wasHeavy && w.isHeavy() {
 		w.timesHeavy++
 	}
@@ -220,7 +220,7 @@ func (w *inflight) removeEntry(e *entry) {
 		return
 	}
 	w.byID.remove(e.pid)
-	w.bytes -= e.size
+	w.bytes -= int(e.size)
 	if e.sentHere {
 		w.sentHere.subtract(e)
 	}

@@ -31,21 +31,30 @@ func (q *Queue) admitMessage(m *message.Message, qos byte) (bool, error) {
 // admitBytes drops the oldest messages of a lifo queue until the limits in bytes admit m, and
 // reports whether they do. q.mu is held.
 func (q *Queue) admitBytes(m *message.Message, qos byte) bool {
-	setting, checkFull := "max_online_bytes", q.isMemoryFull
 	switch {
-	case q.att == nil && q.stored && q.opts.MaxOfflineBytes > 0:
-		setting, checkFull = "max_offline_bytes", q.checkDiskLimit
-	case q.att == nil || q.stored && qos > 0:
+	case q.att != nil:
+		return q.stored && qos > 0 || !q.isMemoryFull() || q.freeMemory()
+	case !q.stored || q.opts.MaxOfflineBytes <= 0:
 		return true
 	}
-	for checkFull() {
-		q.m.reportByteLimit(q.sessionID(), setting)
-		if q.stored && q.att != nil || !q.backlog.order.dropOldest(q) {
+	for q.checkDiskLimit() {
+		q.m.reportByteLimit(q.sessionID(), "max_offline_bytes")
+		if !q.backlog.order.dropOldest(q) {
 			return false
 		}
 	}
-	if q.att == nil {
-		q.backlog.diskBytes += int64(m.Size())
+	q.backlog.diskBytes += int64(m.Size())
+	return true
+}
+
+// freeMemory drops the oldest messages of a clean lifo queue until it is below MaxOnlineBytes, and reports whether
+// it is. q.mu is held.
+func (q *Queue) freeMemory() bool {
+	for q.isMemoryFull() {
+		q.m.reportByteLimit(q.sessionID(), "max_online_bytes")
+		if q.stored || !q.backlog.order.dropOldest(q) {
+			return false
+		}
 	}
 	return true
 }

@@ -33,6 +33,7 @@ func (a *Attachment) Pull(dst []Out, limit int) []Out {
 			q.inflight.timesHeavy = 0
 		}
 		q.startRetryTimer()
+		q.spare.release()
 		read := !p.isFull() && q.backlog.memory.Len() == 0 && q.backlog.hasUnread() && (q.inflight.hasRoom() || q.inflight.canPreassign())
 		q.mu.Unlock()
 		q.saveEntries(unsaved)

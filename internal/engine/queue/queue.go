@@ -70,6 +70,10 @@ type Queue struct {
 	inbound  inbound
 	transfer transfer.State // sequence numbers, QoS 2 duplicates, and moves between nodes
 
+	// Memory that is used again.
+	spare       spareEntries
+	groupOrigin *entryOrigin // see originFor
+
 	// The session.
 	epoch        message.Epoch       // of its registration
 	expiry       uint32              // seconds; 0: the session ends with its connection
