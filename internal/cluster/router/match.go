@@ -45,20 +45,24 @@ type matchInput struct {
 }
 
 // findDestinations matches m in the memory of recent, and returns the result and the index of the tables.
+// Publishers repeat their topics, so recent keeps the result for as long as the tables do not change.
 func (r *Router) findDestinations(recent *recentMatches, m *message.Message, key matchKey) (s *scratch, index uint64) {
-	s = recent.find(m.Topic, r.version.edition())
-	index = r.version.readTables(func() { r.match(s, m, key) })
-	recent.limitMemory(s)
-	return s, index
+	edition := r.version.edition()
+	if s = recent.last; s != nil && s.isResultOf(m, key, edition) {
+		return s, s.index
+	}
+	s = recent.find(m.Topic, edition)
+	recent.last = s
+	if !s.isResultOf(m, key, edition) {
+		s.index = r.version.readTables(func() { r.match(s, m, key) })
+		recent.limitMemory(s)
+	}
+	return s, s.index
 }
 
-// match collects the destinations of m in s. Publishers repeat their topics, so s keeps the result for
-// as long as the tables do not change.
+// match collects the destinations of m in s.
 func (r *Router) match(s *scratch, m *message.Message, key matchKey) {
 	edition := r.version.edition()
-	if s.isResultOf(m, key, edition) {
-		return
-	}
 	s.reset()
 	s.separate = r.cfg.SeparateOverlapping
 	if t := r.tables.lookup(m.Mountpoint); t != nil {
@@ -155,7 +159,8 @@ type remoteNode struct {
 // of many publishers in turns, and so has a core that runs their readers.
 type recentMatches struct {
 	byTopic [recentTopics]scratch
-	edition uint64 // of the tables for which there are results
+	edition uint64   // of the tables for which there are results
+	last    *scratch // the result for the previous message, which usually has the same topic
 	// large is the only result with more than largeMatch hits and recipients that is kept, as it has much memory.
 	large *scratch
 	// delivery is the memory for each delivery of the goroutine.
@@ -205,6 +210,7 @@ type scratch struct {
 	nodes  []remoteNode
 	groups []*group
 	input  matchInput // for which hits, nodes and groups were collected
+	index  uint64     // of the tables at input.edition
 	// hasNoLocal: the result depends on the publisher.
 	hasNoLocal bool
 	// separate creates one hit per subscription (Config.SeparateOverlapping).

@@ -18,7 +18,8 @@ import (
 type pending struct {
 	waiting   atomic.Int32 // destinations without an answer
 	matched   int          // destinations with a matching subscription; changed only by the caller of newPending
-	elsewhere atomic.Bool  // another node is a destination
+	forwarded bool         // another node gets a frame; changed only by the caller of newPending
+	elsewhere atomic.Bool  // a member of a shared group on another node is a destination
 	err       atomic.Pointer[error]
 	done      func(session.PublishResult)
 	// reply replaces done for a frame of the node named from.
@@ -48,9 +49,11 @@ func newJoin(done func(error)) *pending {
 }
 
 func (p *pending) init() {
-	p.waiting.Store(1)
-	p.matched, p.mustStore = 0, false
-	if p.elsewhere.Load() { // Store takes longer
+	p.matched, p.forwarded, p.mustStore = 0, false, false
+	if p.waiting.Load() != 1 { // Store takes longer than Load
+		p.waiting.Store(1)
+	}
+	if p.elsewhere.Load() {
 		p.elsewhere.Store(false)
 	}
 }
@@ -72,30 +75,36 @@ func (p *pending) finishDestinationIn(err error, by wake.Waker) {
 		first := err // the address of err would move it to the heap even without an error
 		p.err.CompareAndSwap(nil, &first)
 	}
-	if p.waiting.Add(-1) > 0 {
-		return
+	// Only a destination without an answer adds others, so the last one can skip the slow Add.
+	if p.waiting.Load() == 1 || p.waiting.Add(-1) == 0 {
+		p.complete(by)
 	}
-	res := session.PublishResult{Matched: p.matched, Remote: p.elsewhere.Load(), Waker: by}
-	if e := p.err.Load(); e != nil {
-		res.Err = *e
+}
+
+// complete reports the result after the last answer.
+func (p *pending) complete(by wake.Waker) {
+	var err error
+	if first := p.err.Load(); first != nil {
+		err = *first
 		p.err.Store(nil)
 	}
+	matched, isRemote := p.matched, p.forwarded || p.elsewhere.Load()
 	done, reply, from, r := p.done, p.reply, p.from, p.router
 	if r != nil { // nothing refers to p any more
 		p.done, p.reply, p.from = nil, nil, ""
 		r.pendings.Put(p)
 	}
 	if reply != nil {
-		r.answerFrame(from, reply, res.Err)
+		r.answerFrame(from, reply, err)
 		return
 	}
-	done(res)
+	done(session.PublishResult{Matched: matched, Remote: isRemote, Err: err, Waker: by})
 }
 
 // onDelivered handles the answer of a queue. Messages dropped because of a limit or an ended
 // session do not fail the PUBLISH; the queue counts them.
 func (p *pending) onDelivered(err error) {
-	if errors.Is(err, queue.ErrFull) || errors.Is(err, queue.ErrNoSession) {
+	if err != nil && (errors.Is(err, queue.ErrFull) || errors.Is(err, queue.ErrNoSession)) {
 		err = nil
 	}
 	p.finishDestination(err)

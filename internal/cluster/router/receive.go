@@ -119,15 +119,14 @@ func selectRecipients(hits []hit, recipients []peer.Recipient) (selected []hit, 
 
 // answerFrame answers a published frame of another node.
 func (r *Router) answerFrame(from string, reply func(peer.Code), err error) {
-	if errors.Is(err, queue.ErrClosed) {
-		return // this node stops: without an answer the sender keeps the frame
-	}
-	if err != nil {
+	switch {
+	case err == nil:
+		reply(peer.CodeAccepted)
+	case errors.Is(err, queue.ErrClosed): // this node stops: without an answer the sender keeps the frame
+	default:
 		r.cfg.Logger.Warn("could not store a message from another node", "from", from, "error", err)
 		reply(peer.CodeError)
-		return
 	}
-	reply(peer.CodeAccepted)
 }
 
 // codeOf returns the answer for another node that corresponds to the error of a queue.

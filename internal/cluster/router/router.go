@@ -371,7 +371,7 @@ func (r *Router) forwardToNodes(s *scratch, m *message.Message, index uint64, o 
 		return
 	}
 	r.counters.matchesRemote.Add(n)
-	p.elsewhere.Store(true)
+	p.forwarded = true
 	var reply peer.Reply = p
 	if m.QoS == 0 {
 		reply = &r.atMostOnce
