@@ -169,7 +169,7 @@ func (l *link) buffered() int64 {
 }
 
 // send queues a frame, or answers it with an error; see Port.Send.
-func (l *link) send(e queuedFrame, w wake.Waker) {
+func (l *link) send(e *queuedFrame, w wake.Waker) {
 	l.mu.Lock()
 	err := l.enqueue(e)
 	l.mu.Unlock()
@@ -182,7 +182,7 @@ func (l *link) send(e queuedFrame, w wake.Waker) {
 
 // enqueue puts a frame into the buffer or in line for the spool, unless a limit refuses it. mu is
 // held.
-func (l *link) enqueue(e queuedFrame) error {
+func (l *link) enqueue(e *queuedFrame) error {
 	switch {
 	case l.closed:
 		return ErrClosed
@@ -200,9 +200,9 @@ func (l *link) enqueue(e queuedFrame) error {
 	e.seq = l.nextSeq
 	l.nextSeq++
 	if e.msg.QoS > 0 && (e.direct == nil || !e.direct.Clean) && l.isSpooling() {
-		l.spoolFrame(e)
+		l.spoolFrame(*e)
 	} else {
-		l.buffer.Push(e)
+		l.buffer.Push(*e)
 	}
 	return nil
 }

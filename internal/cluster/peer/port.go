@@ -178,15 +178,15 @@ func (p *Port) IsHeard(node message.NodeID) bool {
 // must not block. With a nil error the code is the answer of the other node, or CodeAccepted after
 // the frame was spooled.
 func (p *Port) Send(to message.NodeID, f Frame, done func(Code, error)) {
-	p.sendQueued(to, f.toQueued(), replyFunc(done), wake.Waker{})
+	p.sendQueued(to, new(f.toQueued()), replyFunc(done), wake.Waker{})
 }
 
 // Forward is Send for the path that most messages take. It allocates neither a frame nor a closure.
 func (p *Port) Forward(to message.NodeID, f Publish, reply Reply) {
-	p.sendQueued(to, f.toQueued(), reply, f.Waker)
+	p.sendQueued(to, new(f.toQueued()), reply, f.Waker)
 }
 
-func (p *Port) sendQueued(to message.NodeID, e queuedFrame, reply Reply, w wake.Waker) {
+func (p *Port) sendQueued(to message.NodeID, e *queuedFrame, reply Reply, w wake.Waker) {
 	if l := p.link(to); l != nil {
 		e.reply = reply
 		l.send(e, w)

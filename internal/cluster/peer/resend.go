@@ -58,7 +58,7 @@ func (l *link) resendRefused(seq uint64, e queuedFrame) {
 			l.endResend(seq, err)
 		}
 	})
-	l.send(e, wake.Waker{})
+	l.send(&e, wake.Waker{})
 }
 
 // endResend releases the original of a resent frame. If err is not nil, the frame could not be resent and is lost.
