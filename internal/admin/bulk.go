@@ -35,11 +35,12 @@ type SessionCloser interface {
 // defaultCloseRate is the number of sessions per second that a node closes or deletes.
 const defaultCloseRate = 2000
 
-// Offline sessions are deleted in groups. One write to the disk serves a whole group, and between the groups
-// the job does not compete with clients.
+// Offline sessions are deleted in groups, because one write to the disk serves a whole group. A group occupies several
+// processors at once, so messages wait for it. At the default rate, a group of one groupInterval has 8 sessions and delays
+// no message noticeably; a group of 100 delays messages by a millisecond.
 const (
-	groupsPerSecond = 4
-	maxDeleteGroup  = 500
+	groupInterval  = 4 * time.Millisecond
+	maxDeleteGroup = 500
 )
 
 // selected is a session as it was when it matched a condition.
@@ -78,20 +79,27 @@ func forEachPaced(ctx context.Context, list []selected, rate uint32, fn func(sel
 	return cmp.Or(g.Wait(), ctx.Err())
 }
 
-// maxCatchUp limits the burst with which forEachPaced makes up for a delay.
+// maxCatchUp limits the burst with which forEachPaced and forEachGroup make up for a delay.
 const maxCatchUp = 100 * time.Millisecond
 
 // forEachGroup calls fn for one group of sessions after the other, with at most rate sessions per second. The first error stops it.
+// A group has the sessions that became due since the previous one, so a slow disk makes the groups larger and does not lower the rate.
 func forEachGroup(ctx context.Context, list []selected, rate uint32, fn func([]selected) error) error {
-	next := time.Now()
-	for group := range slices.Chunk(list, int(min(max(rate/groupsPerSecond, 1), maxDeleteGroup))) {
-		if cadence.Pause(ctx, time.Until(next)); ctx.Err() != nil {
+	perSession := max(time.Second/time.Duration(rate), 1)
+	interval := max(min(groupInterval, maxDeleteGroup*perSession), perSession)
+	doneUntil := time.Now().Add(-interval) // the sessions that were due up to this time have been passed to fn
+	for len(list) > 0 {
+		if cadence.Pause(ctx, interval-time.Since(doneUntil)); ctx.Err() != nil {
 			return ctx.Err()
 		}
-		next = time.Now().Add(time.Duration(len(group)) * time.Second / time.Duration(rate))
-		if err := fn(group); err != nil {
+		now := time.Now()
+		due := min(now.Sub(doneUntil), max(maxCatchUp, interval))
+		size := min(int(due/perSession), maxDeleteGroup, len(list))
+		doneUntil = now.Add(time.Duration(size)*perSession - due)
+		if err := fn(list[:size]); err != nil {
 			return err
 		}
+		list = list[size:]
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -143,8 +144,41 @@ func TestRebalance(t *testing.T) {
 	}
 }
 
-// measureP99 returns the 99th percentile of the time that a message takes from one client to another while fn runs.
-func measureP99(t *testing.T, n *clustertest.Node, fn func()) time.Duration {
+// latencySample is one message: when it was sent, counted from the start of the measurement, and how long it took.
+type latencySample struct{ at, took time.Duration }
+
+// latencies are the samples of one measurement, in the order of time.
+type latencies []latencySample
+
+func (l latencies) percentile(p int) time.Duration {
+	sorted := slices.SortedFunc(slices.Values(l), func(a, b latencySample) int { return cmp.Compare(a.took, b.took) })
+	return sorted[len(sorted)*p/100].took
+}
+
+// logSlow shows when the samples above limit were taken. A scan shows up in the first second, a garbage collection as
+// one high count, and periodic work as times at regular intervals.
+func (l latencies) logSlow(t *testing.T, limit time.Duration) {
+	t.Helper()
+	end := l[len(l)-1].at
+	perSecond, total := make([]int, end/time.Second+1), 0
+	var middle []string
+	for _, s := range l {
+		if s.took <= limit {
+			continue
+		}
+		perSecond[s.at/time.Second]++
+		total++
+		if (s.at - end/2).Abs() < time.Second/2 {
+			middle = append(middle, fmt.Sprintf("%v:%v", s.at.Round(time.Millisecond), s.took.Round(10*time.Microsecond)))
+		}
+	}
+	t.Logf("median %v, p99 %v; %d of %d samples took more than %v", l.percentile(50), l.percentile(99), total, len(l), limit)
+	t.Logf("slow samples in each second: %v", perSecond)
+	t.Logf("slow samples in the middle second (time:latency): %v", middle)
+}
+
+// measureLatencies samples the time that a message takes from one client to another while fn runs.
+func measureLatencies(t *testing.T, n *clustertest.Node, fn func()) latencies {
 	var ends [2]net.Conn
 	for i := range ends {
 		var err error
@@ -155,7 +189,8 @@ func measureP99(t *testing.T, n *clustertest.Node, fn func()) time.Duration {
 	}
 	ends[1].Write([]byte{0x82, 6, 0, 1, 0, 1, 'p', 0})
 	io.ReadFull(ends[1], make([]byte, 5))
-	var took []time.Duration
+	var samples latencies
+	begin := time.Now()
 	var isOver atomic.Bool
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -165,14 +200,13 @@ func measureP99(t *testing.T, n *clustertest.Node, fn func()) time.Duration {
 			if _, err := io.ReadFull(ends[1], publish); err != nil {
 				return
 			}
-			took = append(took, time.Since(sent))
+			samples = append(samples, latencySample{at: sent.Sub(begin), took: time.Since(sent)})
 		}
 	})
 	fn()
 	isOver.Store(true)
 	wg.Wait()
-	slices.Sort(took)
-	return took[len(took)*99/100]
+	return samples
 }
 
 func TestDeleteManySessions(t *testing.T) {
@@ -201,12 +235,15 @@ func TestDeleteManySessions(t *testing.T) {
 		}
 		return nil
 	})
-	before := measureP99(t, n, func() { time.Sleep(10 * time.Second) })
-	during := measureP99(t, n, func() {
+	before := measureLatencies(t, n, func() { time.Sleep(10 * time.Second) })
+	during := measureLatencies(t, n, func() {
 		begin := time.Now()
 		expectJob(t, n, "session delete user=u1", 0, "Deleted 50000 sessions")
 		within(t, "deleting 50,000 sessions", time.Since(begin), 30*time.Second)
 	})
-	within(t, fmt.Sprintf("p99 latency (%v before)", before), during, 2*before)
+	limit := 2 * before.percentile(99)
+	before.logSlow(t, limit)
+	during.logSlow(t, limit)
+	within(t, fmt.Sprintf("p99 latency (%v before)", before.percentile(99)), during.percentile(99), limit)
 	expectJob(t, n, "session delete --offline-for 1ms --dry-run", 0, "50000 sessions")
 }
