@@ -433,7 +433,8 @@ type RestoreBackupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What the file contains. The field is absent if the request set `cancel`.
 	Contents *BackupContents `protobuf:"bytes,1,opt,name=contents,proto3" json:"contents,omitempty"`
-	// False if the request set `cancel` but there was no unfinished restore to cancel.
+	// False if the request set `cancel` but there was no unfinished restore to cancel. Also false
+	// if the cluster has sessions and its last restore has already loaded this file completely.
 	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// True if the call was a dry run, so nothing was changed.
 	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

@@ -41,7 +41,8 @@ func listFigures(c *pb.BackupContents) []command.Figure {
 	}
 }
 
-// warnAboutGaps says what a backup lacks.
+// warnAboutGaps prints a warning for each kind of data that is missing from a backup: the messages of unreachable nodes,
+// the latest metadata changes, and the messages of shared groups without a durable member.
 func warnAboutGaps(f *command.Factory, c *pb.BackupContents) {
 	if missing := c.GetMissingNodes(); len(missing) > 0 {
 		f.Note("warning: the backup is partial; it lacks the messages that were stored on %s", output.Escape(strings.Join(missing, ", ")))

@@ -30,7 +30,8 @@ func newRestore(f *command.Factory) *cobra.Command {
 			"The whole file is checked first, so a damaged file changes nothing. After the file has been checked,\n" +
 			"the cluster refuses clients until the restore has finished. If the restore is interrupted, run the\n" +
 			"command again, or give up with --cancel. If a message in the backup was delivered after the backup\n" +
-			"was made, the client receives that message a second time after the restore.",
+			"was made, the client receives that message a second time after the restore.\n\n" +
+			"If the cluster has sessions and its last restore loaded the same file, nothing changes.",
 		Example: "  mqadmin restore cluster.backup --dry-run\n  mqadmin restore cluster.backup\n  mqadmin restore --cancel",
 		Args: func(cmd *cobra.Command, words []string) error {
 			switch {
@@ -64,7 +65,12 @@ func restore(ctx context.Context, f *command.Factory, path string) error {
 		return err
 	}
 	f.SetChanged(resp.GetChanged())
-	warnAboutGaps(f, resp.GetContents())
+	sentence := command.Tense(f.DryRun, "Restored ", "Would restore ") + describe(resp.GetContents())
+	if resp.GetChanged() {
+		warnAboutGaps(f, resp.GetContents())
+	} else {
+		sentence = command.Tense(f.DryRun, "Nothing changed", "Nothing would change") + ": this backup has already been restored"
+	}
 	if n := resp.GetExpiredSessions(); n > 0 {
 		f.Note("warning: the expiry interval of %s has passed; expired sessions end as soon as they are restored", command.Count(n, "session", "sessions"))
 	}
@@ -72,7 +78,7 @@ func restore(ctx context.Context, f *command.Factory, path string) error {
 		f.Note("warning: the restore leaves out %s of bridges that this cluster does not run: %s",
 			command.Count(resp.GetSkippedMessages(), "message", "messages"), output.Escape(strings.Join(bridges, ", ")))
 	}
-	return f.Summary(command.Tense(f.DryRun, "Restored ", "Would restore ")+describe(resp.GetContents()), append(listFigures(resp.GetContents()),
+	return f.Summary(sentence, append(listFigures(resp.GetContents()), command.Figure{Name: "changed", Value: resp.GetChanged()},
 		command.Figure{Name: "expired_sessions", Value: resp.GetExpiredSessions()}, command.Figure{Name: "skipped_messages", Value: resp.GetSkippedMessages()},
 		command.Figure{Name: "deleted_sessions", Value: resp.GetDeletedSessions()}, command.Figure{Name: "dry_run", Value: f.DryRun})...)
 }

@@ -1,8 +1,10 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -31,6 +33,9 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb
 	if err != nil {
 		return nil, err
 	}
+	if refusal := checkNoSessions(view); refusal != nil {
+		return confirmRestored(view, file, dryRun, refusal)
+	}
 	resp := &pb.RestoreBackupResponse{Changed: true, DryRun: dryRun, DeletedSessions: countClientSessions(view)}
 	if dryRun {
 		resp.Contents, err = readFile(file, countExceptions(view, resp))
@@ -43,14 +48,35 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb
 	}
 	defer s.restoring.Release(1)
 	defer s.removeUpload()
-	if resp.Contents, err = s.storeUpload(file, countExceptions(view, resp)); err != nil {
+	hash := sha256.New()
+	if resp.Contents, err = s.storeUpload(io.TeeReader(file, hash), countExceptions(view, resp)); err != nil {
 		return nil, err
 	}
-	if _, err := s.checkTarget(ctx); err != nil { // the upload may have taken long
+	if view, err = s.checkTarget(ctx); err != nil { // the upload may have taken long
 		return nil, err
 	}
-	resp.DeletedSessions, err = s.runRestore(ctx, s.distributeUpload)
+	if err := checkNoSessions(view); err != nil {
+		return nil, err
+	}
+	resp.DeletedSessions, err = s.runRestore(ctx, hash.Sum(nil), s.distributeUpload)
 	return resp, err
+}
+
+// confirmRestored answers a restore into a cluster that has sessions. It reports that nothing changed if the last restore
+// loaded this very file, and returns refusal otherwise.
+func confirmRestored(view *state.View, file io.Reader, dryRun bool, refusal error) (*pb.RestoreBackupResponse, error) {
+	if len(view.RestoredFile()) == 0 {
+		return nil, refusal
+	}
+	hash := sha256.New()
+	contents, err := readFile(io.TeeReader(file, hash), backupfile.Visitor{})
+	if err != nil {
+		return nil, err
+	}
+	if !bytes.Equal(hash.Sum(nil), view.RestoredFile()) {
+		return nil, refusal
+	}
+	return &pb.RestoreBackupResponse{Contents: contents, DryRun: dryRun}, nil
 }
 
 // CancelRestore deletes the sessions of an unfinished restore, and makes the cluster accept clients again.
@@ -65,12 +91,12 @@ func (s *Service) CancelRestore(ctx context.Context, dryRun bool) (resp *pb.Rest
 	case dryRun:
 		resp.DeletedSessions = countClientSessions(view)
 	default:
-		resp.DeletedSessions, err = s.runRestore(ctx, func(context.Context, uint64) error { return nil })
+		resp.DeletedSessions, err = s.runRestore(ctx, nil, func(context.Context, uint64) error { return nil })
 	}
 	return resp, err
 }
 
-// checkTarget returns the current metadata if a backup can be restored into the cluster.
+// checkTarget returns the current metadata if all nodes can take part in a restore.
 func (s *Service) checkTarget(ctx context.Context) (*state.View, error) {
 	if err := s.cfg.Meta.Sync(ctx); err != nil {
 		return nil, err
@@ -86,13 +112,18 @@ func (s *Service) checkTarget(ctx context.Context) (*state.View, error) {
 				fmt.Sprintf("%s is unreachable, but a restore needs every node; start that node or remove it from the cluster", m.Name), "node", m.Name)
 		}
 	}
+	return view, nil
+}
+
+// checkNoSessions returns an error if clients have sessions that do not come from an unfinished restore.
+func checkNoSessions(view *state.View) error {
 	if view.UnfinishedRestore() == 0 {
 		for session := range view.ClientSessions {
-			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_SESSIONS, fmt.Sprintf(
+			return apierror.New(pb.ErrorReason_ERROR_REASON_HAS_SESSIONS, fmt.Sprintf(
 				"a backup can be restored only into a cluster without sessions; this cluster has %d session(s), for example %q", countClientSessions(view), session.ID))
 		}
 	}
-	return view, nil
+	return nil
 }
 
 func countClientSessions(v *state.View) (n uint64) {
@@ -135,7 +166,7 @@ func isSkippedBridge(target *state.View, id message.SessionID) bool {
 
 // runRestore calls load while the cluster refuses clients and has none of their sessions. It returns the number of sessions
 // that an unfinished restore had left.
-func (s *Service) runRestore(ctx context.Context, load func(ctx context.Context, restore uint64) error) (deleted uint64, err error) {
+func (s *Service) runRestore(ctx context.Context, fileHash []byte, load func(ctx context.Context, restore uint64) error) (deleted uint64, err error) {
 	id := rand.Uint64N(math.MaxUint64) + 1
 	switch err := s.cfg.Meta.BeginRestore(ctx, id); {
 	case errors.Is(err, state.ErrHasSessions):
@@ -150,7 +181,7 @@ func (s *Service) runRestore(ctx context.Context, load func(ctx context.Context,
 		err = load(ctx, id)
 	}
 	if err == nil {
-		err = s.cfg.Meta.FinishRestore(ctx, id)
+		err = s.cfg.Meta.FinishRestore(ctx, id, fileHash)
 	}
 	if err != nil {
 		return 0, s.explainInterruption(id, cmp.Or(ctx.Err(), err))

@@ -28,9 +28,10 @@ func (s *Store) BeginRestore(ctx context.Context, id uint64) error {
 	return err
 }
 
-// FinishRestore makes the cluster accept clients again, and returns when all members do.
-func (s *Store) FinishRestore(ctx context.Context, id uint64) error {
-	index, err := s.proposeChange(ctx, &metapb.SetRestore{Id: id, Finished: true}, Options{})
+// FinishRestore makes the cluster accept clients again, and returns when all members do. fileHash is nil for a
+// restore that was canceled.
+func (s *Store) FinishRestore(ctx context.Context, id uint64, fileHash []byte) error {
+	index, err := s.proposeChange(ctx, &metapb.SetRestore{Id: id, Finished: true, FileHash: fileHash}, Options{})
 	switch {
 	case err != nil:
 		return err

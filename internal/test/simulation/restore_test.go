@@ -247,6 +247,12 @@ func TestRestoreBringsBackTheMetadata(t *testing.T) {
 		}
 		startApart(target, 0, 0)
 		target.AwaitSettled()
+		if again, err := tryRestore(target.Nodes[1], file, false); err != nil || again.GetChanged() {
+			t.Fatalf("a repeated restore must change nothing: %v, %v", again, err)
+		}
+		other, _ := mustSave(target, target.Nodes[0], false)
+		_, err = tryRestore(target.Nodes[1], other, false)
+		expectReason(t, err, pb.ErrorReason_ERROR_REASON_HAS_SESSIONS, "has 1")
 		saved.Sessions-- // brief has expired
 		expectSameCounts(target, saved)
 		if got := target.Nodes[1].Parts().Settings.Config().Int("max_inflight_messages"); got != 7 {

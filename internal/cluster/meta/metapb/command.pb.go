@@ -2437,8 +2437,10 @@ func (x *ImportSession) GetRestore() uint64 {
 type SetRestore struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A random number that identifies the restore.
-	Id            uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
-	Finished      bool   `protobuf:"varint,2,opt,name=finished,proto3" json:"finished,omitempty"`
+	Id       uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	Finished bool   `protobuf:"varint,2,opt,name=finished,proto3" json:"finished,omitempty"`
+	// With finished: the SHA-256 of the file that was restored. It is empty if the restore was canceled.
+	FileHash      []byte `protobuf:"bytes,90,opt,name=file_hash,json=fileHash,proto3" json:"file_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2485,6 +2487,13 @@ func (x *SetRestore) GetFinished() bool {
 		return x.Finished
 	}
 	return false
+}
+
+func (x *SetRestore) GetFileHash() []byte {
+	if x != nil {
+		return x.FileHash
+	}
+	return nil
 }
 
 // Will is the copy of the will of a connection.
@@ -4135,11 +4144,12 @@ const file_command_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\v2\x15.mqadmin.meta.SessionR\asession\x12@\n" +
 	"\rsubscriptions\x18\x02 \x03(\v2\x1a.mqadmin.meta.SubscriptionR\rsubscriptions\x12&\n" +
 	"\x04will\x18\x03 \x01(\v2\x12.mqadmin.meta.WillR\x04will\x12\x18\n" +
-	"\arestore\x18\x04 \x01(\x06R\arestore\"8\n" +
+	"\arestore\x18\x04 \x01(\x06R\arestore\"U\n" +
 	"\n" +
 	"SetRestore\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
-	"\bfinished\x18\x02 \x01(\bR\bfinished\"\xba\x01\n" +
+	"\bfinished\x18\x02 \x01(\bR\bfinished\x12\x1b\n" +
+	"\tfile_hash\x18Z \x01(\fR\bfileHash\"\xba\x01\n" +
 	"\x04Will\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +

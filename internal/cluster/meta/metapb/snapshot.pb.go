@@ -52,7 +52,9 @@ type SnapshotHeader struct {
 	// Since level 10.
 	Bans uint64 `protobuf:"varint,19,opt,name=bans,proto3" json:"bans,omitempty"`
 	// At the level of restores: the id of the unfinished restore, or 0.
-	Restore       uint64 `protobuf:"fixed64,20,opt,name=restore,proto3" json:"restore,omitempty"`
+	Restore uint64 `protobuf:"fixed64,20,opt,name=restore,proto3" json:"restore,omitempty"`
+	// At the level of restores: the SHA-256 of the file that the last restore loaded completely.
+	RestoredFile  []byte `protobuf:"bytes,90,opt,name=restored_file,json=restoredFile,proto3" json:"restored_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -225,6 +227,13 @@ func (x *SnapshotHeader) GetRestore() uint64 {
 		return x.Restore
 	}
 	return 0
+}
+
+func (x *SnapshotHeader) GetRestoredFile() []byte {
+	if x != nil {
+		return x.RestoredFile
+	}
+	return nil
 }
 
 // SnapshotRecord is one value of the state. Durable routes and durable shared
@@ -1093,7 +1102,7 @@ var File_snapshot_proto protoreflect.FileDescriptor
 
 const file_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x0esnapshot.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\xba\x04\n" +
+	"\x0esnapshot.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\xdf\x04\n" +
 	"\x0eSnapshotHeader\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x1e\n" +
@@ -1119,7 +1128,8 @@ const file_snapshot_proto_rawDesc = "" +
 	"\x05ended\x18\x11 \x01(\bR\x05ended\x121\n" +
 	"\bpartings\x18\x12 \x03(\v2\x15.mqadmin.meta.PartingR\bpartings\x12\x12\n" +
 	"\x04bans\x18\x13 \x01(\x04R\x04bans\x12\x18\n" +
-	"\arestore\x18\x14 \x01(\x06R\arestore\"\xf5\x06\n" +
+	"\arestore\x18\x14 \x01(\x06R\arestore\x12#\n" +
+	"\rrestored_file\x18Z \x01(\fR\frestoredFile\"\xf5\x06\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x06member\x18\x01 \x01(\v2\x14.mqadmin.meta.MemberH\x00R\x06member\x121\n" +
 	"\asession\x18\x02 \x01(\v2\x15.mqadmin.meta.SessionH\x00R\asession\x12F\n" +

@@ -54,7 +54,7 @@ func OpenSnapshot(r io.Reader) (*SnapshotReader, error) {
 		return nil, fmt.Errorf("level %d: %w", s.level, ErrUnknownCommand)
 	}
 	s.generation = message.Generation{Number: h.GetGeneration(), Random: h.GetGenerationId()}
-	s.generationEnds, s.restore = h.GetPartings(), h.GetRestore()
+	s.generationEnds, s.restore, s.restoredFile = h.GetPartings(), h.GetRestore(), h.GetRestoredFile()
 	out.loader = &loader{State: s}
 	return out, nil
 }

@@ -20,6 +20,9 @@ var (
 // UnfinishedRestore returns the id of the restore that is running or was interrupted, or 0.
 func (v *View) UnfinishedRestore() uint64 { return v.restore }
 
+// RestoredFile returns the SHA-256 of the file that the last restore loaded. It is empty unless that restore was completed.
+func (v *View) RestoredFile() []byte { return v.restoredFile }
+
 // ClientSessions calls fn for each session that does not belong to a bridge, until it returns false.
 func (v *View) ClientSessions(fn func(*Session) bool) {
 	v.sessions.Scan(func(_ string, s *Session) bool { return s.ID.IsBridge() || fn(s) })
@@ -31,14 +34,14 @@ func (s *State) setRestore(r *metapb.SetRestore) Result {
 	case r.GetFinished() && r.GetId() != s.restore:
 		return Result{Err: ErrRestoreReplaced}
 	case r.GetFinished():
-		s.restore = 0
+		s.restore, s.restoredFile = 0, r.GetFileHash()
 		return Result{}
 	case s.restore == 0:
 		for range s.ClientSessions {
 			return Result{Err: ErrHasSessions}
 		}
 	}
-	s.restore = r.GetId()
+	s.restore, s.restoredFile = r.GetId(), nil
 	return Result{}
 }
 

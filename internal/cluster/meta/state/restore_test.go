@@ -36,3 +36,26 @@ func TestRestoreExcludesClientsAndEarlierRestores(t *testing.T) {
 		m.Restart()
 	}
 }
+
+func TestOnlyACompletedRestoreIsRemembered(t *testing.T) {
+	m := NewMachine(t)
+	for i, step := range []struct {
+		command *metapb.SetRestore
+		want    string
+	}{
+		{&metapb.SetRestore{Id: 1}, ""},
+		{&metapb.SetRestore{Id: 1, Finished: true, FileHash: []byte("a")}, "a"},
+		{&metapb.SetRestore{Id: 2}, ""},
+		{&metapb.SetRestore{Id: 1, Finished: true, FileHash: []byte("a")}, ""},
+		{&metapb.SetRestore{Id: 2, Finished: true}, ""},
+	} {
+		m.index++
+		if _, err := m.state.Apply(m.index, m.maker.from(1, NewCommand(step.command))); err != nil {
+			t.Fatal(err)
+		}
+		m.Restart()
+		if got := string(m.state.RestoredFile()); got != step.want {
+			t.Errorf("step %d: got %q, want %q", i, got, step.want)
+		}
+	}
+}

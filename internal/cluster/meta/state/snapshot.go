@@ -78,7 +78,7 @@ func (w *recordWriter) put(m proto.Message) bool {
 func (v *View) snapshotHeader() *metapb.SnapshotHeader {
 	return &metapb.SnapshotHeader{
 		Index: v.index, Cluster: uint64(v.cluster), Generation: v.generation.Number, GenerationId: v.generation.Random,
-		Stamp: v.stamp, Level: v.level, Ended: true, Partings: v.generationEnds, Restore: v.restore,
+		Stamp: v.stamp, Level: v.level, Ended: true, Partings: v.generationEnds, Restore: v.restore, RestoredFile: v.restoredFile,
 	}
 }
 

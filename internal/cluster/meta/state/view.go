@@ -24,6 +24,8 @@ type View struct {
 	stamp uint64
 	// restore is the id of the unfinished restore of a backup, or 0.
 	restore uint64
+	// restoredFile is the SHA-256 of the file that the last restore loaded completely. Its bytes are never changed.
+	restoredFile []byte
 
 	members  btree.Map[message.NodeID, *Member]
 	sessions btree.Map[string, *Session] // SessionID.Key
