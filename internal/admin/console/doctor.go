@@ -9,8 +9,9 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// ListProblems returns the problems that the overview page would show for this state of the cluster.
-func ListProblems(ctx context.Context, conn grpc.ClientConnInterface, view *pb.ShowClusterResponse) []*pb.Problem {
+// ListProblems returns the problems that the overview page would show for this state of the cluster, the most severe first.
+// The minor ones may be intended, or may be the fault of one client.
+func ListProblems(ctx context.Context, conn grpc.ClientConnInterface, view *pb.ShowClusterResponse) (majors, minors []*pb.Problem) {
 	s, r := &Console{}, newInternalRequest(ctx, conn)
 	var running []string
 	var queued int64
@@ -20,9 +21,13 @@ func ListProblems(ctx context.Context, conn grpc.ClientConnInterface, view *pb.S
 		}
 	}
 	states := askAll(ctx, running, func(ctx context.Context, name string) (state, error) { return s.stateOf(ctx, r, name) })
-	var out []*pb.Problem
 	for _, p := range problemsOf(view, states, s.queuesNearLimit(r, queued)) {
-		out = append(out, &pb.Problem{Check: "status", Critical: p.IsCritical(), Text: p.Text, Help: strings.TrimSpace(p.Help + " " + p.Command)})
+		converted := &pb.Problem{Check: "status", Critical: p.IsCritical(), Text: p.Text, Help: strings.TrimSpace(p.Help + " " + p.Command)}
+		if p.severity == minor {
+			minors = append(minors, converted)
+		} else {
+			majors = append(majors, converted)
+		}
 	}
-	return out
+	return majors, minors
 }

@@ -73,11 +73,12 @@ type resultPage struct {
 	Back     string
 }
 
-// confirm returns to the page back, which shows the text done[what]. Warnings get a page of their own.
-func (s *Console) confirm(r *request, back, what string, warnings []string) error {
+// confirm answers a form whose action has succeeded. It redirects the browser to backURL, and that page shows the
+// confirmation done[doneKey]. If there are warnings, it renders a result page with them instead.
+func (s *Console) confirm(r *request, backURL, doneKey string, warnings []string) error {
 	if len(warnings) == 0 {
-		return r.redirect(addParameter(back, "done", what))
+		return r.redirect(addParameter(backURL, "done", doneKey))
 	}
-	s.render(r, http.StatusOK, "result", "Done, with warnings", resultPage{done[what], warnings, back})
+	s.render(r, http.StatusOK, "result", "Done, with warnings", resultPage{done[doneKey], warnings, backURL})
 	return nil
 }

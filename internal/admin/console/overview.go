@@ -5,6 +5,9 @@ import (
 	"net/http"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
@@ -131,7 +134,8 @@ type state struct {
 	facts
 	history *pb.MetricHistory
 	// gauges show problems, see alarms.
-	gauges map[string]int64
+	gauges  map[string]int64
+	bridges []*pb.Bridge
 }
 
 func (s *Console) stateOf(ctx context.Context, r *request, name string) (st state, err error) {
@@ -148,6 +152,11 @@ func (s *Console) stateOf(ctx context.Context, r *request, name string) (st stat
 	for _, m := range resp.GetMetrics() {
 		st.gauges[m.GetName()] += m.GetValue()
 	}
+	bridges, err := pb.NewBridgeServiceClient(r.conn).ShowBridges(ctx, &pb.ShowBridgesRequest{})
+	if err != nil && status.Code(err) != codes.Unimplemented {
+		return st, err
+	}
+	st.bridges = bridges.GetBridges()
 	st.Certificates, err = s.certificatesOf(ctx, r, name)
 	return st, err
 }

@@ -128,6 +128,21 @@ func TestProblemsAreSortedBySeverityAndAmount(t *testing.T) {
 	}
 }
 
+func TestBridgeThatForwardsNothingIsAProblem(t *testing.T) {
+	for bridgeState, want := range map[string]string{
+		"connecting": "The bridge hq on n1 is not connected to hq:1883", "waiting": "The bridge hq on n1 is not connected to hq:1883",
+		"stalled": "The bridge hq on n1 cannot exchange messages with hq:1883", "connected": "", "standby": "", "stopped": "",
+	} {
+		var got string
+		for _, p := range (state{bridges: []*pb.Bridge{{Name: "hq", Endpoint: "hq:1883", State: bridgeState}}}).problems("n1") {
+			got += p.Text
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", bridgeState, got, want)
+		}
+	}
+}
+
 func TestOneChangeOnAllNodesIsOneAction(t *testing.T) {
 	entry := func(ms int, node, caller, onBehalfOf, code string) *pb.AuditEntry {
 		return &pb.AuditEntry{

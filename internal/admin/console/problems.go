@@ -180,7 +180,7 @@ const recentPeriod = 10 * time.Minute
 
 // problems are those of one node.
 func (s state) problems(node string) []problem {
-	var out []problem
+	out := bridgeProblems(node, s.bridges)
 	for _, a := range alarms() {
 		if s.gauges[a.metric] > 0 {
 			out = append(out, problem{severity: faulty, Text: node + " " + a.text, Help: a.help, Command: a.command})
@@ -207,6 +207,31 @@ func (s state) problems(node string) []problem {
 			severity: minor, amount: n, Text: node + " refused " + plural(n, "connection") + " in the last ten minutes",
 			Help: "The event list shows the reason for each one.", Link: Path + "events?kind=refused", Label: "Refused clients",
 		})
+	}
+	return out
+}
+
+// bridgeProblems returns the bridges that a node runs and that forward no messages. A bridge that an operator has stopped is not a problem.
+func bridgeProblems(node string, bridges []*pb.Bridge) (out []problem) {
+	for _, b := range bridges {
+		var condition string
+		switch b.GetState() {
+		case "connecting", "waiting":
+			condition = "is not connected to"
+		case "stalled":
+			condition = "cannot exchange messages with"
+		default:
+			continue
+		}
+		p := problem{
+			severity: faulty, amount: int64(b.GetWaiting()), Link: pageURL("bridges"), Label: "Bridges",
+			Text: fmt.Sprintf("The bridge %s on %s %s %s", name(b.GetName()), node, condition, name(b.GetEndpoint())),
+			Help: "Check the remote broker and the network.",
+		}
+		if b.GetError() != "" {
+			p.Help += " The last error was: " + name(b.GetError())
+		}
+		out = append(out, p)
 	}
 	return out
 }

@@ -92,15 +92,16 @@ func (s *Console) permissions(r *request) error {
 // changeResponse is the response of a call that changes users or rules.
 type changeResponse interface{ GetReport() *pb.ChangeReport }
 
-// finishChange confirms a change of users or rules on the page back. what is a key of done.
-func (s *Console) finishChange(r *request, resp changeResponse, err error, back, what string) error {
+// finishChange answers a form that changes users or rules. It returns the error of the API call, or else calls confirm.
+// If the call changed nothing, the confirmation says so instead of showing done[doneKey].
+func (s *Console) finishChange(r *request, resp changeResponse, err error, backURL, doneKey string) error {
 	if err != nil {
 		return err
 	}
 	if !resp.GetReport().GetChanged() {
-		what = "unchanged"
+		doneKey = "unchanged"
 	}
-	return s.confirm(r, back, what, resp.GetReport().GetWarnings())
+	return s.confirm(r, backURL, doneKey, resp.GetReport().GetWarnings())
 }
 
 func (s *Console) addUser(r *request) error {

@@ -2,6 +2,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -51,23 +52,34 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 	}
 	e.result.Running = uint32(len(e.running))
 	var wg sync.WaitGroup
-	wg.Go(func() { e.add(console.ListProblems(ctx, conn, view)...) })
+	var majors, minors []*pb.Problem
+	wg.Go(func() { majors, minors = console.ListProblems(ctx, conn, view) })
 	wg.Go(func() { e.checkConfig(ctx) })
 	wg.Go(func() { e.onEachNode(ctx, e.checkClock) })
 	if view.GetHasQuorum() { // otherwise the missing majority is the problem to report
 		wg.Go(func() { e.checkMessages(ctx) })
 	}
 	wg.Wait()
-	slices.SortFunc(e.result.GetProblems(), func(a, b *pb.Problem) int {
-		switch {
-		case a.GetCritical() == b.GetCritical():
-			return strings.Compare(a.GetText(), b.GetText())
-		case a.GetCritical():
-			return -1
-		}
-		return 1
-	})
+	e.result.Problems = sortProblems(majors, e.result.GetProblems(), minors)
 	return e.result, ctx.Err()
+}
+
+// sortProblems returns all problems, the most severe first. The console has already sorted majors and minors, and
+// the problems that the checks of this package found rank between the two.
+func sortProblems(majors, found, minors []*pb.Problem) []*pb.Problem {
+	checks := []string{"messages", "clock", "config"}
+	slices.SortFunc(found, func(a, b *pb.Problem) int {
+		return cmp.Or(slices.Index(checks, a.GetCheck())-slices.Index(checks, b.GetCheck()), strings.Compare(a.GetText(), b.GetText()))
+	})
+	var critical, warnings []*pb.Problem
+	for _, p := range slices.Concat(majors, found, minors) {
+		if p.GetCritical() {
+			critical = append(critical, p)
+		} else {
+			warnings = append(warnings, p)
+		}
+	}
+	return append(critical, warnings...)
 }
 
 func (e *examination) add(problems ...*pb.Problem) {
@@ -133,7 +145,7 @@ func (e *examination) checkConfig(ctx context.Context) {
 	}
 	pending := map[string][]string{}
 	for _, d := range diff.GetAgainstFile() {
-		if d.GetNeeds() != "reset" { // a change at run time is intended
+		if !strings.HasPrefix(d.GetNeeds(), "reset") { // a change at run time is intended
 			pending[d.GetNode()] = append(pending[d.GetNode()], d.GetKey())
 		}
 	}
