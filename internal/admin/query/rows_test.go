@@ -135,3 +135,14 @@ func TestConnectionsOfASession(t *testing.T) {
 		}
 	}
 }
+
+func TestBridgeHasNoUser(t *testing.T) {
+	info := &session.Info{Info: queue.Info{ID: message.SessionID{ClientID: message.BridgePrefix + "hq"}}}
+	info.LastUser = message.BridgePrefix
+	for _, conn := range []*session.Connection{nil, {User: message.BridgePrefix}} {
+		row := &pb.SessionRow{}
+		if fillUser(row, &source{session: info, conn: conn}); row.GetUser() != "" {
+			t.Errorf("the user is %q", row.GetUser())
+		}
+	}
+}
