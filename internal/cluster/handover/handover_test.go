@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -133,49 +134,53 @@ func TestMarkOfAnAbsentMember(t *testing.T) {
 // The metadata may give this node a session whose client has given up. A client that connects while the
 // queue is being opened waits for that, and keeps its connection.
 func TestClientConnectsWhileItsQueueIsOpened(t *testing.T) {
-	w := newWorld(t)
-	a, b := w.nodes[1], w.nodes[2]
-	a.connect()
-	a.deliver("1", "2", "3")
-	w.register(b)
-	opening := make(chan struct{})
-	b.onOpen.Store(new(func() {
-		close(opening)
-		time.Sleep(50 * time.Millisecond) // time for the client to connect, which it must not use
-	}))
-	b.receiver.Expect(sid)
-	<-opening
-	_, att, c := b.connect()
-	if diff := cmp.Diff([]string{"1", "2", "3"}, c.receive(t, att, 3)); diff != "" {
-		t.Error(diff)
-	}
-	b.await(complete)
-	if c.closed.Load() {
-		t.Error("the client has lost its queue")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[1], w.nodes[2]
+		a.connect()
+		a.deliver("1", "2", "3")
+		w.register(b)
+		opening := make(chan struct{})
+		b.onOpen.Store(new(func() {
+			close(opening)
+			synctest.Wait() // the client connects as far as it can
+		}))
+		b.receiver.Expect(sid)
+		<-opening
+		_, att, c := b.connect()
+		if diff := cmp.Diff([]string{"1", "2", "3"}, c.receive(t, att, 3)); diff != "" {
+			t.Error(diff)
+		}
+		b.await(complete)
+		if c.closed.Load() {
+			t.Error("the client has lost its queue")
+		}
+	})
 }
 
 // Operators see for which node a client has waited.
 func TestWait(t *testing.T) {
-	w := newWorld(t)
-	a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
-	a.connect()
-	w.setDown(a, true)
-	b.connect() // a remains a source
-	w.setDown(a, false)
-	a.onHandOver.Store(new(func() { time.Sleep(30 * time.Millisecond) }))
-	if got, _, _ := c.connect(); got.Wait.Node != "n1" || got.Wait.Duration < 30*time.Millisecond {
-		t.Errorf("waited %+v", got.Wait)
-	}
-	counts := map[string]uint64{}
-	for _, s := range c.metrics.Samples() {
-		if s.Name == waitTime {
-			counts[s.Labels[0].Value] = s.Distribution.Count
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
+		a.connect()
+		w.setDown(a, true)
+		b.connect() // a remains a source
+		w.setDown(a, false)
+		a.onHandOver.Store(new(func() { time.Sleep(30 * time.Millisecond) }))
+		if got, _, _ := c.connect(); got.Wait.Node != "n1" || got.Wait.Duration < 30*time.Millisecond {
+			t.Errorf("waited %+v", got.Wait)
 		}
-	}
-	if diff := cmp.Diff(map[string]uint64{"n1": 1, "n2": 1}, counts); diff != "" {
-		t.Error(diff)
-	}
+		counts := map[string]uint64{}
+		for _, s := range c.metrics.Samples() {
+			if s.Name == waitTime {
+				counts[s.Labels[0].Value] = s.Distribution.Count
+			}
+		}
+		if diff := cmp.Diff(map[string]uint64{"n1": 1, "n2": 1}, counts); diff != "" {
+			t.Error(diff)
+		}
+	})
 }
 
 // The former owner hands over nothing once the session has returned to it.
