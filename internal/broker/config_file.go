@@ -39,7 +39,9 @@ func (c configFile) compare(file *config.Config) (out []*pb.FileDifference) {
 			continue
 		}
 		d := &pb.FileDifference{Key: key, Node: c.b.name, Value: live.Show(key), FileValue: file.Show(key), Needs: "reload"}
-		if s, _ := config.Lookup(key); live.Origin(key).Kind == config.FromRuntime {
+		if s, _ := config.Lookup(key); live.Origin(key).Everywhere {
+			d.Needs = "reset --global"
+		} else if live.Origin(key).Kind == config.FromRuntime {
 			d.Needs = "reset"
 		} else if !s.Runtime {
 			d.Needs = "restart"

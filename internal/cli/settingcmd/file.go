@@ -19,7 +19,8 @@ func newConfigDiff(f *command.Factory) *cobra.Command {
 		Long: "Lists the settings that differ between nodes, and the settings that differ from a node's\n" +
 			"configuration file. If a setting differs from the configuration file, the column \"needs\" shows how\n" +
 			"to apply the value in the file: \"config reload\", a restart, or \"config reset\". The command exits\n" +
-			"with code 8 if there are differences.\n\n" +
+			"with code 8 if there are differences. A cluster-wide setting from \"apply\" or \"set --all\" is listed\n" +
+			"with \"reset --global\", but does not count as a difference.\n\n" +
 			"Secrets are not compared between nodes. To also compare node names, listener addresses, paths and\n" +
 			"default values, add --node-specific.",
 		Example: "  mqadmin config diff",
@@ -43,7 +44,9 @@ func diffConfig(ctx context.Context, f *command.Factory, req *pb.DiffConfigReque
 		}
 	}
 	for _, d := range resp.GetAgainstFile() {
-		keys[d.GetKey()] = true
+		if d.GetNeeds() != "reset --global" { // a cluster-wide setting is meant to override the files
+			keys[d.GetKey()] = true
+		}
 		if err := t.Row(d.GetKey(), "file", d.GetNode(), d.GetValue(), d.GetFileValue(), d.GetNeeds()); err != nil {
 			return err
 		}
