@@ -88,6 +88,10 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 		if method == pb.IdentityService_ShowIdentity_FullMethodName {
 			c.target = "" // another node would see this node as the caller
 		}
+		if stop, ok := req.(*pb.StopNodeRequest); ok && c.target != "" {
+			resp, err = s.forwardStop(ctx, c.target, method, stop)
+			return err
+		}
 		if c.target != "" {
 			resp, err = s.forwardUnary(ctx, c.target, method, req)
 			return err

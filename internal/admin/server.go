@@ -39,6 +39,8 @@ type Config struct {
 	// History is shown with the metrics; nil: there is none.
 	History History
 	Peers   Peers // nil: a node alone
+	// PeerProcesses may be nil. Then an unreachable node never counts as stopped.
+	PeerProcesses PeerProcesses
 	// Settings are shown and changed; nil: the calls about them are not served.
 	Settings Settings
 	// Keys are checked when callers send one; nil: there are none.
@@ -126,6 +128,8 @@ type Server struct {
 	overLimit *metrics.Counter
 	// local is the channel for callers within this process, see Connect.
 	local func() *inprocgrpc.Channel
+	// stoppedPeers maps the name of a node to the incarnation in which it accepted a StopNode call from this server.
+	stoppedPeers sync.Map
 
 	mu      sync.Mutex // guards servers, closed
 	servers []*grpc.Server

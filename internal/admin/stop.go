@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
 // Stopper is a Node whose process can be stopped.
@@ -25,4 +26,34 @@ func (n nodeService) StopNode(ctx context.Context, req *pb.StopNodeRequest) (*pb
 		return resp, nil
 	}
 	return resp, stopper.Stop(ctx)
+}
+
+// PeerProcesses reports on the processes of other nodes.
+type PeerProcesses interface {
+	// Incarnation returns a number that changes when the node rejoins the cluster after a start.
+	Incarnation(name string) uint32
+	// IsPortClosed reports whether the node's host refuses a connection to the cluster port now.
+	IsPortClosed(ctx context.Context, name string) bool
+}
+
+// forwardStop stops another node. A node that is unreachable may still be serving clients, and a firewall can refuse
+// connections too. So the node counts as stopped only if it has accepted an earlier call, has not rejoined the cluster
+// since then, and its port is closed.
+func (s *Server) forwardStop(ctx context.Context, name, method string, req *pb.StopNodeRequest) (any, error) {
+	processes := s.cfg.PeerProcesses
+	if processes == nil {
+		return s.forwardUnary(ctx, name, method, req)
+	}
+	incarnation := processes.Incarnation(name)
+	resp, err := s.forwardUnary(ctx, name, method, req)
+	if err == nil {
+		if !req.GetDryRun() {
+			s.stoppedPeers.Store(name, incarnation)
+		}
+		return resp, nil
+	}
+	if stopped, ok := s.stoppedPeers.Load(name); ok && stopped == incarnation && processes.IsPortClosed(ctx, name) {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, name+" has already been stopped", "node", name).MarkGoalReached()
+	}
+	return nil, err
 }

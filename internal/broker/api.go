@@ -25,7 +25,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 	settings := adapter.Settings{Live: b.live, Meta: b.meta, Log: b.log.Logger}
 	provisioner := b.users.newService()
 	return admin.Config{
-		Name: b.name, Cluster: b.cluster, Node: b.node(), Peers: b.peers(),
+		Name: b.name, Cluster: b.cluster, Node: b.node(), Peers: b.peers(), PeerProcesses: peerProcesses{b},
 		Sessions: finder, LocalSessions: b.sessions, Queues: b.queues, Routes: finder,
 		Retained: adapter.Retained{Meta: b.meta, Router: b.router, NextID: func() message.ID { return b.nextIDs(1) }},
 		Activity: adapter.Activity{Name: b.name, Metrics: b.metrics, Sessions: b.sessions, Queues: b.queues, CPUTime: cpuTime},

@@ -204,6 +204,7 @@ func (b *Broker) openData() (err error) {
 		return fmt.Errorf("data_dir = %s cannot be used: %w; set --data-dir or data_dir to a directory that this user can write to", data, err)
 	}
 	b.onClose(func() { _ = lock.Close() })
+	b.markStopped(false)
 	if b.id, err = openIdentity(b.sys.Disk.FS(), data, len(seeds(b.cfg)) > 0); err != nil {
 		return err
 	}

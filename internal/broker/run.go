@@ -71,9 +71,11 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	var err error
 	select {
 	case <-ctx.Done():
+		b.markStopped(true)
 	case <-serve.Done(): // a part has failed
 	case <-b.stopped:
 		b.log.Info("stopping this node at an operator's request")
+		b.markStopped(true)
 	case <-b.left:
 		b.log.Info("this node has left its cluster and is stopping")
 	case err = <-b.fatal:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/gctune"
+	"github.com/mqadmin/mqadmin/internal/base/stopmark"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup"
@@ -35,6 +36,8 @@ type System struct {
 	AcceptDelay time.Duration
 	// ListenAdmin opens mqadmin's socket for the owner and a group.
 	ListenAdmin func(path, group string) (net.Listener, error)
+	// MarkStopped records next to that socket whether the broker was told to stop. It may be nil.
+	MarkStopped func(socket string, isStopped bool) error
 	// Dial reaches the cluster port of another node, and Graphite.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// DialBridge reaches the remote broker of a bridge, without the time limit of Dial; nil to use Dial.
@@ -73,10 +76,11 @@ func operatingSystem() *System {
 			return closerFunc(l.Release), nil
 		},
 		Listen: listen, AcceptDelay: acceptDelay * time.Second, ListenAdmin: listenUnix, Dial: dialer.DialContext, Addresses: net.InterfaceAddrs,
-		Secret:     peer.NewSecret,
-		DialBridge: (&net.Dialer{}).DialContext,
-		Tend:       gctune.Start(),
-		Watch:      true,
+		MarkStopped: stopmark.Set,
+		Secret:      peer.NewSecret,
+		DialBridge:  (&net.Dialer{}).DialContext,
+		Tend:        gctune.Start(),
+		Watch:       true,
 	}
 }
 

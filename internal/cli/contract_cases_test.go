@@ -56,7 +56,7 @@ func contractCases() []contractCase {
 		{line: "migrate vernemq={vernemq} api={vernemq-api} --credentials={dir}/credentials", kind: converges, shows: "retain show"},
 		{line: "backup {new}", kind: reads},
 		{line: "backup verify {dir}/saved", kind: reads, scope: noNode, before: []string{"backup {dir}/saved"}},
-		{line: "restore {dir}/saved --socket={socket5}", kind: ends, shows: "retain show --socket={socket5}"},
+		{line: "restore {dir}/saved --socket={socket5}", kind: converges, shows: "retain show --socket={socket5}"},
 		{line: "losses show", kind: reads},
 		{line: "events", kind: reads},
 		{line: "top --once --interval=100ms", kind: reads},
@@ -149,7 +149,8 @@ func contractCases() []contractCase {
 		{line: "cluster leave node={n3} --cancel", kind: converges, scope: oneNode, shows: members},
 		{line: "cluster force-leave {n3}", kind: converges, scope: oneNode, shows: members},
 		{line: "cluster remove node={n4} --yes", kind: converges, scope: oneNode, before: []string{"cluster join {cluster} --socket={socket4}"}, shows: members},
-		{line: "node stop --node={n2}", kind: ends, scope: oneNode, shows: members},
+		{line: "node stop --node={n2}", kind: converges, scope: oneNode, shows: members},
+		{line: "node stop", kind: converges, scope: oneNode, shows: "node ping"},
 	}
 }
 

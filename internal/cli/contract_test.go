@@ -33,7 +33,6 @@ const (
 	fails                            // only explains why it is not supported
 	converges                        // reaches a goal, so a second run changes nothing
 	repeats                          // acts each time
-	ends                             // makes a second run fail; docs/reference/cli-output.md lists these exceptions
 )
 
 // commandScope is what --all-nodes does.
@@ -80,7 +79,7 @@ func TestEveryCommandHasAContractCase(t *testing.T) {
 		case kind == 0:
 			t.Errorf(howToAddCase, pathOf(cmd))
 		case (kind >= converges) != (cmd.Flag("dry-run") != nil):
-			t.Errorf("%s: a command must have command.MarkChanging exactly if the kind of its case is converges, repeats or ends", pathOf(cmd))
+			t.Errorf("%s: a command must have command.MarkChanging exactly if the kind of its case is converges or repeats", pathOf(cmd))
 		}
 	})
 }
@@ -300,6 +299,9 @@ func (c *contractCluster) checkLimits() {
 		{line: "config show app=no_such_app --all-nodes", code: command.ExitUsage},
 		{line: "log level logger=console level=loud --all-nodes", code: command.ExitUsage},
 		{line: "metrics show no_such_metric --all-nodes", code: command.ExitUsage},
+		{line: "plugin enable --name=no_such_plugin --all-nodes", code: command.ExitUsage, stderr: "no_such_plugin"},
+		{line: "plugin enable --name=no_such_plugin --all", code: command.ExitFailed},
+		{line: "bridge stop name=no_such_bridge --all-nodes", code: command.ExitUsage},
 		{line: "ban show --all-nodes --node={n2}", code: command.ExitUsage},
 		{line: "node status --all-nodes --jq [.nodes[].response|[.num_online,.num_subscriptions]]", stdout: "[[0,0],[1,1]]"},
 		{line: "clients kick own --dry-run", stdout: "1 connection would be closed"},

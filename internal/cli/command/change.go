@@ -82,7 +82,7 @@ func (f *Factory) noteOfNode(text string) {
 // the goal is already reached.
 func (f *Factory) PrintEffect(done string, effect *pb.Effect, err error) error {
 	switch {
-	case isGoalReached(err) && !f.HTTP: // over HTTP, the error is the only place for the reason, and VerneMQ's API reports it too
+	case IsGoalReached(err) && !f.HTTP: // over HTTP, the error is the only place for the reason, and VerneMQ's API reports it too
 		f.DropResponse()
 		return f.Unchanged(done, status.Convert(err).Message())
 	case err != nil:
@@ -94,7 +94,8 @@ func (f *Factory) PrintEffect(done string, effect *pb.Effect, err error) error {
 	return f.Changed(done, effect.GetCounts())
 }
 
-func isGoalReached(err error) bool {
+// IsGoalReached reports whether err only says that a call had nothing to do.
+func IsGoalReached(err error) bool {
 	e := apierror.FromStatus(status.Convert(err))
 	return e != nil && e.Metadata[apierror.GoalReached] != ""
 }

@@ -229,3 +229,16 @@ func TestTimeoutOfEitherSide(t *testing.T) {
 		t.Errorf("%+v and %+v", here, there)
 	}
 }
+
+func TestOldBrokerIsNamedAsTheCause(t *testing.T) {
+	for text, want := range map[string]string{
+		"unknown service mqadmin.v1.IdentityService":             "whoami: the broker's version is too old for this command",
+		"unknown method Show for service mqadmin.v1.NodeService": "whoami: the broker's version is too old for this command",
+		"this node cannot be stopped through the admin API":      "whoami: this node cannot be stopped through the admin API",
+	} {
+		f := Explain(t.Context(), status.Error(codes.Unimplemented, text), "mqadmin", "whoami")
+		if f.Message != want || f.Code != ExitFailed || f.Reason != "UNIMPLEMENTED" {
+			t.Errorf("%s: got %+v", text, f)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/api/client"
+	"github.com/mqadmin/mqadmin/internal/base/stopmark"
 )
 
 // Environment variables that replace flags. An API key has no flag, because other users can see flags in the process
@@ -124,6 +125,7 @@ func socketError(path string, err error) error {
 		Message: fmt.Sprintf("cannot reach a broker at %s: %v", path, err),
 		Hint:    "start the broker with \"broker start\", or select another socket with --socket PATH or " + SocketEnv,
 	}
+	f.isStopped = errors.Is(err, fs.ErrNotExist) && stopmark.Exists(path)
 	if errors.Is(err, fs.ErrPermission) {
 		f.Code, f.Reason = ExitNotAllowed, "NOT_ALLOWED"
 		f.Message = fmt.Sprintf("permission denied for the socket %s", path)

@@ -60,6 +60,8 @@ type Failure struct {
 	Reason  string // for --format json, such as UNREACHABLE
 	Message string
 	Hint    string
+	// isStopped is set if a broker on this host is unreachable because it was told to stop.
+	isStopped bool
 }
 
 // Error returns the message.
@@ -106,6 +108,9 @@ func ExitCode(err error) int {
 
 // Reason returns the code of an error in machine-readable output, such as ALREADY_MEMBER.
 func Reason(err error) string { return explain(err, "").Reason }
+
+// IsBrokerStopped reports whether err means that the broker on this host has no socket because it was told to stop.
+func IsBrokerStopped(err error) bool { return explain(err, "").isStopped }
 
 func interrupted(cause error) *Failure {
 	if strings.HasPrefix(cause.Error(), "terminated") { // signal.NotifyContext names the signal
@@ -155,6 +160,8 @@ func fromStatus(st *status.Status, program string) *Failure {
 	case "UNIMPLEMENTED":
 		if strings.Contains(f.Message, client.DryRunPrefix) {
 			f.Message = "the broker's version is too old for a dry run of this command; nothing was changed"
+		} else if strings.HasPrefix(f.Message, "unknown service ") || strings.HasPrefix(f.Message, "unknown method ") { // the texts of gRPC
+			f.Message, f.Hint = "the broker's version is too old for this command", "upgrade the broker; to see its version, run: "+program+" node status"
 		}
 	case "UNAVAILABLE":
 		f.Message = "lost the connection to the broker: " + f.Message

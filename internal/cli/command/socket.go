@@ -4,6 +4,9 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/stopmark"
 )
 
 // places are the paths at which a broker on this host can be found.
@@ -23,7 +26,7 @@ func (p places) socket() (string, error) {
 		if exists(p.installed) {
 			return p.installed, nil
 		}
-		return "", unreachable("the broker configured in "+p.config+" is not running: there is no socket "+p.installed, "start it with \"broker start\"")
+		return "", unreachable("the broker configured in "+p.config+" is not running: there is no socket "+p.installed, "start it with \"broker start\"", p.installed)
 	}
 	foreign := false
 	if info, err := os.Stat(p.local); err == nil {
@@ -38,7 +41,7 @@ func (p places) socket() (string, error) {
 	case foreign:
 		return "", unreachable(p.local+" belongs to another user, who could read your commands", "start your own broker with \"broker console\"")
 	}
-	return "", unreachable("no broker is running on this host: found no socket at "+p.local+" or "+p.installed, "start a broker with \"broker console\"")
+	return "", unreachable("no broker is running on this host: found no socket at "+p.local+" or "+p.installed, "start a broker with \"broker console\"", p.local, p.installed)
 }
 
 // exists reports whether there is such a file, perhaps one that cannot be seen.
@@ -47,9 +50,10 @@ func exists(path string) bool {
 	return err == nil || errors.Is(err, fs.ErrPermission)
 }
 
-func unreachable(message, hint string) error {
+// unreachable returns the error for a broker that has none of the missing sockets.
+func unreachable(message, hint string, missing ...string) error {
 	return &Failure{
-		Code: ExitUnreachable, Reason: "UNREACHABLE", Message: message,
+		Code: ExitUnreachable, Reason: "UNREACHABLE", Message: message, isStopped: slices.ContainsFunc(missing, stopmark.Exists),
 		Hint: hint + ", or select a socket with --socket PATH or " + SocketEnv,
 	}
 }

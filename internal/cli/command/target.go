@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -236,6 +238,7 @@ func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 	var failed []string
 	var first error
 	var results []object
+	unknown := 0 // the nodes that do not know a name in the arguments
 	for _, name := range names {
 		f.Node, m.node = name, name
 		err := run()
@@ -250,6 +253,9 @@ func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 			return err
 		}
 		failed = append(failed, name+" ("+explain(err, f.Name).Message+")")
+		if status.Code(err) == codes.NotFound && Reason(err) != "NODE_UNKNOWN" {
+			unknown++
+		}
 		if first == nil || ExitCode(first) == ExitUnreachable && ExitCode(err) != ExitUnreachable {
 			first = err
 		}
@@ -257,6 +263,11 @@ func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 	f.SetField("nodes", results)
 	if m.reportsChanges {
 		f.SetChanged(m.changed)
+	}
+	if f.AllNodes && unknown == len(names) && first != nil { // --all keeps its released exit code
+		failure := explain(first, f.Name)
+		failure.Code = ExitUsage
+		return failure
 	}
 	if len(failed) == len(names) {
 		return first

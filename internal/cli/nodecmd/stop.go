@@ -18,7 +18,9 @@ func newStop(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 		Long: "Disconnects the node's clients, keeps their queued messages and stops the process, like \"broker\n" +
 			"stop\". To start the node again, run \"broker start\" on its host.\n\n" +
 			"The node stays in the cluster, and the other nodes expect it to come back. To remove the node from\n" +
-			"the cluster, use \"cluster leave\".",
+			"the cluster, use \"cluster leave\".\n\n" +
+			"If you repeat the command through the same socket, or with --node through the same node, it reports\n" +
+			"that nothing changed. If the node is unreachable and may still be running, it exits with code 5.",
 		Example: "  mqadmin node stop",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -37,13 +39,15 @@ func stop(ctx context.Context, f *command.Factory) error {
 	ctx, cancel := f.Context(ctx)
 	defer cancel()
 	conn, err := f.Conn(ctx)
-	if err != nil {
+	if err != nil && f.Node == "" && command.IsBrokerStopped(err) {
+		return f.Unchanged("Done", "the broker has already been stopped")
+	} else if err != nil {
 		return err
 	}
 	client := pb.NewNodeServiceClient(conn)
 	st, err := client.GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
 	if err != nil {
-		return err
+		return reportIfStopped(ctx, f, client, err)
 	}
 	if err := f.Confirm(fmt.Sprintf("%s will disconnect %d clients and stop. Continue?", st.GetNode(), st.GetNumOnline())); err != nil {
 		return err
@@ -53,6 +57,18 @@ func stop(ctx context.Context, f *command.Factory) error {
 		return err
 	}
 	return f.Changed("Done", command.Counts{"nodes_stopped": 1, "connections_closed": uint64(resp.GetSessions())})
+}
+
+// reportIfStopped reports that nothing changed if the node did not answer because it has been stopped. Otherwise it returns cause.
+func reportIfStopped(ctx context.Context, f *command.Factory, client pb.NodeServiceClient, cause error) error {
+	if command.Reason(cause) != "NODE_DOWN" {
+		return cause
+	}
+	// The call is a dry run, because the node may be reachable again and the operator has not confirmed the stop.
+	if _, err := client.StopNode(ctx, &pb.StopNodeRequest{DryRun: true}); command.IsGoalReached(err) {
+		return f.PrintEffect("Done", nil, err)
+	}
+	return cause
 }
 
 func newStart(f *command.Factory, runF func(context.Context) error) *cobra.Command {

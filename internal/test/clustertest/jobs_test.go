@@ -97,6 +97,9 @@ func TestJobs(t *testing.T) {
 	t.Run("doctor and configuration", func(t *testing.T) {
 		expectJob(t, n1, "doctor --node "+n2.Name+" --jq .paths_working,[.problems[].check]-[\"status\"]", n1.Admin(t.Context(), "doctor").Code, `^9\n\[\]`)
 		expectJob(t, n1, "config diff", 0, "no differences")
+		expectJob(t, n1, "set max_client_id_size=51 --all", 0, "")
+		expectJob(t, n1, "config diff --format csv", 0, `max_client_id_size,file,n2@127.0.0.1,51,\d+,reset --global`)
+		expectJob(t, n1, "config reset --global", 0, "")
 		original, _ := os.ReadFile(n2.ConfigFile())
 		write := func(more string) {
 			os.WriteFile(n2.ConfigFile(), append(original[:len(original):len(original)], more...), 0o600)
@@ -227,4 +230,20 @@ func TestJobs(t *testing.T) {
 			t.Error("a node that was removed while it was down serves clients")
 		}
 	})
+}
+
+func TestRepeatedStopNeedsEvidence(t *testing.T) {
+	skipShort(t)
+	n := startCluster(t, 1)[0]
+	expectJob(t, n, "node stop", 0, "1 node was stopped")
+	<-n.Exited()
+	expectJob(t, n, "node stop", 0, "nothing changed")
+
+	if err := n.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(n.Socket()); err != nil { // the broker is running, but unreachable
+		t.Fatal(err)
+	}
+	expectJob(t, n, "node stop", 5, "cannot reach")
 }
