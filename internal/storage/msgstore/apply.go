@@ -17,6 +17,9 @@ func (in *instance) apply(b *Batch, last bool) (synced bool, err error) {
 		in.s.n.refused.Inc()
 		return false, errFull
 	}
+	if b.grows && in.refuses {
+		return false, ErrNoCopy
+	}
 	pb := in.db.NewBatchWithSize(int(min(b.bytes, memTableBytes)))
 	defer func() { _ = pb.Close() }()
 	if err := in.build(pb, b); err != nil {
@@ -35,6 +38,11 @@ func (in *instance) write(pb *pebble.Batch, sync bool) error {
 		o := pebble.NoSync
 		if sync {
 			o = pebble.Sync
+		}
+		if in.changes != nil {
+			if err := in.changes.Apply(pb, nil); err != nil {
+				in.db.Fail(err)
+			}
 		}
 		if err := in.db.Write(pb, o); err != nil {
 			return unavailable(err)
@@ -90,6 +98,8 @@ func (in *instance) operation(pb *pebble.Batch, o *op) error {
 		return in.dequeue(pb, o)
 	case opSetEntry:
 		return in.setEntry(pb, o)
+	case opKeepQueue:
+		return in.keepQueue(o.sid)
 	case opPutInbound, opDeleteInbound:
 		return in.inbound(pb, o)
 	case opPutSession:
@@ -141,7 +151,7 @@ func (in *instance) enqueue(pb *pebble.Batch, o *op) error {
 	if err != nil {
 		return err
 	}
-	r.entry = o.entry
+	r.entry, r.position = o.entry, in.position
 	if h.count == 0 || o.seq < h.head {
 		h.head = o.seq
 	}
@@ -257,6 +267,15 @@ func (in *instance) setEntry(pb *pebble.Batch, o *op) error {
 	changed := *r
 	changed.entry = o.entry
 	return in.put(pb, h.queue, o.seq, &changed)
+}
+
+func (in *instance) keepQueue(sid message.SessionID) error {
+	h, err := in.header(sid, false)
+	if err == nil && h != nil {
+		h.keptAt = in.position
+		in.touch(h)
+	}
+	return err
 }
 
 func (in *instance) inbound(pb *pebble.Batch, o *op) error {

@@ -29,6 +29,7 @@ const (
 	opDeleteDedupKeys
 	opPutSubscriptions
 	opDeleteSubscriptions
+	opKeepQueue
 )
 
 // op is one operation; which fields count depends on kind.
@@ -96,6 +97,9 @@ func (b *Batch) Dequeue(sid message.SessionID, seq uint64) {
 func (b *Batch) SetEntry(sid message.SessionID, seq uint64, e Entry) {
 	b.add(op{kind: opSetEntry, sid: sid, seq: seq, entry: e}, 0, false)
 }
+
+// KeepQueue sets QueueInfo.KeptAt of the session's queue to the position of the batch.
+func (b *Batch) KeepQueue(sid message.SessionID) { b.add(op{kind: opKeepQueue, sid: sid}, 0, false) }
 
 // PutInbound notes that the client has sent a QoS 2 PUBLISH under packetID,
 // until DeleteInbound.

@@ -29,20 +29,16 @@ type instance struct {
 	disowned  bool
 	snapshots []*Snapshot // that are open
 
-	state // the committer's
+	// These belong to the committer.
+	state
+	copying
 }
 
 // openInstance opens the database. No goroutine of ours runs before start.
 func (s *Store) openInstance() (*instance, error) {
 	db, err := pebbledb.Open(s.c.Dir, pebbledb.Options{
 		FS: s.c.FS, DeferSync: s.c.Sync != SyncAlways, MemTableBytes: s.c.memTable, Cache: s.cache, Logger: s.log,
-		OpenFiles: s.c.OpenFiles,
-		Tune: func(o *pebble.Options) {
-			for i := range o.Levels {
-				o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
-				o.Levels[i].BlockSizeThreshold = 1 // a large message gets its own block, so reading a neighbour does not load it
-			}
-		},
+		OpenFiles: s.c.OpenFiles, Tune: tunePebble,
 	})
 	if err != nil {
 		return nil, err
@@ -53,6 +49,13 @@ func (s *Store) openInstance() (*instance, error) {
 		return nil, firstError(err, db.Close())
 	}
 	return in, nil
+}
+
+func tunePebble(o *pebble.Options) {
+	for i := range o.Levels {
+		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		o.Levels[i].BlockSizeThreshold = 1 // a large message gets its own block, so reading a neighbour does not load it
+	}
 }
 
 // start starts the committer and its helpers.
@@ -66,10 +69,14 @@ func (in *instance) start() {
 		case <-in.exited:
 		}
 	})
-	in.wg.Go(func() { in.reclaim(ctx) })
+	in.wg.Go(func() { in.reclaimer().run(ctx) })
 	if in.s.c.Sync == SyncInterval {
 		in.wg.Go(func() { in.syncLogs(ctx) })
 	}
+}
+
+func (in *instance) reclaimer() reclaimer {
+	return reclaimer{db: in.db, deleted: &in.deleted, compactions: in.s.n.reclaims, log: in.s.log}
 }
 
 // syncLogs is the fsync of SyncInterval.
@@ -112,7 +119,7 @@ func (in *instance) run() {
 			began := time.Now()
 			in.commit(batches)
 			if len(in.purges) == 0 {
-				in.s.pending.gather(len(batches), time.Since(began))
+				in.s.pending.gather(len(batches), time.Since(began)-in.awaited)
 			}
 		case p := <-in.s.pauses:
 			in.pause(p)
@@ -132,16 +139,19 @@ func (in *instance) commit(group []*Batch) {
 	}
 	began := time.Now()
 	errs := make([]error, len(group))
+	log, copied := in.beginGroup()
 	dirty := false
 	for i, b := range group {
 		var synced bool
-		synced, errs[i] = in.apply(b, i == len(group)-1)
+		synced, errs[i] = in.apply(b, log == nil && i == len(group)-1)
 		dirty = !synced && (dirty || errs[i] == nil)
 	}
-	if dirty && in.db.Err() == nil {
-		if err := in.db.LogData(nil, pebble.Sync); err != nil {
-			in.db.Fail(err)
-		}
+	switch {
+	case in.db.Err() != nil:
+	case log != nil:
+		refuseUncopied(group, errs, in.copyGroup(log, copied))
+	case dirty:
+		_ = in.syncLog() // db.Err has the error
 	}
 	in.s.n.groups.Inc()
 	in.s.n.sync.Since(began)
@@ -154,6 +164,14 @@ func (in *instance) commit(group []*Batch) {
 		err = unavailable(cause)
 	}
 	in.s.finish(group, err, errs)
+}
+
+// syncLog waits until all applied batches are on the disk.
+func (in *instance) syncLog() error {
+	if err := in.db.LogData(nil, pebble.Sync); err != nil {
+		in.db.Fail(err)
+	}
+	return in.db.Err()
 }
 
 // own notes that group is being committed, unless the instance was given up.

@@ -10,7 +10,7 @@ import (
 // The first byte of a key names its kind. Integers are big endian, so the
 // order of keys is the order of sequences.
 //
-//	a name                    store-wide: "format", "queue" (last queue number)
+//	a name                    store-wide: "format", "queue" (last queue number), "lineage", "progress" (of a Replica)
 //	d message-id destination  the destination has a QoS 2 message that may come again
 //	h mountpoint NUL client   queue header, see header
 //	i queue packet-id         received QoS 2 PUBLISH, see Inbound
@@ -46,8 +46,10 @@ const (
 
 // Store-wide keys.
 const (
-	storeFormat = "format"
-	storeQueue  = "queue"
+	storeFormat   = "format"
+	storeQueue    = "queue"
+	storeLineage  = "lineage"
+	storeProgress = "progress"
 )
 
 func appendName(b []byte, kind byte, name string) []byte {

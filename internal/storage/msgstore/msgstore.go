@@ -149,6 +149,8 @@ type Stored struct {
 	Seq     uint64
 	Entry   Entry
 	Message *message.Message
+	// Position is that of the group that has added the message to the queue.
+	Position Position
 }
 
 // Inbound is the record of a received QoS 2 PUBLISH until its PUBREL.
@@ -185,4 +187,6 @@ type QueueInfo struct {
 	// Messages and Bytes count the queued messages. Bytes are those of encoded messages.
 	Messages int
 	Bytes    int64
+	// KeptAt is the position of the last Batch.KeepQueue, or 0.
+	KeptAt Position
 }

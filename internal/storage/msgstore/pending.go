@@ -19,6 +19,8 @@ type pending struct {
 	bytes   int64
 	limit   int64
 	closed  bool
+	// isStalled suspends the limit; see Log.Await. The in-flight limits of clients and links still apply.
+	isStalled bool
 	// expected is the number of batches for which gather waits, 0 while it does not.
 	expected int
 }
@@ -31,11 +33,11 @@ func (p *pending) init(limit int64) {
 }
 
 // put appends b, waiting for space. A batch larger than the limit is let in
-// alone. ok is false after close.
+// alone, and an empty one never waits. ok is false after close.
 func (p *pending) put(b *Batch) (blocked, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for !p.closed && p.limit >= 0 && p.bytes > 0 && p.bytes+b.bytes > p.limit {
+	for !p.closed && !p.isStalled && p.limit >= 0 && p.bytes > 0 && b.bytes > 0 && p.bytes+b.bytes > p.limit {
 		blocked = true
 		p.space.Wait()
 	}
@@ -110,6 +112,15 @@ func (p *pending) release(batches []*Batch) {
 	}
 	p.mu.Unlock()
 	p.space.Broadcast()
+}
+
+func (p *pending) setStalled(on bool) {
+	p.mu.Lock()
+	p.isStalled = on
+	p.mu.Unlock()
+	if on {
+		p.space.Broadcast()
+	}
 }
 
 func (p *pending) close() {

@@ -151,7 +151,7 @@ func readStored(db pebble.Reader, key, v []byte) (Stored, error) {
 	if err != nil {
 		return st, fmt.Errorf("sequence %d: %w", st.Seq, err)
 	}
-	st.Entry = r.entry
+	st.Entry, st.Position = r.entry, r.position
 	if !r.shared {
 		st.Message, err = r.message()
 		return st, err
@@ -217,7 +217,7 @@ func (s *Store) Queue(sid message.SessionID) (QueueInfo, error) {
 }
 
 func (h *header) info() QueueInfo {
-	q := QueueInfo{First: h.head, Next: h.next, Messages: int(h.count), Bytes: int64(h.bytes)}
+	q := QueueInfo{First: h.head, Next: h.next, Messages: int(h.count), Bytes: int64(h.bytes), KeptAt: h.keptAt}
 	if h.count == 0 {
 		q.First = q.Next
 	}

@@ -2,7 +2,12 @@ package msgstore
 
 import (
 	"context"
+	"log/slog"
+	"sync/atomic"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // When consumed messages give their space back. Pebble alone lets deletions
@@ -17,8 +22,15 @@ const (
 	garbageBytes = 4 << 20
 )
 
-// reclaim gives the disk space of deleted messages back, in the background.
-func (in *instance) reclaim(ctx context.Context) {
+// reclaimer gives the disk space of deleted messages back.
+type reclaimer struct {
+	db          *pebbledb.DB
+	deleted     *atomic.Int64    // bytes since the last flush
+	compactions *metrics.Counter // may be nil
+	log         *slog.Logger
+}
+
+func (r reclaimer) run(ctx context.Context) {
 	t := time.NewTicker(reclaimInterval)
 	defer t.Stop()
 	for {
@@ -27,30 +39,32 @@ func (in *instance) reclaim(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := in.reclaimOnce(ctx); err != nil && ctx.Err() == nil {
-			in.s.log.Warn("message store cannot reclaim disk space", "error", err)
+		if err := r.reclaimOnce(ctx); err != nil && ctx.Err() == nil {
+			r.log.Warn("message store cannot reclaim disk space", "error", err)
 		}
 	}
 }
 
-func (in *instance) reclaimOnce(ctx context.Context) error {
-	if in.deleted.Load() >= flushBytes {
-		in.deleted.Store(0)
-		if err := in.flush(ctx); err != nil {
+func (r reclaimer) reclaimOnce(ctx context.Context) error {
+	if r.deleted.Load() >= flushBytes {
+		r.deleted.Store(0)
+		if err := r.flush(ctx); err != nil {
 			return err
 		}
 	}
-	m := in.db.Metrics().Table
+	m := r.db.Metrics().Table
 	garbage := m.Garbage.PointDeletionsBytesEstimate + m.Garbage.RangeDeletionsBytesEstimate
 	if garbage < garbageBytes || garbage < m.Local.LiveSize/2 {
 		return nil
 	}
-	in.s.n.reclaims.Inc()
-	return in.db.Compact(ctx, []byte{0}, []byte{0xff}, false)
+	if r.compactions != nil {
+		r.compactions.Inc()
+	}
+	return r.db.Compact(ctx, []byte{0}, []byte{0xff}, false)
 }
 
-func (in *instance) flush(ctx context.Context) error {
-	flushed, err := in.db.AsyncFlush()
+func (r reclaimer) flush(ctx context.Context) error {
+	flushed, err := r.db.AsyncFlush()
 	if err != nil {
 		return err
 	}

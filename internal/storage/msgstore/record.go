@@ -7,7 +7,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Format bytes of the records. Other formats are refused.
+// Format bytes of the records. Other formats are refused. Queue records and headers that have a position use the
+// following number, so a store that has never had a replica stays readable for older versions.
 const (
 	formatStore        = 1
 	formatRecord       = 2
@@ -30,14 +31,15 @@ const (
 // record is the value under a queue key: the entry, and either the message
 // itself or the id and size of a shared one.
 type record struct {
-	entry  Entry
-	shared bool
-	id     message.ID // of the shared message
-	size   int        // encoded size of the message
-	body   []byte     // the encoded message, if not shared
+	entry    Entry
+	shared   bool
+	id       message.ID // of the shared message
+	size     int        // encoded size of the message
+	body     []byte     // the encoded message, if not shared
+	position Position   // see Stored.Position
 }
 
-// appendBinary appends format, flags, state, then the fields that flags
+// appendBinary appends format, position, flags, state, then the fields that flags
 // announce, then id and size or the message to the end.
 func (r *record) appendBinary(b []byte) []byte {
 	e := &r.entry
@@ -53,7 +55,7 @@ func (r *record) appendBinary(b []byte) []byte {
 	set(len(e.SubscriptionIDs) > 0, recordSubs)
 	set(e.Group != "" || e.Filter != "", recordGroup)
 	set(e.Order != 0, recordOrder)
-	b = append(b, formatRecord, flags, byte(e.State))
+	b = append(appendFormat(b, formatRecord, r.position), flags, byte(e.State))
 	if e.PacketID != 0 {
 		b = binary.BigEndian.AppendUint16(b, e.PacketID)
 	}
@@ -81,7 +83,7 @@ func (r *record) appendBinary(b []byte) []byte {
 func decodeRecord(b []byte) (record, error) {
 	var r record
 	d := decoder{b: b}
-	d.format(formatRecord)
+	r.position = d.formatAndPosition(formatRecord)
 	flags := d.byte()
 	e := &r.entry
 	e.QoS = flags & recordQoS
@@ -133,15 +135,16 @@ func decodeMessage(b []byte) (*message.Message, error) {
 // header is the value under a session's header key: where its queue is and how
 // much is in it, so that nothing need be counted.
 type header struct {
-	queue uint64 // number of the queue, part of its keys
-	head  uint64 // no entry is below
-	next  uint64 // one above the highest sequence ever enqueued
-	count uint64
-	bytes uint64
+	queue  uint64 // number of the queue, part of its keys
+	head   uint64 // no entry is below
+	next   uint64 // one above the highest sequence ever enqueued
+	count  uint64
+	bytes  uint64
+	keptAt Position // see QueueInfo.KeptAt
 }
 
 func (h *header) appendBinary(b []byte) []byte {
-	b = append(b, formatHeader)
+	b = appendFormat(b, formatHeader, h.keptAt)
 	for _, v := range [...]uint64{h.queue, h.head, h.next, h.count, h.bytes} {
 		b = binary.AppendUvarint(b, v)
 	}
@@ -150,8 +153,7 @@ func (h *header) appendBinary(b []byte) []byte {
 
 func decodeHeader(b []byte) (header, error) {
 	d := decoder{b: b}
-	d.format(formatHeader)
-	h := header{queue: d.uvarint(), head: d.uvarint(), next: d.uvarint(), count: d.uvarint(), bytes: d.uvarint()}
+	h := header{keptAt: d.formatAndPosition(formatHeader), queue: d.uvarint(), head: d.uvarint(), next: d.uvarint(), count: d.uvarint(), bytes: d.uvarint()}
 	d.end()
 	if d.err != nil {
 		return header{}, fmt.Errorf("queue header: %w", d.err)
@@ -209,6 +211,14 @@ func decodeSubscription(filter string, b []byte) (message.Subscription, error) {
 	return s, nil
 }
 
+// appendFormat appends the number of a format, or the following number and a position.
+func appendFormat(b []byte, number byte, p Position) []byte {
+	if p == 0 {
+		return append(b, number)
+	}
+	return binary.AppendUvarint(append(b, number+1), uint64(p))
+}
+
 func appendString(b []byte, s string) []byte {
 	b = binary.AppendUvarint(b, uint64(len(s)))
 	return append(b, s...)
@@ -236,6 +246,20 @@ func (d *decoder) format(number byte) {
 	case v < number:
 		d.fail()
 	}
+}
+
+// formatAndPosition reads what appendFormat has written.
+func (d *decoder) formatAndPosition(number byte) Position {
+	if len(d.b) == 0 || d.b[0] != number+1 {
+		d.format(number)
+		return 0
+	}
+	d.byte()
+	p := Position(d.uvarint())
+	if p == 0 {
+		d.fail()
+	}
+	return p
 }
 
 func (d *decoder) end() {

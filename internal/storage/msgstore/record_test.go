@@ -83,7 +83,7 @@ func TestRecordFormat(t *testing.T) {
 			t.Errorf("%s: a byte too many: %v", name, err)
 		}
 	}
-	if _, err := decodeRecord([]byte{formatRecord + 1, 0, 0}); !errors.Is(err, ErrFormat) {
+	if _, err := decodeRecord([]byte{formatRecord + 2, 0, 0}); !errors.Is(err, ErrFormat) {
 		t.Errorf("newer format: %v", err)
 	}
 }

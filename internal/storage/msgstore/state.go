@@ -88,6 +88,9 @@ func (in *instance) load() error {
 	if in.nextQueue, err = in.loadNextQueue(); err != nil {
 		return err
 	}
+	if err := in.loadLineage(); err != nil {
+		return err
+	}
 	it, err := in.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyPurge}, UpperBound: []byte{keyPurge + 1}})
 	if err != nil {
 		return err

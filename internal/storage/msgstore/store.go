@@ -35,6 +35,9 @@ type Store struct {
 	calling   sync.WaitGroup // the goroutine of callbacks
 	full      atomic.Bool    // the disk has less than MinFreeBytes
 	keeper    sync.WaitGroup
+
+	changeLog atomic.Pointer[Log]
+	lineage   atomic.Pointer[Lineage]
 }
 
 // counters are the metrics of the store.

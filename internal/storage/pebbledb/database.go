@@ -145,6 +145,20 @@ func (db *DB) Write(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 	return db.Err()
 }
 
+// Checkpoint writes the present content, including writes that were not synced, to a new directory.
+func (db *DB) Checkpoint(dir string) (err error) {
+	defer func() {
+		if r := recover(); r != nil { // Pebble panics on some failed writes
+			db.fence.trip(fmt.Errorf("%v", r))
+			err = db.Err()
+		}
+	}()
+	if err := db.DB.Checkpoint(dir, pebble.WithFlushedWAL()); err != nil {
+		return err
+	}
+	return db.Err()
+}
+
 // makeRoom is called before n bytes are applied. It waits while Pebble's flushes or
 // compactions lag behind, as Pebble would by itself, but gives up after a failed
 // write.

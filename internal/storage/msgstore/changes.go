@@ -1,0 +1,194 @@
+package msgstore
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Position numbers the groups of a store that has a replica. Positions grow, also across restarts, and have gaps.
+// Records that were written before the store first had a Log have position 0.
+type Position uint64
+
+// StoreID distinguishes a store from all others. A replica has the id of its original.
+type StoreID uint64
+
+// Lineage identifies the content of a store.
+type Lineage struct {
+	Store StoreID
+	// Position is that of the last group.
+	Position Position
+	// Copied is the last position that a replica is known to have had. Unlike Position it does not advance while the
+	// store is written alone, so it reveals a store that was restored from an old image.
+	Copied Position
+}
+
+const lineageSize = 24
+
+func (l Lineage) appendBinary(b []byte) []byte {
+	return appendNumbers(b, uint64(l.Store), uint64(l.Position), uint64(l.Copied))
+}
+
+func appendNumbers(b []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	return b
+}
+
+// numberAt returns the i-th number that appendNumbers has written to b.
+func numberAt(b []byte, i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
+
+// readLineage returns the lineage in a database, which is zero if the store has never had a Log.
+func readLineage(db pebble.Reader) (Lineage, error) {
+	v, err := value(db, appendName(nil, keyStore, storeLineage))
+	switch {
+	case err != nil || v == nil:
+		return Lineage{}, err
+	case len(v) != lineageSize:
+		return Lineage{}, fmt.Errorf("the position of the store: %w", ErrCorrupt)
+	}
+	return Lineage{StoreID(numberAt(v, 0)), Position(numberAt(v, 1)), Position(numberAt(v, 2))}, nil
+}
+
+// Changes are all writes of one group: a Pebble batch, followed by the numbers that the methods return.
+type Changes []byte
+
+const changesTrailer = 24
+
+func (c Changes) number(i int) Position { return Position(numberAt(c[len(c)-changesTrailer:], i)) }
+
+// Position returns the position of the group.
+func (c Changes) Position() Position { return c.number(0) }
+
+// Previous returns the position of the group before it. It is 0 if other writes may have happened in between.
+func (c Changes) Previous() Position { return c.number(1) }
+
+// copied returns Lineage.Copied as it was on the disk of the original before the group.
+func (c Changes) copied() Position { return c.number(2) }
+
+// ErrNoCopy is the error of a batch that adds messages while no second disk can store them.
+var ErrNoCopy = fmt.Errorf("%w: no other node can keep a second copy (message_store.without_copy = refuse)", ErrUnavailable)
+
+// Log carries the changes of a store to its replica. Only the committer calls it, in this order for each group.
+type Log interface {
+	// Begin returns the last position that the replica has, and whether batches that add messages are refused.
+	Begin() (copied Position, refuses bool)
+	// Append receives the changes before they are on the local disk. It must not wait for another node.
+	Append(c Changes)
+	// Await returns when the group, which is on the local disk now, may be answered. ErrNoCopy fails the batches
+	// that add messages, and any other error fails all. Await calls onStalled if it has to wait for more than the replica.
+	// Commit then stops blocking, because whatever ends the wait may need a lock that a caller of Commit holds.
+	Await(p Position, onStalled func()) error
+}
+
+// SetLog passes the changes of all later groups to l. With nil it stops doing so.
+func (s *Store) SetLog(l Log) { s.changeLog.Store(&l) }
+
+// Lineage returns the lineage on the disk. A store that has never had a Log has an id, but no positions.
+func (s *Store) Lineage() Lineage { return *s.lineage.Load() }
+
+// copying is the committer's state for a Log.
+type copying struct {
+	position Position      // of the group that is being written; 0 if the store has never had a Log
+	previous Position      // see Changes.Previous
+	changes  *pebble.Batch // the writes since previous; nil without a Log
+	// awaited is how long the last group waited in Log.Await.
+	awaited time.Duration
+	refuses bool // see Log.Begin
+}
+
+// loadLineage reads the lineage, and chooses a position above all that a replica or a record may have.
+func (in *instance) loadLineage() error {
+	l, err := readLineage(in.db)
+	if err != nil {
+		return err
+	}
+	if l.Store != 0 {
+		in.position = firstPosition(l.Position)
+	} else if known := in.s.lineage.Load(); known != nil {
+		l.Store = known.Store
+	} else {
+		l.Store = StoreID(rand.Uint64() | 1)
+	}
+	in.s.lineage.Store(&l)
+	return nil
+}
+
+// firstPosition skips the group after the stored one, which may have been written in part. The clock keeps a store
+// that was restored from an old image from using positions again.
+func firstPosition(stored Position) Position { return max(stored+2, Position(time.Now().UnixMicro())) }
+
+// beginGroup returns the Log of the next group, or nil, and the position that its replica has.
+func (in *instance) beginGroup() (log Log, copied Position) {
+	if l := in.s.changeLog.Load(); l != nil {
+		log = *l
+	}
+	if log == nil {
+		in.copying = copying{position: in.position}
+		return nil, 0
+	}
+	if in.position == 0 {
+		in.position = firstPosition(0)
+	}
+	if in.changes == nil {
+		in.changes = new(pebble.Batch)
+	}
+	copied, in.refuses = log.Begin()
+	return log, copied
+}
+
+// copyGroup ends a group whose batches are applied. It writes to the local disk while the replica does the same.
+func (in *instance) copyGroup(log Log, copied Position) error {
+	stored := in.s.Lineage()
+	next := Lineage{Store: stored.Store, Position: in.position, Copied: max(copied, stored.Copied)}
+	pb := in.db.NewBatch()
+	defer func() { _ = pb.Close() }()
+	err := pb.Set(appendName(nil, keyStore, storeLineage), next.appendBinary(nil), nil)
+	if err = firstError(err, in.write(pb, false)); err != nil {
+		in.db.Fail(err)
+		return err
+	}
+	log.Append(appendNumbers(in.changes.Repr(), uint64(in.position), uint64(in.previous), uint64(stored.Copied)))
+	in.changes, in.previous = new(pebble.Batch), in.position
+	in.position++
+	if err := in.syncLog(); err != nil {
+		return err
+	}
+	in.s.lineage.Store(&next)
+	began := time.Now()
+	defer func() {
+		in.awaited = time.Since(began)
+		in.s.pending.setStalled(false)
+	}()
+	return log.Await(next.Position, func() { in.s.pending.setStalled(true) })
+}
+
+// refuseUncopied applies the result of copyGroup to the results of the batches.
+func refuseUncopied(group []*Batch, errs []error, result error) {
+	for i, b := range group {
+		if errs[i] == nil && (b.grows || !errors.Is(result, ErrNoCopy)) {
+			errs[i] = result
+		}
+	}
+}
+
+// Checkpoint writes the present content to dir, which must not exist, and must be on the same file system. The large
+// files are hard links. The content may include the first batches of the group after its Lineage.Position.
+func (s *Store) Checkpoint(dir string) error {
+	var in *instance
+	err := s.read("taking a checkpoint of the message store", func(*pebble.DB) error {
+		in = s.in
+		in.wg.Add(1) // instead of the lock, which a checkpoint on a failing disk would hold for too long
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	defer in.wg.Done()
+	return in.db.Checkpoint(dir)
+}

@@ -1,0 +1,148 @@
+package msgstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
+)
+
+// A replica is only written, so it needs little cache and few open files.
+const (
+	replicaCacheBytes = 1 << 20
+	replicaOpenFiles  = 64
+)
+
+// Progress says how far a replica has followed a log. It is stored in the same batch as the changes.
+type Progress struct {
+	// Log and Index identify the last entry. The caller chooses them.
+	Log, Index uint64
+	// Copied is a Lineage.Copied that the original is known to have had on its disk.
+	Copied Position
+}
+
+const progressSize = 24
+
+// Replica is a copy of the store of another node. It changes only by that store's Changes; a Checkpoint of it can be
+// opened as a Store. It is not safe for concurrent use. After a failed write it has to be closed and opened again.
+type Replica struct {
+	db       *pebbledb.DB
+	cache    *pebble.Cache
+	lineage  Lineage
+	progress Progress
+
+	written     atomic.Int64 // bytes since the last flush
+	stopReclaim context.CancelFunc
+	reclaiming  sync.WaitGroup
+}
+
+// OpenReplica opens a directory that began as a Checkpoint of the original.
+func OpenReplica(fs vfs.FS, dir string, log *slog.Logger) (_ *Replica, err error) {
+	r := &Replica{cache: pebble.NewCache(replicaCacheBytes)}
+	r.db, err = pebbledb.Open(dir, pebbledb.Options{
+		FS: fs, MemTableBytes: memTableBytes, Cache: r.cache, OpenFiles: replicaOpenFiles, Logger: log, Tune: tunePebble,
+	})
+	if err != nil {
+		r.cache.Unref()
+		return nil, fmt.Errorf("opening the replica in %s: %w", dir, err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	r.stopReclaim = stop
+	if err := r.load(); err != nil {
+		r.Close()
+		return nil, fmt.Errorf("opening the replica in %s: %w", dir, err)
+	}
+	r.reclaiming.Go(func() { reclaimer{db: r.db, deleted: &r.written, log: log}.run(ctx) })
+	return r, nil
+}
+
+// IsDamaged reports whether an error of OpenReplica means that the replica will never open.
+func IsDamaged(err error) bool { return errors.Is(err, ErrCorrupt) || pebble.IsCorruptionError(err) }
+
+func (r *Replica) load() (err error) {
+	if r.lineage, err = readLineage(r.db); err != nil {
+		return err
+	}
+	v, err := value(r.db, appendName(nil, keyStore, storeProgress))
+	switch {
+	case err != nil:
+		return err
+	case r.lineage.Store == 0 || v != nil && len(v) != progressSize:
+		return ErrCorrupt
+	case v != nil:
+		r.progress = Progress{numberAt(v, 0), numberAt(v, 1), Position(numberAt(v, 2))}
+	}
+	return nil
+}
+
+// Store returns the id of the original.
+func (r *Replica) Store() StoreID { return r.lineage.Store }
+
+// Position returns the last group of the original that the replica has completely.
+func (r *Replica) Position() Position { return r.lineage.Position }
+
+// Progress returns the stored progress.
+func (r *Replica) Progress() Progress { return r.progress }
+
+// Err returns the first failed write, or nil.
+func (r *Replica) Err() error { return r.db.Err() }
+
+// Apply writes consecutive changes and the progress after them, and waits for the disk. It skips changes that the replica
+// has, and may overwrite the bytes of the others.
+func (r *Replica) Apply(list []Changes, p Progress) error {
+	position := r.lineage.Position
+	pb := r.db.NewBatch()
+	defer func() { _ = pb.Close() }()
+	for _, c := range list {
+		switch {
+		case len(c) < changesTrailer:
+			return fmt.Errorf("an entry for the replica: %w", ErrCorrupt)
+		case c.Position() <= position:
+			continue
+		case c.Previous() != position:
+			return fmt.Errorf("the replica is at position %d, but the next changes follow position %d", position, c.Previous())
+		}
+		position, p.Copied = c.Position(), max(p.Copied, c.copied())
+		if err := addChanges(pb, c); err != nil {
+			return fmt.Errorf("an entry for the replica: %w", err)
+		}
+	}
+	r.written.Add(int64(pb.Len()))
+	if err := pb.Set(appendName(nil, keyStore, storeProgress), appendNumbers(nil, p.Log, p.Index, uint64(p.Copied)), nil); err != nil {
+		return err
+	}
+	if err := r.db.Write(pb, pebble.Sync); err != nil {
+		return fmt.Errorf("writing to the replica: %w", err)
+	}
+	r.lineage.Position, r.progress = position, p
+	return nil
+}
+
+func addChanges(pb *pebble.Batch, c Changes) error {
+	var writes pebble.Batch
+	if err := writes.SetRepr(c[:len(c)-changesTrailer]); err != nil {
+		return err
+	}
+	return pb.Apply(&writes, nil)
+}
+
+// Checkpoint is like Store.Checkpoint.
+func (r *Replica) Checkpoint(dir string) error { return r.db.Checkpoint(dir) }
+
+// Close closes the replica. Everything that Apply has accepted is on the disk already.
+func (r *Replica) Close() {
+	r.stopReclaim()
+	r.reclaiming.Wait()
+	if r.db.Err() != nil {
+		r.db.Detach()
+	}
+	r.db.Abandon()
+	r.cache.Unref()
+}
