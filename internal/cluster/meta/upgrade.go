@@ -18,7 +18,12 @@ func (s *Store) checkLevel(st *state.State) error {
 // isEnabled reports whether every member can apply a command.
 func (s *Store) isEnabled(c *metapb.Command) bool {
 	level := state.LevelOf(c)
-	return level == state.LevelFirst || s.View().Level() >= level
+	if level == state.LevelFirst {
+		return true
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Level() >= level
 }
 
 // proposeLevel proposes the highest level that all members know.

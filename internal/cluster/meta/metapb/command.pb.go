@@ -171,6 +171,9 @@ type Command struct {
 	//	*Command_DropWill
 	//	*Command_Provision
 	//	*Command_SetRestore
+	//	*Command_PutReplica
+	//	*Command_DropReplica
+	//	*Command_CopySource
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -543,6 +546,33 @@ func (x *Command) GetSetRestore() *SetRestore {
 	return nil
 }
 
+func (x *Command) GetPutReplica() *PutReplica {
+	if x != nil {
+		if x, ok := x.Op.(*Command_PutReplica); ok {
+			return x.PutReplica
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDropReplica() *DropReplica {
+	if x != nil {
+		if x, ok := x.Op.(*Command_DropReplica); ok {
+			return x.DropReplica
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCopySource() *CopySource {
+	if x != nil {
+		if x, ok := x.Op.(*Command_CopySource); ok {
+			return x.CopySource
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -681,6 +711,19 @@ type Command_SetRestore struct {
 	SetRestore *SetRestore `protobuf:"bytes,60,opt,name=set_restore,json=setRestore,proto3,oneof"`
 }
 
+type Command_PutReplica struct {
+	// Since level 15.
+	PutReplica *PutReplica `protobuf:"bytes,61,opt,name=put_replica,json=putReplica,proto3,oneof"`
+}
+
+type Command_DropReplica struct {
+	DropReplica *DropReplica `protobuf:"bytes,62,opt,name=drop_replica,json=dropReplica,proto3,oneof"`
+}
+
+type Command_CopySource struct {
+	CopySource *CopySource `protobuf:"bytes,63,opt,name=copy_source,json=copySource,proto3,oneof"`
+}
+
 func (*Command_Bootstrap) isCommand_Op() {}
 
 func (*Command_PutMember) isCommand_Op() {}
@@ -744,6 +787,12 @@ func (*Command_DropWill) isCommand_Op() {}
 func (*Command_Provision) isCommand_Op() {}
 
 func (*Command_SetRestore) isCommand_Op() {}
+
+func (*Command_PutReplica) isCommand_Op() {}
+
+func (*Command_DropReplica) isCommand_Op() {}
+
+func (*Command_CopySource) isCommand_Op() {}
 
 // User is the name that a client gave, or that it gave none.
 type User struct {
@@ -867,7 +916,9 @@ type Source struct {
 	Since uint64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
 	Until uint64 `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`
 	// Since level 6: the node drew packet ids from the upper half.
-	UpperHalf     bool `protobuf:"varint,5,opt,name=upper_half,json=upperHalf,proto3" json:"upper_half,omitempty"`
+	UpperHalf bool `protobuf:"varint,5,opt,name=upper_half,json=upperHalf,proto3" json:"upper_half,omitempty"`
+	// Since level 15: the messages were fetched from the replica of the node.
+	Copied        bool `protobuf:"varint,6,opt,name=copied,proto3" json:"copied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -933,6 +984,13 @@ func (x *Source) GetUntil() uint64 {
 func (x *Source) GetUpperHalf() bool {
 	if x != nil {
 		return x.UpperHalf
+	}
+	return false
+}
+
+func (x *Source) GetCopied() bool {
+	if x != nil {
+		return x.Copied
 	}
 	return false
 }
@@ -3732,7 +3790,9 @@ type Session struct {
 	// Since level 11: the last registration was answered without a quorum.
 	WithoutQuorum bool `protobuf:"varint,30,opt,name=without_quorum,json=withoutQuorum,proto3" json:"without_quorum,omitempty"`
 	// At the level of resets: the client may not have received the CONNACK that belongs to `forgotten`.
-	ResetPending  bool `protobuf:"varint,31,opt,name=reset_pending,json=resetPending,proto3" json:"reset_pending,omitempty"`
+	ResetPending bool `protobuf:"varint,31,opt,name=reset_pending,json=resetPending,proto3" json:"reset_pending,omitempty"`
+	// Since level 15.
+	Copied        []*CopiedQueue `protobuf:"bytes,32,rep,name=copied,proto3" json:"copied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3935,13 +3995,418 @@ func (x *Session) GetResetPending() bool {
 	return false
 }
 
+func (x *Session) GetCopied() []*CopiedQueue {
+	if x != nil {
+		return x.Copied
+	}
+	return nil
+}
+
+// Replica says where the second copy of the message store of a node is. See state.Replica for the fields.
+type Replica struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          uint64                 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
+	Holder        uint64                 `protobuf:"fixed64,2,opt,name=holder,proto3" json:"holder,omitempty"`
+	Store         uint64                 `protobuf:"fixed64,3,opt,name=store,proto3" json:"store,omitempty"`
+	Log           uint64                 `protobuf:"fixed64,4,opt,name=log,proto3" json:"log,omitempty"`
+	Copied        uint64                 `protobuf:"varint,5,opt,name=copied,proto3" json:"copied,omitempty"`
+	Behind        bool                   `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`
+	MayGoAlone    bool                   `protobuf:"varint,7,opt,name=may_go_alone,json=mayGoAlone,proto3" json:"may_go_alone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Replica) Reset() {
+	*x = Replica{}
+	mi := &file_command_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Replica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Replica) ProtoMessage() {}
+
+func (x *Replica) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Replica.ProtoReflect.Descriptor instead.
+func (*Replica) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *Replica) GetNode() uint64 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *Replica) GetHolder() uint64 {
+	if x != nil {
+		return x.Holder
+	}
+	return 0
+}
+
+func (x *Replica) GetStore() uint64 {
+	if x != nil {
+		return x.Store
+	}
+	return 0
+}
+
+func (x *Replica) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+func (x *Replica) GetCopied() uint64 {
+	if x != nil {
+		return x.Copied
+	}
+	return 0
+}
+
+func (x *Replica) GetBehind() bool {
+	if x != nil {
+		return x.Behind
+	}
+	return false
+}
+
+func (x *Replica) GetMayGoAlone() bool {
+	if x != nil {
+		return x.MayGoAlone
+	}
+	return false
+}
+
+// PutReplica replaces the record of the proposing node.
+type PutReplica struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replica       *Replica               `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutReplica) Reset() {
+	*x = PutReplica{}
+	mi := &file_command_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutReplica) ProtoMessage() {}
+
+func (x *PutReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutReplica.ProtoReflect.Descriptor instead.
+func (*PutReplica) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *PutReplica) GetReplica() *Replica {
+	if x != nil {
+		return x.Replica
+	}
+	return nil
+}
+
+// DropReplica deletes the record of a node if it still names this log.
+type DropReplica struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          uint64                 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
+	Log           uint64                 `protobuf:"fixed64,2,opt,name=log,proto3" json:"log,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DropReplica) Reset() {
+	*x = DropReplica{}
+	mi := &file_command_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DropReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DropReplica) ProtoMessage() {}
+
+func (x *DropReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DropReplica.ProtoReflect.Descriptor instead.
+func (*DropReplica) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *DropReplica) GetNode() uint64 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *DropReplica) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+// CopiedQueue says which messages of a session were fetched from a replica. See state.CopiedQueue for the fields.
+type CopiedQueue struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          uint64                 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
+	Store         uint64                 `protobuf:"fixed64,2,opt,name=store,proto3" json:"store,omitempty"`
+	Log           uint64                 `protobuf:"fixed64,3,opt,name=log,proto3" json:"log,omitempty"`
+	Position      uint64                 `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
+	Exact         bool                   `protobuf:"varint,5,opt,name=exact,proto3" json:"exact,omitempty"`
+	Spools        []*CopiedQueue_Spool   `protobuf:"bytes,6,rep,name=spools,proto3" json:"spools,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiedQueue) Reset() {
+	*x = CopiedQueue{}
+	mi := &file_command_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiedQueue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiedQueue) ProtoMessage() {}
+
+func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiedQueue.ProtoReflect.Descriptor instead.
+func (*CopiedQueue) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *CopiedQueue) GetNode() uint64 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *CopiedQueue) GetStore() uint64 {
+	if x != nil {
+		return x.Store
+	}
+	return 0
+}
+
+func (x *CopiedQueue) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+func (x *CopiedQueue) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *CopiedQueue) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+func (x *CopiedQueue) GetSpools() []*CopiedQueue_Spool {
+	if x != nil {
+		return x.Spools
+	}
+	return nil
+}
+
+// CopySource records that the messages of a source were fetched from its replica.
+type CopySource struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Mountpoint string                 `protobuf:"bytes,1,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	Client     string                 `protobuf:"bytes,2,opt,name=client,proto3" json:"client,omitempty"`
+	// The last registration of the session on the source.
+	Epoch         *Epoch       `protobuf:"bytes,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Queue         *CopiedQueue `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopySource) Reset() {
+	*x = CopySource{}
+	mi := &file_command_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopySource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopySource) ProtoMessage() {}
+
+func (x *CopySource) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
+func (*CopySource) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *CopySource) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *CopySource) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *CopySource) GetEpoch() *Epoch {
+	if x != nil {
+		return x.Epoch
+	}
+	return nil
+}
+
+func (x *CopySource) GetQueue() *CopiedQueue {
+	if x != nil {
+		return x.Queue
+	}
+	return nil
+}
+
+type CopiedQueue_Spool struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sender        uint64                 `protobuf:"fixed64,1,opt,name=sender,proto3" json:"sender,omitempty"`
+	Sequence      uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiedQueue_Spool) Reset() {
+	*x = CopiedQueue_Spool{}
+	mi := &file_command_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiedQueue_Spool) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiedQueue_Spool) ProtoMessage() {}
+
+func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiedQueue_Spool.ProtoReflect.Descriptor instead.
+func (*CopiedQueue_Spool) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{51, 0}
+}
+
+func (x *CopiedQueue_Spool) GetSender() uint64 {
+	if x != nil {
+		return x.Sender
+	}
+	return 0
+}
+
+func (x *CopiedQueue_Spool) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
 var File_command_proto protoreflect.FileDescriptor
 
 const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fmqadmin.meta\"#\n" +
 	"\x05Batch\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xb1\x10\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xeb\x11\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
@@ -3986,7 +4451,12 @@ const file_command_proto_rawDesc = "" +
 	"\tdrop_will\x18- \x01(\v2\x16.mqadmin.meta.DropWillH\x00R\bdropWill\x127\n" +
 	"\tprovision\x182 \x01(\v2\x17.mqadmin.meta.ProvisionH\x00R\tprovision\x12;\n" +
 	"\vset_restore\x18< \x01(\v2\x18.mqadmin.meta.SetRestoreH\x00R\n" +
-	"setRestoreB\x04\n" +
+	"setRestore\x12;\n" +
+	"\vput_replica\x18= \x01(\v2\x18.mqadmin.meta.PutReplicaH\x00R\n" +
+	"putReplica\x12>\n" +
+	"\fdrop_replica\x18> \x01(\v2\x19.mqadmin.meta.DropReplicaH\x00R\vdropReplica\x12;\n" +
+	"\vcopy_source\x18? \x01(\v2\x18.mqadmin.meta.CopySourceH\x00R\n" +
+	"copySourceB\x04\n" +
 	"\x02op\"0\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -3996,14 +4466,15 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
 	"generation\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\x92\x01\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\xaa\x01\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12)\n" +
 	"\x05epoch\x18\x02 \x01(\v2\x13.mqadmin.meta.EpochR\x05epoch\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x14\n" +
 	"\x05until\x18\x04 \x01(\x04R\x05until\x12\x1d\n" +
 	"\n" +
-	"upper_half\x18\x05 \x01(\bR\tupperHalf\"\xcc\x01\n" +
+	"upper_half\x18\x05 \x01(\bR\tupperHalf\x12\x16\n" +
+	"\x06copied\x18\x06 \x01(\bR\x06copied\"\xcc\x01\n" +
 	"\fSubscription\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x10\n" +
 	"\x03qos\x18\x02 \x01(\rR\x03qos\x12\x19\n" +
@@ -4239,7 +4710,7 @@ const file_command_proto_rawDesc = "" +
 	"\acreated\x18\x05 \x01(\x03R\acreated\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\x06 \x01(\tR\tcreatedBy\x12\x12\n" +
-	"\x04name\x18\a \x01(\tR\x04name\"\x88\x06\n" +
+	"\x04name\x18\a \x01(\tR\x04name\"\xbb\x06\n" +
 	"\aSession\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -4269,7 +4740,41 @@ const file_command_proto_rawDesc = "" +
 	"\x04user\x18\x15 \x01(\v2\x12.mqadmin.meta.UserR\x04user\x12\x1a\n" +
 	"\bnarrowed\x18\x16 \x01(\bR\bnarrowed\x12%\n" +
 	"\x0ewithout_quorum\x18\x1e \x01(\bR\rwithoutQuorum\x12#\n" +
-	"\rreset_pending\x18\x1f \x01(\bR\fresetPending*M\n" +
+	"\rreset_pending\x18\x1f \x01(\bR\fresetPending\x121\n" +
+	"\x06copied\x18  \x03(\v2\x19.mqadmin.meta.CopiedQueueR\x06copied\"\xaf\x01\n" +
+	"\aReplica\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x16\n" +
+	"\x06holder\x18\x02 \x01(\x06R\x06holder\x12\x14\n" +
+	"\x05store\x18\x03 \x01(\x06R\x05store\x12\x10\n" +
+	"\x03log\x18\x04 \x01(\x06R\x03log\x12\x16\n" +
+	"\x06copied\x18\x05 \x01(\x04R\x06copied\x12\x16\n" +
+	"\x06behind\x18\x06 \x01(\bR\x06behind\x12 \n" +
+	"\fmay_go_alone\x18\a \x01(\bR\n" +
+	"mayGoAlone\"=\n" +
+	"\n" +
+	"PutReplica\x12/\n" +
+	"\areplica\x18\x01 \x01(\v2\x15.mqadmin.meta.ReplicaR\areplica\"3\n" +
+	"\vDropReplica\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x10\n" +
+	"\x03log\x18\x02 \x01(\x06R\x03log\"\xf1\x01\n" +
+	"\vCopiedQueue\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x14\n" +
+	"\x05store\x18\x02 \x01(\x06R\x05store\x12\x10\n" +
+	"\x03log\x18\x03 \x01(\x06R\x03log\x12\x1a\n" +
+	"\bposition\x18\x04 \x01(\x04R\bposition\x12\x14\n" +
+	"\x05exact\x18\x05 \x01(\bR\x05exact\x127\n" +
+	"\x06spools\x18\x06 \x03(\v2\x1f.mqadmin.meta.CopiedQueue.SpoolR\x06spools\x1a;\n" +
+	"\x05Spool\x12\x16\n" +
+	"\x06sender\x18\x01 \x01(\x06R\x06sender\x12\x1a\n" +
+	"\bsequence\x18\x02 \x01(\x04R\bsequence\"\xa0\x01\n" +
+	"\n" +
+	"CopySource\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x01 \x01(\tR\n" +
+	"mountpoint\x12\x16\n" +
+	"\x06client\x18\x02 \x01(\tR\x06client\x12)\n" +
+	"\x05epoch\x18\x03 \x01(\v2\x13.mqadmin.meta.EpochR\x05epoch\x12/\n" +
+	"\x05queue\x18\x04 \x01(\v2\x19.mqadmin.meta.CopiedQueueR\x05queue*M\n" +
 	"\aAbsence\x12\x17\n" +
 	"\x13ABSENCE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rABSENCE_ENDED\x10\x01\x12\x16\n" +
@@ -4288,57 +4793,63 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_command_proto_goTypes = []any{
-	(Absence)(0),            // 0: mqadmin.meta.Absence
-	(*Batch)(nil),           // 1: mqadmin.meta.Batch
-	(*Command)(nil),         // 2: mqadmin.meta.Command
-	(*User)(nil),            // 3: mqadmin.meta.User
-	(*Epoch)(nil),           // 4: mqadmin.meta.Epoch
-	(*Source)(nil),          // 5: mqadmin.meta.Source
-	(*Subscription)(nil),    // 6: mqadmin.meta.Subscription
-	(*Member)(nil),          // 7: mqadmin.meta.Member
-	(*Bootstrap)(nil),       // 8: mqadmin.meta.Bootstrap
-	(*PutMember)(nil),       // 9: mqadmin.meta.PutMember
-	(*DropMember)(nil),      // 10: mqadmin.meta.DropMember
-	(*NodeUp)(nil),          // 11: mqadmin.meta.NodeUp
-	(*NodeDown)(nil),        // 12: mqadmin.meta.NodeDown
-	(*Register)(nil),        // 13: mqadmin.meta.Register
-	(*Release)(nil),         // 14: mqadmin.meta.Release
-	(*DeleteSession)(nil),   // 15: mqadmin.meta.DeleteSession
-	(*Subscribe)(nil),       // 16: mqadmin.meta.Subscribe
-	(*Unsubscribe)(nil),     // 17: mqadmin.meta.Unsubscribe
-	(*SetRoute)(nil),        // 18: mqadmin.meta.SetRoute
-	(*ClearRoute)(nil),      // 19: mqadmin.meta.ClearRoute
-	(*JoinShared)(nil),      // 20: mqadmin.meta.JoinShared
-	(*LeaveShared)(nil),     // 21: mqadmin.meta.LeaveShared
-	(*SetRetained)(nil),     // 22: mqadmin.meta.SetRetained
-	(*DeleteRetained)(nil),  // 23: mqadmin.meta.DeleteRetained
-	(*StrikeSource)(nil),    // 24: mqadmin.meta.StrikeSource
-	(*SetHalf)(nil),         // 25: mqadmin.meta.SetHalf
-	(*NoteUser)(nil),        // 26: mqadmin.meta.NoteUser
-	(*ImportSession)(nil),   // 27: mqadmin.meta.ImportSession
-	(*SetRestore)(nil),      // 28: mqadmin.meta.SetRestore
-	(*Will)(nil),            // 29: mqadmin.meta.Will
-	(*DropWill)(nil),        // 30: mqadmin.meta.DropWill
-	(*ImportRetained)(nil),  // 31: mqadmin.meta.ImportRetained
-	(*TrimTombstones)(nil),  // 32: mqadmin.meta.TrimTombstones
-	(*PutKey)(nil),          // 33: mqadmin.meta.PutKey
-	(*DropKey)(nil),         // 34: mqadmin.meta.DropKey
-	(*RaiseLevel)(nil),      // 35: mqadmin.meta.RaiseLevel
-	(*ChangeSettings)(nil),  // 36: mqadmin.meta.ChangeSettings
-	(*BeginGeneration)(nil), // 37: mqadmin.meta.BeginGeneration
-	(*Parting)(nil),         // 38: mqadmin.meta.Parting
-	(*PutBan)(nil),          // 39: mqadmin.meta.PutBan
-	(*DropBan)(nil),         // 40: mqadmin.meta.DropBan
-	(*Provision)(nil),       // 41: mqadmin.meta.Provision
-	(*Account)(nil),         // 42: mqadmin.meta.Account
-	(*Rule)(nil),            // 43: mqadmin.meta.Rule
-	(*BanTarget)(nil),       // 44: mqadmin.meta.BanTarget
-	(*Ban)(nil),             // 45: mqadmin.meta.Ban
-	(*Setting)(nil),         // 46: mqadmin.meta.Setting
-	(*Key)(nil),             // 47: mqadmin.meta.Key
-	(*Session)(nil),         // 48: mqadmin.meta.Session
+	(Absence)(0),              // 0: mqadmin.meta.Absence
+	(*Batch)(nil),             // 1: mqadmin.meta.Batch
+	(*Command)(nil),           // 2: mqadmin.meta.Command
+	(*User)(nil),              // 3: mqadmin.meta.User
+	(*Epoch)(nil),             // 4: mqadmin.meta.Epoch
+	(*Source)(nil),            // 5: mqadmin.meta.Source
+	(*Subscription)(nil),      // 6: mqadmin.meta.Subscription
+	(*Member)(nil),            // 7: mqadmin.meta.Member
+	(*Bootstrap)(nil),         // 8: mqadmin.meta.Bootstrap
+	(*PutMember)(nil),         // 9: mqadmin.meta.PutMember
+	(*DropMember)(nil),        // 10: mqadmin.meta.DropMember
+	(*NodeUp)(nil),            // 11: mqadmin.meta.NodeUp
+	(*NodeDown)(nil),          // 12: mqadmin.meta.NodeDown
+	(*Register)(nil),          // 13: mqadmin.meta.Register
+	(*Release)(nil),           // 14: mqadmin.meta.Release
+	(*DeleteSession)(nil),     // 15: mqadmin.meta.DeleteSession
+	(*Subscribe)(nil),         // 16: mqadmin.meta.Subscribe
+	(*Unsubscribe)(nil),       // 17: mqadmin.meta.Unsubscribe
+	(*SetRoute)(nil),          // 18: mqadmin.meta.SetRoute
+	(*ClearRoute)(nil),        // 19: mqadmin.meta.ClearRoute
+	(*JoinShared)(nil),        // 20: mqadmin.meta.JoinShared
+	(*LeaveShared)(nil),       // 21: mqadmin.meta.LeaveShared
+	(*SetRetained)(nil),       // 22: mqadmin.meta.SetRetained
+	(*DeleteRetained)(nil),    // 23: mqadmin.meta.DeleteRetained
+	(*StrikeSource)(nil),      // 24: mqadmin.meta.StrikeSource
+	(*SetHalf)(nil),           // 25: mqadmin.meta.SetHalf
+	(*NoteUser)(nil),          // 26: mqadmin.meta.NoteUser
+	(*ImportSession)(nil),     // 27: mqadmin.meta.ImportSession
+	(*SetRestore)(nil),        // 28: mqadmin.meta.SetRestore
+	(*Will)(nil),              // 29: mqadmin.meta.Will
+	(*DropWill)(nil),          // 30: mqadmin.meta.DropWill
+	(*ImportRetained)(nil),    // 31: mqadmin.meta.ImportRetained
+	(*TrimTombstones)(nil),    // 32: mqadmin.meta.TrimTombstones
+	(*PutKey)(nil),            // 33: mqadmin.meta.PutKey
+	(*DropKey)(nil),           // 34: mqadmin.meta.DropKey
+	(*RaiseLevel)(nil),        // 35: mqadmin.meta.RaiseLevel
+	(*ChangeSettings)(nil),    // 36: mqadmin.meta.ChangeSettings
+	(*BeginGeneration)(nil),   // 37: mqadmin.meta.BeginGeneration
+	(*Parting)(nil),           // 38: mqadmin.meta.Parting
+	(*PutBan)(nil),            // 39: mqadmin.meta.PutBan
+	(*DropBan)(nil),           // 40: mqadmin.meta.DropBan
+	(*Provision)(nil),         // 41: mqadmin.meta.Provision
+	(*Account)(nil),           // 42: mqadmin.meta.Account
+	(*Rule)(nil),              // 43: mqadmin.meta.Rule
+	(*BanTarget)(nil),         // 44: mqadmin.meta.BanTarget
+	(*Ban)(nil),               // 45: mqadmin.meta.Ban
+	(*Setting)(nil),           // 46: mqadmin.meta.Setting
+	(*Key)(nil),               // 47: mqadmin.meta.Key
+	(*Session)(nil),           // 48: mqadmin.meta.Session
+	(*Replica)(nil),           // 49: mqadmin.meta.Replica
+	(*PutReplica)(nil),        // 50: mqadmin.meta.PutReplica
+	(*DropReplica)(nil),       // 51: mqadmin.meta.DropReplica
+	(*CopiedQueue)(nil),       // 52: mqadmin.meta.CopiedQueue
+	(*CopySource)(nil),        // 53: mqadmin.meta.CopySource
+	(*CopiedQueue_Spool)(nil), // 54: mqadmin.meta.CopiedQueue.Spool
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
@@ -4373,49 +4884,57 @@ var file_command_proto_depIdxs = []int32{
 	30, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
 	41, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
 	28, // 31: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
-	4,  // 32: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
-	7,  // 33: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
-	7,  // 34: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
-	3,  // 35: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	29, // 36: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
-	4,  // 37: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 38: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 39: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 40: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 41: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
-	4,  // 42: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 43: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 44: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	5,  // 45: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 46: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 47: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 48: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	48, // 49: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 50: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	29, // 51: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	47, // 52: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	46, // 53: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 54: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	45, // 55: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	44, // 56: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	42, // 57: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
-	42, // 58: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
-	43, // 59: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
-	45, // 60: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
-	44, // 61: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
-	47, // 62: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
-	34, // 63: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
-	36, // 64: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
-	44, // 65: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 66: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 67: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 68: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 69: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	70, // [70:70] is the sub-list for method output_type
-	70, // [70:70] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	50, // 32: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
+	51, // 33: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
+	53, // 34: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
+	4,  // 35: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
+	7,  // 36: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
+	7,  // 37: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
+	3,  // 38: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
+	29, // 39: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
+	4,  // 40: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 41: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 42: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 43: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 44: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
+	4,  // 45: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 46: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 47: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
+	5,  // 48: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 49: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 50: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 51: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	48, // 52: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 53: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	29, // 54: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	47, // 55: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	46, // 56: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 57: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	45, // 58: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	44, // 59: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	42, // 60: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	42, // 61: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	43, // 62: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	45, // 63: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	44, // 64: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	47, // 65: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	34, // 66: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
+	36, // 67: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
+	44, // 68: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 69: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 70: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 71: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 72: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	52, // 73: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
+	49, // 74: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
+	54, // 75: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
+	4,  // 76: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
+	52, // 77: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
+	78, // [78:78] is the sub-list for method output_type
+	78, // [78:78] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -4456,6 +4975,9 @@ func file_command_proto_init() {
 		(*Command_DropWill)(nil),
 		(*Command_Provision)(nil),
 		(*Command_SetRestore)(nil),
+		(*Command_PutReplica)(nil),
+		(*Command_DropReplica)(nil),
+		(*Command_CopySource)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4463,7 +4985,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   48,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -53,6 +53,8 @@ type SnapshotHeader struct {
 	Bans uint64 `protobuf:"varint,19,opt,name=bans,proto3" json:"bans,omitempty"`
 	// At the level of restores: the id of the unfinished restore, or 0.
 	Restore uint64 `protobuf:"fixed64,20,opt,name=restore,proto3" json:"restore,omitempty"`
+	// The level at which the cluster was created; 0 if that was below 15.
+	FirstLevel uint32 `protobuf:"varint,21,opt,name=first_level,json=firstLevel,proto3" json:"first_level,omitempty"`
 	// At the level of restores: the SHA-256 of the file that the last restore loaded completely.
 	RestoredFile  []byte `protobuf:"bytes,90,opt,name=restored_file,json=restoredFile,proto3" json:"restored_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -229,6 +231,13 @@ func (x *SnapshotHeader) GetRestore() uint64 {
 	return 0
 }
 
+func (x *SnapshotHeader) GetFirstLevel() uint32 {
+	if x != nil {
+		return x.FirstLevel
+	}
+	return 0
+}
+
 func (x *SnapshotHeader) GetRestoredFile() []byte {
 	if x != nil {
 		return x.RestoredFile
@@ -258,6 +267,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Will
 	//	*SnapshotRecord_Account
 	//	*SnapshotRecord_Rule
+	//	*SnapshotRecord_Replica
 	Value         isSnapshotRecord_Value `protobuf_oneof:"value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -444,6 +454,15 @@ func (x *SnapshotRecord) GetRule() *Rule {
 	return nil
 }
 
+func (x *SnapshotRecord) GetReplica() *Replica {
+	if x != nil {
+		if x, ok := x.Value.(*SnapshotRecord_Replica); ok {
+			return x.Replica
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Value interface {
 	isSnapshotRecord_Value()
 }
@@ -513,6 +532,10 @@ type SnapshotRecord_Rule struct {
 	Rule *Rule `protobuf:"bytes,21,opt,name=rule,proto3,oneof"`
 }
 
+type SnapshotRecord_Replica struct {
+	Replica *Replica `protobuf:"bytes,22,opt,name=replica,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Member) isSnapshotRecord_Value() {}
 
 func (*SnapshotRecord_Session) isSnapshotRecord_Value() {}
@@ -544,6 +567,8 @@ func (*SnapshotRecord_Will) isSnapshotRecord_Value() {}
 func (*SnapshotRecord_Account) isSnapshotRecord_Value() {}
 
 func (*SnapshotRecord_Rule) isSnapshotRecord_Value() {}
+
+func (*SnapshotRecord_Replica) isSnapshotRecord_Value() {}
 
 // PackedRoutes are routes in the order of their keys, so many that a message for
 // each would be most of the work. They are numbered from 0 through all records.
@@ -1102,7 +1127,7 @@ var File_snapshot_proto protoreflect.FileDescriptor
 
 const file_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x0esnapshot.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\xdf\x04\n" +
+	"\x0esnapshot.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\x80\x05\n" +
 	"\x0eSnapshotHeader\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x1e\n" +
@@ -1128,8 +1153,10 @@ const file_snapshot_proto_rawDesc = "" +
 	"\x05ended\x18\x11 \x01(\bR\x05ended\x121\n" +
 	"\bpartings\x18\x12 \x03(\v2\x15.mqadmin.meta.PartingR\bpartings\x12\x12\n" +
 	"\x04bans\x18\x13 \x01(\x04R\x04bans\x12\x18\n" +
-	"\arestore\x18\x14 \x01(\x06R\arestore\x12#\n" +
-	"\rrestored_file\x18Z \x01(\fR\frestoredFile\"\xf5\x06\n" +
+	"\arestore\x18\x14 \x01(\x06R\arestore\x12\x1f\n" +
+	"\vfirst_level\x18\x15 \x01(\rR\n" +
+	"firstLevel\x12#\n" +
+	"\rrestored_file\x18Z \x01(\fR\frestoredFile\"\xa8\a\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x06member\x18\x01 \x01(\v2\x14.mqadmin.meta.MemberH\x00R\x06member\x121\n" +
 	"\asession\x18\x02 \x01(\v2\x15.mqadmin.meta.SessionH\x00R\asession\x12F\n" +
@@ -1147,7 +1174,8 @@ const file_snapshot_proto_rawDesc = "" +
 	"\x03ban\x18\r \x01(\v2\x11.mqadmin.meta.BanH\x00R\x03ban\x12(\n" +
 	"\x04will\x18\x0e \x01(\v2\x12.mqadmin.meta.WillH\x00R\x04will\x121\n" +
 	"\aaccount\x18\x14 \x01(\v2\x15.mqadmin.meta.AccountH\x00R\aaccount\x12(\n" +
-	"\x04rule\x18\x15 \x01(\v2\x12.mqadmin.meta.RuleH\x00R\x04ruleB\a\n" +
+	"\x04rule\x18\x15 \x01(\v2\x12.mqadmin.meta.RuleH\x00R\x04rule\x121\n" +
+	"\areplica\x18\x16 \x01(\v2\x15.mqadmin.meta.ReplicaH\x00R\areplicaB\a\n" +
 	"\x05value\"Y\n" +
 	"\fPackedRoutes\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x12\x14\n" +
@@ -1234,7 +1262,8 @@ var file_snapshot_proto_goTypes = []any{
 	(*Will)(nil),                // 16: mqadmin.meta.Will
 	(*Account)(nil),             // 17: mqadmin.meta.Account
 	(*Rule)(nil),                // 18: mqadmin.meta.Rule
-	(*Subscription)(nil),        // 19: mqadmin.meta.Subscription
+	(*Replica)(nil),             // 19: mqadmin.meta.Replica
+	(*Subscription)(nil),        // 20: mqadmin.meta.Subscription
 }
 var file_snapshot_proto_depIdxs = []int32{
 	10, // 0: mqadmin.meta.SnapshotHeader.partings:type_name -> mqadmin.meta.Parting
@@ -1254,13 +1283,14 @@ var file_snapshot_proto_depIdxs = []int32{
 	16, // 14: mqadmin.meta.SnapshotRecord.will:type_name -> mqadmin.meta.Will
 	17, // 15: mqadmin.meta.SnapshotRecord.account:type_name -> mqadmin.meta.Account
 	18, // 16: mqadmin.meta.SnapshotRecord.rule:type_name -> mqadmin.meta.Rule
-	19, // 17: mqadmin.meta.SubscriptionRecord.subscription:type_name -> mqadmin.meta.Subscription
-	19, // 18: mqadmin.meta.SharedRecord.subscription:type_name -> mqadmin.meta.Subscription
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	19, // 17: mqadmin.meta.SnapshotRecord.replica:type_name -> mqadmin.meta.Replica
+	20, // 18: mqadmin.meta.SubscriptionRecord.subscription:type_name -> mqadmin.meta.Subscription
+	20, // 19: mqadmin.meta.SharedRecord.subscription:type_name -> mqadmin.meta.Subscription
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_snapshot_proto_init() }
@@ -1286,6 +1316,7 @@ func file_snapshot_proto_init() {
 		(*SnapshotRecord_Will)(nil),
 		(*SnapshotRecord_Account)(nil),
 		(*SnapshotRecord_Rule)(nil),
+		(*SnapshotRecord_Replica)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -100,11 +100,14 @@ func epochFromPB(p *metapb.Epoch) message.Epoch {
 
 // SourceToPB returns the encoding of a source.
 func SourceToPB(s Source) *metapb.Source {
-	return &metapb.Source{Node: uint64(s.Node), Epoch: EpochToPB(s.Epoch), Since: s.Since, Until: s.Until, UpperHalf: s.UpperHalf}
+	return &metapb.Source{Node: uint64(s.Node), Epoch: EpochToPB(s.Epoch), Since: s.Since, Until: s.Until, UpperHalf: s.UpperHalf, Copied: s.Copied}
 }
 
 func sourceFromPB(p *metapb.Source) Source {
-	return Source{Node: message.NodeID(p.GetNode()), Epoch: epochFromPB(p.GetEpoch()), Since: p.GetSince(), Until: p.GetUntil(), UpperHalf: p.GetUpperHalf()}
+	return Source{
+		Node: message.NodeID(p.GetNode()), Epoch: epochFromPB(p.GetEpoch()), Since: p.GetSince(), Until: p.GetUntil(),
+		UpperHalf: p.GetUpperHalf(), Copied: p.GetCopied(),
+	}
 }
 
 // SubToPB returns the encoding of a subscription.
@@ -152,6 +155,9 @@ func SessionToPB(s *Session) *metapb.Session {
 	for _, src := range s.Sources {
 		p.Sources = append(p.Sources, SourceToPB(src))
 	}
+	for _, q := range s.Copied {
+		p.Copied = append(p.Copied, copiedToPB(q))
+	}
 	return p
 }
 
@@ -168,6 +174,9 @@ func sessionFromPB(p *metapb.Session) *Session {
 	}
 	for _, src := range p.GetSources() {
 		s.Sources = append(s.Sources, sourceFromPB(src))
+	}
+	for _, q := range p.GetCopied() {
+		s.Copied = append(s.Copied, copiedFromPB(q))
 	}
 	return s
 }

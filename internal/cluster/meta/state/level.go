@@ -29,8 +29,10 @@ const (
 	levelResets
 	// LevelRestores: the cluster can refuse clients while a backup is restored.
 	LevelRestores
+	// LevelReplicas: the message store of a node can have a replica on another node.
+	LevelReplicas
 	// Level is the highest level that this version knows.
-	Level = LevelRestores
+	Level = LevelReplicas
 )
 
 // LevelOf returns the level that a command belongs to.
@@ -50,6 +52,8 @@ func LevelOf(c *metapb.Command) uint32 {
 		}
 	case *metapb.Command_SetRestore:
 		return LevelRestores
+	case *metapb.Command_PutReplica, *metapb.Command_DropReplica, *metapb.Command_CopySource:
+		return LevelReplicas
 	case *metapb.Command_SetHalf:
 		if c.GetSetHalf().GetConfirmed() {
 			return levelResets

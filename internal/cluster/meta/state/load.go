@@ -78,6 +78,9 @@ func (l *loader) loadRecord(rec *metapb.SnapshotRecord) error {
 		l.accounts.SetUser(accountFromPB(v.Account))
 	case *metapb.SnapshotRecord_Rule:
 		l.accounts.SetRule(ruleFromPB(v.Rule))
+	case *metapb.SnapshotRecord_Replica:
+		r := replicaFromPB(v.Replica)
+		l.replicas.Set(r.Node, r)
 	default:
 		return fmt.Errorf("record: %w", ErrUnknownCommand)
 	}

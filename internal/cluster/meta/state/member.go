@@ -13,6 +13,9 @@ func (s *State) bootstrap(c *metapb.Command, b *metapb.Bootstrap) Result {
 		return Result{Err: errBootstrapped}
 	}
 	s.cluster, s.level = message.ClusterID(b.GetCluster()), b.GetLevel()
+	if s.level >= LevelReplicas {
+		s.firstLevel = s.level
+	}
 	s.emit(LevelChanged{Level: s.level})
 	return s.putMember(c, b.GetMember())
 }
@@ -29,6 +32,7 @@ func (s *State) putMember(c *metapb.Command, p *metapb.Member) Result {
 			return Result{Err: ErrOldMember}
 		}
 		n.JoinedAt = c.GetWall()
+		s.outdateReplica(n.ID)
 		o, _ := s.origins.Get(n.ID)
 		n.Incarnation, n.Up, n.Joining = max(n.Incarnation, o.Incarnation), true, n.ID != message.NodeID(c.GetOrigin())
 	}

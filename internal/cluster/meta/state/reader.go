@@ -55,6 +55,7 @@ func OpenSnapshot(r io.Reader) (*SnapshotReader, error) {
 	}
 	s.generation = message.Generation{Number: h.GetGeneration(), Random: h.GetGenerationId()}
 	s.generationEnds, s.restore, s.restoredFile = h.GetPartings(), h.GetRestore(), h.GetRestoredFile()
+	s.firstLevel = h.GetFirstLevel()
 	out.loader = &loader{State: s}
 	return out, nil
 }

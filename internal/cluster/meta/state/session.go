@@ -46,7 +46,7 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	switch {
 	case old != nil && old.Durable && !r.GetCleanStart():
 		n.Present, n.UpperHalf, n.Forgotten, n.Sources, n.CleanStartStamp = true, old.UpperHalf, old.Forgotten, old.Sources, old.CleanStartStamp
-		n.ResetPending = old.ResetPending
+		n.ResetPending, n.Copied = old.ResetPending, old.Copied
 		s.inheritUser(n, old, r)
 		if old.Owner == n.Owner {
 			n.Since = old.Since
@@ -196,7 +196,11 @@ func (s *State) removeSource(r *metapb.StrikeSource) Result {
 	if !ok {
 		return Result{Err: ErrNoSession}
 	}
-	i := slices.Index(cur.Sources, sourceFromPB(r.GetSource()))
+	removed := sourceFromPB(r.GetSource())
+	i := slices.IndexFunc(cur.Sources, func(src Source) bool {
+		src.Copied = removed.Copied // it may have changed since the proposer read the session
+		return src == removed
+	})
 	if i < 0 {
 		return Result{} // removed before
 	}
@@ -204,6 +208,9 @@ func (s *State) removeSource(r *metapb.StrikeSource) Result {
 	n.Sources = slices.Delete(slices.Clone(cur.Sources), i, i+1)
 	if len(n.Sources) == 0 {
 		n.Sources = nil
+	}
+	if !n.HasSource(removed.Node) {
+		n.Copied = withoutNode(n.Copied, removed.Node)
 	}
 	s.putSession(cur, &n)
 	return Result{}
@@ -243,6 +250,9 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 		in.User, in.SubscriptionsRemoved = nil, false
 	}
 	in.ResetPending = in.ResetPending && s.level >= levelResets
+	if s.level < LevelReplicas {
+		in.forgetCopied()
+	}
 	in.WithoutQuorum = false // the import is a registration with a quorum
 	cur, _ := s.sessions.Get(in.ID.Key())
 	if cur != nil && cur.Stamp == in.Stamp && cur.Owner == message.NodeID(c.GetOrigin()) {

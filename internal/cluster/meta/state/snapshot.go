@@ -79,6 +79,7 @@ func (v *View) snapshotHeader() *metapb.SnapshotHeader {
 	return &metapb.SnapshotHeader{
 		Index: v.index, Cluster: uint64(v.cluster), Generation: v.generation.Number, GenerationId: v.generation.Random,
 		Stamp: v.stamp, Level: v.level, Ended: true, Partings: v.generationEnds, Restore: v.restore, RestoredFile: v.restoredFile,
+		FirstLevel: v.firstLevel,
 	}
 }
 
@@ -135,6 +136,9 @@ func (v *View) writeRecords(w *recordWriter) {
 	v.orphanedWills.Scan(putWill)
 	v.bans.Scan(func(_ string, b *ban.Ban) bool {
 		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Ban{Ban: BanToPB(b)}})
+	})
+	v.replicas.Scan(func(_ message.NodeID, r Replica) bool {
+		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Replica{Replica: ReplicaToPB(r)}})
 	})
 	v.writeAccounts(w)
 }

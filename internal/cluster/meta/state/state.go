@@ -63,7 +63,7 @@ func (s *State) Copy() *State {
 	c.routes, c.memberships, c.retained = *s.routes.Copy(), *s.memberships.Copy(), *s.retained.Copy()
 	c.tombstones, c.origins, c.keys = *s.tombstones.Copy(), *s.origins.Copy(), *s.keys.Copy()
 	c.settings, c.bans, c.events = *s.settings.Copy(), *s.bans.Copy(), nil
-	c.wills, c.orphanedWills = *s.wills.Copy(), *s.orphanedWills.Copy()
+	c.wills, c.orphanedWills, c.replicas = *s.wills.Copy(), *s.orphanedWills.Copy(), *s.replicas.Copy()
 	return &c
 }
 
@@ -205,6 +205,14 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return s.provision(op.Provision), nil
 	case *metapb.Command_SetRestore:
 		return s.setRestore(op.SetRestore), nil
+	case *metapb.Command_PutReplica:
+		s.putReplica(c, op.PutReplica.GetReplica())
+		return Result{}, nil
+	case *metapb.Command_DropReplica:
+		s.dropReplica(op.DropReplica)
+		return Result{}, nil
+	case *metapb.Command_CopySource:
+		return s.copySource(c, op.CopySource), nil
 	}
 	return Result{}, fmt.Errorf("applying index %d: %T: %w", s.index, c.GetOp(), ErrUnknownCommand)
 }

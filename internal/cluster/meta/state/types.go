@@ -47,6 +47,9 @@ type Source struct {
 	Since, Until uint64
 	// UpperHalf: the source used packet identifiers of the upper half.
 	UpperHalf bool
+	// Copied: the messages were fetched from the replica of the node, so nobody waits for the node. It remains a
+	// source because it may have further messages when it returns.
+	Copied bool
 }
 
 // Absence is the reason why a session is offline.
@@ -81,6 +84,8 @@ type Session struct {
 
 	// Sources are former owners whose messages the owner has to fetch, oldest first.
 	Sources []Source
+	// Copied says which messages were fetched from replicas, at most once for each node.
+	Copied []CopiedQueue
 	// Since is the first index whose matched messages are for the owner; earlier ones are for the
 	// sources. It is 0 if there are no sources, and for a registration without a quorum, whose
 	// matches have no index.

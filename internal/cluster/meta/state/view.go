@@ -20,6 +20,8 @@ type View struct {
 	generationEnds []*GenerationEnd
 	// level is the highest level of commands that all members know.
 	level uint32
+	// firstLevel is the level at which the cluster was created, or 0 if that was below LevelReplicas.
+	firstLevel uint32
 	// stamp is the highest stamp of the applied commands.
 	stamp uint64
 	// restore is the id of the unfinished restore of a backup, or 0.
@@ -42,6 +44,7 @@ type View struct {
 	// wills are those that their nodes publish, orphanedWills those that the leader does, by SessionID.Key.
 	wills, orphanedWills btree.Map[string, *Will]
 	bans                 btree.Map[string, *ban.Ban] // Target.Key
+	replicas             btree.Map[message.NodeID, Replica]
 	// accounts is replaced as a whole, so copies of the state share it.
 	accounts *account.Table
 }

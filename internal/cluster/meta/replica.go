@@ -1,0 +1,57 @@
+package meta
+
+import (
+	"context"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// SupportsReplicas reports whether every member can hold a replica, and whether that was so when the cluster was created.
+func (s *Store) SupportsReplicas() (now, fromStart bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	st := s.activeState()
+	return st.Level() >= state.LevelReplicas, st.WasCreatedWithReplicas()
+}
+
+// WasMember reports whether a node is or has ever been a member of this cluster.
+func (s *Store) WasMember(id message.NodeID) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	_, ok := s.activeState().Origin(id)
+	return ok
+}
+
+// Replica returns where the second copy of a node's message store is.
+func (s *Store) Replica(node message.NodeID) (state.Replica, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Replica(node)
+}
+
+// Replicas returns the records of all replicas, including those of removed nodes.
+func (s *Store) Replicas() []state.Replica {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Replicas()
+}
+
+// PutReplica replaces the record of this node. It needs a quorum.
+func (s *Store) PutReplica(ctx context.Context, r state.Replica) error {
+	_, err := s.propose(ctx, &metapb.PutReplica{Replica: state.ReplicaToPB(r)}, Options{})
+	return err
+}
+
+// DropReplica deletes a record, unless its node has begun another log.
+func (s *Store) DropReplica(ctx context.Context, r state.Replica) error {
+	_, err := s.propose(ctx, &metapb.DropReplica{Node: uint64(r.Node), Log: r.Log}, Options{})
+	return err
+}
+
+// CopySource records that the messages of a source, up to its stay with the given epoch, were fetched from its replica.
+func (s *Store) CopySource(ctx context.Context, id message.SessionID, stay message.Epoch, q state.CopiedQueue) error {
+	_, err := s.propose(ctx, state.NewCopySource(id, stay, q), Options{WithoutQuorum: true})
+	return err
+}

@@ -1,0 +1,180 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Replica says where the second copy of a node's message store is, and whether it can be trusted. The record outlives
+// the membership of its node, until no session needs the replica.
+type Replica struct {
+	Node, Holder message.NodeID
+	// Store identifies the message store, and Log the Raft log that carries its changes to Holder.
+	Store, Log uint64
+	// Copied is a position of the store that its node and a holder have both had. A store that lacks it is outdated.
+	Copied uint64
+	// Behind: the node acknowledges messages without waiting for Holder.
+	Behind bool
+	// MayGoAlone: the node does so without setting Behind if it cannot reach a majority.
+	MayGoAlone bool
+}
+
+// IsExact reports whether the replica has everything that its node has acknowledged.
+func (r Replica) IsExact() bool { return !r.Behind && !r.MayGoAlone }
+
+// CopiedQueue says which messages of a session were fetched from the replica of a node. The node deletes them when it
+// returns, and the other members no longer send them to it.
+type CopiedQueue struct {
+	Node message.NodeID
+	// Store and Log are those of the Replica. The messages are those that were queued up to Position.
+	Store, Log, Position uint64
+	// Exact: the node had acknowledged nothing that the replica lacked.
+	Exact bool
+	// Spools are the spools for Node whose messages were fetched too.
+	Spools []CopiedSpool
+}
+
+// CopiedSpool stands for the frames in the spool of Sender up to and including Sequence.
+type CopiedSpool struct {
+	Sender   message.NodeID
+	Sequence uint64
+}
+
+// Covers reports whether a frame in the spool of sender was fetched.
+func (q CopiedQueue) Covers(sender message.NodeID, sequence uint64) bool {
+	return slices.ContainsFunc(q.Spools, func(s CopiedSpool) bool { return s.Sender == sender && sequence <= s.Sequence })
+}
+
+// CopiedFrom returns the messages that were fetched from the replica of a node.
+func (s *Session) CopiedFrom(node message.NodeID) (CopiedQueue, bool) {
+	if i := slices.IndexFunc(s.Copied, func(q CopiedQueue) bool { return q.Node == node }); i >= 0 {
+		return s.Copied[i], true
+	}
+	return CopiedQueue{}, false
+}
+
+// AwaitsNode reports whether a node is the owner of the session, or a source whose messages are still missing.
+func (s *Session) AwaitsNode(node message.NodeID) bool {
+	return s.Owner == node || slices.ContainsFunc(s.Sources, func(src Source) bool { return src.Node == node && !src.Copied })
+}
+
+// NeedsReplica reports whether a replica may have messages of the session that its owner lacks. A node that has
+// returned since the last fetch has another log.
+func (s *Session) NeedsReplica(r Replica) bool {
+	q, isCopied := s.CopiedFrom(r.Node)
+	return s.AwaitsNode(r.Node) || isCopied && s.HasSource(r.Node) && q.Log != r.Log
+}
+
+// forgetCopied is for a session that is imported into a cluster in which some member would not store these fields.
+func (s *Session) forgetCopied() {
+	s.Copied = nil
+	for i := range s.Sources {
+		s.Sources[i].Copied = false
+	}
+}
+
+func withoutNode(list []CopiedQueue, node message.NodeID) (rest []CopiedQueue) {
+	for _, q := range list {
+		if q.Node != node {
+			rest = append(rest, q)
+		}
+	}
+	return rest
+}
+
+// Replica returns the record of a node.
+func (v *View) Replica(node message.NodeID) (Replica, bool) { return v.replicas.Get(node) }
+
+// Replicas returns all records, ordered by node.
+func (v *View) Replicas() []Replica { return v.replicas.Values() }
+
+// WasCreatedWithReplicas reports whether the cluster has had LevelReplicas from its beginning.
+func (v *View) WasCreatedWithReplicas() bool { return v.firstLevel >= LevelReplicas }
+
+func (s *State) putReplica(c *metapb.Command, p *metapb.Replica) {
+	r := replicaFromPB(p)
+	r.Node = message.NodeID(c.GetOrigin())
+	s.replicas.Set(r.Node, r)
+}
+
+func (s *State) dropReplica(d *metapb.DropReplica) {
+	if r, ok := s.replicas.Get(message.NodeID(d.GetNode())); ok && r.Log == d.GetLog() {
+		s.replicas.Delete(r.Node)
+	}
+}
+
+// outdateReplica is for a node that joins again: it has used its store alone since it was removed.
+func (s *State) outdateReplica(node message.NodeID) {
+	if r, ok := s.replicas.Get(node); ok {
+		r.Behind = true
+		s.replicas.Set(node, r)
+	}
+}
+
+// copySource records that the origin of the command has fetched messages from a replica. After a netsplit the
+// node of the replica may be the owner again. The record still applies, provided that the messages will reach the owner.
+func (s *State) copySource(c *metapb.Command, r *metapb.CopySource) Result {
+	id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
+	cur, ok := s.sessions.Get(id.Key())
+	if !ok {
+		return Result{Err: ErrNoSession}
+	}
+	q, origin := copiedFromPB(r.GetQueue()), message.NodeID(c.GetOrigin())
+	isInvolved := func(node message.NodeID) bool { return cur.Owner == node || cur.HasSource(node) }
+	if !isInvolved(origin) || !isInvolved(q.Node) || s.isOverlayMerge(c) && c.GetStamp() < cur.CleanStartStamp {
+		return Result{Err: ErrSuperseded}
+	}
+	if old, ok := cur.CopiedFrom(q.Node); ok && old.Store == q.Store {
+		q.Position = max(q.Position, old.Position)
+		for _, spool := range old.Spools {
+			if !q.Covers(spool.Sender, spool.Sequence) {
+				q.Spools = append(q.Spools, spool)
+			}
+		}
+	}
+	n := *cur
+	n.Copied, n.Sources = append(withoutNode(cur.Copied, q.Node), q), slices.Clone(cur.Sources)
+	last := slices.IndexFunc(n.Sources, func(src Source) bool { return src.Node == q.Node && src.Epoch == epochFromPB(r.GetEpoch()) })
+	for i := range last + 1 { // a node has one queue for all its stays
+		n.Sources[i].Copied = n.Sources[i].Copied || n.Sources[i].Node == q.Node
+	}
+	s.putSession(cur, &n)
+	return Result{}
+}
+
+// ReplicaToPB returns the encoding of a record.
+func ReplicaToPB(r Replica) *metapb.Replica {
+	return &metapb.Replica{
+		Node: uint64(r.Node), Holder: uint64(r.Holder), Store: r.Store, Log: r.Log, Copied: r.Copied, Behind: r.Behind, MayGoAlone: r.MayGoAlone,
+	}
+}
+
+func replicaFromPB(p *metapb.Replica) Replica {
+	return Replica{
+		Node: message.NodeID(p.GetNode()), Holder: message.NodeID(p.GetHolder()), Store: p.GetStore(), Log: p.GetLog(), Copied: p.GetCopied(),
+		Behind: p.GetBehind(), MayGoAlone: p.GetMayGoAlone(),
+	}
+}
+
+// NewCopySource returns the operation that records q for the stay of a session that had the given epoch.
+func NewCopySource(id message.SessionID, stay message.Epoch, q CopiedQueue) *metapb.CopySource {
+	return &metapb.CopySource{Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: EpochToPB(stay), Queue: copiedToPB(q)}
+}
+
+func copiedToPB(q CopiedQueue) *metapb.CopiedQueue {
+	p := &metapb.CopiedQueue{Node: uint64(q.Node), Store: q.Store, Log: q.Log, Position: q.Position, Exact: q.Exact}
+	for _, s := range q.Spools {
+		p.Spools = append(p.Spools, &metapb.CopiedQueue_Spool{Sender: uint64(s.Sender), Sequence: s.Sequence})
+	}
+	return p
+}
+
+func copiedFromPB(p *metapb.CopiedQueue) CopiedQueue {
+	q := CopiedQueue{Node: message.NodeID(p.GetNode()), Store: p.GetStore(), Log: p.GetLog(), Position: p.GetPosition(), Exact: p.GetExact()}
+	for _, s := range p.GetSpools() {
+		q.Spools = append(q.Spools, CopiedSpool{message.NodeID(s.GetSender()), s.GetSequence()})
+	}
+	return q
+}

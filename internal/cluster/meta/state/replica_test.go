@@ -1,0 +1,45 @@
+package state
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+func TestCopiedSourceLastsUntilItsNodeHasHandedOver(t *testing.T) {
+	m := NewMachine(t)
+	id := message.SessionID{ClientID: "c"}
+	apply := func(from uint64, operation proto.Message) *Session {
+		t.Helper()
+		m.index++
+		if r, err := m.state.Apply(m.index, m.maker.from(from, NewCommand(operation))); err != nil || r.Err != nil {
+			t.Fatal(r.Err, err)
+		}
+		m.Restart()
+		s, _ := m.state.Session(id)
+		return s
+	}
+	register := &metapb.Register{Client: id.ClientID, Durable: true}
+	replica := Replica{Node: 1, Holder: 2, Store: 3, Log: 4, Copied: 5}
+	apply(1, register)
+	apply(1, &metapb.PutReplica{Replica: ReplicaToPB(replica)})
+	s := apply(2, register)
+	stay := s.Sources[0]
+	if got, _ := m.state.Replica(1); got != replica || !s.NeedsReplica(replica) {
+		t.Fatalf("the record is %+v", got)
+	}
+	apply(2, NewCopySource(id, stay.Epoch, CopiedQueue{Node: 1, Store: 3, Log: 4, Position: 9, Spools: []CopiedSpool{{2, 20}}}))
+	s = apply(2, NewCopySource(id, stay.Epoch, CopiedQueue{Node: 1, Store: 3, Log: 4, Position: 8})) // from a stand-in that could read no spool
+	if q, _ := s.CopiedFrom(1); s.AwaitsNode(1) || s.NeedsReplica(replica) || q.Position != 9 || !q.Covers(2, 20) || q.Covers(2, 21) {
+		t.Errorf("after the copy the session has %+v and %+v", s.Sources, s.Copied)
+	}
+	if replica.Log++; !s.NeedsReplica(replica) {
+		t.Error("a later log of the node is not asked")
+	}
+	if s = apply(2, &metapb.StrikeSource{Client: id.ClientID, Source: SourceToPB(stay)}); s.Sources != nil || s.Copied != nil {
+		t.Errorf("after the hand-over the session has %+v and %+v", s.Sources, s.Copied)
+	}
+}
