@@ -81,6 +81,7 @@ func (b *backlog) insertStored(seq uint64) {
 		b.unorderedEnd = max(b.unorderedEnd, b.position)
 		b.unloadMemory()
 	}
+	b.skipUntilSynced(seq) // otherwise a reader could pass it while its batch waits
 	b.addStored(seq)
 	b.layoutVersion++
 }

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/transfer"
@@ -89,7 +90,7 @@ func (q *Queue) deliverStored(d *Delivery, now int64, done func(error)) {
 			return nil
 		case repeated:
 			b.Dequeue(q.id, 0) // changes nothing, but done then waits for the first copy, which may not be on disk yet
-			return done
+			return q.failAfterRefusal(done)
 		}
 		return q.awaitEnqueued(e, done)
 	})
@@ -238,9 +239,31 @@ func (q *Queue) awaitEnqueued(e *entry, done func(error)) func(error) {
 	}
 }
 
+// errRefusedMeanwhile is the result of a batch that relies on an earlier message, which the store may have refused.
+var errRefusedMeanwhile = fmt.Errorf("%w: it has refused a message of the same queue", msgstore.ErrUnavailable)
+
+// failAfterRefusal returns a callback that passes an error to done if the store refuses a message of the queue from now on.
+// q.mu is held.
+func (q *Queue) failAfterRefusal(done func(error)) func(error) {
+	before := q.refusals
+	return func(err error) {
+		if err == nil && q.countRefusals() != before {
+			err = errRefusedMeanwhile
+		}
+		done(err)
+	}
+}
+
+func (q *Queue) countRefusals() uint32 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.refusals
+}
+
 // revertEnqueue removes a message from the queue that the store has refused. q.mu is held.
 func (q *Queue) revertEnqueue(e *entry) {
 	q.m.storeErrors.Inc()
+	q.refusals++
 	q.deleteStored(e.seq)
 	q.revokeDelivery(e)
 	q.hasUnsavedKeys = true

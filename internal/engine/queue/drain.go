@@ -49,22 +49,12 @@ func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confir
 	if !q.stored {
 		return Part{Next: confirmed}, nil // the messages of a clean session are not handed over
 	}
-	if q.shared.Load() != nil && isTheirs() {
-		if err := q.shared.Load().closeConnections(packet.SessionTakenOver); err != nil {
-			return Part{}, err
-		}
+	if err := q.beginDrain(isTheirs); err != nil {
+		return Part{}, err
 	}
 	q.mu.Lock()
-	if q.closed || !isTheirs() {
-		q.mu.Unlock()
-		return Part{}, ErrNotOwner
-	}
-	q.transfer.Drain()
-	a := q.detachConsumer()
-	q.stopTimers()
 	next := q.transfer.NextSeq()
 	q.mu.Unlock()
-	a.close(packet.SessionTakenOver)
 	keys, err := q.deleteConfirmed(ctx, confirmed, isTheirs)
 	if err != nil {
 		return Part{}, err
@@ -77,6 +67,26 @@ func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confir
 		h.DedupKeys = keys
 	}
 	return h, err
+}
+
+// beginDrain closes the connections of a queue whose session has another owner. See HandOverPart for isTheirs.
+func (q *Queue) beginDrain(isTheirs func() bool) error {
+	if q.shared.Load() != nil && isTheirs() {
+		if err := q.shared.Load().closeConnections(packet.SessionTakenOver); err != nil {
+			return err
+		}
+	}
+	q.mu.Lock()
+	if q.closed || !isTheirs() {
+		q.mu.Unlock()
+		return ErrNotOwner
+	}
+	q.transfer.Drain()
+	a := q.detachConsumer()
+	q.stopTimers()
+	q.mu.Unlock()
+	a.close(packet.SessionTakenOver)
+	return nil
 }
 
 // forgetUnstored empties the memory of a draining queue whose disk is empty, unless a message has arrived since next
@@ -131,7 +141,9 @@ func (q *Queue) readPart(from uint64, limit int) (h Part, err error) {
 // returns the dedup keys at that time; when it returns, the messages behind them are on
 // disk. See HandOverPart for isTheirs.
 func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func() bool) (keys []msgstore.DedupKey, err error) {
+	var refusals uint32
 	err = q.commitAndWait(ctx, func(b *msgstore.Batch) error {
+		refusals = q.refusals
 		err := q.loadExtent() // otherwise the deleted messages would be counted later
 		switch {
 		case err != nil:
@@ -155,6 +167,9 @@ func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func(
 		keys = q.transfer.ExportKeys(q.m.destinations.messagesOf(destinationSession + q.id.Key()))
 		return err
 	})
+	if err == nil && q.countRefusals() != refusals { // its key would make the owner drop the message when it is sent again
+		err = errRefusedMeanwhile
+	}
 	if err != nil {
 		q.mu.Lock()
 		q.hasUnsavedKeys = true

@@ -82,6 +82,9 @@ func (q *Queue) importPart(b *msgstore.Batch, part Part, pull ImportPart) error 
 		}
 		q.enqueueImported(b, s, at)
 	}
+	if len(result.Enqueue) < len(part.Entries) {
+		b.KeepQueue(q.id) // see deleteCopied
+	}
 	for _, w := range result.Keys {
 		q.writeKey(b, w)
 	}
@@ -168,7 +171,7 @@ func (m *Manager) DeliverWithheld(id message.SessionID, deleted func(source mess
 		if err = q.loadExtent(); err != nil || q.closed {
 			return nil
 		}
-		if deleted(transfer.AnySource, message.Epoch{}) {
+		if deleted(transfer.AnySource, message.Epoch{}) && (m.cfg.AwaitsRepeats == nil || !m.cfg.AwaitsRepeats(id)) {
 			q.transfer.EndSources(m.transferEnv())
 		}
 		var save bool

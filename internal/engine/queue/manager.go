@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -27,6 +29,9 @@ type Config struct {
 	// HasMoved reports whether another node owns a session. It is called under the lock of the queue. nil means that
 	// no session moves.
 	HasMoved func(id message.SessionID) bool
+	// AwaitsRepeats reports whether a node may still hand over messages that the session has received from its replica.
+	// Their dedup keys are kept meanwhile. It is called under the lock of the queue; may be nil.
+	AwaitsRepeats func(id message.SessionID) bool
 	// OnExpired is called after a durable session has been deleted because its
 	// expiry passed, from a goroutine of its own.
 	OnExpired func(id message.SessionID, epoch message.Epoch)
@@ -96,9 +101,9 @@ type Manager struct {
 	waitingCache waitingCache
 
 	// Shared groups.
-	redispatcher redispatcher
-	redispatchMu sync.Mutex  // held by redispatchFrom
-	groupsKnown  atomic.Bool // the members of all groups are known: RedispatchOffline was called
+	redispatcher  redispatcher
+	redispatching *semaphore.Weighted // held by redispatchFrom
+	groupsKnown   atomic.Bool         // the members of all groups are known: RedispatchOffline was called
 
 	subscriptionsEdition atomic.Uint64           // incremented by OutdateSubscriptions
 	lastOptions          atomic.Pointer[Options] // see shareOptions
@@ -115,6 +120,7 @@ type Manager struct {
 // they are needed. Start begins their timers.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, pageSize: defaultPageSize, dedupTime: defaultDedupTime, started: time.Now(), seed: maphash.MakeSeed(), wills: map[message.SessionID]*Will{}}
+	m.redispatching = semaphore.NewWeighted(1)
 	m.log = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	m.cfg.Dedup.Messages = cmp.Or(cfg.Dedup.Messages, defaultDedupMessages)
 	m.cfg.Dedup.Nodes = cmp.Or(cfg.Dedup.Nodes, defaultDedupNodes)
@@ -192,7 +198,7 @@ func (m *Manager) Start() {
 	for id, w := range wills {
 		m.resumeWill(id, w)
 	}
-	m.redispatcher.tasks.Start(m.spawn)
+	m.StartRedispatch()
 	for _, q := range m.allQueues() {
 		q.mu.Lock()
 		if q.att == nil {
@@ -201,6 +207,9 @@ func (m *Manager) Start() {
 		q.mu.Unlock()
 	}
 }
+
+// StartRedispatch is the part of Start that empties the redispatch queues.
+func (m *Manager) StartRedispatch() { m.redispatcher.tasks.Start(m.spawn) }
 
 // Close stops the timers, closes the connections and removes all queues from memory. Durable
 // ones stay on disk.

@@ -38,7 +38,7 @@ func (m *Manager) Open(r OpenRequest) (*Queue, error) {
 	if r.Returning { // a replaced view of the metadata does not announce it
 		m.Expect(r.ID)
 	}
-	replaced, err := m.closeFormerQueue(r.ID)
+	replaced, err := m.closeFormerQueue(r.ID, r.Copied)
 	if err != nil {
 		m.endReplacement(replaced, false)
 		return nil, fmt.Errorf("could not open the queue of session %s: %w", r.ID, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -45,6 +46,9 @@ func (q *Queue) StoreInbound(pid uint16, id message.ID, done func(error)) {
 			if m := q.inbound.findMessage(pid, id); m != nil && err == nil {
 				m.stored = true
 			}
+			if err == nil && q.m.cfg.HasMoved != nil && q.m.cfg.HasMoved(q.id) { // the new owner may have used a replica that lacks the record
+				err = ErrClosed
+			}
 			q.mu.Unlock()
 			done(err)
 		}
@@ -52,6 +56,19 @@ func (q *Queue) StoreInbound(pid uint16, id message.ID, done func(error)) {
 	if closed {
 		done(ErrClosed)
 	}
+}
+
+// RouteInOrder runs route on another goroutine, after those of earlier calls. The order spans connections, because the
+// client may reconnect and publish again while StoreInbound is still waiting for an earlier message.
+func (q *Queue) RouteInOrder(route func()) {
+	q.mu.Lock()
+	if q.routing == nil {
+		q.routing = &serial.Tasks{}
+		q.routing.Start(func(run func()) { go run() })
+	}
+	tasks := q.routing
+	q.mu.Unlock()
+	tasks.Add(route)
 }
 
 // IsStored reports whether the queue is kept on disk.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -68,6 +69,7 @@ type Queue struct {
 	backlog  backlog
 	inflight inflight
 	inbound  inbound
+	routing  *serial.Tasks  // see RouteInOrder; nil before its first call
 	transfer transfer.State // sequence numbers, QoS 2 duplicates, and moves between nodes
 
 	// Memory that is used again.
@@ -99,6 +101,9 @@ type Queue struct {
 	pendingCorrections []func(*msgstore.Batch)
 	// hasUnsavedKeys says that the store has refused a batch with dedup keys.
 	hasUnsavedKeys bool
+	// refusals counts the messages that the store has refused. A store without space accepts later batches that add
+	// nothing, so their success does not show that earlier messages are on disk.
+	refusals uint32
 }
 
 // Consumer is the connection that a queue delivers to. Neither method may
@@ -164,7 +169,9 @@ type OpenRequest struct {
 	Importing bool
 	// Returning: another node has owned the session since this one did.
 	Returning bool
-	Options   Options
+	// Copied is the argument for DeleteCopied, if the session returns to this node.
+	Copied  msgstore.Position
+	Options Options
 }
 
 // State of a queue, as session show prints it.

@@ -111,8 +111,8 @@ func (m *Manager) RedispatchSessions(ids []message.SessionID, done func()) {
 }
 
 func (m *Manager) redispatchFrom(q *Queue) {
-	m.redispatchMu.Lock() // a running call may have started before the new members were reachable
-	defer m.redispatchMu.Unlock()
+	_ = m.redispatching.Acquire(context.Background(), 1) // a running call may have started before the new members were reachable
+	defer m.redispatching.Release(1)
 	if q.hasOnlineReceiver() {
 		q.moveGroupMessages()
 	}

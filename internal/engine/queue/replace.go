@@ -6,6 +6,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // This file replaces the Queue of a session whose messages stay on disk: when the session returns to this node, and
@@ -25,8 +26,9 @@ type replacement struct {
 }
 
 // closeFormerQueue closes the queue that an expected session had on this node. Its inbound packet identifiers are
-// deleted if the client has used other nodes since. endReplacement has to follow, also after an error.
-func (m *Manager) closeFormerQueue(id message.SessionID) (r replacement, err error) {
+// deleted if the client has used other nodes since, and so are the messages up to the position copied.
+// endReplacement has to follow, also after an error.
+func (m *Manager) closeFormerQueue(id message.SessionID, copied msgstore.Position) (r replacement, err error) {
 	q, isReload := m.takeFormerQueue(id)
 	if r.former = q; q == nil {
 		return r, nil
@@ -39,6 +41,9 @@ func (m *Manager) closeFormerQueue(id message.SessionID) (r replacement, err err
 	if q.stored && !isReload {
 		_, failed := q.deleteInbound()
 		err = errors.Join(err, failed)
+		if failed := q.deleteCopied(context.Background(), copied, func() bool { return true }); !errors.Is(failed, ErrNotOwner) { // it has ended
+			err = errors.Join(err, failed)
+		}
 	}
 	q.saveChanges()
 	a, first := q.close()
@@ -109,7 +114,7 @@ func (m *Manager) endReplacement(r replacement, hasSuccessor bool) {
 // closes the connection. The session is expected afterwards, so Open has to follow.
 func (m *Manager) reloadQueue(id message.SessionID) {
 	m.expect(id, true)
-	r, _ := m.closeFormerQueue(id) // it fails while the store does, and Open then reads what the disk has
+	r, _ := m.closeFormerQueue(id, 0) // it fails while the store does, and Open then reads what the disk has
 	m.endReplacement(r, false)
 }
 

@@ -88,8 +88,13 @@ func (q *Queue) deleteStored(seq uint64) {
 // onDeleted handles the store's answer to a batch that deletes messages, before done, if that is not nil.
 func (q *Queue) onDeleted(seqs []uint64, err error, done func(error)) {
 	q.mu.Lock()
-	for _, seq := range seqs {
-		delete(q.backlog.unsyncedDeletes, seq)
+	if msgstore.IsRefusal(err) { // because of a message in the same batch
+		q.pendingDeletes = append(q.pendingDeletes, seqs...)
+		q.m.spawn(func() { q.commit(func(*msgstore.Batch) func(error) { return nil }) })
+	} else {
+		for _, seq := range seqs {
+			delete(q.backlog.unsyncedDeletes, seq)
+		}
 	}
 	q.mu.Unlock()
 	if done == nil {

@@ -31,7 +31,6 @@ func (m *Manager) SetSubscriptions(id message.SessionID, filters []string, find 
 		return
 	}
 	q.subscriptionsMu.Lock()
-	defer q.subscriptionsMu.Unlock()
 	var changed []message.Subscription
 	var removed []string
 	for _, f := range filters {
@@ -42,6 +41,7 @@ func (m *Manager) SetSubscriptions(id message.SessionID, filters []string, find 
 		}
 	}
 	q.storeSubscriptions(changed, removed)
+	q.subscriptionsMu.Unlock()
 	if len(filters) > maxUnawaited {
 		q.m.logCommit(q.flush(context.Background()))
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -47,7 +46,6 @@ type conn struct {
 	netio.Writer  // of out
 	out           output
 	round         netio.Round
-	publishTasks  *serial.Tasks    // QoS 2 PUBLISHes whose packet identifier is on disk; nil before the first
 	retainedTasks *retainedTasks   // nil until the client subscribes
 	deferred      *deferredPackets // packets that wait for the cluster; usually nil
 	wg            sync.WaitGroup

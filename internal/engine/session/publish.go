@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -183,18 +182,14 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 
 // storeAndRoute routes a message when its packet identifier is on disk.
 func (c *conn) storeAndRoute(m *message.Message, o PublishOptions, slot *ackSlot) {
-	if c.publishTasks == nil {
-		c.publishTasks = &serial.Tasks{}
-		c.publishTasks.Start(func(run func()) { go c.m.runGuarded(c, run) })
-	}
-	c.queue.StoreInbound(slot.pid, m.ID, func(err error) {
+	q := c.queue
+	q.StoreInbound(slot.pid, m.ID, func(err error) {
 		if err != nil {
 			slot.routedFn(PublishResult{Err: err})
 			return
 		}
-		// The callback runs in the goroutine of the store, which must not route. publishTasks keeps
-		// the order.
+		// The callback runs in the goroutine of the store, which must not route.
 		o.Waker = wake.Waker{}
-		c.publishTasks.Add(func() { c.m.cfg.Router.Publish(m, o, slot.routedFn) })
+		q.RouteInOrder(func() { c.m.runGuarded(c, func() { c.m.cfg.Router.Publish(m, o, slot.routedFn) }) })
 	})
 }

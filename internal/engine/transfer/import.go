@@ -137,7 +137,7 @@ func (p Part) keysAtSource() map[Key]bool {
 // placeMessages assigns sequence numbers to the messages of the part, except those that the session already has.
 func (s *State) placeMessages(p Part, env Env, r *Imported) {
 	var protectUntil uint32
-	if p.SeveralSources && p.First { // another source may have fetched the same messages
+	if p.SeveralSources && p.First || p.Copy != 0 { // another source may have fetched the same messages, or the source itself may return
 		protectUntil = untilImported
 	}
 	fromSource := &unconfirmedImport{Source: p.Source, Epoch: p.Epoch}
@@ -205,7 +205,7 @@ func (s *State) trackImported(k Key) bool {
 // the source had and that is not in this queue. Before it, the source may still hand such a message over.
 func (s *State) mergeKeys(p Part, env Env, r *Imported) {
 	protectUntil := env.protectUntil()
-	if p.SeveralSources {
+	if p.SeveralSources || p.Copy != 0 {
 		protectUntil = untilImported
 	}
 	for _, k := range p.Keys {

@@ -34,6 +34,8 @@ type Pull struct {
 	// SendAsNew says that the client has discarded its state since. Messages that were in flight at the source
 	// are sent as new messages, even if the client had received them.
 	SendAsNew bool
+	// Copy is not 0 if the parts come from the replica of the source. It differs for each pull, so no progress applies to another one.
+	Copy uint64
 }
 
 // ProgressKey returns the key under which the progress of the pull is stored. There is one key for each source and
@@ -57,5 +59,9 @@ func (p Pull) DecodeProgress(value []byte) uint64 {
 }
 
 func (p Pull) progressPrefix() []byte {
-	return fmt.Appendf(nil, "%s.%d.%d/%d/", p.Epoch.Cluster, p.Epoch.Generation, p.Epoch.Index, p.Since)
+	prefix := fmt.Appendf(nil, "%s.%d.%d/%d/", p.Epoch.Cluster, p.Epoch.Generation, p.Epoch.Index, p.Since)
+	if p.Copy != 0 {
+		return fmt.Appendf(prefix, "copy %x/", p.Copy)
+	}
+	return prefix
 }

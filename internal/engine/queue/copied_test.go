@@ -1,0 +1,142 @@
+package queue
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// slowReplica is a msgstore.Log whose holder answers when the test lets it.
+type slowReplica struct {
+	refuses atomic.Bool
+	release atomic.Pointer[chan struct{}]
+}
+
+func (s *slowReplica) Begin() (msgstore.Position, bool) { return 0, s.refuses.Load() }
+func (*slowReplica) Append(msgstore.Changes)            {}
+
+func (s *slowReplica) Await(msgstore.Position, func()) error {
+	if c := s.release.Load(); c != nil {
+		<-*c
+	}
+	return nil
+}
+
+// stall keeps the store from writing further batches until resume is called.
+func (s *slowReplica) stall(store *msgstore.Store) (resume func()) {
+	c := make(chan struct{})
+	s.release.Store(&c)
+	store.Commit(store.NewBatch(), nil)
+	synctest.Wait()
+	return func() { close(c) }
+}
+
+func newCopiedRig(t *testing.T) (*rig, *slowReplica) {
+	r, replica := newRig(t, true), &slowReplica{}
+	t.Cleanup(r.stop)
+	r.store.SetLog(replica)
+	return r, replica
+}
+
+var noLimits = Options{MaxOnline: -1, MaxOffline: -1}
+
+func (r *rig) deliverSome(n int) (list []*message.Message) {
+	for range n {
+		m, err := r.deliver(2)
+		r.must(err)
+		list = append(list, m)
+	}
+	return list
+}
+
+func (r *rig) handOverPayloads() (got []string) {
+	part, err := r.m.HandOverPart(context.Background(), sid, 0, PartSize, alwaysTheirs)
+	r.must(err)
+	for _, s := range part.Entries {
+		got = append(got, string(s.Message.Payload))
+	}
+	return got
+}
+
+func TestDeleteCopiedKeepsLaterMessages(t *testing.T) {
+	r, _ := newCopiedRig(t)
+	r.open(noLimits, false)
+	r.deliverSome(20)
+	copied := r.store.Lineage().Position
+	r.deliverSome(2)
+	r.must(r.m.DeleteCopied(t.Context(), sid, copied, alwaysTheirs))
+	if got := r.handOverPayloads(); !slices.Equal(got, []string{"21", "22"}) {
+		t.Errorf("the queue has %v", got)
+	}
+}
+
+// TestDeleteCopiedKeepsTheOnlyCopy: the node that had fetched a message from the replica has handed it back.
+func TestDeleteCopiedKeepsTheOnlyCopy(t *testing.T) {
+	r, _ := newCopiedRig(t)
+	r.open(noLimits, false)
+	m := r.deliverSome(1)[0]
+	copied := r.store.Lineage().Position
+	r.m.Expect(sid)
+	r.open(noLimits, true)
+	part := Part{Entries: []Stored{{Seq: 1, Message: m, Entry: msgstore.Entry{QoS: 2}}}, Next: 2}
+	r.must(r.m.Import(t.Context(), sid, part, ImportPart{Source: 2, Next: 2}))
+	r.must(r.m.DeleteCopied(t.Context(), sid, copied, alwaysTheirs))
+	if got := r.handOverPayloads(); !slices.Equal(got, []string{"1"}) {
+		t.Errorf("the queue has %v", got)
+	}
+}
+
+func TestReaderDoesNotPassAPendingImport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replica := newCopiedRig(t)
+		q := r.open(noLimits, true)
+		_, err := r.deliver(1)
+		r.must(err)
+		resume := replica.stall(r.store)
+		part := Part{Entries: []Stored{{Seq: 1, Message: &message.Message{Topic: "t", Payload: []byte("old"), QoS: 1}, Entry: msgstore.Entry{QoS: 1}}}, Next: 2}
+		go func() { _ = r.m.Import(t.Context(), sid, part, ImportPart{Source: 2, Next: 2}) }()
+		synctest.Wait()
+		c, got := newConsumer(), make(chan []string, 1)
+		go func() {
+			a, _ := q.Attach(c)
+			got <- r.drain(a, c, 2)
+		}()
+		synctest.Wait()
+		resume()
+		synctest.Wait()
+		if len(got) == 0 || !slices.Equal(<-got, []string{"old", "1"}) {
+			t.Fatal("the imported message was not sent first")
+		}
+	})
+}
+
+// TestNothingReliesOnARefusedMessage: a store that refuses messages still accepts the batch of a repetition or a hand-over.
+func TestNothingReliesOnARefusedMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replica := newCopiedRig(t)
+		r.open(noLimits, false)
+		resume := replica.stall(r.store)
+		replica.refuses.Store(true)
+		r.seq = 1
+		results := make(chan error, 3)
+		for range 2 {
+			r.m.Deliver(sid, Delivery{Message: r.message(2), QoS: 2, MayRepeat: true}, func(err error) { results <- err })
+		}
+		go func() {
+			_, err := r.m.HandOverPart(t.Context(), sid, 0, PartSize, alwaysTheirs) // would return the key of the message
+			results <- err
+		}()
+		synctest.Wait()
+		resume()
+		for _, what := range []string{"the message", "its repetition", "the hand-over"} {
+			if <-results == nil {
+				t.Errorf("%s has succeeded", what)
+			}
+		}
+	})
+}
