@@ -180,6 +180,9 @@ func DecodeSpooled(s Spooled) (Frame, error) {
 	if err != nil {
 		return nil, fmt.Errorf("spooled frame %d: %w", s.Seq, err)
 	}
+	if p, ok := f.(*Publish); ok {
+		p.Narrowed = s.Narrowed
+	}
 	return f, nil
 }
 

@@ -30,6 +30,8 @@ type Publish struct {
 	Repeated bool
 	// Spooled is as in Direct. It is transferred only if the frame is Addressed.
 	Spooled bool
+	// Narrowed is that of the Spooled from which the frame was decoded. It is not transferred.
+	Narrowed bool
 	// Owned: when Forward has returned, nothing but the link refers to Message, so its memory can be used again
 	// after the member has acknowledged it. It is not transferred.
 	Owned bool
@@ -162,6 +164,8 @@ type Receiver interface {
 type Spooled struct {
 	Seq   uint64
 	Frame []byte
+	// Narrowed: the Spool has removed recipients that no longer need the frame.
+	Narrowed bool
 }
 
 // Spool stores the frames for an unreachable node on disk, in the order of their sequences. Frames

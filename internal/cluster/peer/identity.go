@@ -22,6 +22,8 @@ const (
 	KindGRPC Kind = 2
 	// KindLink carries messages, in the frames of wire.go.
 	KindLink Kind = 3
+	// KindReplica carries the Raft log of a message store, from its node to the holder of its replica.
+	KindReplica Kind = 4
 )
 
 // Identity is the description of a node that every handshake sends and proves.

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 
@@ -25,6 +26,30 @@ func (p *Port) OfferSpooled(node message.NodeID, offer func(f Frame, written boo
 		from, more = l.offerPage(from, offer)
 		<-l.spoolLock
 	}
+}
+
+// AwaitSpooling reports whether the link to a node is down, or there is none. If so, it waits until the frames that were
+// sent before the call, and were not acknowledged, have been passed to Spool.Append.
+func (p *Port) AwaitSpooling(ctx context.Context, node message.NodeID) bool {
+	l := p.link(node)
+	if l == nil {
+		return true
+	}
+	l.mu.Lock()
+	isDown := l.state == linkDown
+	l.mu.Unlock()
+	if !isDown {
+		return false
+	}
+	appended := make(chan struct{})
+	l.spooling.Add(func() { close(appended) })
+	select {
+	case <-appended:
+	case <-l.ctx.Done(): // the node was removed
+	case <-ctx.Done():
+		return false
+	}
+	return true
 }
 
 // offerPage offers one page of the spool. It returns the first sequence of the next page, and

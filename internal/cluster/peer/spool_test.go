@@ -39,7 +39,7 @@ func (s *memSpool) Append(_ message.NodeID, seq uint64, frame []byte, done func(
 			s.t.Errorf("sequence %d appended after %d", seq, s.frames[n-1].Seq)
 		}
 		if err == nil {
-			s.frames = append(s.frames, Spooled{seq, frame})
+			s.frames = append(s.frames, Spooled{Seq: seq, Frame: frame})
 		}
 		s.mu.Unlock()
 		done(err)

@@ -33,7 +33,7 @@ var refusalLabels = map[status]string{
 func checkDialer(own Identity, versions versionRange, h hello, member bool) status {
 	kind := Kind(h.kind)
 	switch {
-	case kind != KindRaft && kind != KindGRPC && kind != KindLink:
+	case kind != KindRaft && kind != KindGRPC && kind != KindLink && kind != KindReplica:
 		return statusKind
 	case h.id.Node == own.Node:
 		return statusSelf

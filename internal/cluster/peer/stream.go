@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // streamListener is the net.Listener for the authenticated connections of one kind, and the
@@ -34,6 +35,26 @@ func (p *Port) StreamLayer() raft.StreamLayer { return p.listen(KindRaft) }
 
 // GRPC returns the listener for the internal grpc.Server, which must have ServerOptions.
 func (p *Port) GRPC() net.Listener { return p.listen(KindGRPC) }
+
+// ListenReplicas returns the listener for the connections that DialReplica makes to this node. DialerOf names their nodes.
+func (p *Port) ListenReplicas() net.Listener { return p.listen(KindReplica) }
+
+// DialReplica connects to a member that holds the replica of this node's message store.
+func (p *Port) DialReplica(ctx context.Context, holder message.NodeID) (net.Conn, error) {
+	address, ok := p.Address(holder)
+	if !ok {
+		return nil, ErrUnknownNode
+	}
+	return asNet(p.dialNode(ctx, KindReplica, address, holder, false))
+}
+
+// DialerOf returns the node that has made an accepted connection, or 0 if it did not come through the cluster port.
+func DialerOf(c net.Conn) message.NodeID {
+	if c, ok := c.(*conn); ok {
+		return c.peer.Node
+	}
+	return 0
+}
 
 // listen returns the listener for one kind of connection. It replaces a closed one, such as that of
 // a Raft which was stopped for a recovery.

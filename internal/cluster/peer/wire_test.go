@@ -111,7 +111,7 @@ func TestUnreadableFrame(t *testing.T) {
 		f := newFabric()
 		spool := &memSpool{t: t}
 		bad := []byte{typePublish, 7, 99}
-		spool.frames = []Spooled{{1, bad}, {2, encodeSpoolRecord(queuedFrame{frameType: typePublish, applied: 7, msg: publish("good", 1).Message})}, {3, []byte{42}}}
+		spool.frames = []Spooled{{Seq: 1, Frame: bad}, {Seq: 2, Frame: encodeSpoolRecord(queuedFrame{frameType: typePublish, applied: 7, msg: publish("good", 1).Message})}, {Seq: 3, Frame: []byte{42}}}
 		one, in := pair(t, f, func(c *testConfig) { c.Spool = spool })
 		if d := cmp.Diff([]string{"good"}, in.topics()); d != "" {
 			t.Error(d)

@@ -18,8 +18,11 @@ import (
 
 // Config has the parts and limits of a Spool.
 type Config struct {
+	Self  message.NodeID
 	Store *msgstore.Store
-	Max   int64 // bytes for one node (cluster_spool_max_bytes)
+	// Sessions is as in NewReader.
+	Sessions Sessions
+	Max      int64 // bytes for one node (cluster_spool_max_bytes)
 	// Drops reports whether messages that do not fit are dropped (cluster_spool_full = drop).
 	Drops func() bool
 	// Losses counts the dropped messages; nil counts none.
@@ -31,6 +34,7 @@ type Config struct {
 // Spool is the peer.Spool of the cluster port. It has a log for each node.
 type Spool struct {
 	Config
+	*Reader
 
 	dropped, refused *metrics.Counter
 
@@ -60,7 +64,7 @@ const stepBytes = 64 << 10
 func New(c Config) *Spool {
 	m := c.Metrics
 	s := &Spool{
-		Config: c, by: map[message.NodeID]*backlog{},
+		Config: c, Reader: NewReader(c.Store, c.Self, c.Sessions), by: map[message.NodeID]*backlog{},
 		dropped: m.Counter("cluster_spool_dropped", "Messages for an unreachable node that were dropped because the disk buffer for "+
 			"that node was full. Such messages are dropped only if cluster_spool_full is set to drop."),
 		refused: m.Counter("cluster_spool_full", "Messages that the broker did not acknowledge to their publishers, because the disk "+
@@ -73,9 +77,6 @@ func New(c Config) *Spool {
 const logPrefix = "spool/"
 
 func logName(node message.NodeID) string { return logPrefix + node.String() }
-
-// Nodes lists the nodes for which frames are on disk.
-func (s *Spool) Nodes() ([]message.NodeID, error) { return listNodes(s.Store) }
 
 // Logs lists the logs of a message store or of its snapshot.
 type Logs interface {
@@ -256,19 +257,6 @@ func (s *Spool) Replace(node message.NodeID, seq uint64, frame []byte, done func
 	s.write(node, seq, frame, done)
 }
 
-// Read implements peer.Spool.
-func (s *Spool) Read(node message.NodeID, from uint64, limit int) ([]peer.Spooled, error) {
-	records, err := s.Store.ReadLog(logName(node), from, limit)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]peer.Spooled, len(records))
-	for i, r := range records {
-		out[i] = peer.Spooled{Seq: r.Seq, Frame: r.Data}
-	}
-	return out, nil
-}
-
 // Truncate implements peer.Spool. It does not wait for the disk, as the receiver recognizes frames
 // that return after a crash.
 func (s *Spool) Truncate(node message.NodeID, upTo uint64) error {
@@ -280,8 +268,6 @@ func (s *Spool) Truncate(node message.NodeID, upTo uint64) error {
 		b.steps = b.steps[1:]
 	}
 	s.mu.Unlock()
-	batch := s.Store.NewBatch()
-	batch.TruncateLog(logName(node), upTo)
-	s.Store.Commit(batch, func(error) {})
+	s.Delete(node, upTo)
 	return nil
 }
