@@ -1255,8 +1255,11 @@ type PullRequest struct {
 	// Raft index of the caller's registration: an older caller is refused.
 	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The caller has stored all messages before this sequence; 0 at the beginning.
-	Confirmed     uint64 `protobuf:"varint,3,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
-	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	Confirmed uint64 `protobuf:"varint,3,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	Limit     uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// For each message store, the position up to which the messages were fetched from its replica. The called node
+	// deletes these messages instead of returning them.
+	Copied        map[uint64]uint64 `protobuf:"bytes,5,rep,name=copied,proto3" json:"copied,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1317,6 +1320,13 @@ func (x *PullRequest) GetLimit() uint32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *PullRequest) GetCopied() map[uint64]uint64 {
+	if x != nil {
+		return x.Copied
+	}
+	return nil
 }
 
 type PullResponse struct {
@@ -1858,12 +1868,16 @@ const file_cluster_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\asession\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\"+\n" +
 	"\rAdoptResponse\x12\x1a\n" +
-	"\bmessages\x18\x01 \x01(\x04R\bmessages\"\x90\x01\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\"\x90\x02\n" +
 	"\vPullRequest\x127\n" +
 	"\asession\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1c\n" +
 	"\tconfirmed\x18\x03 \x01(\x04R\tconfirmed\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\rR\x05limit\"\xbe\x03\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\x12C\n" +
+	"\x06copied\x18\x05 \x03(\v2+.mqadmin.cluster.v1.PullRequest.CopiedEntryR\x06copied\x1a9\n" +
+	"\vCopiedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xbe\x03\n" +
 	"\fPullResponse\x123\n" +
 	"\aentries\x18\x01 \x03(\v2\x19.mqadmin.cluster.v1.EntryR\aentries\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x12\n" +
@@ -1943,7 +1957,7 @@ func file_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_cluster_proto_goTypes = []any{
 	(Standing)(0),             // 0: mqadmin.cluster.v1.Standing
 	(LeavePhase)(0),           // 1: mqadmin.cluster.v1.LeavePhase
@@ -1974,7 +1988,8 @@ var file_cluster_proto_goTypes = []any{
 	(*MarkRequest)(nil),       // 26: mqadmin.cluster.v1.MarkRequest
 	(*MarkResponse)(nil),      // 27: mqadmin.cluster.v1.MarkResponse
 	(*Entry)(nil),             // 28: mqadmin.cluster.v1.Entry
-	nil,                       // 29: mqadmin.cluster.v1.PullResponse.InboundEntry
+	nil,                       // 29: mqadmin.cluster.v1.PullRequest.CopiedEntry
+	nil,                       // 30: mqadmin.cluster.v1.PullResponse.InboundEntry
 }
 var file_cluster_proto_depIdxs = []int32{
 	3,  // 0: mqadmin.cluster.v1.RecognizeRequest.applied:type_name -> mqadmin.cluster.v1.Position
@@ -1987,37 +2002,38 @@ var file_cluster_proto_depIdxs = []int32{
 	1,  // 7: mqadmin.cluster.v1.LeaveResponse.phase:type_name -> mqadmin.cluster.v1.LeavePhase
 	19, // 8: mqadmin.cluster.v1.AdoptRequest.session:type_name -> mqadmin.cluster.v1.SessionID
 	19, // 9: mqadmin.cluster.v1.PullRequest.session:type_name -> mqadmin.cluster.v1.SessionID
-	28, // 10: mqadmin.cluster.v1.PullResponse.entries:type_name -> mqadmin.cluster.v1.Entry
-	29, // 11: mqadmin.cluster.v1.PullResponse.inbound:type_name -> mqadmin.cluster.v1.PullResponse.InboundEntry
-	25, // 12: mqadmin.cluster.v1.PullResponse.given:type_name -> mqadmin.cluster.v1.Given
-	24, // 13: mqadmin.cluster.v1.PullResponse.history:type_name -> mqadmin.cluster.v1.History
-	9,  // 14: mqadmin.cluster.v1.ClusterService.Describe:input_type -> mqadmin.cluster.v1.DescribeRequest
-	13, // 15: mqadmin.cluster.v1.ClusterService.Admit:input_type -> mqadmin.cluster.v1.AdmitRequest
-	15, // 16: mqadmin.cluster.v1.ClusterService.Withdraw:input_type -> mqadmin.cluster.v1.WithdrawRequest
-	17, // 17: mqadmin.cluster.v1.ClusterService.Leave:input_type -> mqadmin.cluster.v1.LeaveRequest
-	20, // 18: mqadmin.cluster.v1.ClusterService.Adopt:input_type -> mqadmin.cluster.v1.AdoptRequest
-	22, // 19: mqadmin.cluster.v1.ClusterService.Pull:input_type -> mqadmin.cluster.v1.PullRequest
-	26, // 20: mqadmin.cluster.v1.ClusterService.Mark:input_type -> mqadmin.cluster.v1.MarkRequest
-	6,  // 21: mqadmin.cluster.v1.ClusterService.Resume:input_type -> mqadmin.cluster.v1.ResumeRequest
-	4,  // 22: mqadmin.cluster.v1.ClusterService.Recognize:input_type -> mqadmin.cluster.v1.RecognizeRequest
-	2,  // 23: mqadmin.cluster.v1.ClusterService.Recover:input_type -> mqadmin.cluster.v1.RecoverRequest
-	11, // 24: mqadmin.cluster.v1.ClusterService.Forget:input_type -> mqadmin.cluster.v1.ForgetRequest
-	10, // 25: mqadmin.cluster.v1.ClusterService.Describe:output_type -> mqadmin.cluster.v1.DescribeResponse
-	14, // 26: mqadmin.cluster.v1.ClusterService.Admit:output_type -> mqadmin.cluster.v1.AdmitResponse
-	16, // 27: mqadmin.cluster.v1.ClusterService.Withdraw:output_type -> mqadmin.cluster.v1.WithdrawResponse
-	18, // 28: mqadmin.cluster.v1.ClusterService.Leave:output_type -> mqadmin.cluster.v1.LeaveResponse
-	21, // 29: mqadmin.cluster.v1.ClusterService.Adopt:output_type -> mqadmin.cluster.v1.AdoptResponse
-	23, // 30: mqadmin.cluster.v1.ClusterService.Pull:output_type -> mqadmin.cluster.v1.PullResponse
-	27, // 31: mqadmin.cluster.v1.ClusterService.Mark:output_type -> mqadmin.cluster.v1.MarkResponse
-	7,  // 32: mqadmin.cluster.v1.ClusterService.Resume:output_type -> mqadmin.cluster.v1.ResumeResponse
-	5,  // 33: mqadmin.cluster.v1.ClusterService.Recognize:output_type -> mqadmin.cluster.v1.RecognizeResponse
-	18, // 34: mqadmin.cluster.v1.ClusterService.Recover:output_type -> mqadmin.cluster.v1.LeaveResponse
-	12, // 35: mqadmin.cluster.v1.ClusterService.Forget:output_type -> mqadmin.cluster.v1.ForgetResponse
-	25, // [25:36] is the sub-list for method output_type
-	14, // [14:25] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	29, // 10: mqadmin.cluster.v1.PullRequest.copied:type_name -> mqadmin.cluster.v1.PullRequest.CopiedEntry
+	28, // 11: mqadmin.cluster.v1.PullResponse.entries:type_name -> mqadmin.cluster.v1.Entry
+	30, // 12: mqadmin.cluster.v1.PullResponse.inbound:type_name -> mqadmin.cluster.v1.PullResponse.InboundEntry
+	25, // 13: mqadmin.cluster.v1.PullResponse.given:type_name -> mqadmin.cluster.v1.Given
+	24, // 14: mqadmin.cluster.v1.PullResponse.history:type_name -> mqadmin.cluster.v1.History
+	9,  // 15: mqadmin.cluster.v1.ClusterService.Describe:input_type -> mqadmin.cluster.v1.DescribeRequest
+	13, // 16: mqadmin.cluster.v1.ClusterService.Admit:input_type -> mqadmin.cluster.v1.AdmitRequest
+	15, // 17: mqadmin.cluster.v1.ClusterService.Withdraw:input_type -> mqadmin.cluster.v1.WithdrawRequest
+	17, // 18: mqadmin.cluster.v1.ClusterService.Leave:input_type -> mqadmin.cluster.v1.LeaveRequest
+	20, // 19: mqadmin.cluster.v1.ClusterService.Adopt:input_type -> mqadmin.cluster.v1.AdoptRequest
+	22, // 20: mqadmin.cluster.v1.ClusterService.Pull:input_type -> mqadmin.cluster.v1.PullRequest
+	26, // 21: mqadmin.cluster.v1.ClusterService.Mark:input_type -> mqadmin.cluster.v1.MarkRequest
+	6,  // 22: mqadmin.cluster.v1.ClusterService.Resume:input_type -> mqadmin.cluster.v1.ResumeRequest
+	4,  // 23: mqadmin.cluster.v1.ClusterService.Recognize:input_type -> mqadmin.cluster.v1.RecognizeRequest
+	2,  // 24: mqadmin.cluster.v1.ClusterService.Recover:input_type -> mqadmin.cluster.v1.RecoverRequest
+	11, // 25: mqadmin.cluster.v1.ClusterService.Forget:input_type -> mqadmin.cluster.v1.ForgetRequest
+	10, // 26: mqadmin.cluster.v1.ClusterService.Describe:output_type -> mqadmin.cluster.v1.DescribeResponse
+	14, // 27: mqadmin.cluster.v1.ClusterService.Admit:output_type -> mqadmin.cluster.v1.AdmitResponse
+	16, // 28: mqadmin.cluster.v1.ClusterService.Withdraw:output_type -> mqadmin.cluster.v1.WithdrawResponse
+	18, // 29: mqadmin.cluster.v1.ClusterService.Leave:output_type -> mqadmin.cluster.v1.LeaveResponse
+	21, // 30: mqadmin.cluster.v1.ClusterService.Adopt:output_type -> mqadmin.cluster.v1.AdoptResponse
+	23, // 31: mqadmin.cluster.v1.ClusterService.Pull:output_type -> mqadmin.cluster.v1.PullResponse
+	27, // 32: mqadmin.cluster.v1.ClusterService.Mark:output_type -> mqadmin.cluster.v1.MarkResponse
+	7,  // 33: mqadmin.cluster.v1.ClusterService.Resume:output_type -> mqadmin.cluster.v1.ResumeResponse
+	5,  // 34: mqadmin.cluster.v1.ClusterService.Recognize:output_type -> mqadmin.cluster.v1.RecognizeResponse
+	18, // 35: mqadmin.cluster.v1.ClusterService.Recover:output_type -> mqadmin.cluster.v1.LeaveResponse
+	12, // 36: mqadmin.cluster.v1.ClusterService.Forget:output_type -> mqadmin.cluster.v1.ForgetResponse
+	26, // [26:37] is the sub-list for method output_type
+	15, // [15:26] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_cluster_proto_init() }
@@ -2031,7 +2047,7 @@ func file_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_proto_rawDesc), len(file_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

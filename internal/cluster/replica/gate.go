@@ -1,0 +1,125 @@
+package replica
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// errStopping fails a batch that is on one disk only when the node stops. The router leaves a frame unanswered after
+// queue.ErrClosed, so its sender keeps it.
+var errStopping = fmt.Errorf("the node stops before its replica has the batch: %w", queue.ErrClosed)
+
+// gate is the msgstore.Log of the owner. While it is closed, a group is answered only when the holder has it. While it
+// is open, the local disk is enough.
+type gate struct {
+	timeout func() time.Duration
+	// wake asks the Owner to look at the state. It does not block.
+	wake func()
+
+	mu       sync.Mutex // guards the fields below
+	changed  latch.Broadcast
+	stream   *stream           // receives the changes; nil between two logs
+	appended msgstore.Position // of the last group
+	accepted msgstore.Position // the holder has the groups up to it
+	isOpen   bool
+	// isLate: the present group has waited for longer than the timeout.
+	isLate bool
+	// refuses is Settings.Refuses.
+	refuses bool
+	// isStopping: nobody will open the gate any more.
+	isStopping bool
+}
+
+// Begin implements msgstore.Log.
+func (g *gate) Begin() (copied msgstore.Position, refuses bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.accepted, g.isOpen && g.refuses
+}
+
+// Append implements msgstore.Log.
+func (g *gate) Append(c msgstore.Changes) {
+	g.mu.Lock()
+	g.appended = c.Position()
+	s := g.stream
+	g.mu.Unlock()
+	if s != nil {
+		s.append(c)
+	}
+}
+
+// Await implements msgstore.Log.
+func (g *gate) Await(p msgstore.Position, onStalled func()) error {
+	var timeout <-chan time.Time
+	for {
+		changed, err := g.check(p)
+		if changed == nil {
+			return err
+		}
+		if timeout == nil {
+			timeout = time.After(g.timeout())
+		}
+		select {
+		case <-changed:
+		case <-timeout:
+			g.update(func() { g.isLate = true })
+			g.wake()
+			onStalled()
+		}
+	}
+}
+
+// check returns the result for a group, or a channel that is closed when it has to be checked again.
+func (g *gate) check(p msgstore.Position) (changed <-chan struct{}, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case g.accepted >= p:
+	case g.isOpen && g.refuses:
+		err = msgstore.ErrNoCopy
+	case g.isOpen:
+	case g.isStopping && (g.isLate || g.stream == nil || !g.stream.isWorking()):
+		return nil, errStopping
+	default:
+		return g.changed.Next(), nil
+	}
+	g.isLate = false
+	return nil, err
+}
+
+// update changes fields of the gate, and has a waiting group checked again.
+func (g *gate) update(change func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	change()
+	g.changed.Wake()
+}
+
+func (g *gate) open() { g.update(func() { g.isOpen = true }) }
+
+// close returns the last group that may have been answered without the holder.
+func (g *gate) close() (last msgstore.Position) {
+	g.update(func() { g.isOpen, last = false, g.appended })
+	return last
+}
+
+// accept records that the holder has the groups up to p.
+func (g *gate) accept(p msgstore.Position) { g.update(func() { g.accepted = max(g.accepted, p) }) }
+
+// gateState is a gate at one moment.
+type gateState struct {
+	appended, accepted msgstore.Position
+	isOpen, isLate     bool
+	changed            <-chan struct{}
+}
+
+func (g *gate) state() gateState {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return gateState{g.appended, g.accepted, g.isOpen, g.isLate, g.changed.Next()}
+}

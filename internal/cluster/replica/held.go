@@ -1,0 +1,256 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"sync/atomic"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// held is the replica of one node on its holder.
+type held struct {
+	cfg  *Config
+	node message.NodeID
+
+	// control orders the starts and stops of followers. It is taken before disk, which a follower takes for each write.
+	control  *semaphore.Weighted
+	follower atomic.Pointer[follower]
+	// endedLog is the log that Freeze has ended, and frozen ends when another log begins. control guards them.
+	endedLog uint64
+	thaw     context.CancelFunc
+	frozen   context.Context
+
+	disk    *semaphore.Weighted
+	replica *msgstore.Replica // nil while it is not open
+	// followedLog is the last log whose owner this process has been in contact with.
+	followedLog atomic.Uint64
+	// isRemoved: the replica was deleted, and no log has begun since.
+	isRemoved atomic.Bool
+}
+
+func newHeld(cfg *Config, node message.NodeID) *held {
+	return &held{cfg: cfg, node: node, control: semaphore.NewWeighted(1), disk: semaphore.NewWeighted(1)}
+}
+
+// lock takes a semaphore that is held while the disk works, and returns the function that releases it.
+func lock(s *semaphore.Weighted) (unlock func()) {
+	_ = s.Acquire(context.Background(), 1) // fails only when the context ends
+	return func() { s.Release(1) }
+}
+
+// open opens the replica if necessary. The error is fs.ErrNotExist if there is none. disk is held.
+func (h *held) open() (err error) {
+	if h.replica != nil && h.replica.Err() == nil {
+		return nil
+	}
+	h.closeReplica()
+	path := replicaPath(h.cfg, h.node)
+	if err := restoreFormer(h.cfg, path); err != nil {
+		return err
+	}
+	h.replica, err = msgstore.OpenReplica(h.cfg.FS, path, h.cfg.Logger)
+	if errors.Is(err, fs.ErrNotExist) { // one of its files
+		return fmt.Errorf("%w: %s", msgstore.ErrCorrupt, err.Error())
+	}
+	return err
+}
+
+// closeReplica closes the replica if it is open. disk is held.
+func (h *held) closeReplica() {
+	if h.replica != nil {
+		h.replica.Close()
+		h.replica = nil
+	}
+}
+
+// describe returns the store and the progress of the replica, which are zero if there is none or it is damaged.
+func (h *held) describe() (msgstore.StoreID, msgstore.Progress, error) {
+	defer lock(h.disk)()
+	switch err := h.open(); {
+	case errors.Is(err, fs.ErrNotExist):
+		return 0, msgstore.Progress{}, nil
+	case msgstore.IsDamaged(err):
+		h.reportFailure(err)
+		return 0, msgstore.Progress{}, nil
+	case err != nil:
+		return 0, msgstore.Progress{}, err
+	}
+	return h.replica.Store(), h.replica.Progress(), nil
+}
+
+// hold answers a HoldRequest of the replica's node.
+func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error) {
+	defer lock(h.control)()
+	store, progress, err := h.describe()
+	copied := msgstore.Position(req.GetCopied())
+	switch {
+	case err != nil:
+		return nil, err
+	case progress.Copied > 0 && uint64(store) != req.GetStore():
+		return &clusterpb.HoldResponse{Required: math.MaxUint64}, nil
+	case copied < progress.Copied:
+		return &clusterpb.HoldResponse{Required: uint64(progress.Copied)}, nil
+	case req.GetLog() == 0:
+		return &clusterpb.HoldResponse{}, nil
+	case req.GetLog() == h.endedLog:
+		return &clusterpb.HoldResponse{LogEnded: true}, nil
+	}
+	if err := h.cfg.Store.Err(); err != nil {
+		return nil, err
+	}
+	h.endFreeze()
+	h.stopFollower()
+	if _, progress, err = h.describe(); err != nil { // the former follower may have advanced meanwhile
+		return nil, err
+	}
+	if progress.Log == req.GetLog() {
+		h.followedLog.Store(progress.Log)
+	} else {
+		progress.Index = 0
+	}
+	f, err := startFollower(h, req.GetLog(), progress.Index, copied)
+	h.follower.Store(f)
+	h.isRemoved.Store(false)
+	return &clusterpb.HoldResponse{}, err
+}
+
+// stopFollower stops the follower, if there is one. control is held.
+func (h *held) stopFollower() {
+	if f := h.follower.Swap(nil); f != nil {
+		f.stop()
+	}
+}
+
+// endFreeze tells the users of Freeze that their checkpoints are outdated. control is held.
+func (h *held) endFreeze() {
+	if h.frozen != nil {
+		h.thaw()
+		h.frozen = nil
+	}
+}
+
+// apply writes the changes of a log up to index to the replica.
+func (h *held) apply(list []msgstore.Changes, log, index uint64) (err error) {
+	defer lock(h.disk)()
+	defer func() { h.reportFailure(err) }()
+	if err := errors.Join(h.cfg.Store.Err(), h.open()); err != nil {
+		return err
+	}
+	p := h.replica.Progress()
+	if p.Log != log {
+		return errors.New("the replica belongs to another log")
+	}
+	p.Index = index
+	return h.replica.Apply(list, p)
+}
+
+// install makes a received checkpoint the replica.
+func (h *held) install(dir string, p msgstore.Progress) error {
+	next, err := msgstore.OpenReplica(h.cfg.FS, dir, h.cfg.Logger)
+	if err != nil {
+		return err
+	}
+	err = next.Apply(nil, p)
+	if next.Close(); err != nil {
+		return err
+	}
+	defer lock(h.disk)()
+	h.closeReplica()
+	if err := replaceDirectory(h.cfg, replicaPath(h.cfg, h.node), dir); err != nil {
+		return err
+	}
+	h.followedLog.Store(p.Log)
+	return h.open()
+}
+
+// reportFailure logs an error of this node's disk. The owner logs a connection that has ended.
+func (h *held) reportFailure(err error) {
+	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+		h.cfg.Logger.Warn("could not write the second copy of another node's message store", "node", h.cfg.nameOf(h.node), "error", err)
+	}
+}
+
+// Frozen is a checkpoint of a replica that no longer follows its log.
+type Frozen struct {
+	// Dir can be opened as a message store. The caller deletes it.
+	Dir string
+	// Log is the last log that the replica has followed, up to Position.
+	Log      uint64
+	Position msgstore.Position
+	// Ended is closed when the node has returned and begins another log, or the replica is deleted.
+	Ended <-chan struct{}
+}
+
+// ErrNoReplica means that this node has no usable replica of a store.
+var ErrNoReplica = errors.New("this node has no current copy of the message store")
+
+// freeze implements Holder.Freeze.
+func (h *held) freeze(accept func(Contents) bool) (Frozen, error) {
+	defer lock(h.control)()
+	store, progress, err := h.describe()
+	if err != nil {
+		return Frozen{}, err
+	}
+	if store == 0 || !accept(Contents{uint64(store), progress.Log, h.followedLog.Load() == progress.Log}) {
+		return Frozen{}, ErrNoReplica
+	}
+	if f := h.follower.Load(); f != nil {
+		h.endedLog = f.id
+	} else if h.endedLog == 0 {
+		h.endedLog = progress.Log
+	}
+	h.stopFollower()
+	defer lock(h.disk)()
+	if err := h.open(); err != nil {
+		return Frozen{}, err
+	}
+	if h.frozen == nil {
+		h.frozen, h.thaw = context.WithCancel(context.Background())
+	}
+	f := Frozen{Dir: temporaryPath(h.cfg, "standin"), Log: h.replica.Progress().Log, Position: h.replica.Position(), Ended: h.frozen.Done()}
+	if err := h.replica.Checkpoint(f.Dir); err != nil {
+		return Frozen{}, errors.Join(err, h.cfg.FS.RemoveAll(f.Dir))
+	}
+	return f, nil
+}
+
+// Contents describes a replica.
+type Contents struct {
+	// Store and Log are as in state.Replica.
+	Store, Log uint64
+	// WasInContact: this process has followed the log. Otherwise the node may have gone on alone for any length of time.
+	WasInContact bool
+}
+
+// close stops the follower and closes the replica.
+func (h *held) close() {
+	defer lock(h.control)()
+	h.endFreeze()
+	h.stopFollower()
+	defer lock(h.disk)()
+	h.closeReplica()
+}
+
+// removeIf deletes the replica if isUnused returns true. No log can begin between the two.
+func (h *held) removeIf(isUnused func() bool) error {
+	defer lock(h.control)()
+	if !isUnused() {
+		return nil
+	}
+	h.endFreeze()
+	h.stopFollower()
+	defer lock(h.disk)()
+	h.closeReplica()
+	err := removeDirectory(h.cfg, replicaPath(h.cfg, h.node))
+	h.isRemoved.Store(err == nil)
+	return err
+}

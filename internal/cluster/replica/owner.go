@@ -1,0 +1,383 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// updateInterval is the time between two updates when nothing wakes the Owner.
+const updateInterval = 500 * time.Millisecond
+
+// Owner keeps a replica of this node's message store on another node. Its exported methods may be called from any goroutine.
+type Owner struct {
+	cfg       Config
+	gate      gate
+	woken     chan struct{}
+	isLeaving atomic.Bool
+	checked   latch.Latch // see AwaitChecked
+	pauses    *metrics.Counter
+
+	// The fields below belong to Run.
+	stream     *stream
+	isAttached bool // the gate is the Log of the store
+	// isBehind: this process has recorded Behind, and has proposed nothing else since.
+	isBehind bool
+	// aloneUntil is the last group that may have been answered without the holder.
+	aloneUntil msgstore.Position
+	// comparedBy is the holder that has found the store not to be outdated.
+	comparedBy message.NodeID
+	// idleAt and flushedAt are explained at flushPosition.
+	idleAt, flushedAt msgstore.Position
+	placement         placement
+}
+
+// NewOwner returns an Owner. If the store has a replica, it answers no batch from now on until Run allows it.
+func NewOwner(cfg Config) *Owner {
+	o := &Owner{cfg: cfg, woken: make(chan struct{}, 1)}
+	o.gate.timeout, o.gate.wake = func() time.Duration { return cfg.Settings().Timeout }, o.Wake
+	o.placement.cfg = &o.cfg
+	if _, ok := cfg.Metadata.Replica(cfg.Self); ok {
+		o.attach()
+	} else {
+		o.gate.open()
+		closeOnce(&o.checked)
+	}
+	o.pauses = cfg.Metrics.Counter("message_store_copy_interruptions", "Number of times that the second copy of this node's message store "+
+		"stopped being current, for example because the node that holds the copy went down.")
+	cfg.Metrics.Gauge("message_store_copy_missing", "The value is 1 while this node should keep a second copy of its message store on "+
+		"another node, but that copy is not current.", func() int64 {
+		if o.isCopyWanted() && !o.IsCurrent() {
+			return 1
+		}
+		return 0
+	})
+	return o
+}
+
+// Wake makes the Owner look at the links and the metadata now. It does not block.
+func (o *Owner) Wake() { latch.Signal(o.woken) }
+
+// IsCurrent reports whether everything that this node has acknowledged is on the disk of the holder too.
+func (o *Owner) IsCurrent() bool {
+	r, ok := o.cfg.Metadata.Replica(o.cfg.Self)
+	return ok && !r.Behind && !o.gate.state().isOpen
+}
+
+// AwaitChecked returns when the store is not suspected of being outdated. An outdated store must not tell another node
+// that a queue is empty, because the replica would then never be asked.
+func (o *Owner) AwaitChecked(ctx context.Context) error {
+	select {
+	case <-o.checked.Done():
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Release gives up the replica of a node that is about to leave the cluster with an empty store. Otherwise the holder
+// would deliver whatever an outdated replica still has. resume undoes that after a failed leave.
+func (o *Owner) Release(ctx context.Context) (resume func(), err error) {
+	o.isLeaving.Store(true)
+	o.Wake()
+	cadence.Await(ctx, 10*time.Millisecond, func() bool {
+		_, ok := o.cfg.Metadata.Replica(o.cfg.Self)
+		return !ok
+	})
+	return func() { o.isLeaving.Store(false) }, ctx.Err()
+}
+
+// Run maintains the replica until ctx ends. The log continues until Close, for the last writes of the process.
+func (o *Owner) Run(ctx context.Context) {
+	defer o.gate.update(func() { o.gate.isStopping = true })
+	for {
+		o.update(ctx)
+		select {
+		case <-o.woken:
+		case <-time.After(cadence.Until(updateInterval)):
+			o.flushPosition()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Close ends the log. Run must have returned, if it was called.
+func (o *Owner) Close() {
+	o.gate.update(func() { o.gate.isStopping = true })
+	o.stopStream()
+}
+
+// update takes the next step towards a current replica.
+func (o *Owner) update(ctx context.Context) {
+	record, hasRecord := o.cfg.Metadata.Replica(o.cfg.Self)
+	if !hasRecord {
+		o.gate.open() // nobody relies on a replica
+	} else if !o.checkStore(ctx, record) {
+		return
+	}
+	closeOnce(&o.checked)
+	isWanted := o.isCopyWanted()
+	refuses := isWanted && o.cfg.Settings().Refuses
+	o.gate.update(func() { o.gate.refuses = refuses })
+	if !isWanted {
+		o.giveUpReplica(ctx, record, hasRecord)
+		return
+	}
+	holder := o.placement.chooseHolder(ctx, record.Holder, o.stream)
+	if holder == 0 {
+		return
+	}
+	if s := o.stream; s == nil || s.hasEnded.Load() || s.holder != holder || s.id != record.Log {
+		o.beginLog(ctx, record, holder)
+	} else {
+		o.followLog(ctx, record)
+	}
+}
+
+func (o *Owner) isCopyWanted() bool {
+	isSupported, fromStart := o.cfg.Metadata.SupportsReplicas()
+	copies := o.cfg.Settings().Copies
+	return isSupported && (copies == 2 || copies == 0 && fromStart) && len(o.cfg.Metadata.Members()) > 1 &&
+		o.cfg.isMember(o.cfg.Self) && !o.isLeaving.Load()
+}
+
+// mayGoAlone reports whether this node has to answer batches even if it can reach neither the holder nor a majority. Of two
+// members, neither has a majority without the other.
+func (o *Owner) mayGoAlone() bool {
+	return o.cfg.Settings().ServesAlone || len(o.cfg.Metadata.Members()) <= 2 || o.cfg.Metadata.IsGivenUp()
+}
+
+// checkStore reports whether the store may be used and may replace the replica. It asks the holder once. If the holder
+// does not answer, only the metadata can show that the store is outdated, and the node then waits for the holder.
+func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
+	isOutdated := o.stream != nil && o.stream.isOutdated.Load()
+	if o.comparedBy != record.Holder && o.cfg.isMember(record.Holder) && !o.cfg.Metadata.IsGivenUp() {
+		saysOutdated, err := o.compareStore(ctx, record.Holder)
+		if err != nil {
+			l := o.cfg.Store.Lineage()
+			return !isOutdated && (record.Copied == 0 || record.Store == uint64(l.Store) && record.Copied <= uint64(l.Copied))
+		}
+		if isOutdated = isOutdated || saysOutdated; !isOutdated {
+			o.comparedBy = record.Holder
+		}
+	}
+	if isOutdated {
+		o.gate.close()
+		o.cfg.OnOutdated(o.cfg.nameOf(record.Holder))
+	}
+	return !isOutdated
+}
+
+// compareStore asks a holder whether the store is outdated. After the start it gives the link time to come up.
+func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, error) {
+	if !isClosed(&o.checked) {
+		waiting, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		cadence.Await(waiting, commitPoll, func() bool { return o.cfg.Port.IsUp(holder) })
+	}
+	if !o.cfg.Port.IsUp(holder) {
+		return false, errHolderDown
+	}
+	resp, err := callHold(ctx, &o.cfg, holder, 0)
+	return isOutdated(o.cfg.Store, resp), err
+}
+
+// giveUpReplica returns to one copy.
+func (o *Owner) giveUpReplica(ctx context.Context, record state.Replica, hasRecord bool) {
+	if hasRecord {
+		o.goAloneIfAllowed()
+		if o.commit(ctx, func(ctx context.Context) error { return o.cfg.Metadata.DropReplica(ctx, record) }) {
+			o.Wake()
+		}
+		return
+	}
+	o.stopStream()
+	if o.isAttached {
+		o.cfg.Store.SetLog(nil)
+		o.isAttached = false
+	}
+}
+
+// beginLog replaces the log. The holder keeps its replica until it has the snapshot of the new log.
+func (o *Owner) beginLog(ctx context.Context, record state.Replica, holder message.NodeID) {
+	o.goAloneIfAllowed()
+	o.stopStream()
+	record.Holder, record.Log = holder, rand.Uint64()|1
+	if !o.recordBehind(ctx, record) {
+		return
+	}
+	s, err := startStream(&o.cfg, &o.gate, holder, record.Log)
+	if err != nil {
+		o.cfg.Logger.Error("could not begin to copy the message store", "error", err)
+		return
+	}
+	o.stream = s
+	o.gate.update(func() { o.gate.stream = s })
+	o.attach()
+	o.writeEmptyGroup()
+}
+
+// followLog opens the gate when the holder fails, and closes it when the holder has caught up.
+func (o *Owner) followLog(ctx context.Context, record state.Replica) {
+	g, err := o.gate.state(), o.stream.err()
+	if err == nil && g.isLate {
+		err = errors.New("the node has not answered within message_store.copy_timeout")
+	}
+	switch {
+	case err != nil:
+		o.goAloneIfAllowed()
+		if record.Behind && o.isBehind {
+			o.gate.open()
+		} else if o.recordBehind(ctx, record) && !record.Behind {
+			o.pauses.Inc()
+			o.cfg.Logger.Warn("the second copy of the message store is not current; new messages are on this node's disk only, "+
+				"or are refused if message_store.without_copy says so", "holder", o.cfg.nameOf(record.Holder), "reason", err)
+		}
+	case g.isOpen && !o.isCaughtUp(ctx, g):
+		if !record.Behind {
+			o.recordBehind(ctx, record)
+		}
+	case g.isOpen:
+		o.aloneUntil = o.gate.close()
+		o.recordCurrent(ctx, record)
+	case record.Behind || record.MayGoAlone != o.mayGoAlone():
+		o.recordCurrent(ctx, record)
+	}
+}
+
+// isCaughtUp reports whether the holder is so close that batches can wait for it again.
+func (o *Owner) isCaughtUp(ctx context.Context, g gateState) bool {
+	return o.awaitAccepted(ctx, g.appended) && o.stream.log.isShort()
+}
+
+// awaitAccepted reports whether the holder accepts the groups up to p within the timeout.
+func (o *Owner) awaitAccepted(ctx context.Context, p msgstore.Position) bool {
+	timeout := time.After(o.cfg.Settings().Timeout)
+	for g := o.gate.state(); g.accepted < p; g = o.gate.state() {
+		if !o.stream.isWorking() {
+			return false
+		}
+		select {
+		case <-g.changed:
+		case <-timeout:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+func (o *Owner) goAloneIfAllowed() {
+	if o.mayGoAlone() {
+		o.gate.open()
+	}
+}
+
+// recordBehind records that the replica is behind, and then opens the gate. In this order nobody takes the replica for exact
+// after a message was acknowledged without it.
+func (o *Owner) recordBehind(ctx context.Context, record state.Replica) bool {
+	record.Behind = true
+	if o.isBehind = o.putRecord(ctx, record); o.isBehind {
+		o.gate.open()
+	}
+	return o.isBehind
+}
+
+// recordCurrent records that the replica is current, once it has the groups that were answered without it. The gate is closed.
+func (o *Owner) recordCurrent(ctx context.Context, record state.Replica) {
+	if !o.awaitAccepted(ctx, o.aloneUntil) {
+		return
+	}
+	wasBehind := record.Behind
+	record.Behind, o.isBehind = false, false
+	if o.putRecord(ctx, record) && wasBehind {
+		o.cfg.Logger.Info("the second copy of the message store is current", "holder", o.cfg.nameOf(record.Holder))
+	}
+}
+
+func (o *Owner) putRecord(ctx context.Context, record state.Replica) bool {
+	l := o.cfg.Store.Lineage()
+	record.Store, record.Copied, record.MayGoAlone = uint64(l.Store), uint64(l.Copied), o.mayGoAlone()
+	return o.commit(ctx, func(ctx context.Context) error { return o.cfg.Metadata.PutReplica(ctx, record) })
+}
+
+// commitPoll is the time between two looks for a leader.
+const commitPoll = 20 * time.Millisecond
+
+// commit reports whether a change of the metadata was applied. A change that was not may still be applied later, but not after
+// the next one.
+func (o *Owner) commit(ctx context.Context, propose func(context.Context) error) bool {
+	ctx, cancel := context.WithTimeout(ctx, updateInterval)
+	defer cancel()
+	if !o.cfg.hasCurrentMetadata() { // then the record may be outdated too, so the caller has to read it again
+		if !o.gate.state().isOpen {
+			cadence.Await(ctx, commitPoll, o.cfg.hasCurrentMetadata)
+			o.Wake()
+		}
+		return false
+	}
+	err := propose(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		o.Wake()
+	}
+	return err == nil
+}
+
+func (o *Owner) attach() {
+	o.cfg.Store.SetLog(&o.gate)
+	o.isAttached = true
+}
+
+func (o *Owner) stopStream() {
+	if o.stream != nil {
+		o.gate.update(func() { o.gate.stream = nil })
+		o.stream.stop()
+		o.stream = nil
+	}
+}
+
+// flushPosition writes one empty group when the store has become idle. Each group tells the holder what was on the disk
+// before it, so without one the holder could not tell that a store lacks the last messages.
+func (o *Owner) flushPosition() {
+	g := o.gate.state()
+	switch {
+	case o.stream == nil:
+	case !isClosed(&o.stream.begun):
+		o.writeEmptyGroup() // the store was unavailable when the log began
+	case g.accepted < g.appended:
+	case g.appended == o.idleAt && g.appended != o.flushedAt:
+		o.flushedAt = g.appended + 1
+		o.writeEmptyGroup()
+	}
+	o.idleAt = g.appended
+}
+
+// writeEmptyGroup does not wait, because the store may be waiting for the Owner.
+func (o *Owner) writeEmptyGroup() { o.cfg.Store.Commit(o.cfg.Store.NewBatch(), nil) }
+
+// closeOnce closes a latch that only the calling goroutine closes.
+func closeOnce(l *latch.Latch) {
+	if !isClosed(l) {
+		l.Close()
+	}
+}
+
+func isClosed(l *latch.Latch) bool {
+	select {
+	case <-l.Done():
+		return true
+	default:
+		return false
+	}
+}

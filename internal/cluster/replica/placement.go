@@ -1,0 +1,154 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// placement chooses the holder of this node's replica. Only Owner.Run uses it.
+type placement struct {
+	cfg *Config
+	// zones are those of the members, as they have reported them since their last start.
+	zones map[message.NodeID]memberZone
+	// failingSince is when failing, which was the holder then, stopped following the log.
+	failing      message.NodeID
+	failingSince time.Time
+	// firstAsked is when this node began to look for its first holder.
+	firstAsked time.Time
+}
+
+type memberZone struct {
+	incarnation uint32
+	name        string
+}
+
+// candidate is a member that could be the holder.
+type candidate struct {
+	id         message.NodeID
+	isSameZone bool
+	replicas   int // that it holds
+}
+
+// chooseHolder returns the node that should hold the replica, or 0 if it cannot be chosen yet. The present holder stays unless it has left the cluster,
+// has failed for Settings.ReplaceAfter, or is in the zone of this node while another member is not. s may be nil.
+func (p *placement) chooseHolder(ctx context.Context, present message.NodeID, s *stream) message.NodeID {
+	if present == 0 && p.isAwaitingLinks() {
+		return 0
+	}
+	if !p.cfg.isMember(present) {
+		present = 0
+	}
+	mustChange := present == 0 || p.hasFailed(present, s)
+	if !mustChange && p.cfg.Zone == "" {
+		return present
+	}
+	list := p.listCandidates(ctx)
+	i := slices.IndexFunc(list, func(c candidate) bool { return c.id == present })
+	isSameZone := i >= 0 && list[i].isSameZone
+	list = slices.DeleteFunc(list, func(c candidate) bool { return c.id == present })
+	if len(list) == 0 {
+		return cmp.Or(present, p.findAnyMember())
+	}
+	// Among equals each node takes the next id after its own, so nodes that choose at the same time choose different holders.
+	best := slices.MinFunc(list, func(a, b candidate) int {
+		return cmp.Or(compareBools(a.isSameZone, b.isSameZone), cmp.Compare(a.replicas, b.replicas), cmp.Compare(a.id-p.cfg.Self, b.id-p.cfg.Self))
+	})
+	if mustChange || isSameZone && !best.isSameZone {
+		return best.id
+	}
+	return present
+}
+
+// linkTime is how long after a join the links to all running members are up.
+const linkTime = 2 * time.Second
+
+// isAwaitingLinks reports whether further candidates are about to become reachable. Without the wait, every node that joins
+// would choose the member that admitted it.
+func (p *placement) isAwaitingLinks() bool {
+	isMissing := func(m *state.Member) bool { return m.ID != p.cfg.Self && m.Up && !p.cfg.Port.IsUp(m.ID) }
+	if p.firstAsked.IsZero() {
+		p.firstAsked = time.Now()
+	}
+	if time.Since(p.firstAsked) < linkTime && slices.ContainsFunc(p.cfg.Metadata.Members(), isMissing) {
+		return true
+	}
+	p.firstAsked = time.Time{}
+	return false
+}
+
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// hasFailed reports whether the holder has not followed the log for Settings.ReplaceAfter.
+func (p *placement) hasFailed(holder message.NodeID, s *stream) bool {
+	if p.cfg.Port.IsUp(holder) && (s == nil || s.failure.Load() == nil) {
+		p.failing = 0
+		return false
+	}
+	if p.failing != holder {
+		p.failing, p.failingSince = holder, time.Now()
+	}
+	return time.Since(p.failingSince) >= p.cfg.Settings().ReplaceAfter
+}
+
+// listCandidates returns the other members that can be reached.
+func (p *placement) listCandidates(ctx context.Context) (list []candidate) {
+	held := map[message.NodeID]int{}
+	for _, r := range p.cfg.Metadata.Replicas() {
+		held[r.Holder]++
+	}
+	for _, m := range p.cfg.Metadata.Members() {
+		if m.ID == p.cfg.Self || !p.cfg.Port.IsUp(m.ID) {
+			continue
+		}
+		if zone, err := p.findZone(ctx, m); err == nil {
+			list = append(list, candidate{m.ID, zone != "" && zone == p.cfg.Zone, held[m.ID]})
+		}
+	}
+	return list
+}
+
+// findZone returns the zone of a member. It does not matter if this node has none.
+func (p *placement) findZone(ctx context.Context, m *state.Member) (string, error) {
+	if z, ok := p.zones[m.ID]; p.cfg.Zone == "" || ok && z.incarnation == m.Incarnation {
+		return z.name, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	conn, err := p.cfg.Port.Conn(ctx, m.ID)
+	if err != nil {
+		return "", err
+	}
+	resp, err := clusterpb.NewReplicaServiceClient(conn).DescribeHolder(ctx, &clusterpb.DescribeHolderRequest{})
+	if err != nil {
+		return "", err
+	}
+	if p.zones == nil {
+		p.zones = map[message.NodeID]memberZone{}
+	}
+	p.zones[m.ID] = memberZone{m.Incarnation, resp.GetZone()}
+	return resp.GetZone(), nil
+}
+
+// findAnyMember returns another member, so that the metadata shows that a copy is missing.
+func (p *placement) findAnyMember() (found message.NodeID) {
+	for _, m := range p.cfg.Metadata.Members() {
+		if m.ID != p.cfg.Self {
+			found = m.ID
+		}
+	}
+	return found
+}

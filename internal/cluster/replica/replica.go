@@ -1,0 +1,145 @@
+// Package replica keeps a second copy of each node's message store on another node, the holder.
+//
+// Each node runs an Owner for its own store and a Holder for the stores of other nodes. The Owner sends the changes of its
+// store through a Raft log in which it is the only voter, and lets the store answer a batch only when the holder has it too,
+// or when the metadata says that the replica is behind. Package standin serves the queues of a node that is down from its
+// replica. DESIGN.md has the rules.
+//
+//	owner.go, placement.go   which node holds the replica, and what the metadata says about it
+//	gate.go                  when a batch is answered
+//	stream.go, transport.go  the Raft instance of the owner, with log.go and snapshot.go
+//	holder.go, follower.go   the other side, with directory.go
+package replica
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"net"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Metadata has the members and the records of the replicas. Implemented by meta.Store.
+type Metadata interface {
+	Status() meta.Status
+	IsGivenUp() bool
+	Member(id message.NodeID) (*state.Member, bool)
+	Members() []*state.Member
+	// WasMember reports whether a node is or has ever been a member.
+	WasMember(id message.NodeID) bool
+	SupportsReplicas() (now, fromStart bool)
+	Replica(node message.NodeID) (state.Replica, bool)
+	Replicas() []state.Replica
+	PutReplica(ctx context.Context, r state.Replica) error
+	DropReplica(ctx context.Context, r state.Replica) error
+}
+
+// Port connects the nodes. Implemented by peer.Port.
+type Port interface {
+	IsUp(node message.NodeID) bool
+	Conn(ctx context.Context, node message.NodeID) (*grpc.ClientConn, error)
+	DialReplica(ctx context.Context, holder message.NodeID) (net.Conn, error)
+	ListenReplicas() net.Listener
+}
+
+// Settings can change at run time.
+type Settings struct {
+	// Copies is 1 or 2. With 0 it is 2 if the cluster was created with support for replicas.
+	Copies int
+	// Refuses: no message is accepted while it would be on one disk only.
+	Refuses bool
+	// ServesAlone: the netsplit settings let this node accept clients or messages without a majority.
+	ServesAlone bool
+	// Timeout is how long a batch waits for the holder before the replica is declared behind.
+	Timeout time.Duration
+	// ReplaceAfter is how long the holder may fail before another one is chosen.
+	ReplaceAfter time.Duration
+	// Rate limits the transfer of a whole store, in bytes per second; 0 for no limit.
+	Rate int64
+	// MaxLogBytes limits the changes that are kept for a holder that is behind.
+	MaxLogBytes int64
+}
+
+// Config holds the settings and dependencies of an Owner and a Holder.
+type Config struct {
+	Self message.NodeID
+	Zone string
+	// Dir is the directory for the replicas and for temporary files. It must be on the file system of Store.
+	Dir      string
+	FS       vfs.FS
+	Store    *msgstore.Store
+	Metadata Metadata
+	Port     Port
+	Settings func() Settings
+	// OnOutdated is called when the replica has messages that Store has lost. The process has to end.
+	OnOutdated func(holder string)
+	Metrics    *metrics.Registry
+	Logger     *slog.Logger
+}
+
+func (c *Config) isMember(node message.NodeID) bool {
+	_, ok := c.Metadata.Member(node)
+	return ok
+}
+
+func (c *Config) nameOf(node message.NodeID) string {
+	if m, ok := c.Metadata.Member(node); ok {
+		return m.Name
+	}
+	return node.String()
+}
+
+// hasCurrentMetadata reports whether a leader has confirmed the metadata of this node.
+func (c *Config) hasCurrentMetadata() bool {
+	st := c.Metadata.Status()
+	return st.Quorum && !st.Provisional && !st.Joining && !st.Merging
+}
+
+// A log has the same two servers and one term for its whole life: the owner elects itself once, and begins another log
+// instead of ever being elected again.
+const (
+	ownerID  raft.ServerID = "owner"
+	holderID raft.ServerID = "holder"
+	term                   = 2
+)
+
+// servers is the configuration of every log.
+var servers = raft.Configuration{Servers: []raft.Server{
+	{ID: ownerID, Address: raft.ServerAddress(ownerID)},
+	{ID: holderID, Address: raft.ServerAddress(holderID), Suffrage: raft.Nonvoter},
+}}
+
+const (
+	// probeInterval is the shortest time between two requests to the holder while nothing is written.
+	probeInterval = time.Second
+	// requestTimeout limits one request to the holder. Raft extends it for a snapshot.
+	requestTimeout = 10 * time.Second
+	// maxAppendEntries is small, because an entry may be as large as message_store.max_pending_bytes.
+	maxAppendEntries = 16
+)
+
+// startRaft starts one side of a log. Neither side has a state machine, because both write to their store directly.
+func startRaft(id raft.ServerID, log raft.LogStore, snapshots raft.SnapshotStore, t raft.Transport, logger *slog.Logger) (*raft.Raft, error) {
+	const never = 24 * time.Hour
+	c := raft.DefaultConfig()
+	c.LocalID, c.Logger = id, logging.HCLog(demoteLog(logger))
+	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = never, never, never
+	c.SnapshotInterval, c.SnapshotThreshold, c.NoSnapshotRestoreOnStart = never, math.MaxInt64, true
+	c.CommitTimeout, c.MaxAppendEntries, c.BatchApplyCh, c.NoLegacyTelemetry = probeInterval, maxAppendEntries, true, true
+	stable := raft.NewInmemStore()
+	if err := stable.SetUint64([]byte("CurrentTerm"), term-1); err != nil {
+		return nil, err
+	}
+	return raft.NewRaft(c, noStateMachine{}, log, stable, snapshots, t)
+}
