@@ -3,8 +3,10 @@ package broker
 import (
 	"context"
 	"net"
+	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -115,7 +117,7 @@ func (h bridgeHost) Waiting(id message.SessionID) int {
 // IsIncomplete implements bridge.Broker.
 func (h bridgeHost) IsIncomplete(id message.SessionID) bool {
 	s, ok := h.b.meta.Session(id)
-	return ok && len(s.Sources) > 0
+	return ok && slices.ContainsFunc(s.Sources, func(src state.Source) bool { return !src.Copied })
 }
 
 // Unreleased implements bridge.Broker.

@@ -26,8 +26,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/backup"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/cluster/spool"
+	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
@@ -87,6 +89,9 @@ type Broker struct {
 	sessions  *session.Manager
 	cluster   *cluster.Cluster
 	backups   *backup.Service
+	replica   *replica.Owner
+	holder    *replica.Holder
+	standIns  *standin.Service
 	listeners *listener.Manager
 	// sessionListeners are those of MQTT that have had connections.
 	sessionListeners sessionListeners
@@ -160,7 +165,8 @@ func New(o Options) (_ *Broker, err error) {
 	registerRuntime(b.metrics, b.started)
 	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since startup because syslog did not accept them in time.", b.log.SyslogDropped)
 	for _, step := range []func() error{
-		b.openData, b.openClusterPort, b.openStates, b.checkNotCopy, b.openAccess, b.openEngine, b.openBackups, b.openPlugins, cordon{b}.restore,
+		b.openData, b.openClusterPort, b.openStates, b.checkNotCopy, b.openReplicas, b.openAccess,
+		b.openEngine, b.openBackups, b.openPlugins, cordon{b}.restore,
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -259,6 +265,11 @@ func (b *Broker) openStates() error {
 	queues := make(chan error, 1)
 	go func() { queues <- b.openQueues() }()
 	err := errors.Join(b.openMetadata(), <-queues)
+	b.onClose(func() { // after the queues, whose last writes are copied too
+		if b.replica != nil {
+			b.replica.Close()
+		}
+	})
 	if b.queues != nil {
 		b.onClose(b.queues.Close)
 	}
@@ -269,10 +280,11 @@ func (b *Broker) openStates() error {
 func (b *Broker) openQueues() (err error) {
 	b.queues, err = queue.New(queue.Config{
 		Store: b.store, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "queue"),
-		Dedup:     queue.DedupLimits{Messages: b.cfg.Int("max_remembered_messages"), Nodes: b.cfg.Int("max_remembered_nodes")},
-		Defaults:  func() queue.Options { return b.settings.load().Options },
-		MayExpire: func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
-		HasMoved:  func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
+		Dedup:         b.dedupLimits(),
+		Defaults:      func() queue.Options { return b.settings.load().Options },
+		MayExpire:     func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
+		HasMoved:      func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
+		AwaitsRepeats: func(id message.SessionID) bool { return b.cluster.AwaitsRepeats(id) },
 		OnExpired: func(id message.SessionID, epoch message.Epoch) {
 			b.notifier.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })
 			b.cluster.OnSessionExpired(id, epoch)
@@ -304,10 +316,12 @@ func (b *Broker) openEngine() (err error) {
 		Self: b.id.node, Incarnation: b.id.incarnation, Queues: b.queues, Links: b.port,
 		Metadata: b.meta, Subscriptions: b.meta, Routes: b.meta, Retained: b.meta,
 		Settings: b.routing.Load, SeparateOverlapping: cfg.Enum("overlapping_subscriptions") == "separate",
-		MaxCopies: int(cfg.Bytes("outgoing_clustering_buffer_size")),
-		Losses:    b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
+		HasReplica: func(node message.NodeID) bool { return b.cluster.HasReplica(node) },
+		MaxCopies:  int(cfg.Bytes("outgoing_clustering_buffer_size")),
+		Losses:     b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
 	})
 	b.onClose(b.router.Close)
+	b.openStandIns()
 	b.nextIDs = (&messageIDs{node: b.id.node, incarnation: b.id.incarnation}).next
 	b.sessions = session.New(session.Config{
 		Settings: b.settings.load, Queues: b.queues, Router: b.router, Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
@@ -321,7 +335,8 @@ func (b *Broker) openEngine() (err error) {
 	b.cluster = cluster.New(cluster.Config{
 		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, HandoverQueues: b.queues, Records: b.store, Router: b.router,
-		Spool: b.spool, Listeners: cordon{b},
+		Spool: b.spool, Listeners: cordon{b}, Replicas: b.replica, StandIns: b.standIns, StoreID: b.store.Lineage().Store,
+		ReassignAfter:  func() time.Duration { return b.live.Config().Duration("message_store.reassign_after") },
 		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,

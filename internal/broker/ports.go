@@ -60,7 +60,8 @@ func (b *Broker) openClusterPort() error {
 		}
 	}
 	b.spool = spool.New(spool.Config{
-		Store: b.store, Max: spoolLimit(b.cfg, b.sys.Disk.FS()), Drops: func() bool { return b.live.Config().Enum("cluster_spool_full") == "drop" },
+		Self: b.id.node, Store: b.store, Sessions: lateSessions{b}, Max: spoolLimit(b.cfg, b.sys.Disk.FS()),
+		Drops:  func() bool { return b.live.Config().Enum("cluster_spool_full") == "drop" },
 		Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
 	})
 	secret := b.sys.Secret(b.cfg.String("distributed_cookie"))
@@ -198,6 +199,8 @@ func (b *Broker) serveInternal(ctx context.Context, group *errgroup.Group) error
 	b.meta.RegisterGRPC(g)
 	b.cluster.RegisterGRPC(g)
 	b.backups.RegisterGRPC(g)
+	b.holder.RegisterGRPC(g)
+	b.standIns.RegisterGRPC(g)
 	srv.Register(g)
 	group.Go(func() error {
 		err := g.Serve(b.port.GRPC())

@@ -14,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/backup"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -96,6 +97,7 @@ type Parts struct {
 	Node     message.NodeID
 	Cluster  *cluster.Cluster
 	Backups  *backup.Service
+	Replica  *replica.Owner
 	Meta     *meta.Store
 	Queues   *queue.Manager
 	Sessions *session.Manager
@@ -111,6 +113,6 @@ type Parts struct {
 func (b *Broker) Parts() Parts {
 	return Parts{
 		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics,
-		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups,
+		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups, Replica: b.replica,
 	}
 }

@@ -12,6 +12,7 @@
 //	             members.go                 links, and members that are down
 //	             locate.go                  members with new addresses
 //	             reassign.go, reroute.go    sessions and messages of a node that leaves
+//	             failover.go                sessions and messages of a node that is down and has a replica
 //	recovery     recover.go, separated.go   a cluster without a majority, and the return of the lost nodes
 //	netsplits    lease.go                   PUBLISHes wait while this node may be missing subscriptions
 //	calls        service.go                 gRPC calls from other nodes
@@ -31,6 +32,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -40,6 +42,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Reason codes with which the cluster closes connections (MQTT 5.0 §2.4).
@@ -102,6 +105,8 @@ type Router interface {
 	// DiscardSpooled deletes the messages spooled for a node up to index whose sessions have ended, and returns
 	// their number.
 	DiscardSpooled(node message.NodeID, index uint64) int
+	// ForwardSpooled takes the frames out of the spool for an unreachable member whose sessions no longer wait for it.
+	ForwardSpooled(ctx context.Context, m *state.Member)
 	// Reroute delivers a frame that was spooled for a former member to the present owners of its sessions. done gets
 	// the part that has to stay in the spool, nil for none. isForeign: the node never was a member of this cluster.
 	Reroute(gone message.NodeID, f peer.Frame, isForeign bool, done func(rest peer.Frame))
@@ -128,6 +133,12 @@ type Config struct {
 	Router                 Router
 	Spool                  Spools
 	Listeners              Listeners
+	Replicas               Replicas
+	StandIns               handover.StandIns
+	// StoreID is the id of the message store.
+	StoreID msgstore.StoreID
+	// ReassignAfter (message_store.reassign_after) returns how long a member with a replica is down before all its sessions move.
+	ReassignAfter func() time.Duration
 	// EnqueueTimeout (remote_enqueue_timeout) returns how long a CONNECT waits for the queue on the
 	// former owner.
 	EnqueueTimeout func() time.Duration
@@ -173,6 +184,7 @@ type Cluster struct {
 	ending         handover.EndingSessions
 	unrecordedEnds atomic.Int64        // connections whose end is being recorded in the metadata
 	staleSpools    sync.Map            // nodes whose spool here may hold messages for durable sessions that have ended
+	copiedFrom     sync.Map            // nodes whose spool here may hold messages for sessions that were fetched from their replica
 	rerouting      sync.Map            // nodes for which rerouteSpool runs
 	reconciling    *semaphore.Weighted // held by reconcile
 	takeovers      sync.Map            // tokens of wills, to whether their sessions were resumed; see onWillTakenOver
@@ -212,6 +224,7 @@ func New(cfg Config) *Cluster {
 func (c *Cluster) initHandover() {
 	cfg := handover.Config{
 		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.clientOf, Streams: c.cfg.Router, Ending: &c.ending, NameOf: c.nameOf,
+		StandIns: c.cfg.StandIns, Store: c.cfg.StoreID,
 		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },
 		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PartSize: queue.PartSize, Go: c.wg.Go, Schedule: c.addTask,
 		Metrics: c.cfg.Metrics, Logger: slog.New(logging.LimitRepeated(c.log.Handler())), // a failed node concerns all its sessions
@@ -235,6 +248,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 	c.wg.Go(c.publishOrphans)
 	c.wg.Go(c.watchSeparated)
 	c.wg.Go(c.locateMembers)
+	c.wg.Go(c.forwardSpooled)
+	c.wg.Go(c.adoptSessions)
 	<-ctx.Done()
 	c.stop()
 	c.wg.Close()

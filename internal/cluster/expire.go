@@ -50,6 +50,7 @@ func (c *Cluster) discardStale() {
 func (c *Cluster) removeExpired() {
 	for cadence.Sleep(c.ctx, expiryInterval) {
 		c.discardStale()
+		c.markCopied()
 		c.takeOverUnowned()
 		if !c.cfg.Meta.Status().Leads {
 			continue

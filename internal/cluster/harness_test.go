@@ -148,6 +148,10 @@ func (f *fakeQueues) DeleteIf(id message.SessionID, _ func(message.Epoch) bool) 
 	return f.Delete(id)
 }
 
+func (*fakeQueues) DeleteCopied(context.Context, message.SessionID, msgstore.Position, func() bool) error {
+	return nil
+}
+
 func (f *fakeQueues) DeleteDrained(id message.SessionID, theirs func() bool) bool {
 	return f.DeleteMoved(id, theirs) || true
 }
@@ -346,7 +350,8 @@ func (s *fakeRouter) RemoveClean(message.SessionID) {}
 func (s *fakeRouter) AwaitRetained(context.Context) {}
 func (s *fakeRouter) AnnounceAgain()                {}
 
-func (s *fakeRouter) DiscardSpooled(message.NodeID, uint64) int { return 0 }
+func (s *fakeRouter) DiscardSpooled(message.NodeID, uint64) int   { return 0 }
+func (*fakeRouter) ForwardSpooled(context.Context, *state.Member) {}
 
 func (s *fakeRouter) Reroute(_ message.NodeID, _ peer.Frame, _ bool, done func(peer.Frame)) {
 	done(nil)
@@ -521,6 +526,7 @@ func startAt(t *testing.T, name, cookie string, announced func(listens string) s
 		QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
 		OnLeft: sync.OnceFunc(func() { close(n.left) }), Stop: func() { n.isStopped.Store(true) }, Metrics: reg, Logger: log,
 		RemoveExpired: func(context.Context, time.Time) error { return nil },
+		Replicas:      noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
 	})
 	obs.mu.Lock()
 	obs.c = n.Cluster
@@ -586,3 +592,10 @@ func await(t *testing.T, what string, ok func() error) {
 		<-tick.C
 	}
 }
+
+// noReplica is a node that keeps one copy. Package simulation tests nodes with two.
+type noReplica struct{}
+
+func (noReplica) Wake()                                   {}
+func (noReplica) AwaitChecked(context.Context) error      { return nil }
+func (noReplica) Release(context.Context) (func(), error) { return func() {}, nil }

@@ -131,10 +131,13 @@ func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r
 	}
 	waiting, stop = context.WithTimeout(ctx, timeout)
 	defer stop()
+	atRisk := c.countAtRisk(target.ID) // the record of its replica does not outlive the member for long
 	if err := c.changeMembers(waiting, func() error { return c.cfg.Meta.RemoveMember(ctx, target.ID) }); err != nil {
 		return err
 	}
-	c.reportLostQueues(target, progress)
+	if atRisk > 0 {
+		c.reportLostQueues(target, progress)
+	}
 	// A member that only this node cannot reach may have registered further sessions meanwhile.
 	if rest := c.unownedSessions(target.ID); len(rest) > 0 {
 		return c.reassignSessions(ctx, rest, emptyMoves, interval, progress)
@@ -153,7 +156,7 @@ func (c *Cluster) reportLostQueues(m *state.Member, progress func(*pb.LeaveProgr
 // RecordLostQueues records that the messages on the disk of a node are lost. It returns the number of durable
 // sessions that may have had some there.
 func (c *Cluster) RecordLostQueues(node message.NodeID, name string) int {
-	n := c.countDurableOn(node)
+	n := c.countAtRisk(node)
 	if n > 0 {
 		c.cfg.Losses.AddDisk(name, n)
 		c.log.Warn("a node's disk was lost, and with it an unknown number of queued messages", "node", name, "sessions", n)
@@ -249,7 +252,14 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: "removing the node from the cluster"})
 	waiting, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
-	if err := c.changeMembers(waiting, func() error { return c.cfg.Meta.RemoveMember(ctx, c.cfg.Self) }); err != nil {
+	resume, err := c.cfg.Replicas.Release(waiting)
+	if err == nil {
+		err = c.changeMembers(waiting, func() error { return c.cfg.Meta.RemoveMember(ctx, c.cfg.Self) })
+	} else {
+		err = errNoLeader
+	}
+	if err != nil {
+		resume()
 		return err
 	}
 	c.log.Info("left the cluster; stopping")

@@ -36,8 +36,11 @@ func (c *Cluster) OnLink(node message.NodeID, up bool) {
 	c.links.states[node] = linkState{up: up, since: time.Now()}
 	c.links.mu.Unlock()
 	c.cfg.Meta.OnLinkChange(node, up)
-	if up {
+	c.cfg.Replicas.Wake()
+	if _, hasReplica := c.cfg.Meta.Replica(node); up || hasReplica {
 		c.receiver.Retry()
+	}
+	if up {
 		select {
 		case <-c.reconciled:
 			c.cfg.Queues.RedispatchOffline()
@@ -82,6 +85,8 @@ func (c *Cluster) refreshMembers() {
 
 func (c *Cluster) onMemberChanged(e state.MemberChanged) {
 	c.refreshMembers()
+	c.cfg.Replicas.Wake()
+	c.markCopied()
 	leads := c.cfg.Meta.Status().Leads // adds the events, so that there is one of each
 	switch {
 	case e.New == nil:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -44,6 +45,7 @@ func (c *Cluster) syncWithView() {
 	c.syncConnections()
 	c.receiver.CancelMoved()
 	c.reconcile()
+	c.markCopied()
 	c.wg.Go(c.rerouteLeftovers) // the view may lack members that the last one had
 }
 
@@ -69,6 +71,11 @@ func (c *Cluster) Quorum(ok bool) {
 func (c *Cluster) onSessionChanged(e state.SessionChanged) {
 	if e.Old == nil {
 		return
+	}
+	if e.New != nil && !slices.Equal(e.New.Sources, e.Old.Sources) {
+		for _, q := range e.New.Copied {
+			c.copiedFrom.Store(q.Node, nil)
+		}
 	}
 	switch {
 	case e.New == nil:

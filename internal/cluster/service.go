@@ -162,6 +162,9 @@ func (s *service) Leave(req *clusterpb.LeaveRequest, stream grpc.ServerStreaming
 
 // Pull hands over the queue of a session to its new owner.
 func (s *service) Pull(ctx context.Context, req *clusterpb.PullRequest) (*clusterpb.PullResponse, error) {
+	if err := s.c.cfg.Replicas.AwaitChecked(ctx); err != nil {
+		return nil, toStatus(err)
+	}
 	if s.c.cfg.Meta.IsGivenUp() { // only the cluster that was recovered without this node may have the queue
 		remote, own := caller(ctx), s.c.cfg.Port.Identity()
 		if remote.Cluster != own.Cluster || remote.Generation.Number <= own.Generation.Number {

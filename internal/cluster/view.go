@@ -41,6 +41,7 @@ func (c *Cluster) Show() *pb.ShowClusterResponse {
 			Role: role, Version: m.Version, Address: address, NodeId: m.ID.String(),
 			Since: timestamp(link.since), Diverged: isDiverged,
 		})
+		c.describeCopy(m.ID, out.GetMembers()[len(out.GetMembers())-1])
 	}
 	return out
 }

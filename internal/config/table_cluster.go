@@ -53,6 +53,11 @@ func clusterSettings() []Setting {
 				"Raise this timeout if your machines sometimes freeze for a long time. Use the same value on all nodes.",
 		},
 		{
+			Key: "cluster.zone",
+			Doc: "The name of the rack, room or availability zone of this node. The second copy of the node's messages is kept on a node " +
+				"in a different zone, if there is one.",
+		},
+		{
 			Key: "remote_enqueue_timeout", Type: TypeDuration, Words: []string{infinity}, Default: "5000", Runtime: true,
 			Doc: "How long a client waits for its queued messages after it reconnects to a different node. " +
 				"The messages have to be fetched from the previous node. If the messages do not arrive in time, the client is connected without them.",
@@ -167,6 +172,41 @@ func swc(option string, t Type) Setting {
 
 func storeSettings() []Setting {
 	return append([]Setting{
+		{
+			Key: "message_store.copies", Type: TypeEnum, Words: []string{"auto", "1", "2"}, Default: "auto", Runtime: true,
+			Doc: "The number of nodes that store a message for a durable session before it is acknowledged. " +
+				"With 2, clients find their queued messages on another node when this node is down or has lost its disk. " +
+				"With `auto`, a new cluster keeps two copies, and a cluster that was upgraded from a version without this setting keeps one. " +
+				"A single node always keeps one copy, and so does a node on which message_store.sync is not `always`.",
+		},
+		{
+			Key: "message_store.without_copy", Type: TypeEnum, Words: []string{"continue", "refuse"}, Default: "continue", Runtime: true,
+			Doc: "What a node that should keep two copies does while no other node can store the second one. " +
+				"With `continue`, the node acknowledges messages that are only on its own disk. " +
+				"With `refuse`, the node refuses messages for durable sessions, as it does when its disk is full.",
+		},
+		{
+			Key: "message_store.copy_timeout", Type: TypeDuration, Default: "1s", Runtime: true, Form: "a duration of at least 100ms", check: checkInterval,
+			Doc: "How long a node waits for the node that holds the second copy of its messages. After this time, message_store.without_copy applies.",
+		},
+		{
+			Key: "message_store.new_copy_after", Type: TypeDuration, Default: "1m", Runtime: true,
+			Doc: "How long the node that holds the second copy may be down before the messages are copied to a different node.",
+		},
+		{
+			Key: "message_store.reassign_after", Type: TypeDuration, Default: "10m", Runtime: true,
+			Doc: "How long a node with a second copy may be down before its offline sessions move to other nodes, which puts their " +
+				"messages on two disks again. A client that reconnects gets its messages immediately.",
+		},
+		{
+			Key: "message_store.copy_rate", Type: TypeBytes, Default: "50MB", Runtime: true,
+			Doc: "The number of bytes per second at which a node sends its whole message store when it makes a new second copy. 0 means no limit.",
+		},
+		{
+			Key: "message_store.max_copy_log", Type: TypeBytes, Default: "1GB", Runtime: true,
+			Doc: "The disk space for changes that the second copy does not have yet. If the changes exceed this size, the node sends its " +
+				"whole message store again.",
+		},
 		{
 			Key: "message_store.sync", Type: TypeEnum, Words: []string{"always", "interval", "never"}, Default: "always",
 			Doc: "Determines when the broker flushes messages to disk (fsync). With `always`, a message is flushed before it is acknowledged. " +

@@ -136,6 +136,63 @@ func (MemberRole) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{1}
 }
 
+// CopyState says whether the queued messages of a node are on a second disk.
+type CopyState int32
+
+const (
+	// The node keeps only one copy, because of message_store.copies or because it is the only member.
+	CopyState_COPY_STATE_UNSPECIFIED CopyState = 0
+	// The holder of the copy has the node's messages, and the node waits for the holder before it acknowledges a message.
+	CopyState_COPY_STATE_CURRENT CopyState = 1
+	// The holder is running and is still receiving the node's messages. Until then, some are on one disk only.
+	CopyState_COPY_STATE_CATCHING_UP CopyState = 2
+	// The holder is down or unreachable, so new messages are on one disk only.
+	CopyState_COPY_STATE_HOLDER_DOWN CopyState = 3
+)
+
+// Enum value maps for CopyState.
+var (
+	CopyState_name = map[int32]string{
+		0: "COPY_STATE_UNSPECIFIED",
+		1: "COPY_STATE_CURRENT",
+		2: "COPY_STATE_CATCHING_UP",
+		3: "COPY_STATE_HOLDER_DOWN",
+	}
+	CopyState_value = map[string]int32{
+		"COPY_STATE_UNSPECIFIED": 0,
+		"COPY_STATE_CURRENT":     1,
+		"COPY_STATE_CATCHING_UP": 2,
+		"COPY_STATE_HOLDER_DOWN": 3,
+	}
+)
+
+func (x CopyState) Enum() *CopyState {
+	p := new(CopyState)
+	*p = x
+	return p
+}
+
+func (x CopyState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CopyState) Descriptor() protoreflect.EnumDescriptor {
+	return file_mqadmin_v1_cluster_proto_enumTypes[2].Descriptor()
+}
+
+func (CopyState) Type() protoreflect.EnumType {
+	return &file_mqadmin_v1_cluster_proto_enumTypes[2]
+}
+
+func (x CopyState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CopyState.Descriptor instead.
+func (CopyState) EnumDescriptor() ([]byte, []int) {
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{2}
+}
+
 // JoinPhase is a step of a join.
 type JoinPhase int32
 
@@ -187,11 +244,11 @@ func (x JoinPhase) String() string {
 }
 
 func (JoinPhase) Descriptor() protoreflect.EnumDescriptor {
-	return file_mqadmin_v1_cluster_proto_enumTypes[2].Descriptor()
+	return file_mqadmin_v1_cluster_proto_enumTypes[3].Descriptor()
 }
 
 func (JoinPhase) Type() protoreflect.EnumType {
-	return &file_mqadmin_v1_cluster_proto_enumTypes[2]
+	return &file_mqadmin_v1_cluster_proto_enumTypes[3]
 }
 
 func (x JoinPhase) Number() protoreflect.EnumNumber {
@@ -200,7 +257,7 @@ func (x JoinPhase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JoinPhase.Descriptor instead.
 func (JoinPhase) EnumDescriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 // Risk is a consequence that the caller must accept explicitly.
@@ -237,11 +294,11 @@ func (x Risk) String() string {
 }
 
 func (Risk) Descriptor() protoreflect.EnumDescriptor {
-	return file_mqadmin_v1_cluster_proto_enumTypes[3].Descriptor()
+	return file_mqadmin_v1_cluster_proto_enumTypes[4].Descriptor()
 }
 
 func (Risk) Type() protoreflect.EnumType {
-	return &file_mqadmin_v1_cluster_proto_enumTypes[3]
+	return &file_mqadmin_v1_cluster_proto_enumTypes[4]
 }
 
 func (x Risk) Number() protoreflect.EnumNumber {
@@ -250,7 +307,7 @@ func (x Risk) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Risk.Descriptor instead.
 func (Risk) EnumDescriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 // LeavePhase is one step in taking a node out of service.
@@ -298,11 +355,11 @@ func (x LeavePhase) String() string {
 }
 
 func (LeavePhase) Descriptor() protoreflect.EnumDescriptor {
-	return file_mqadmin_v1_cluster_proto_enumTypes[4].Descriptor()
+	return file_mqadmin_v1_cluster_proto_enumTypes[5].Descriptor()
 }
 
 func (LeavePhase) Type() protoreflect.EnumType {
-	return &file_mqadmin_v1_cluster_proto_enumTypes[4]
+	return &file_mqadmin_v1_cluster_proto_enumTypes[5]
 }
 
 func (x LeavePhase) Number() protoreflect.EnumNumber {
@@ -311,7 +368,7 @@ func (x LeavePhase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LeavePhase.Descriptor instead.
 func (LeavePhase) EnumDescriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 // LeaveOutcome is the state of a node after a LeaveCluster call.
@@ -360,11 +417,11 @@ func (x LeaveOutcome) String() string {
 }
 
 func (LeaveOutcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_mqadmin_v1_cluster_proto_enumTypes[5].Descriptor()
+	return file_mqadmin_v1_cluster_proto_enumTypes[6].Descriptor()
 }
 
 func (LeaveOutcome) Type() protoreflect.EnumType {
-	return &file_mqadmin_v1_cluster_proto_enumTypes[5]
+	return &file_mqadmin_v1_cluster_proto_enumTypes[6]
 }
 
 func (x LeaveOutcome) Number() protoreflect.EnumNumber {
@@ -373,7 +430,7 @@ func (x LeaveOutcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LeaveOutcome.Descriptor instead.
 func (LeaveOutcome) EnumDescriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 // ShowClusterRequest has no arguments.
@@ -633,7 +690,12 @@ type Member struct {
 	Ready *bool `protobuf:"varint,14,opt,name=ready,proto3,oneof" json:"ready,omitempty"`
 	// Size in bytes of the messages that other nodes stored on disk for this node
 	// while it was unreachable. Only nodes that responded are counted.
-	SpooledBytes  int64 `protobuf:"varint,15,opt,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty"`
+	SpooledBytes int64 `protobuf:"varint,15,opt,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty"`
+	// Name of the node that holds the second copy of this node's queued messages. The field is empty if the node
+	// keeps only one copy.
+	CopyHolder string `protobuf:"bytes,16,opt,name=copy_holder,json=copyHolder,proto3" json:"copy_holder,omitempty"`
+	// State of that second copy.
+	CopyState     CopyState `protobuf:"varint,17,opt,name=copy_state,json=copyState,proto3,enum=mqadmin.v1.CopyState" json:"copy_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -771,6 +833,20 @@ func (x *Member) GetSpooledBytes() int64 {
 		return x.SpooledBytes
 	}
 	return 0
+}
+
+func (x *Member) GetCopyHolder() string {
+	if x != nil {
+		return x.CopyHolder
+	}
+	return ""
+}
+
+func (x *Member) GetCopyState() CopyState {
+	if x != nil {
+		return x.CopyState
+	}
+	return CopyState_COPY_STATE_UNSPECIFIED
 }
 
 // JoinClusterRequest identifies the cluster to join.
@@ -1618,7 +1694,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12%\n" +
-	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\x83\x04\n" +
+	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xda\x04\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12*\n" +
@@ -1635,7 +1711,11 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\bsessions\x18\f \x01(\x03H\x02R\bsessions\x88\x01\x01\x12\x1b\n" +
 	"\x06queued\x18\r \x01(\x03H\x03R\x06queued\x88\x01\x01\x12\x19\n" +
 	"\x05ready\x18\x0e \x01(\bH\x04R\x05ready\x88\x01\x01\x12#\n" +
-	"\rspooled_bytes\x18\x0f \x01(\x03R\fspooledBytesB\n" +
+	"\rspooled_bytes\x18\x0f \x01(\x03R\fspooledBytes\x12\x1f\n" +
+	"\vcopy_holder\x18\x10 \x01(\tR\n" +
+	"copyHolder\x124\n" +
+	"\n" +
+	"copy_state\x18\x11 \x01(\x0e2\x15.mqadmin.v1.CopyStateR\tcopyStateB\n" +
 	"\n" +
 	"\b_appliedB\x06\n" +
 	"\x04_lagB\v\n" +
@@ -1704,7 +1784,12 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x17MEMBER_ROLE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MEMBER_ROLE_LEADER\x10\x01\x12\x15\n" +
 	"\x11MEMBER_ROLE_VOTER\x10\x02\x12\x19\n" +
-	"\x15MEMBER_ROLE_NON_VOTER\x10\x03*\x9c\x01\n" +
+	"\x15MEMBER_ROLE_NON_VOTER\x10\x03*w\n" +
+	"\tCopyState\x12\x1a\n" +
+	"\x16COPY_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12COPY_STATE_CURRENT\x10\x01\x12\x1a\n" +
+	"\x16COPY_STATE_CATCHING_UP\x10\x02\x12\x1a\n" +
+	"\x16COPY_STATE_HOLDER_DOWN\x10\x03*\x9c\x01\n" +
 	"\tJoinPhase\x12\x1a\n" +
 	"\x16JOIN_PHASE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12JOIN_PHASE_CONNECT\x10\x01\x12\x14\n" +
@@ -1746,67 +1831,69 @@ func file_mqadmin_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_cluster_proto_rawDescData
 }
 
-var file_mqadmin_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_mqadmin_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
 var file_mqadmin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_mqadmin_v1_cluster_proto_goTypes = []any{
 	(PartingKind)(0),              // 0: mqadmin.v1.PartingKind
 	(MemberRole)(0),               // 1: mqadmin.v1.MemberRole
-	(JoinPhase)(0),                // 2: mqadmin.v1.JoinPhase
-	(Risk)(0),                     // 3: mqadmin.v1.Risk
-	(LeavePhase)(0),               // 4: mqadmin.v1.LeavePhase
-	(LeaveOutcome)(0),             // 5: mqadmin.v1.LeaveOutcome
-	(*ShowClusterRequest)(nil),    // 6: mqadmin.v1.ShowClusterRequest
-	(*ShowClusterResponse)(nil),   // 7: mqadmin.v1.ShowClusterResponse
-	(*PartedNode)(nil),            // 8: mqadmin.v1.PartedNode
-	(*Member)(nil),                // 9: mqadmin.v1.Member
-	(*JoinClusterRequest)(nil),    // 10: mqadmin.v1.JoinClusterRequest
-	(*JoinClusterResponse)(nil),   // 11: mqadmin.v1.JoinClusterResponse
-	(*JoinProgress)(nil),          // 12: mqadmin.v1.JoinProgress
-	(*JoinResult)(nil),            // 13: mqadmin.v1.JoinResult
-	(*LeaveClusterRequest)(nil),   // 14: mqadmin.v1.LeaveClusterRequest
-	(*LeaveClusterResponse)(nil),  // 15: mqadmin.v1.LeaveClusterResponse
-	(*LeaveProgress)(nil),         // 16: mqadmin.v1.LeaveProgress
-	(*LeaveResult)(nil),           // 17: mqadmin.v1.LeaveResult
-	(*PlanRecoveryRequest)(nil),   // 18: mqadmin.v1.PlanRecoveryRequest
-	(*PlanRecoveryResponse)(nil),  // 19: mqadmin.v1.PlanRecoveryResponse
-	(*LostMember)(nil),            // 20: mqadmin.v1.LostMember
-	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
-	(*Effect)(nil),                // 22: mqadmin.v1.Effect
-	(*durationpb.Duration)(nil),   // 23: google.protobuf.Duration
+	(CopyState)(0),                // 2: mqadmin.v1.CopyState
+	(JoinPhase)(0),                // 3: mqadmin.v1.JoinPhase
+	(Risk)(0),                     // 4: mqadmin.v1.Risk
+	(LeavePhase)(0),               // 5: mqadmin.v1.LeavePhase
+	(LeaveOutcome)(0),             // 6: mqadmin.v1.LeaveOutcome
+	(*ShowClusterRequest)(nil),    // 7: mqadmin.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),   // 8: mqadmin.v1.ShowClusterResponse
+	(*PartedNode)(nil),            // 9: mqadmin.v1.PartedNode
+	(*Member)(nil),                // 10: mqadmin.v1.Member
+	(*JoinClusterRequest)(nil),    // 11: mqadmin.v1.JoinClusterRequest
+	(*JoinClusterResponse)(nil),   // 12: mqadmin.v1.JoinClusterResponse
+	(*JoinProgress)(nil),          // 13: mqadmin.v1.JoinProgress
+	(*JoinResult)(nil),            // 14: mqadmin.v1.JoinResult
+	(*LeaveClusterRequest)(nil),   // 15: mqadmin.v1.LeaveClusterRequest
+	(*LeaveClusterResponse)(nil),  // 16: mqadmin.v1.LeaveClusterResponse
+	(*LeaveProgress)(nil),         // 17: mqadmin.v1.LeaveProgress
+	(*LeaveResult)(nil),           // 18: mqadmin.v1.LeaveResult
+	(*PlanRecoveryRequest)(nil),   // 19: mqadmin.v1.PlanRecoveryRequest
+	(*PlanRecoveryResponse)(nil),  // 20: mqadmin.v1.PlanRecoveryResponse
+	(*LostMember)(nil),            // 21: mqadmin.v1.LostMember
+	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
+	(*Effect)(nil),                // 23: mqadmin.v1.Effect
+	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
 }
 var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
-	9,  // 0: mqadmin.v1.ShowClusterResponse.members:type_name -> mqadmin.v1.Member
-	8,  // 1: mqadmin.v1.ShowClusterResponse.parted:type_name -> mqadmin.v1.PartedNode
+	10, // 0: mqadmin.v1.ShowClusterResponse.members:type_name -> mqadmin.v1.Member
+	9,  // 1: mqadmin.v1.ShowClusterResponse.parted:type_name -> mqadmin.v1.PartedNode
 	0,  // 2: mqadmin.v1.PartedNode.kind:type_name -> mqadmin.v1.PartingKind
 	1,  // 3: mqadmin.v1.Member.role:type_name -> mqadmin.v1.MemberRole
-	21, // 4: mqadmin.v1.Member.since:type_name -> google.protobuf.Timestamp
-	12, // 5: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
-	13, // 6: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
-	2,  // 7: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
-	22, // 8: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
-	23, // 9: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
-	23, // 10: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
-	3,  // 11: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
-	16, // 12: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	17, // 13: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
-	4,  // 14: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
-	5,  // 15: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
-	22, // 16: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
-	20, // 17: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
-	21, // 18: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
-	6,  // 19: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
-	10, // 20: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
-	14, // 21: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
-	18, // 22: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
-	7,  // 23: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
-	11, // 24: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
-	15, // 25: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
-	19, // 26: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
-	23, // [23:27] is the sub-list for method output_type
-	19, // [19:23] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	22, // 4: mqadmin.v1.Member.since:type_name -> google.protobuf.Timestamp
+	2,  // 5: mqadmin.v1.Member.copy_state:type_name -> mqadmin.v1.CopyState
+	13, // 6: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
+	14, // 7: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
+	3,  // 8: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
+	23, // 9: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
+	24, // 10: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
+	24, // 11: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
+	4,  // 12: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
+	17, // 13: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	18, // 14: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
+	5,  // 15: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
+	6,  // 16: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
+	23, // 17: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
+	21, // 18: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
+	22, // 19: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
+	7,  // 20: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
+	11, // 21: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
+	15, // 22: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
+	19, // 23: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
+	8,  // 24: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
+	12, // 25: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
+	16, // 26: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
+	20, // 27: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
+	24, // [24:28] is the sub-list for method output_type
+	20, // [20:24] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_cluster_proto_init() }
@@ -1830,7 +1917,7 @@ func file_mqadmin_v1_cluster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_cluster_proto_rawDesc), len(file_mqadmin_v1_cluster_proto_rawDesc)),
-			NumEnums:      6,
+			NumEnums:      7,
 			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -25,6 +25,8 @@ const (
 	deleted
 	// ended: the client ended the session on the source before it connected to the owner.
 	ended
+	// copied: the source is unreachable, and its messages were fetched from its replica. No answer has this state.
+	copied
 )
 
 // isDrained reports whether the source has handed over all messages that have arrived there.

@@ -19,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Queues are the queues of this node. Implemented by queue.Manager.
@@ -57,12 +58,14 @@ type Importer interface {
 	EndImport(id message.SessionID)
 }
 
-// Exporter hands over the queue of a session that has another owner. Both methods call isTheirs under
+// Exporter hands over the queue of a session that has another owner. All methods call isTheirs under
 // the lock of the queue; if it returns false, they change nothing.
 type Exporter interface {
 	// HandOverPart deletes the messages before the sequence number confirmed, and returns the next
 	// part. If isTheirs returns false, the error is queue.ErrNotOwner.
 	HandOverPart(ctx context.Context, id message.SessionID, confirmed uint64, limit int, isTheirs func() bool) (queue.Part, error)
+	// DeleteCopied deletes the messages that were queued up to a position.
+	DeleteCopied(ctx context.Context, id message.SessionID, upTo msgstore.Position, isTheirs func() bool) error
 	// DeleteDrained deletes a queue that was handed over completely; false if it is not empty.
 	DeleteDrained(id message.SessionID, isTheirs func() bool) bool
 }
@@ -79,6 +82,9 @@ type Metadata interface {
 	WaitVisible(ctx context.Context, index uint64) error
 	// RemoveSource removes a source from a session.
 	RemoveSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error)
+	Replica(node message.NodeID) (state.Replica, bool)
+	// CopySource records that the messages of a source were fetched from its replica.
+	CopySource(ctx context.Context, id message.SessionID, stay message.Epoch, q state.CopiedQueue) error
 	// SetHalf records which half of the packet identifiers the owner uses, and whether the client was
 	// told to discard its messages in flight.
 	SetHalf(ctx context.Context, id message.SessionID, e message.Epoch, upper, forgotten bool) (index uint64, err error)
@@ -90,6 +96,9 @@ type Config struct {
 	Queues   Queues
 	Metadata Metadata
 	Streams  Streams
+	StandIns StandIns
+	// Store is the id of the message store of Queues.
+	Store msgstore.StoreID
 	// IsUp reports whether calls to a member can succeed, which Client makes.
 	IsUp   func(message.NodeID) bool
 	Client func(message.NodeID) clusterpb.ClusterServiceClient

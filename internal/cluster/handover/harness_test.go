@@ -318,3 +318,10 @@ func (n *node) state() transferState {
 	}
 	return complete
 }
+
+// Replica reports that no node has one. Package simulation tests moves from replicas.
+func (*world) Replica(message.NodeID) (state.Replica, bool) { return state.Replica{}, false }
+
+func (*world) CopySource(context.Context, message.SessionID, message.Epoch, state.CopiedQueue) error {
+	return errors.ErrUnsupported
+}

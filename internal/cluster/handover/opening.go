@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // This file opens the queues of sessions that have moved to this node. Open does so for a client that is
@@ -216,6 +217,7 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	o.Importing, o.Returning = len(reg.Sources) > 0, reg.Previous != 0 && reg.Previous != r.cfg.Self
 	o.Durable = o.Durable || o.Importing // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
+	o.Copied = msgstore.Position(listCopied(&reg.Session)[uint64(r.cfg.Store)])
 	q, err := r.cfg.Queues.Open(o)
 	if err != nil || !o.Importing || reg.Previous == r.cfg.Self {
 		return q, err

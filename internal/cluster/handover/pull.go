@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -20,12 +21,7 @@ import (
 // it has deleted its queue. It returns the last state of the source. onAnswer is called for each answer;
 // drained reports that the source has no further messages.
 func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.Source, onAnswer func(drained bool)) (sourceState, error) {
-	stay := lastStay(s, src.Node)
-	importPart := queue.ImportPart{
-		Source: stay.Node, Epoch: stay.Epoch, Since: s.Since, SeveralSources: len(s.Sources) > 1,
-		Inbound: stay == s.Sources[len(s.Sources)-1] && stay.Node == s.Previous,
-		Earlier: slices.Index(s.Sources, stay) < slices.Index(s.Sources, lastStay(s, r.cfg.Self)),
-	}
+	stay, importPart := r.describePull(s, src.Node)
 	next, err := r.cfg.Queues.ImportProgress(s.ID, importPart)
 	if err != nil {
 		return sending, err
@@ -51,20 +47,53 @@ func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.So
 			return receiving, nil
 		case deleted:
 			return deleted, r.removeSource(ctx, s, src)
-		case spooled, ended:
+		case spooled, ended, copied:
 			return a.state, nil
 		}
-		importPart.From, importPart.Next, importPart.First = next, max(a.part.Next, 1), next == began // a part may consist of inbound identifiers only
-		// The client may be told meanwhile to discard its messages in flight.
-		if now, ok := r.cfg.Metadata.Session(s.ID); ok {
-			importPart.SendAsNew = now.HasForgotten(stay)
-		}
-		if err := r.cfg.Queues.Import(ctx, s.ID, a.part, importPart); err != nil {
-			r.openIfExpected(s.ID)
+		importPart.First = next == began
+		if err := r.importPart(ctx, s, stay, a.part, &importPart, next); err != nil {
 			return sending, err
 		}
-		r.moved.Add(len(a.part.Entries))
 		next = importPart.Next
+	}
+}
+
+// describePull returns the last stay of a session on a source, and the description of a pull from there.
+func (r *Receiver) describePull(s *state.Session, node message.NodeID) (state.Source, queue.ImportPart) {
+	stay := lastStay(s, node)
+	return stay, queue.ImportPart{
+		Source: stay.Node, Epoch: stay.Epoch, Since: s.Since, SeveralSources: len(s.Sources) > 1,
+		Inbound: stay == s.Sources[len(s.Sources)-1] && stay.Node == s.Previous && !stay.Copied,
+		Earlier: slices.Index(s.Sources, stay) < slices.Index(s.Sources, lastStay(s, r.cfg.Self)),
+	}
+}
+
+// reimportPause is the time after a failed import until the queue is opened again.
+const reimportPause = 250 * time.Millisecond
+
+// importPart stores the part that begins at the sequence number from, and advances pull.
+func (r *Receiver) importPart(ctx context.Context, s *state.Session, stay state.Source, part queue.Part, pull *queue.ImportPart, from uint64) error {
+	pull.From, pull.Next = from, max(part.Next, 1) // a part may consist of inbound identifiers only
+	// The client may be told meanwhile to discard its messages in flight.
+	if now, ok := r.cfg.Metadata.Session(s.ID); ok {
+		pull.SendAsNew = now.HasForgotten(stay)
+	}
+	if err := r.cfg.Queues.Import(ctx, s.ID, part, *pull); err != nil {
+		r.cfg.Go(func() { // opening starts another transfer, which fails as well while the store refuses messages
+			if cadence.Pause(r.ctx, reimportPause) {
+				r.openIfExpected(s.ID)
+			}
+		})
+		return err
+	}
+	r.moved.Add(len(part.Entries))
+	return nil
+}
+
+func (r *Receiver) newRequest(s *state.Session, confirmed uint64) *clusterpb.PullRequest {
+	return &clusterpb.PullRequest{
+		Session: &clusterpb.SessionID{Mountpoint: s.ID.Mountpoint, ClientId: s.ID.ClientID},
+		Epoch:   s.Epoch.Index, Confirmed: confirmed, Limit: uint32(r.cfg.PartSize), Copied: listCopied(s),
 	}
 }
 
@@ -72,13 +101,10 @@ func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.So
 // the source. It calls again if the connection had failed unnoticed.
 func (r *Receiver) requestPart(ctx context.Context, s *state.Session, node message.NodeID, confirmed uint64) (answer, error) {
 	if node == r.cfg.Self { // the session has returned to this node, which still has the queue
-		result, absent := r.cfg.awaitMarks(ctx, ownedUntil(s, node))
+		result, absent := r.cfg.awaitMarks(ctx, OwnedUntil(s, node))
 		return answer{state: result, absent: absent}, ctx.Err()
 	}
-	req := &clusterpb.PullRequest{
-		Session: &clusterpb.SessionID{Mountpoint: s.ID.Mountpoint, ClientId: s.ID.ClientID},
-		Epoch:   s.Epoch.Index, Confirmed: confirmed, Limit: uint32(r.cfg.PartSize),
-	}
+	req := r.newRequest(s, confirmed)
 	resp, err := r.cfg.Client(node).Pull(ctx, req)
 	if status.Code(err) == codes.Unavailable && r.cfg.isReachable(node) {
 		resp, err = r.cfg.Client(node).Pull(ctx, req)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -27,7 +29,9 @@ type Receiver struct {
 	transfers     map[message.SessionID]*transfer
 	nodeBack      latch.Broadcast // woken by Retry
 
-	moved, failures, forgotten *metrics.Counter
+	copyPulls *semaphore.Weighted // see maxCopyPulls
+
+	moved, failures, forgotten, copied, uncertain *metrics.Counter
 }
 
 // NewReceiver returns a Receiver that works until ctx ends.
@@ -43,6 +47,11 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 			"although its session exists. "+
 			"This happens when two nodes that previously held the session both fail to hand over the session's in-flight messages."),
 	}
+	r.copyPulls = semaphore.NewWeighted(maxCopyPulls)
+	r.copied = cfg.Metrics.Counter("cluster_messages_from_copy", "Queued messages that this node fetched from the second copy of a "+
+		"node that was down.")
+	r.uncertain = cfg.Metrics.Counter("cluster_messages_from_copy_uncertain", "Queued messages that this node fetched from a second copy "+
+		"that may have been outdated. The client may have received each of them before, also at QoS 2.")
 	r.opened = sync.NewCond(&r.mu)
 	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions on this node that may still have queued messages on another node. "+
 		"Such messages are delayed while the node that holds them is not responding or is waiting for a third node.", r.countIncomplete)
@@ -94,7 +103,7 @@ func (r *Receiver) FetchFrom(node message.NodeID) {
 	}
 }
 
-// Retry has all incomplete transfers ask their missing sources again, because a node is reachable again.
+// Retry has all incomplete transfers ask their missing sources again, because a link has gone up or down.
 func (r *Receiver) Retry() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

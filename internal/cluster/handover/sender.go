@@ -14,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Sender hands over the queues of sessions that this node owned before. Its methods may be called from
@@ -23,7 +24,8 @@ type Sender struct{ cfg Config }
 // NewSender returns a Sender.
 func NewSender(cfg Config) *Sender { return &Sender{cfg} }
 
-func sessionID(req *clusterpb.PullRequest) message.SessionID {
+// SessionOf returns the session of a request.
+func SessionOf(req *clusterpb.PullRequest) message.SessionID {
 	return message.SessionID{Mountpoint: req.GetSession().GetMountpoint(), ClientID: req.GetSession().GetClientId()}
 }
 
@@ -31,13 +33,13 @@ func sessionID(req *clusterpb.PullRequest) message.SessionID {
 // confirmed, and returns the next part. It waits until this node has applied the owner's registration,
 // because messages are delivered here until then.
 func (s *Sender) HandOver(ctx context.Context, owner message.NodeID, req *clusterpb.PullRequest) (*clusterpb.PullResponse, error) {
-	id := sessionID(req)
-	if err := s.awaitRegistration(ctx, req.GetEpoch()); err != nil {
-		return nil, status.Errorf(codes.Unavailable, "this node has not yet learned that the session moved to another node: %v", err)
+	id := SessionOf(req)
+	if err := AwaitRegistration(ctx, s.cfg.Metadata, req.GetEpoch()); err != nil {
+		return nil, err
 	}
-	session, ok := s.cfg.Metadata.Session(id)
-	if !ok || session.Owner != owner {
-		return nil, status.Errorf(codes.FailedPrecondition, "node %s does not own the session", s.cfg.NameOf(owner))
+	session, err := s.findSession(id, owner)
+	if err != nil {
+		return nil, err
 	}
 	if err := s.cfg.Ending.Await(ctx, id); err != nil {
 		return nil, err
@@ -45,7 +47,7 @@ func (s *Sender) HandOver(ctx context.Context, owner message.NodeID, req *cluste
 	if slices.ContainsFunc(session.Sources, func(src state.Source) bool { return src.Node == s.cfg.Self && s.cfg.Ending.wasLate(id, src.Epoch) }) {
 		return encodeAnswer(answer{state: ended}, req), nil
 	}
-	a, err := s.nextAnswer(ctx, req, ownedUntil(session, s.cfg.Self), s.isCurrent(session))
+	a, err := s.nextAnswer(ctx, req, OwnedUntil(session, s.cfg.Self), s.isCurrent(session))
 	switch {
 	case errors.Is(err, queue.ErrNotOwner):
 		return nil, status.Errorf(codes.FailedPrecondition, "node %s does not own the session any more", s.cfg.NameOf(owner))
@@ -53,6 +55,29 @@ func (s *Sender) HandOver(ctx context.Context, owner message.NodeID, req *cluste
 		return nil, err
 	}
 	return encodeAnswer(a, req), nil
+}
+
+// HandOverCopy is HandOver for a stand-in, which has applied the registration and has all messages already. The
+// queue stays, because the owner may ask again.
+func (s *Sender) HandOverCopy(ctx context.Context, owner message.NodeID, req *clusterpb.PullRequest) (*clusterpb.PullResponse, error) {
+	session, err := s.findSession(SessionOf(req), owner)
+	if err != nil {
+		return nil, err
+	}
+	part, err := s.takePart(ctx, req, s.isCurrent(session))
+	if err != nil {
+		return nil, err
+	}
+	return encodeAnswer(answer{part: part}, req), nil
+}
+
+// findSession returns a session if it has the given owner.
+func (s *Sender) findSession(id message.SessionID, owner message.NodeID) (*state.Session, error) {
+	session, ok := s.cfg.Metadata.Session(id)
+	if !ok || session.Owner != owner {
+		return nil, status.Errorf(codes.FailedPrecondition, "node %s does not own the session", s.cfg.NameOf(owner))
+	}
+	return session, nil
 }
 
 // isCurrent returns a test that is true until the session has another registration.
@@ -79,7 +104,7 @@ func (s *Sender) nextAnswer(ctx context.Context, req *clusterpb.PullRequest, unt
 	if part, err = s.takePart(ctx, req, isTheirs); err != nil || !isDrained(part) {
 		return answer{state: sending, part: part}, err
 	}
-	if result == deleted && !s.cfg.Queues.DeleteDrained(sessionID(req), isTheirs) {
+	if result == deleted && !s.cfg.Queues.DeleteDrained(SessionOf(req), isTheirs) {
 		result = receiving // messages have arrived since the queue was read
 	}
 	return answer{state: result, part: part, absent: absent}, nil
@@ -89,7 +114,7 @@ func (s *Sender) nextAnswer(ctx context.Context, req *clusterpb.PullRequest, unt
 // the owner of the session, and no further messages can reach this node. isGivenUp reports whether that
 // is still so.
 func (s *Sender) HandOverGivenUp(ctx context.Context, req *clusterpb.PullRequest, isGivenUp func() bool) (*clusterpb.PullResponse, error) {
-	if err := s.cfg.Ending.Await(ctx, sessionID(req)); err != nil {
+	if err := s.cfg.Ending.Await(ctx, SessionOf(req)); err != nil {
 		return nil, err
 	}
 	a, err := s.nextAnswer(ctx, req, 0, isGivenUp)
@@ -103,15 +128,18 @@ func (s *Sender) HandOverGivenUp(ctx context.Context, req *clusterpb.PullRequest
 // depend on the time that a client waits for the source, which may be 0.
 const applyTimeout = 5 * time.Second
 
-// awaitRegistration waits until this node has applied a registration.
-func (s *Sender) awaitRegistration(ctx context.Context, epoch uint64) error {
+// AwaitRegistration waits until this node has applied the registration with the epoch of a request.
+func AwaitRegistration(ctx context.Context, m Metadata, epoch uint64) error {
 	const overlay = 1 << 63 // set in epochs assigned without quorum, which are no Raft indexes
 	if epoch&overlay != 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	return s.cfg.Metadata.WaitApplied(ctx, epoch)
+	if err := m.WaitApplied(ctx, epoch); err != nil {
+		return status.Errorf(codes.Unavailable, "this node has not yet learned that the session moved to another node: %v", err)
+	}
+	return nil
 }
 
 // replacePause is the time between two looks at a queue that this node was opening when its session moved on.
@@ -120,9 +148,9 @@ const replacePause = 10 * time.Millisecond
 // takePart deletes the messages that the owner has confirmed and returns the next part, an empty one if
 // this node has no queue.
 func (s *Sender) takePart(ctx context.Context, req *clusterpb.PullRequest, isTheirs func() bool) (queue.Part, error) {
-	part, err := s.cfg.Queues.HandOverPart(ctx, sessionID(req), req.GetConfirmed(), int(req.GetLimit()), isTheirs)
+	part, err := s.readQueue(ctx, req, isTheirs)
 	for errors.Is(err, queue.ErrReplacing) && isTheirs() && cadence.Sleep(ctx, replacePause) {
-		part, err = s.cfg.Queues.HandOverPart(ctx, sessionID(req), req.GetConfirmed(), int(req.GetLimit()), isTheirs)
+		part, err = s.readQueue(ctx, req, isTheirs)
 	}
 	switch {
 	case !errors.Is(err, queue.ErrNoSession):
@@ -133,14 +161,24 @@ func (s *Sender) takePart(ctx context.Context, req *clusterpb.PullRequest, isThe
 	return queue.Part{Next: req.GetConfirmed()}, nil
 }
 
+// readQueue is HandOverPart, without the messages that the session has received from the replica of this store.
+func (s *Sender) readQueue(ctx context.Context, req *clusterpb.PullRequest, isTheirs func() bool) (queue.Part, error) {
+	if upTo := req.GetCopied()[uint64(s.cfg.Store)]; upTo > 0 && req.GetConfirmed() == 0 {
+		if err := s.cfg.Queues.DeleteCopied(ctx, SessionOf(req), msgstore.Position(upTo), isTheirs); err != nil {
+			return queue.Part{}, err
+		}
+	}
+	return s.cfg.Queues.HandOverPart(ctx, SessionOf(req), req.GetConfirmed(), int(req.GetLimit()), isTheirs)
+}
+
 // isDrained reports whether the queue had nothing left to hand over.
 func isDrained(p queue.Part) bool {
 	return len(p.Entries) == 0 && len(p.Inbound) == 0 && len(p.DedupKeys) == 0 && !p.More
 }
 
-// ownedUntil returns the index at which a node ceased to own the session, for its latest stay that is
+// OwnedUntil returns the index at which a node ceased to own the session, for its latest stay that is
 // still a source.
-func ownedUntil(s *state.Session, node message.NodeID) (until uint64) {
+func OwnedUntil(s *state.Session, node message.NodeID) (until uint64) {
 	for _, src := range s.Sources {
 		if src.Node == node {
 			until = max(until, src.Until)

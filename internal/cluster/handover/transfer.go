@@ -22,6 +22,8 @@ const (
 	// incomplete: a source did not answer, or may still get messages. It is asked again after a pause, or
 	// when a node is reachable again. The client is served.
 	incomplete
+	// awaitingReturn is like incomplete, but all sources that are left were fetched from their replicas.
+	awaitingReturn
 )
 
 // transfer fetches the messages of one session from all its sources, for one registration of the
@@ -51,6 +53,8 @@ type firstAnswers struct {
 	ended   bool             // the client had ended the session on its former node
 	// onlyRemoved: all sources that are left were removed from the cluster.
 	onlyRemoved bool
+	// onlyCopied: all sources that are left were fetched from their replicas.
+	onlyCopied bool
 }
 
 // The pause before failed sources are asked again. It doubles each time, and ends early when a node
@@ -129,7 +133,7 @@ func (t *transfer) run(ctx context.Context) {
 		if complete || answers.onlyRemoved && t.endUnlessWoken(nodeBack) {
 			return
 		}
-		t.becomeIncomplete()
+		t.becomeIncomplete(answers)
 		select {
 		case <-time.After(pause):
 		case <-nodeBack: // the node may not be the missing source
@@ -189,10 +193,12 @@ func (r *Receiver) nextRetry() <-chan struct{} {
 }
 
 // becomeIncomplete follows each attempt after which a source is left. The state lasts during further attempts.
-func (t *transfer) becomeIncomplete() {
+func (t *transfer) becomeIncomplete(a firstAnswers) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
-	t.state = incomplete
+	if t.state = incomplete; a.onlyCopied {
+		t.state = awaitingReturn
+	}
 }
 
 // reportAsked sends the first answers to the registration that waits for them. It does not block, and
@@ -207,13 +213,17 @@ func (t *transfer) reportAsked(a firstAnswers) {
 // askSources asks each source once, and delivers the messages that no other node can deliver. complete
 // reports that each source has deleted its queue, so that nothing is left to fetch.
 func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool) (a firstAnswers, complete bool) {
-	complete, a.onlyRemoved = true, true
+	complete, a.onlyRemoved, a.onlyCopied = true, true, true
 	for i, src := range s.Sources {
 		t.beginRequest(src.Node)
 		last, err := t.askSource(ctx, s, src, first && i < len(s.Sources)-1)
-		isDone := err == nil && last == deleted
-		complete, a.onlyRemoved = complete && isDone, a.onlyRemoved && (isDone || errors.Is(err, errSourceRemoved))
+		isDone, isRemoved := err == nil && last == deleted, errors.Is(err, errSourceRemoved) || last == copied && !t.r.isMember(src.Node) && !t.r.cfg.HasAddress(src.Node)
+		complete, a.onlyRemoved = complete && isDone, a.onlyRemoved && (isDone || isRemoved)
+		a.onlyCopied = a.onlyCopied && (isDone || last == copied)
 		a.ended = a.ended || last == ended
+		if last == copied && !t.r.isCopiedExactly(t.id, src.Node) { // the client may know packet identifiers that the replica lacked
+			a.missing = append(a.missing, src.Node)
+		}
 		if err != nil && src.Node != t.r.cfg.Self {
 			a.missing = append(a.missing, src.Node)
 			t.r.failures.Inc()
@@ -226,7 +236,7 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 	if err := t.r.deliverWithheld(t.id, a.missing); err != nil {
 		t.r.cfg.Logger.Error("could not store messages handed over by another node; "+
 			"the transfer waits until the messages can be stored", "client", t.id.String(), "error", err)
-		complete, a.onlyRemoved = false, false
+		complete, a.onlyRemoved, a.onlyCopied = false, false, false
 	}
 	return a, complete
 }
@@ -240,27 +250,39 @@ var (
 // askSource fetches the messages of one source. With hasFurther, a source that does not answer only gets a
 // third of Config.Timeout, because the client waits and further sources have to be asked.
 func (t *transfer) askSource(ctx context.Context, s *state.Session, src state.Source, hasFurther bool) (sourceState, error) {
-	switch m, isMember := t.r.cfg.Metadata.Member(src.Node); {
-	case t.r.cfg.isReachable(src.Node):
-	case !isMember && !t.r.cfg.HasAddress(src.Node):
-		return sending, errSourceRemoved
-	case isMember && !m.Up:
-		return sending, errSourceDown
-	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	answered := func() bool { return true }
 	if hasFurther {
 		answered = time.AfterFunc(t.r.cfg.Timeout()/3, stop).Stop
 	}
-	return t.r.pullQueue(ctx, s, src, func(drained bool) {
+	defer answered()
+	onAnswer := func(drained bool) {
 		if src.Node != t.r.cfg.Self {
 			answered()
 		}
 		if drained {
 			t.markDrained(src.Node)
 		}
-	})
+	}
+	if t.r.cfg.isReachable(src.Node) {
+		if last, err := t.r.pullWhileUp(ctx, s, src, onAnswer); err == nil || t.r.cfg.isReachable(src.Node) || !t.r.hasReplica(src.Node) {
+			return last, err
+		}
+	}
+	switch err := t.r.askReplica(ctx, s.ID, src.Node, onAnswer); {
+	case err == nil:
+		return copied, nil
+	case !errors.Is(err, errNoReplica):
+		return sending, err
+	}
+	switch m, isMember := t.r.cfg.Metadata.Member(src.Node); {
+	case !isMember && !t.r.cfg.HasAddress(src.Node):
+		return sending, errSourceRemoved
+	case isMember && !m.Up:
+		return sending, errSourceDown
+	}
+	return t.r.pullQueue(ctx, s, src, onAnswer)
 }
 
 // markDrained records that a source has handed over all its messages.
@@ -278,7 +300,8 @@ func (t *transfer) undrained(s *state.Session) (missing []message.NodeID) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	for _, src := range s.Sources {
-		if src.Node != t.r.cfg.Self && !slices.Contains(t.drained, src.Node) {
+		q, _ := s.CopiedFrom(src.Node)
+		if src.Node != t.r.cfg.Self && !slices.Contains(t.drained, src.Node) && !(src.Copied && q.Exact) {
 			missing = append(missing, src.Node)
 		}
 	}
@@ -289,7 +312,7 @@ func (t *transfer) undrained(s *state.Session) (missing []message.NodeID) {
 // none while a member is missing, which may have delivered them to the client.
 func (r *Receiver) deliverWithheld(id message.SessionID, missing []message.NodeID) error {
 	s, ok := r.cfg.Metadata.Session(id)
-	if !ok || slices.ContainsFunc(missing, r.isMember) {
+	if !ok || slices.ContainsFunc(missing, func(node message.NodeID) bool { return r.isMember(node) && (!s.HasSource(node) || s.AwaitsNode(node)) }) {
 		return nil
 	}
 	return r.cfg.Queues.DeliverWithheld(id, r.isSourceRemoved(s))
@@ -302,11 +325,12 @@ func (r *Receiver) isMember(node message.NodeID) bool {
 
 // isSourceRemoved returns a test for former owners of a session: true if no other node will pull from the
 // owner. For node 0 the test covers all owners. Former members may never return, and a node that leaves
-// cannot wait, so in both cases the source counts as removed; a message may then be delivered twice.
+// cannot wait, so in both cases the source counts as removed; a message may then be delivered twice. A node that
+// was fetched from its replica deletes those messages when it returns.
 func (r *Receiver) isSourceRemoved(s *state.Session) func(message.NodeID, message.Epoch) bool {
 	return func(node message.NodeID, epoch message.Epoch) bool {
 		return r.leaving.Load() || !slices.ContainsFunc(s.Sources, func(src state.Source) bool {
-			return (node == 0 || src.Node == node && src.Epoch == epoch) && r.isMember(src.Node)
+			return (node == 0 || src.Node == node && src.Epoch == epoch) && !src.Copied && r.isMember(src.Node)
 		})
 	}
 }

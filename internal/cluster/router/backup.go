@@ -5,7 +5,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // ListSpooled returns the deliveries that a frame in the spool for a node stands for, according to a view of the metadata.
@@ -27,13 +26,7 @@ func (r *Router) ListSpooled(v *state.View, node message.NodeID, frame peer.Fram
 			if s, ok := v.Session(id); !ok || !s.Durable || hasBegunAfter(s, to) {
 				continue
 			}
-			var found scratch
-			for _, sub := range v.Subscriptions(id) {
-				if !isShared(sub.Filter) && topic.Match(sub.Filter, m.Topic) {
-					found.addUnlessOwn(m, id, subOptionsOf(sub, nil))
-				}
-			}
-			for _, h := range found.hits { // at most one
+			for _, h := range matchSubscriptions(id, v.Subscriptions(id), m) { // at most one
 				deliveries[id] = newDelivery(m, &h.sub, h.ids)
 			}
 		}

@@ -31,7 +31,7 @@ func (r *Router) sendViaFormerOwners(id message.SessionID, d queue.Delivery, don
 		Applied: s.Since, Repeated: true, Relayed: true, Message: d.Message, Session: id, QoS: d.QoS, SubscriptionIDs: d.SubscriptionIDs,
 	}
 	if s.Owner == r.cfg.Self {
-		former := listFormerOwners(s)
+		former := r.listFormerOwners(s)
 		if len(former) == 0 {
 			return false
 		}
@@ -62,25 +62,13 @@ func mayAnswerLater(code peer.Code, err error) bool {
 	return err == nil && code == peer.CodeError || errors.Is(err, peer.ErrBufferFull) || errors.Is(err, peer.ErrNotSpooled)
 }
 
-// listFormerOwners lists the other nodes that are sources of a session, each once, the most recent
-// owner last.
-func listFormerOwners(s *state.Session) (nodes []message.NodeID) {
-	for i, src := range s.Sources {
-		again := slices.ContainsFunc(s.Sources[i+1:], func(o state.Source) bool { return o.Node == src.Node })
-		if !again && src.Node != s.Owner {
-			nodes = append(nodes, src.Node)
-		}
-	}
-	return nodes
-}
-
 // nextFormerOwner returns the former owner that has to check a QoS 2 message after this node. It
 // returns false if this node is the last one or has a record of the delivery.
 func (r *Router) nextFormerOwner(s *state.Session, f *peer.Direct) (message.NodeID, bool) {
 	if f.Group != "" || f.QoS < 2 || f.Message.QoS < 2 {
 		return 0, false
 	}
-	former := listFormerOwners(s)
+	former := r.listFormerOwners(s)
 	i := slices.Index(former, r.cfg.Self)
 	if i < 0 || i+1 == len(former) || r.cfg.Queues.HasReceived(f.Session, f.Message.ID) {
 		return 0, false

@@ -84,8 +84,13 @@ func (r *Router) sendToRecipient(to peer.Recipient, m *message.Message, isRepeat
 
 // matchSession returns one hit if a durable session receives m, and none otherwise.
 func (r *Router) matchSession(id message.SessionID, m *message.Message) []hit {
+	return matchSubscriptions(id, r.cfg.Subscriptions.Subscriptions(id), m)
+}
+
+// matchSubscriptions is matchSession for the given subscriptions of the session.
+func matchSubscriptions(id message.SessionID, subs []message.Subscription, m *message.Message) []hit {
 	var s scratch
-	for _, sub := range r.cfg.Subscriptions.Subscriptions(id) {
+	for _, sub := range subs {
 		if !isShared(sub.Filter) && topic.Match(sub.Filter, m.Topic) {
 			s.addUnlessOwn(m, id, subOptionsOf(sub, nil))
 		}

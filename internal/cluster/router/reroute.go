@@ -139,7 +139,7 @@ func (r *Router) discardIfEnded(node message.NodeID, f *peer.Publish) bool {
 	for _, to := range f.Recipients {
 		r.recordLoss(loss.SessionEnded, idOf(to), m)
 	}
-	if len(f.Recipients) == 0 { // one loss, because the number of former receivers is unknown
+	if len(f.Recipients) == 0 && !f.Narrowed { // one loss, because the number of former receivers is unknown
 		r.recordLoss(loss.SessionEnded, message.SessionID{}, m)
 	}
 	return true

@@ -1,0 +1,71 @@
+package broker
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
+	"github.com/mqadmin/mqadmin/internal/cluster/standin"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// replicasDir is the subdirectory of message_store.directory with the replicas of other nodes.
+const replicasDir = "replicas"
+
+// openReplicas creates the parts that copy this node's message store, and that hold the copies of other nodes.
+func (b *Broker) openReplicas() (err error) {
+	cfg := replica.Config{
+		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: filepath.Join(b.cfg.String("message_store.directory"), replicasDir),
+		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings,
+		OnOutdated: func(holder string) { b.fail(b.outdatedStoreError(holder)) },
+		Metrics:    b.metrics, Logger: b.log.With("part", "replica"),
+	}
+	if b.holder, err = replica.NewHolder(cfg); err != nil {
+		return err
+	}
+	b.replica = replica.NewOwner(cfg)
+	return nil
+}
+
+func (b *Broker) openStandIns() {
+	b.standIns = standin.New(standin.Config{
+		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Router: b.router, Store: b.store, Spool: b.spool,
+		Dedup: b.dedupLimits(), Losses: b.losses, Logger: b.log.With("part", "replica"),
+	})
+}
+
+func (b *Broker) dedupLimits() queue.DedupLimits {
+	return queue.DedupLimits{Messages: b.cfg.Int("max_remembered_messages"), Nodes: b.cfg.Int("max_remembered_nodes")}
+}
+
+func (b *Broker) replicaSettings() replica.Settings {
+	cfg, session := b.live.Config(), b.settings.load()
+	s := replica.Settings{
+		Refuses: cfg.Enum("message_store.without_copy") == "refuse", ServesAlone: session.AllowRegister || session.AllowPublish,
+		Timeout: cfg.Duration("message_store.copy_timeout"), ReplaceAfter: cfg.Duration("message_store.new_copy_after"),
+		Rate: cfg.Bytes("message_store.copy_rate"), MaxLogBytes: cfg.Bytes("message_store.max_copy_log"),
+	}
+	switch copies := cfg.Enum("message_store.copies"); {
+	case copies == "1" || b.cfg.Enum("message_store.sync") != "always": // after a power failure the store would be older than its copy
+		s.Copies = 1
+	case copies == "2":
+		s.Copies = 2
+	}
+	return s
+}
+
+func (b *Broker) outdatedStoreError(holder string) error {
+	return fmt.Errorf("the message store in %s is empty or an old copy: node %s has messages of this node that the store lacks. "+
+		"To recover them, run \"mqadmin cluster remove node=%s\" on another node, or force a recovery there if it has no majority. "+
+		"Then delete %s, start this node, and join it to the cluster again",
+		b.cfg.String("message_store.directory"), holder, b.name, b.id.dir)
+}
+
+// lateSessions gives the spool the metadata, which is opened after it.
+type lateSessions struct{ b *Broker }
+
+func (s lateSessions) Session(id message.SessionID) (*state.Session, bool) {
+	return s.b.meta.Session(id)
+}
