@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -102,7 +103,9 @@ func (w *workload) remove(n *simulation.Node, via []*simulation.Node, rng *rand.
 
 // replaceDead crashes nodes, removes them from the cluster, and lets them join again later.
 func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) {
+	holders := map[*simulation.Node]message.NodeID{}
 	for _, n := range dead {
+		holders[n] = findCurrentHolder(n)
 		pick(rng, n.Kill, n.PowerOff)()
 		n.ShutOutClients(true)
 	}
@@ -114,6 +117,13 @@ func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) 
 		w.giveUp(dead, alive[0])
 	} else {
 		w.remove(dead[0], alive, rng)
+	}
+	if p, ok := alive[0].Inspect(); ok {
+		for n, holder := range holders {
+			if _, survives := p.Meta.Member(holder); survives {
+				w.timeline.recordCopy(n)
+			}
+		}
 	}
 	time.Sleep(between(rng, 0, 4*time.Second))
 	for _, n := range dead {
@@ -129,6 +139,16 @@ func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) 
 	for _, n := range dead {
 		w.rejoin(n, alive)
 	}
+}
+
+// findCurrentHolder returns the node that has everything that n has acknowledged, or 0.
+func findCurrentHolder(n *simulation.Node) message.NodeID {
+	p, ok := n.Inspect()
+	if !ok || !p.Replica.IsCurrent() {
+		return 0
+	}
+	r, _ := p.Meta.Replica(p.Node)
+	return r.Holder
 }
 
 // giveUp lets a survivor continue without the dead nodes. A majority of the voters may have survived.

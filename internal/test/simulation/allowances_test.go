@@ -26,6 +26,8 @@ const (
 	allowBothSides      allowance = "QoS 2 twice: the subscriber changed sides during a netsplit, and had been told to forget its messages in flight"
 	allowMovedOnBadDisk allowance = "QoS 2 twice: a disk failed, and the session moved while the message was sent again"
 	allowOvertaken      allowance = "QoS 2 twice: the publisher moved and repeated a message whose first copy had not reached the group yet"
+	allowCopyOutdated   allowance = "QoS 2 twice: the session was fetched from a second copy that may have been outdated"
+	allowCopyInFlight   allowance = "QoS 2 twice: the message was in flight to a node when it failed, and the session was fetched from its copy"
 	allowRerouted       allowance = "QoS 2 twice: the message was in flight when its node was removed or wiped"
 	allowStoredAgain    allowance = "out of order: a disk failed, and the message had to be stored again"
 	allowWillWiped      allowance = "a will that was not published yet was deleted with the metadata"
@@ -63,7 +65,7 @@ func (k *checker) hasLostDisk() bool {
 // spool of the publisher's node, or in a queue on a node that the session has been on.
 func (k *checker) wasOnLostDisk(d delivery) bool {
 	return k.w.timeline.has(d.Began, time.Now(), func(lost span) bool {
-		if !lost.losesDisks() || d.Began.After(lost.from.Add(time.Second)) {
+		if !lost.losesDisks() || len(lost.copied) == len(lost.nodes) || d.Began.After(lost.from.Add(time.Second)) {
 			return false
 		}
 		reassigned := k.w.timeline.has(time.Time{}, lost.from.Add(-time.Nanosecond), span.isAction)
@@ -97,13 +99,14 @@ func (k *checker) excuseLoss(d delivery) bool {
 
 // hasPublisherMoved reports whether a message was repeated after its publisher's session had moved during a fault.
 func (k *checker) hasPublisherMoved(p *publisher, m *simulation.Sending) bool {
-	return m.Repeated && k.isDisturbed(m.Began, m.Again.Add(time.Second)) && p.hasMoved(k.w.timeline.calmBefore(m.Began), m.Again)
+	return m.Repeated && k.isDisturbed(m.Began, m.Again.Add(time.Second)) &&
+		(p.hasMoved(k.w.timeline.calmBefore(m.Began), m.Again) || k.hasReassigned(k.w.timeline.calmBefore(m.Began), m.Again))
 }
 
 // mayRefuse reports whether a destination may have been unable to store a message during an interval.
 func (k *checker) mayRefuse(from, to time.Time) bool {
 	isSmall := k.w.plan.settings["cluster_spool_max_bytes"] != "" || k.w.plan.settings["outgoing_clustering_buffer_size"] != ""
-	return isSmall || k.hasDiskFault(from, to)
+	return isSmall || k.w.plan.isSet("message_store.without_copy", "refuse") || k.hasDiskFault(from, to)
 }
 
 // dedupTime is how long a session remembers more messages than max_remembered_messages.
@@ -113,7 +116,9 @@ const dedupTime = 30 * time.Second
 const storeBackoff = 16 * time.Second
 
 func (k *checker) hasDiskFault(from, to time.Time) bool {
-	return k.w.timeline.has(from.Add(-storeBackoff), to, func(s span) bool { return s.is(faultBadDisk, faultDiskFull) })
+	return k.w.timeline.has(from.Add(-storeBackoff), to, func(s span) bool {
+		return s.is(faultBadDisk, faultDiskFull) || k.w.plan.isSet("message_store.without_copy", "refuse") // which refuses as a full disk does
+	})
 }
 
 // wasInFlightAtRemoval reports whether a node lost its identity between two times, and a message that was published at
@@ -143,6 +148,35 @@ func (k *checker) hasChangedSides(s *subscriber, first, last simulation.Received
 		k.isDisturbed(first.At, first.At) && s.hasMoved(k.w.timeline.calmBefore(first.At), last.At)
 }
 
+// hasLogged reports whether a node has logged a text between two times.
+func (k *checker) hasLogged(text string, from, to time.Time) bool {
+	return slices.ContainsFunc(k.w.c.History.Events(), func(e simulation.Event) bool {
+		return !e.At.Before(from) && !e.At.After(to) && strings.Contains(e.Text, text)
+	})
+}
+
+// hasUsedCopy reports whether a stand-in has begun to serve the queues of a node before a time.
+func (k *checker) hasUsedCopy(before time.Time) bool {
+	return k.hasLogged("serving the queues of an unreachable node", time.Time{}, before)
+}
+
+// hasReassigned reports whether the cluster has moved sessions without their clients, because their node was down.
+func (k *checker) hasReassigned(from, to time.Time) bool {
+	return k.hasLogged("moving sessions of a node that is down", from, to)
+}
+
+// mayBeFromOutdatedCopy reports whether a replica that was not exact may have been used between two times: that of a node which
+// may go on alone, or that of a removed node, which is used even if it is behind.
+func (k *checker) mayBeFromOutdatedCopy(published, arrived time.Time) bool {
+	wasBehind := func(s span) bool { return k.endsIdentity(s) && len(s.copied) < len(s.nodes) }
+	return k.hasUsedCopy(arrived) && (k.w.plan.mayGoAlone() && k.isDisturbed(published, arrived) || k.w.timeline.has(published, arrived, wasBehind))
+}
+
+// wasInFlightAtFailover reports whether a message was published just before a fault, and the copy of a node was used.
+func (k *checker) wasInFlightAtFailover(published, arrived time.Time) bool {
+	return k.hasUsedCopy(arrived) && k.w.timeline.has(published, arrived, func(s span) bool { return s.from.Sub(published).Abs() < time.Second })
+}
+
 func hasOneCopyPerConnection(copies []simulation.Received) bool {
 	return len(slices.CompactFunc(slices.Clone(copies), func(a, b simulation.Received) bool { return a.Connection == b.Connection })) == len(copies)
 }
@@ -158,6 +192,8 @@ func (k *checker) excuseDuplicate(d delivery) bool {
 		k.allow(allowOvertaken, len(d.to) > 1 && d.Repeated && d.from.hasMoved(d.Began, d.Again) && d.Again.Before(first.At)) ||
 		k.allow(allowBothSides, k.hasChangedSides(d.to[0], first, last)) ||
 		k.allow(allowRerouted, k.wasInFlightAtRemoval(d.Began, last.At)) ||
+		k.allow(allowCopyOutdated, k.mayBeFromOutdatedCopy(d.Began, last.At)) ||
+		k.allow(allowCopyInFlight, k.wasInFlightAtFailover(d.Began, last.At)) ||
 		k.allow(allowForgotten, first.Resets != last.Resets || len(d.to) > 1 && k.hasAnnouncedReset()))
 }
 
@@ -167,7 +203,8 @@ func (k *checker) excuseUnreleased(s *subscriber, copies []simulation.Received) 
 		return false
 	}
 	first, last := copies[0], copies[len(copies)-1]
-	return k.allow(allowRerouted, k.wasInFlightAtRemoval(first.At, last.At)) || k.allow(allowBothSides, k.hasChangedSides(s, first, last))
+	return k.allow(allowRerouted, k.wasInFlightAtRemoval(first.At, last.At)) || k.allow(allowBothSides, k.hasChangedSides(s, first, last)) ||
+		k.allow(allowCopyOutdated, k.mayBeFromOutdatedCopy(first.At, last.At))
 }
 
 // excuseResets is asked about a client that found no session. The brokers leave repeated lines out of their logs, so
@@ -189,11 +226,11 @@ func (k *checker) hasAnnouncedReset() bool {
 
 // excuseDisorder is asked about a message that arrived after one that was published later.
 func (k *checker) excuseDisorder(d, later delivery) bool {
-	arrived := d.copies[0].At
+	arrived, since := d.copies[0].At, k.w.timeline.calmBefore(d.Began).Add(-time.Second)
 	return k.allow(allowRepeated, d.Repeated && !d.Again.Before(later.Began)) ||
 		k.allow(allowStoredAgain, k.hasDiskFault(d.Began, arrived)) ||
 		k.allow(allowTwoPaths, d.from.hasMoved(d.Began, later.copies[0].At) && (d.QoS == 0 || k.isDisturbed(d.Began, arrived))) ||
-		k.allow(allowLatePart, k.isDisturbed(d.Began, arrived) && d.to[0].hasMoved(k.w.timeline.calmBefore(d.Began).Add(-time.Second), arrived))
+		k.allow(allowLatePart, k.isDisturbed(d.Began, arrived) && (d.to[0].hasMoved(since, arrived) || k.hasReassigned(since, arrived)))
 }
 
 // hasLostMetadata reports whether changes of the metadata at some time may have been lost: all by a wipe,

@@ -301,6 +301,9 @@ func (k *checker) checkLeftovers() {
 		if ids := n.Parts().Queues.ListExpected(); len(ids) > 0 {
 			k.report(kindLeftover, "", []string{ids[0].ClientID}, "%s has not opened the queues of %v", n.Name, ids)
 		}
+		if !k.w.plan.isSet("message_store.copies", "1") && !n.Parts().Replica.IsCurrent() {
+			k.report(kindLeftover, "", nil, "%s has no current second copy", n.Name)
+		}
 	}
 	if n := metric(k.w.c, "cluster_spool_bytes"); n > 0 {
 		k.report(kindLeftover, "", nil, "the spools still hold %d bytes", n)

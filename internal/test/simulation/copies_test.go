@@ -109,6 +109,9 @@ func TestAllNodesAreRestored(t *testing.T) {
 				for i, n := range c.Nodes {
 					n.Stop()
 					n.Restore(backups[i])
+					if err := n.RemoveData("messages/replicas"); err != nil { // as the guide says; they may be newer than the stores
+						c.T.Fatal(err)
+					}
 				}
 				for range 3 { // a service manager starts a node again that has ended
 					for _, i := range order {

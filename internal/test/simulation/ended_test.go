@@ -65,7 +65,7 @@ func TestExpiredSessionIsNotFoundElsewhere(t *testing.T) {
 // node's disk. A client that returned to another node in time keeps its session. So does one that
 // was connected when the node died, as it may still be connected.
 func TestExpiredWithoutItsNode(t *testing.T) {
-	bubble(t, simulation.Options{Seed: 5, Nodes: 3}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 5, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		down, rest := c.Nodes[2], c.Nodes[:2]
 		pub := connect(c, "pub", 5, true, rest[0])
 		clients := map[string]*simulation.Client{}

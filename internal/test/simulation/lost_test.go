@@ -114,7 +114,7 @@ func ownerGone(c *simulation.Cluster, end func(*simulation.Node), when, filter s
 // once.
 func TestSentAgainElsewhere(t *testing.T) {
 	for _, dead := range []bool{false, true} {
-		bubble(t, simulation.Options{Seed: 4, Nodes: 3}, func(c *simulation.Cluster) {
+		bubble(t, simulation.Options{Seed: 4, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 			sub, pub := connect(c, "sub", 5, true, c.Nodes[2]), connect(c, "pub", 4, true, c.Nodes[0])
 			subscribe(c, sub, "t", 2)
 			s := pub.Publish("t", "m", 2, false)
@@ -137,7 +137,7 @@ func TestSentAgainElsewhere(t *testing.T) {
 // owner had in flight when it died. New messages have identifiers that the client does not confuse
 // with those.
 func TestIdentifiersOfLostOwner(t *testing.T) {
-	bubble(t, simulation.Options{Seed: 9, Nodes: 3}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 9, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		pub, sub := connect(c, "pub", 5, true, c.Nodes[2]), c.Client("sub", 5, true)
 		sub.AckOnly = -1
 		var want []string
@@ -168,7 +168,7 @@ func TestIdentifiersOfLostOwner(t *testing.T) {
 // again as new ones when they are back, wherever the client is then.
 func TestIdentifiersOfLostOwners(t *testing.T) {
 	for _, moves := range []bool{false, true} {
-		bubble(t, simulation.Options{Seed: 9, Nodes: 5}, func(c *simulation.Cluster) {
+		bubble(t, simulation.Options{Seed: 9, Nodes: 5, Settings: oneCopy}, func(c *simulation.Cluster) {
 			pub, sub := connect(c, "pub", 5, true, c.Nodes[4]), c.Client("sub", 5, true)
 			sub.AckOnly = -1
 			var want []string

@@ -39,7 +39,7 @@ func parkSessions(c *simulation.Cluster, n *simulation.Node, count int) []*simul
 // The removal of a dead node refuses no publish, takes a few round trips for hundreds of sessions, writes a few log
 // lines, and leaves no transfer that waits for the node.
 func TestRemovalOfDeadNodeWithManySessions(t *testing.T) {
-	bubble(t, simulation.Options{Seed: 51, Nodes: 3}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 51, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		dead := c.Nodes[2]
 		clients := parkSessions(c, dead, 200)
 		watched := clients[99] // moves last, in the order of client ids

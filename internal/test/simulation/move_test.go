@@ -161,7 +161,7 @@ func TestResumeUntilDisconnect(t *testing.T) {
 
 // A client that may have missed session present = 0 still holds its old packet identifiers, so it is told again.
 func TestResetIsRepeatedUntilTheClientAnswers(t *testing.T) {
-	bubble(t, simulation.Options{Seed: 1, Nodes: 5}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 1, Nodes: 5, Settings: oneCopy}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		sub := leaveSession(c, "sub", followers[0])
 		followers[0].Kill()

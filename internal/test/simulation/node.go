@@ -27,6 +27,8 @@ type Node struct {
 	Name string
 	// HasSeeds gives the node cluster.seeds with the addresses of all nodes at its next start.
 	HasSeeds bool
+	// Settings override those of the cluster from the next start on.
+	Settings map[string]string
 
 	c       *Cluster
 	number  int
@@ -92,6 +94,7 @@ func (n *Node) config() (*config.Config, error) {
 		settings["cluster.seeds"] = strings.Join(seeds, ", ")
 	}
 	maps.Copy(settings, n.c.o.Settings)
+	maps.Copy(settings, n.Settings)
 	return config.Default(config.Options{Flags: settings})
 }
 

@@ -60,12 +60,7 @@ func (n *Node) leave(r *pb.LeaveClusterRequest) error {
 }
 
 // WipeMetadata removes meta/ from the disk of a node that is down.
-func (n *Node) WipeMetadata() error {
-	n.c.History.Add(n.Name, "meta/ is removed")
-	err := n.disk.mem.RemoveAll(dataDir + "/meta")
-	syncNames(n.disk.mem, "/")
-	return err
-}
+func (n *Node) WipeMetadata() error { return n.RemoveData("meta") }
 
 // Renumber gives the cluster port of a node that is down a new address.
 func (n *Node) Renumber() {
@@ -75,3 +70,11 @@ func (n *Node) Renumber() {
 
 // ShutOutClients refuses or admits new connections of clients, as a load balancer in front of the node does.
 func (n *Node) ShutOutClients(shut bool) { n.shutOut.Store(shut) }
+
+// RemoveData deletes a subdirectory of the data directory of a node that is not running.
+func (n *Node) RemoveData(dir string) error {
+	n.c.History.Add(n.Name, "%s/ is removed", dir)
+	err := n.disk.mem.RemoveAll(dataDir + "/" + dir)
+	syncNames(n.disk.mem, "/")
+	return err
+}

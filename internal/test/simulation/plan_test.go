@@ -60,12 +60,15 @@ var (
 	}
 )
 
-// boundaries are the unusual values of timeouts and limits. Each is chosen in one of `oneIn` seeds.
-var boundaries = []struct {
+// boundary has unusual values of a setting. One of them is chosen in one of `oneIn` seeds.
+type boundary struct {
 	key    string
 	oneIn  int
 	values []string
-}{
+}
+
+// boundaries are those of timeouts and limits.
+var boundaries = []boundary{
 	{"remote_enqueue_timeout", 4, []string{"0", "0", "1", "100", "infinity"}},
 	{"link_ack_timeout", 8, []string{"0", "100", "1h"}},
 	{"netsplit_grace", 8, []string{"0", "10", "1h"}},
@@ -87,6 +90,17 @@ var boundaries = []struct {
 	{"metadata.snapshot_min_bytes", 8, []string{"1KB", "1GB"}},
 	{"metadata.max_overlay_commands", 20, []string{"1", "10"}},
 	{"shared_subscription_policy", 3, []string{"random", "by_topic", "prefer_online_before_local"}},
+}
+
+// copyBoundaries are those of the second copy.
+var copyBoundaries = []boundary{
+	{"message_store.copies", 5, []string{"1"}},
+	{"message_store.without_copy", 16, []string{"refuse"}},
+	{"message_store.copy_timeout", 12, []string{"100ms", "5s"}},
+	{"message_store.new_copy_after", 4, []string{"0", "3s"}},
+	{"message_store.reassign_after", 4, []string{"0", "3s"}},
+	{"message_store.max_copy_log", 8, []string{"0", "4KB"}},
+	{"message_store.copy_rate", 12, []string{"0", "20KB"}},
 }
 
 // busyTime is the time in which faults and actions begin.
@@ -138,11 +152,7 @@ func newPlan(seed uint64) plan {
 			p.settings[key] = "on"
 		}
 	}
-	for _, b := range boundaries {
-		if value := pick(rng, b.values...); rng.IntN(b.oneIn) == 0 {
-			p.settings[b.key] = value
-		}
-	}
+	p.drawSettings(rng, boundaries)
 	var kinds []stepKind
 	for range 1 + rng.IntN(3) {
 		kinds = append(kinds, pick(rng, faultKinds...))
@@ -150,7 +160,19 @@ func newPlan(seed uint64) plan {
 	p.faults = drawSteps(rng, rng.IntN(7), p.nodes, kinds)
 	p.actions = drawSteps(rng, pick(rng, 0, 0, 0, 1, 1, 2), p.nodes, actionKinds)
 	p.badStarts = p.count(faultBadDisk) > 0 || len(p.actions) > 0 && rng.IntN(2) == 0
+	p.drawSettings(rng, copyBoundaries)
+	if p.isSet("message_store.max_pending_bytes", "1") { // virtual time stands still while a batch that waits for the network blocks a mutex
+		p.settings["message_store.copies"] = "1"
+	}
 	return p
+}
+
+func (p *plan) drawSettings(rng *rand.Rand, list []boundary) {
+	for _, b := range list {
+		if value := pick(rng, b.values...); rng.IntN(b.oneIn) == 0 {
+			p.settings[b.key] = value
+		}
+	}
 }
 
 // newBasicPlan draws a plan for three nodes with the default settings, and one short fault at a time.
@@ -214,6 +236,11 @@ func (p *plan) isSet(key string, values ...string) bool {
 // servesAlone reports whether a node without a majority accepts clients or their messages.
 func (p *plan) servesAlone() bool {
 	return p.isSet("allow_register_during_netsplit", "on") || p.isSet("allow_publish_during_netsplit", "on")
+}
+
+// mayGoAlone reports whether a node may acknowledge messages without its replica, and without recording that.
+func (p *plan) mayGoAlone() bool {
+	return p.servesAlone() || p.nodes == 2 || p.nodes == 3 && len(p.actions) > 0 || p.count(actionRecover, actionRecoverEmpty, actionWipeAll) > 0
 }
 
 // summary describes the plan in one line.

@@ -24,6 +24,7 @@ type timeline struct {
 type span struct {
 	kind     stepKind
 	nodes    []*simulation.Node // that it affects directly
+	copied   []*simulation.Node // those of nodes whose replica was current, on a node that has stayed a member
 	detail   string
 	from, to time.Time // to is zero while it lasts
 }
@@ -52,6 +53,17 @@ func (t *timeline) begin(kind stepKind, detail string, nodes ...*simulation.Node
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		s.to = time.Now()
+	}
+}
+
+// recordCopy records that the messages of a node that the running action has removed are on another disk.
+func (t *timeline) recordCopy(n *simulation.Node) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, s := range t.spans {
+		if s.isAction() && s.to.IsZero() {
+			s.copied, s.detail = append(s.copied, n), s.detail+"("+n.Name+" has a copy)"
+		}
 	}
 }
 

@@ -193,7 +193,7 @@ func (k *checker) isWillLate(d *device) bool {
 		return slices.DeleteFunc(k.w.timeline.during(d.began, until), func(s span) bool { return s.is(faultTear, faultClockStep) })
 	}
 	spans := relevant(d.ended)
-	if d.fate != deviceVanishes || len(spans) != 1 || p.nodes < 3 || p.limitsQueues() || p.detectsSlowly() {
+	if d.fate != deviceVanishes || len(spans) != 1 || p.nodes < 3 || p.limitsQueues() || p.detectsSlowly() || p.isSet("message_store.without_copy", "refuse") {
 		return false
 	}
 	death := spans[0]
