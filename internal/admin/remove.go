@@ -88,7 +88,7 @@ func (m maintenanceService) prepareRemoval(ctx context.Context, req *pb.RemoveNo
 			return nil
 		}
 		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED,
-			plan.GetNode()+" is down, so the messages queued on it would be lost; start it first, or set accept_loss",
+			plan.GetNode()+" is down, so any messages that are stored only on it would be lost; start it first, or set accept_loss",
 			"command", "mqadmin cluster remove node="+plan.GetNode())
 	}
 	cordon := &pb.CordonNodeRequest{ForRemoval: true}

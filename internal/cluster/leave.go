@@ -148,7 +148,7 @@ func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r
 // reportLostQueues is RecordLostQueues for a removal, whose operator gets a line, too.
 func (c *Cluster) reportLostQueues(m *state.Member, progress func(*pb.LeaveProgress)) {
 	if n := c.RecordLostQueues(m.ID, m.Name); n > 0 {
-		text := fmt.Sprintf("messages that were queued on %s are lost unless its disk is recovered; sessions affected: %d", m.Name, n)
+		text := fmt.Sprintf("any messages that were stored only on %s are lost unless its disk is recovered; sessions affected: %d", m.Name, n)
 		progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: text})
 	}
 }

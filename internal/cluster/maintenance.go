@@ -69,13 +69,13 @@ func (c *Cluster) DeleteIf(ctx context.Context, ids []message.SessionID, epochs 
 	return err
 }
 
-// DescribeMember returns the id of a member, and the number of durable sessions that may have messages only on it.
+// DescribeMember returns the id of a member, and the number of durable sessions that may have messages on it.
 // The id is empty if there is no such member.
 func (c *Cluster) DescribeMember(node string) (id string, durable int, err error) {
 	members := c.cfg.Meta.Members()
 	m, err := findMember(members, node)
 	if err == nil {
-		return m.ID.String(), c.countAtRisk(m.ID), nil
+		return m.ID.String(), c.countDurableOn(m.ID), nil
 	}
 	bare, _, _ := ParseNode(node)
 	if slices.ContainsFunc(members, func(m *state.Member) bool { return m.Name == node || m.Name == bare }) {

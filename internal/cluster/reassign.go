@@ -39,9 +39,10 @@ func (c *Cluster) reassignSessions(ctx context.Context, sessions []*state.Sessio
 	}
 	var queues, messages atomic.Int64
 	report := func() {
+		moved := messages.Load() // total lacks the messages that come from a replica
 		progress(&pb.LeaveProgress{
-			Phase: pb.LeavePhase_LEAVE_PHASE_MIGRATE, QueuesTotal: int64(len(sessions)), MessagesTotal: total,
-			QueuesDone: queues.Load(), MessagesDone: messages.Load(),
+			Phase: pb.LeavePhase_LEAVE_PHASE_MIGRATE, QueuesTotal: int64(len(sessions)), MessagesTotal: max(total, moved),
+			QueuesDone: queues.Load(), MessagesDone: moved,
 		})
 	}
 	if report(); len(sessions) == 0 {
