@@ -92,10 +92,10 @@ func compareNodes(nodes []*pb.NodeSettings, includeNodeSpecific bool) (out []*pb
 	return out
 }
 
-// isNodeSpecific reports whether a setting is the node's name, or on every node a path or an address that the node listens on.
+// isNodeSpecific reports whether a setting is the node's name or zone, or on every node a path or an address that the node listens on.
 func isNodeSpecific(key string, values []string) bool {
 	isOwnAddress := strings.Contains(key, "listener") || strings.Contains(key, "advertise")
-	return key == "nodename" || strings.HasSuffix(key, "_dir") || !slices.ContainsFunc(values, func(v string) bool {
+	return key == "nodename" || key == "cluster.zone" || strings.HasSuffix(key, "_dir") || !slices.ContainsFunc(values, func(v string) bool {
 		_, _, err := net.SplitHostPort(v)
 		return !filepath.IsAbs(v) && !(isOwnAddress && err == nil)
 	})

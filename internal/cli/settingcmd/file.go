@@ -21,8 +21,8 @@ func newConfigDiff(f *command.Factory) *cobra.Command {
 			"to apply the value in the file: \"config reload\", a restart, or \"config reset\". The command exits\n" +
 			"with code 8 if there are differences. A cluster-wide setting from \"apply\" or \"set --all\" is listed\n" +
 			"with \"reset --global\", but does not count as a difference.\n\n" +
-			"Secrets are not compared between nodes. To also compare node names, listener addresses, paths and\n" +
-			"default values, add --node-specific.",
+			"Secrets are not compared between nodes. To also compare node names, zones, listener addresses, paths\n" +
+			"and default values, add --node-specific.",
 		Example: "  mqadmin config diff",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return diffConfig(cmd.Context(), f, req) },
