@@ -68,7 +68,27 @@ func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
 		}
 		return problem
 	}
-	return strings.Join(behind, ", ")
+	return strings.Join(append(behind, findCopyProblems(resp)...), ", ")
+}
+
+// findCopyProblems returns the second copies because of which the node that sent resp must not stop. A copy that neither depends
+// on this node nor can make progress is not among them, because waiting would not help.
+func findCopyProblems(resp *pb.ShowClusterResponse) (problems []string) {
+	for _, m := range resp.GetMembers() {
+		node, holder := m.GetNode(), m.GetCopyHolder()
+		switch state := m.GetCopyState(); {
+		case m.GetDiverged():
+		case state == pb.CopyState_COPY_STATE_CATCHING_UP && m.GetRunning():
+			problems = append(problems, fmt.Sprintf("the second copy of %s on %s is still catching up", node, holder))
+		case state == pb.CopyState_COPY_STATE_HOLDER_DOWN && node == resp.GetNode():
+			problems = append(problems, fmt.Sprintf("the second copy of %s is on %s, which is down "+
+				"(another node gets a copy after message_store.new_copy_after)", node, holder))
+		case state == pb.CopyState_COPY_STATE_CURRENT && !m.GetRunning() && holder == resp.GetNode():
+			problems = append(problems, fmt.Sprintf("%s has the only available copy of the queues of %s, which is down "+
+				"(start or remove that node first)", holder, node))
+		}
+	}
+	return problems
 }
 
 // describeCatchUp returns the reason why a running node has not caught up with the cluster, or "" if it has.

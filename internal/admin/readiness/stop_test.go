@@ -67,3 +67,39 @@ func TestSafeToStopOnABusyCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestSafeToStopWithTwoCopies(t *testing.T) {
+	const current, behind, holderDown = pb.CopyState_COPY_STATE_CURRENT, pb.CopyState_COPY_STATE_CATCHING_UP, pb.CopyState_COPY_STATE_HOLDER_DOWN
+	for name, tc := range map[string]struct {
+		node, holder byte // a is to stop, and e is down
+		state        pb.CopyState
+		want         string
+	}{
+		"own copy is current":     {'a', 'b', current, ""},
+		"holds a current copy":    {'b', 'a', current, ""},
+		"own copy catches up":     {'a', 'b', behind, "the second copy of a on b is still catching up"},
+		"another copy catches up": {'b', 'c', behind, "the second copy of b on c is still catching up"},
+		"own holder is down":      {'a', 'e', holderDown, "the second copy of a is on e, which is down (another node gets a copy after message_store.new_copy_after)"},
+		"another holder is down":  {'b', 'e', holderDown, ""},
+		"stands in":               {'e', 'a', current, "a has the only available copy of the queues of e, which is down (start or remove that node first)"},
+		"another node stands in":  {'e', 'b', current, ""},
+		"copy can never catch up": {'e', 'a', behind, ""},
+	} {
+		resp := healthy(5, 10)
+		resp.Members[4].Running = false
+		m := resp.GetMembers()[tc.node-'a']
+		m.CopyHolder, m.CopyState = string(tc.holder), tc.state
+		if got := new(stopCheck).findProblems(resp); got != tc.want {
+			t.Errorf("%s: got %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+// A large copy takes longer than the time limits in scripts that wait for a restarted node.
+func TestClusterIsHealthyWhileACopyCatchesUp(t *testing.T) {
+	resp := healthy(3, 10)
+	resp.Members[0].CopyHolder, resp.Members[0].CopyState = "b", pb.CopyState_COPY_STATE_CATCHING_UP
+	if got := FindProblems(resp); got != "" {
+		t.Error(got)
+	}
+}

@@ -26,6 +26,11 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"and has applied the latest metadata changes. A node also counts as \"catching up\" while other nodes\n" +
 			"still have messages on disk that are waiting to be sent to it. In a cluster of one or two nodes, it\n" +
 			"is never safe to stop a node.\n\n" +
+			"If the cluster keeps two copies of queued messages, stopping is also not safe while the copy of any\n" +
+			"running node is catching up, while this node's copy is on a node that is down, or while this node\n" +
+			"holds the current copy of a node that is down. A large copy can take longer than the default time\n" +
+			"limit of --wait. With message_store.without_copy = refuse, a safe stop loses no message, but the\n" +
+			"nodes whose copies this node holds refuse messages until their copies are current again.\n\n" +
 			"The check takes no lock, so two simultaneous checks can both succeed even if it is not safe to stop\n" +
 			"both nodes. Therefore, stop only one node at a time.",
 		Example: "  mqadmin node safe-to-stop\n  mqadmin node safe-to-stop --wait --timeout 5m",
