@@ -136,10 +136,12 @@ type state struct {
 	// gauges show problems, see alarms.
 	gauges  map[string]int64
 	bridges []*pb.Bridge
+	// refusesMessages: the node has no current second copy, and message_store.without_copy is refuse.
+	refusesMessages bool
 }
 
 func (s *Console) stateOf(ctx context.Context, r *request, name string) (st state, err error) {
-	names := factMetrics()
+	names := append(factMetrics(), copyMissingMetric)
 	for _, a := range alarms() {
 		names = append(names, a.metric)
 	}
@@ -151,6 +153,11 @@ func (s *Console) stateOf(ctx context.Context, r *request, name string) (st stat
 	st.history, st.gauges = resp.GetHistory(), map[string]int64{}
 	for _, m := range resp.GetMetrics() {
 		st.gauges[m.GetName()] += m.GetValue()
+	}
+	if st.gauges[copyMissingMetric] > 0 {
+		if st.refusesMessages, err = r.refusesWithoutCopy(ctx); err != nil {
+			return st, err
+		}
 	}
 	bridges, err := pb.NewBridgeServiceClient(r.conn).ShowBridges(ctx, &pb.ShowBridgesRequest{})
 	if err != nil && status.Code(err) != codes.Unimplemented {

@@ -92,7 +92,7 @@ func alarms() []alarm {
 
 // problemsOf lists problems, the worst first.
 func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []longQueue) problemList {
-	out := clusterProblems(view)
+	out := append(clusterProblems(view), copyProblems(view)...)
 	for _, n := range nodes {
 		if n.Err != nil {
 			out = append(out, problem{severity: upcoming, Text: n.Node + " did not report its status", Help: n.Error()})
@@ -131,7 +131,7 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 		case !m.GetRunning():
 			out = append(out, problem{
 				severity: unavailable, Text: m.GetNode() + " " + absence(m),
-				Help:    "Start the broker on that node. If the node is permanently lost, remove it from the cluster:",
+				Help:    describeQueues(m) + "Start the broker on that node. If the node is permanently lost, remove it from the cluster:",
 				Command: "mqadmin cluster remove node=" + shellWord(m.GetNode()),
 			})
 		case m.GetDiverged():
@@ -185,6 +185,13 @@ func (s state) problems(node string) []problem {
 		if s.gauges[a.metric] > 0 {
 			out = append(out, problem{severity: faulty, Text: node + " " + a.text, Help: a.help, Command: a.command})
 		}
+	}
+	if s.refusesMessages {
+		out = append(out, problem{
+			severity: faulty, Text: node + " refuses messages for durable sessions, because it has no current second copy",
+			Help:    "Wait until the copy is current, or accept messages that are on one disk only:",
+			Command: "mqadmin set message_store.without_copy=continue --all",
+		})
 	}
 	if s.DiskSize > 0 && s.DiskFree*100 < s.DiskSize*littleDisk {
 		rank := upcoming

@@ -1,0 +1,92 @@
+package console
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+// This file describes the second copies of the nodes' queued messages.
+
+// copyGrace is how long after the start of a node or of its holder a copy may catch up without being a problem. Every start and
+// every join is followed by a transfer, and doctor would otherwise fail in a script that has just waited for the cluster.
+const copyGrace = 5 * time.Minute
+
+// copyMissingMetric is 1 while a node should have a second copy, but has no current one.
+const copyMissingMetric = "message_store_copy_missing"
+
+// refusesWithoutCopy reports whether the node that ctx addresses refuses messages while it has no current copy.
+func (r *request) refusesWithoutCopy(ctx context.Context) (bool, error) {
+	const key = "message_store.without_copy"
+	resp, err := pb.NewSettingServiceClient(r.conn).ShowSettings(ctx, &pb.ShowSettingsRequest{Keys: []string{key}})
+	return slices.ContainsFunc(resp.GetNodes(), func(n *pb.NodeSettings) bool {
+		return slices.ContainsFunc(n.GetSettings(), func(s *pb.Setting) bool { return s.GetKey() == key && s.GetValue() == "refuse" })
+	}), err
+}
+
+// copyProblems returns the running members whose copy is not current.
+func copyProblems(view *pb.ShowClusterResponse) (out []problem) {
+	for _, m := range view.GetMembers() {
+		p := problem{severity: upcoming, Text: m.GetNode() + " has no current second copy of its messages: ", Link: Path + "nodes", Label: "Nodes"}
+		switch state := m.GetCopyState(); {
+		case !m.GetRunning() || m.GetDiverged(): // clusterProblems reports the node itself
+			continue
+		case state == pb.CopyState_COPY_STATE_HOLDER_DOWN:
+			p.Text += m.GetCopyHolder() + ", which holds the copy, is down"
+			p.Help = "Start that node. If another node is running, it gets a new copy after message_store.new_copy_after."
+		case state == pb.CopyState_COPY_STATE_CATCHING_UP && !isNew(view, m.GetNode()) && !isNew(view, m.GetCopyHolder()):
+			p.Text += "the copy on " + m.GetCopyHolder() + " is still catching up"
+			p.Help = "If this lasts, check the free disk space and the log of that node, and message_store.copy_rate."
+		default:
+			continue
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// isNew reports whether a node has started within copyGrace.
+func isNew(view *pb.ShowClusterResponse, node string) bool {
+	return slices.ContainsFunc(view.GetMembers(), func(m *pb.Member) bool {
+		return m.GetNode() == node && m.GetSince() != nil && time.Since(m.GetSince().AsTime()) < copyGrace
+	})
+}
+
+// describeQueues says whether the queues of a member that is down are available. It returns "" if the member keeps one copy.
+func describeQueues(m *pb.Member) string {
+	switch m.GetCopyState() {
+	case pb.CopyState_COPY_STATE_CURRENT:
+		return "Its queues are available from their second copy on " + m.GetCopyHolder() + ". "
+	case pb.CopyState_COPY_STATE_CATCHING_UP:
+		return "Its queues are unavailable, because their second copy on " + m.GetCopyHolder() + " is behind. "
+	case pb.CopyState_COPY_STATE_HOLDER_DOWN:
+		return "Its queues are unavailable, because " + m.GetCopyHolder() + ", which holds their second copy, is down too. "
+	default:
+		return ""
+	}
+}
+
+// HasCopies reports whether any member keeps a second copy.
+func (p nodePage) HasCopies() bool {
+	return slices.ContainsFunc(p.Nodes, func(n node) bool { return n.GetCopyHolder() != "" })
+}
+
+// IsCopyCurrent reports whether the node's holder has all its messages.
+func (n node) IsCopyCurrent() bool { return n.GetCopyState() == pb.CopyState_COPY_STATE_CURRENT }
+
+// CopyLabel returns the state of the node's second copy.
+func (n node) CopyLabel() string {
+	switch {
+	case n.IsCopyCurrent() && n.Away:
+		return "serves the queues"
+	case n.IsCopyCurrent():
+		return "current"
+	case n.GetCopyState() == pb.CopyState_COPY_STATE_HOLDER_DOWN:
+		return "holder down"
+	case n.Away:
+		return "behind"
+	}
+	return "catching up"
+}
