@@ -37,7 +37,8 @@ func newLeave(f *command.Factory, runF func(context.Context, leaveOptions) error
 			"With -k, the node disconnects its clients, moves its queues to the other nodes, leaves the cluster\n" +
 			"and stops.\n\n" +
 			"If the node is unreachable, it is removed from the cluster permanently, even without -k. The other\n" +
-			"nodes take over the durable sessions of the removed node.\n\n" +
+			"nodes take over the durable sessions of the removed node, and recover their messages from the second\n" +
+			"copy if there is one.\n\n" +
 			"If the cluster has permanently lost its majority, use --accept-risk=quorum-loss. With\n" +
 			"--accept-risk=quorum-loss, the command shows which data may be lost, and then removes all\n" +
 			"unreachable nodes. If a removed node comes back, it refuses clients until it joins the cluster\n" +

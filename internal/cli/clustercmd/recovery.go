@@ -13,20 +13,18 @@ import (
 // showRecoveryPlan shows the consequences of continuing without a majority, and returns the question for
 // confirmation.
 func showRecoveryPlan(ctx context.Context, f *command.Factory, node string) (question string, err error) {
-	ctx, cancel := f.Context(ctx)
-	defer cancel()
-	conn, err := f.Conn(ctx)
+	plan, err := command.Ask(ctx, f, pb.NewClusterServiceClient, pb.ClusterServiceClient.PlanRecovery, &pb.PlanRecoveryRequest{Node: node})
 	if err != nil {
 		return "", err
 	}
-	plan, err := pb.NewClusterServiceClient(conn).PlanRecovery(ctx, &pb.PlanRecoveryRequest{Node: node})
+	down, err := fetchDownMembers(ctx, f)
 	if err != nil {
 		return "", err
 	}
 	var lost []string
 	for _, m := range plan.GetLost() {
 		lost = append(lost, m.GetNode())
-		f.Note("%s", lostLine(m))
+		f.Note("%s", lostLine(m, down[m.GetNode()]))
 	}
 	if plan.GetComplete() {
 		f.Note("the metadata is complete: the remaining nodes have every change that the cluster committed")
@@ -36,11 +34,15 @@ func showRecoveryPlan(ctx context.Context, f *command.Factory, node string) (que
 	return fmt.Sprintf("The cluster will consist of %s, without %s. Continue?", strings.Join(plan.GetMembers(), ", "), strings.Join(lost, ", ")), nil
 }
 
-// lostLine describes the data that is lost with a member, unless its disk comes back.
-func lostLine(m *pb.LostMember) string {
+// lostLine describes the data that is lost with a member, unless its disk comes back. member has the state of its
+// second copy, and may be nil.
+func lostLine(m *pb.LostMember, member *pb.Member) string {
 	line := m.GetNode() + " has been unreachable"
 	if at := m.GetLastContact(); at != nil {
 		line += " since " + at.AsTime().UTC().Format(time.RFC3339)
+	}
+	if rescue := describeRescue(member, uint64(max(m.GetSessions(), 0))); rescue != "" {
+		return line + "; " + rescue
 	}
 	if n := m.GetSessions(); n != 1 {
 		return fmt.Sprintf("%s; the messages that it queued for %d durable sessions are lost unless you recover its disk", line, n)

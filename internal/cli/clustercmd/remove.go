@@ -21,9 +21,9 @@ func newRemove(f *command.Factory) *cobra.Command {
 			"asks for confirmation. When you run the command from a script, you must confirm with --yes.\n\n" +
 			"A running node disconnects its clients, moves its queues to the other nodes, and stops. If a removed\n" +
 			"node is started again, it refuses clients until you run \"cluster join\" and \"node uncordon\" on it.\n\n" +
-			"If the node is down, the other nodes take over its durable sessions, but the messages that were\n" +
-			"queued on it are lost. The command removes a node only if a majority of the remaining nodes are\n" +
-			"running.",
+			"If the node is down, the other nodes take over its durable sessions. The messages that were\n" +
+			"queued on it are recovered from their second copy. Messages that have no second copy are lost. The\n" +
+			"command removes a node only if a majority of the remaining nodes are running.",
 		Example: "  mqadmin cluster remove node=VerneMQ@192.168.100.124 --dry-run\n  mqadmin cluster remove node=VerneMQ@192.168.100.124 --yes",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return remove(cmd.Context(), f, node) },
 	}
@@ -37,11 +37,18 @@ func remove(ctx context.Context, f *command.Factory, node string) error {
 	if err != nil {
 		return err
 	}
+	var down map[string]*pb.Member
+	if r.GetChanged() && !r.GetRunning() {
+		if down, err = fetchDownMembers(ctx, f); err != nil {
+			return err
+		}
+	}
+	member := down[r.GetNode()]
 	if r.GetChanged() && !f.DryRun {
 		if !f.Yes && (!f.IO.InTTY || !f.IO.OutTTY) {
-			return command.Usage("%s. Add --yes to confirm", describeRemoval(r))
+			return command.Usage("%s. Add --yes to confirm", describeRemoval(r, member))
 		}
-		if err := f.Confirm(describeRemoval(r) + ". Continue?"); err != nil {
+		if err := f.Confirm(describeRemoval(r, member) + ". Continue?"); err != nil {
 			return err
 		}
 		if r, err = callRemove(ctx, f, &pb.RemoveNodeRequest{Node: node, AcceptLoss: !r.GetRunning()}); err != nil {
@@ -53,7 +60,7 @@ func remove(ctx context.Context, f *command.Factory, node string) error {
 	if r.GetRunning() {
 		queued = r.GetQueuedMessages()
 	}
-	return f.Summary(describeRemoval(r),
+	return f.Summary(describeRemoval(r, member),
 		command.Figure{Name: "node", Value: r.GetNode()}, command.Figure{Name: "changed", Value: r.GetChanged()}, command.Figure{Name: "dry_run", Value: f.DryRun},
 		command.Figure{Name: "running", Value: r.GetRunning()}, command.Figure{Name: "clients", Value: r.GetClients()},
 		command.Figure{Name: "durable_sessions", Value: r.GetDurableSessions()}, command.Figure{Name: "queued_messages", Value: queued})
@@ -69,7 +76,8 @@ func callRemove(ctx context.Context, f *command.Factory, req *pb.RemoveNodeReque
 	return resp.GetResult(), err
 }
 
-func describeRemoval(r *pb.RemoveResult) string {
+// describeRemoval returns the effect of a removal. member has the state of the second copy of a node that is down, and may be nil.
+func describeRemoval(r *pb.RemoveResult, member *pb.Member) string {
 	sessions := command.Count(r.GetDurableSessions(), "durable session", "durable sessions")
 	switch {
 	case !r.GetChanged():
@@ -78,6 +86,13 @@ func describeRemoval(r *pb.RemoveResult) string {
 		return fmt.Sprintf(command.Tense(r.GetDryRun(), "Removed %s: disconnected %s, and moved %s with %s", "Would remove %s, disconnect %s, and move %s with %s"),
 			r.GetNode(), command.Count(r.GetClients(), "client", "clients"), sessions, command.Count(r.GetQueuedMessages(), "queued message", "queued messages"))
 	}
-	return fmt.Sprintf(command.Tense(r.GetDryRun(), "Removed %s, which is down: the messages queued on it for %s are lost",
-		"Would remove %s, which is down: the messages queued on it for %s would be lost"), r.GetNode(), sessions)
+	removal := fmt.Sprintf(command.Tense(r.GetDryRun(), "Removed %s, which is down: ", "Would remove %s, which is down: "), r.GetNode())
+	if rescue := describeRescue(member, r.GetDurableSessions()); rescue != "" {
+		return removal + rescue
+	}
+	loss := fmt.Sprintf(command.Tense(r.GetDryRun(), "the messages queued on it for %s are lost", "the messages queued on it for %s would be lost"), sessions)
+	if member.GetCopyState() == pb.CopyState_COPY_STATE_HOLDER_DOWN {
+		loss += fmt.Sprintf(" unless %s, which holds their second copy, comes back", member.GetCopyHolder())
+	}
+	return removal + loss
 }

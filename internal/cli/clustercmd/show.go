@@ -30,14 +30,18 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			"  Applied   index of the last metadata change that the node has applied (--wide)\n" +
 			"  Lag       number of metadata changes that the node has not applied yet (--wide)\n" +
 			"  Queued    number of messages in the node's queues (--wide)\n" +
-			"  Spooled   bytes of messages that other nodes have stored on disk for the node (--wide)\n\n" +
+			"  Spooled   bytes of messages that other nodes have stored on disk for the node (--wide)\n" +
+			"  Holder    node that holds the second copy of the node's queued messages (--wide)\n" +
+			"  Copy      state of that copy: current, behind or holder down (--wide)\n\n" +
+			"The command prints a warning for each second copy that is not current. For a node that is down, it\n" +
+			"reports whether the node's queues are available from the copy.\n\n" +
 			"The cluster is healthy if all of these conditions are met:\n\n" +
 			"  - A majority of the nodes is reachable.\n" +
 			"  - Every node is running and accepts clients, and no node is in the state diverged.\n" +
 			"  - All nodes can vote. If the cluster has more than five nodes, five voting nodes are enough.\n\n" +
 			"With --check, the command exits with code 8 if the cluster is not healthy. With --wait-ready, the\n" +
 			"command waits until the cluster is healthy, and exits with code 8 if --timeout expires first. The\n" +
-			"values in the Lag column do not affect the result of --check or --wait-ready.",
+			"values in the Lag and Copy columns do not affect the result of --check or --wait-ready.",
 		Example: "  mqadmin cluster show\n  mqadmin cluster show --check --format json\n  mqadmin cluster show --wait-ready --timeout 60s",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -50,7 +54,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	cmd.Flags().BoolVar(&o.check, "check", false, "exit with 8 if the cluster is not healthy")
 	cmd.Flags().BoolVar(&o.wait, "wait-ready", false, "wait until the cluster is healthy, at most for --timeout")
 	command.MarkReading(cmd)
-	command.MarkWide(cmd, "Applied", "Lag", "Version", "Address", "Queued", "Spooled")
+	command.MarkWide(cmd, "Applied", "Lag", "Version", "Address", "Queued", "Spooled", "Holder", "Copy")
 	return cmd
 }
 
@@ -61,10 +65,11 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	if err != nil {
 		return err
 	}
-	t := f.Table("Node", "Running", "Role", "Applied", "Lag", "Version", "Address", "State", "Sessions", "Queued", "Since", "Spooled")
+	t := f.Table("Node", "Running", "Role", "Applied", "Lag", "Version", "Address", "State", "Sessions", "Queued", "Since", "Spooled", "Holder", "Copy")
 	for _, m := range resp.GetMembers() {
 		err := t.Row(m.GetNode(), m.GetRunning(), roleName(m.GetRole()), output.Value(m.Applied), output.Value(m.Lag),
-			m.GetVersion(), m.GetAddress(), state(m), output.Value(m.Sessions), output.Value(m.Queued), output.Time(m.GetSince()), m.GetSpooledBytes())
+			m.GetVersion(), m.GetAddress(), state(m), output.Value(m.Sessions), output.Value(m.Queued), output.Time(m.GetSince()), m.GetSpooledBytes(),
+			holderName(m), copyStateName(m.GetCopyState()))
 		if err != nil {
 			return err
 		}
@@ -75,6 +80,9 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	for _, m := range resp.GetMembers() {
 		if !m.GetRunning() && m.GetSpooledBytes() > 0 {
 			f.Note("the other nodes are storing %d bytes of messages for node %s until it comes back or is removed", m.GetSpooledBytes(), m.GetNode())
+		}
+		if line := copyLine(m); line != "" {
+			f.Note("%s", line)
 		}
 	}
 	givenUp := false

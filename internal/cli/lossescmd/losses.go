@@ -123,7 +123,7 @@ func show(ctx context.Context, f *command.Factory, req *pb.ShowLossesRequest) er
 		return err
 	}
 	for _, d := range disks {
-		f.Note("warning: the messages that were queued on %s were lost with its disk: %s", d.GetNode(), describeUnknown(d.GetSessions()))
+		f.Note("warning: any messages that were stored only on %s were lost with its disk: %s", d.GetNode(), describeUnknown(d.GetSessions()))
 	}
 	var missing command.Missing
 	missing.AddAll(resp.GetMissingNodes(), resp.GetOutdatedNodes())

@@ -193,7 +193,7 @@ func TestJobs(t *testing.T) {
 		}
 		stop(t, n3)
 		expectJob(t, n1, "node cordon --node "+n3.Name, 5, "n3@")
-		expectJob(t, n1, "cluster remove --dry-run node="+n3.Name, 0, "1 durable session would be lost")
+		expectJob(t, n1, "cluster remove --dry-run node="+n3.Name, 0, "1 durable session .*second copy")
 		expectJob(t, n1, "cluster remove --yes node="+n2.Name, 5, "not a majority")
 		start(t, n3)
 		awaitMembers(t, nodes...)

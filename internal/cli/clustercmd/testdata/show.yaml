@@ -10,6 +10,8 @@
   Queued: null
   Since: null
   Spooled: 0
+  Holder: null
+  Copy: null
 - Node: n2
   Running: false
   Role: non-voter
@@ -22,6 +24,8 @@
   Queued: null
   Since: null
   Spooled: 0
+  Holder: null
+  Copy: null
 - Node: n3
   Running: false
   Role: null
@@ -34,3 +38,5 @@
   Queued: null
   Since: null
   Spooled: 4096
+  Holder: null
+  Copy: null
