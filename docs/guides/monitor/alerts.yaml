@@ -1,4 +1,4 @@
-# Ten alerts for brokers that are scraped by a job named mqadmin.
+# Alerts for brokers that are scraped by a job named mqadmin.
 groups:
   - name: mqadmin
     rules:
@@ -43,6 +43,13 @@ groups:
         annotations:
           summary: "{{ $labels.node }} is storing {{ $value | humanize1024 }}B of messages for unreachable nodes"
           remedy: "Start those nodes or remove them. See Replace a dead node in docs/guides/operate.md"
+      - alert: SecondCopyMissing
+        expr: vernemq_message_store_copy_missing == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} has no current second copy of its queued messages"
+          remedy: "Run mqadmin cluster show, and start the node that holds the copy or check its disk. See Two copies in docs/guides/clustering.md"
       - alert: ConnectionsRefused
         expr: sum by (node, listener) (rate(vernemq_listener_connections_refused[5m])) > 0
         for: 5m
