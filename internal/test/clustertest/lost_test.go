@@ -94,6 +94,12 @@ func TestLostMajorityAsDocumented(t *testing.T) {
 	c = connect(t, who{Addr: b.MQTT, ID: "sender", Version: 5})
 	c.publish(t, "kept", "queued", 1, false)
 	c.close()
+	await(t, func() error {
+		if r := a.Admin(t.Context(), "cluster", "show", "--format", "csv"); strings.Count(r.Stdout, ",current") != len(nodes) {
+			return fmt.Errorf("the second copies are not current: %s", r.Stdout)
+		}
+		return nil
+	})
 
 	b.Kill()
 	awaitQuorum(t, a, false)

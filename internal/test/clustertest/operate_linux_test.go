@@ -107,11 +107,12 @@ func (o *operator) prepare(what string) {
 		o.stopAll()
 		o.install("123")
 	case "others restored":
-		o.restore("125")
-		o.restore("124")
+		const deleteCopies = "rm -rf /var/lib/mqadmin/messages/replicas"
+		o.restore("125", deleteCopies)
+		o.restore("124", deleteCopies)
 	case "only 124 restored":
 		o.stopAll()
-		o.restore("124")
+		o.restore("124", "true")
 	case "with oven":
 		n := o.nodes["124"]
 		c := connect(o.t, who{Addr: n.MQTT, ID: "oven", Version: 5, Durable: true})
@@ -130,8 +131,8 @@ func (o *operator) prepare(what string) {
 // install does what the package does on a new machine: it starts a node without data.
 func (o *operator) install(host string) { o.do(host, "rm -rf /var/lib/mqadmin; systemctl start") }
 
-func (o *operator) restore(host string) {
-	o.do(host, "rm -rf /var/lib/mqadmin; tar -C / -xzf node-"+host+".tar.gz; systemctl start")
+func (o *operator) restore(host, beforeStart string) {
+	o.do(host, "rm -rf /var/lib/mqadmin; tar -C / -xzf node-"+host+".tar.gz; "+beforeStart+"; systemctl start")
 }
 
 func (o *operator) stopAll() {
@@ -143,6 +144,7 @@ func (o *operator) stopAll() {
 var (
 	pageBlock = regexp.MustCompile("(?s)<!-- run: (\\d+)(?:; ([^>]*?))? -->\n```text\n(.*?)```")
 	counted   = regexp.MustCompile(`(up to index|of cluster) [0-9a-f]+`)
+	copyNote  = regexp.MustCompile(`(?m)^(warning: |the queues of ).*second copy.*\n`)
 	pageRow   = regexp.MustCompile(`(?m)^[|+].*\n`)
 )
 
@@ -212,11 +214,12 @@ func (o *operator) output(host, command, want string) (got string) {
 	return got
 }
 
-// same compares two outputs, except for times, the numbers of clusters and their logs, and the
-// leader.
+// same compares two outputs, except for times, the numbers of clusters and their logs, the
+// leader, and the notes about second copies, whose holders depend on the random ids of the nodes.
 func same(want, got string) error {
 	plain := func(s string) []string {
 		s = moments.ReplaceAllString(s, "T")
+		s = copyNote.ReplaceAllString(s, "")
 		s = counted.ReplaceAllString(s, "$1 N")
 		s = strings.ReplaceAll(s, "| leader |", "| voter  |")
 		return strings.Split(strings.TrimSpace(s), "\n")
