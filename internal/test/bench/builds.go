@@ -41,7 +41,7 @@ func BuildScenarios(t Times) []Scenario {
 	across := []Scenario{after}
 	for _, sc := range all {
 		s := sc.Spec
-		if sc.Over != "" && s.Shape == Pair && s.QoS < 2 && s.Window > 1 && !s.Persistent {
+		if sc.Over != "" && s.Shape == Pair && s.QoS < 2 && s.Window > 1 {
 			sc.Name, sc.Across = "across nodes, "+sc.Name, true
 			across = append(across, sc)
 		}
@@ -122,12 +122,19 @@ func (l *Launcher) startFor(ctx context.Context, s *Spec) (stop func(), err erro
 }
 
 // startAcross starts a cluster of two brokers and enters one for publishers and one for subscribers.
+// Durable sessions get one copy of their messages, because the other build may be unable to keep two.
 func (l *Launcher) startAcross(ctx context.Context, s *Spec) (stop func(), err error) {
 	l.runs++
 	c := Cluster{Bin: l.Bin, Dir: filepath.Join(l.Dir, fmt.Sprintf("%d-cluster", l.runs))}
 	nodes, stop, err := c.start(ctx, 2)
 	if err != nil {
 		return nil, err
+	}
+	if s.Persistent {
+		if err := keepOneCopy(ctx, nodes); err != nil {
+			stop()
+			return nil, err
+		}
 	}
 	s.publishAcross(nodes[0], nodes[1])
 	return stop, nil

@@ -66,6 +66,7 @@ func (c *Cluster) Run(ctx context.Context, want func(name string) bool) ([]Clust
 		run  func(context.Context) error
 	}{
 		{"flows", c.flows},
+		{"copies", c.copies},
 		{"subacks", c.subacks},
 		{"subscribes", c.subscribes},
 		{"connects", c.connects},

@@ -41,6 +41,9 @@ type publisher struct {
 	completed atomic.Int64 // acknowledged messages
 	kick      chan struct{}
 	out       []byte
+	// sentAt has the times of the unacknowledged messages, by sequence number modulo the window. It is nil without Spec.TimeAcks.
+	sentAt     []atomic.Uint64
+	ackLatency histogram
 }
 
 func runFlow(ctx context.Context, s Spec) (Result, error) {
@@ -74,6 +77,11 @@ func runFlow(ctx context.Context, s Spec) (Result, error) {
 		all.merge(&s.latency)
 	}
 	r.P50, r.P99 = all.quantile(0.50), all.quantile(0.99)
+	var acks histogram
+	for _, p := range f.pubs {
+		acks.merge(&p.ackLatency)
+	}
+	r.AckP50 = acks.quantile(0.50)
 	return r, nil
 }
 
@@ -112,6 +120,9 @@ func (f *flow) open(ctx context.Context) error {
 			return err
 		}
 		p := &publisher{f: f, c: c, index: i, kick: make(chan struct{}, 1)}
+		if f.TimeAcks {
+			p.sentAt = make([]atomic.Uint64, f.Window)
+		}
 		p.encode(f.topic(i))
 		f.pubs = append(f.pubs, p)
 	}
@@ -294,6 +305,9 @@ func (p *publisher) send(n int) error {
 	now := uint64(time.Since(p.f.base))
 	for range n {
 		seq++
+		if p.sentAt != nil {
+			p.sentAt[seq%int64(len(p.sentAt))].Store(now)
+		}
 		at := len(p.out)
 		p.out = append(p.out, p.head...)
 		if p.pidAt > 0 {
@@ -329,6 +343,7 @@ func (p *publisher) acks() error {
 			case packet.TypePubrec:
 				out = appendAck(out, packet.TypePubrel, f.pid)
 			case packet.TypePuback, packet.TypePubcomp:
+				p.timeAck()
 				p.completed.Add(1)
 			default:
 				return fmt.Errorf("%w: a publisher got packet type %d", errBehaviour, f.kind)
@@ -343,5 +358,13 @@ func (p *publisher) acks() error {
 		if err := p.c.fill(); err != nil {
 			return err
 		}
+	}
+}
+
+// timeAck records the latency of the oldest unacknowledged message. Acknowledgements arrive in order [MQTT-4.6.0-2].
+func (p *publisher) timeAck() {
+	if p.sentAt != nil && p.f.measuring.Load() {
+		sent := p.sentAt[(p.completed.Load()+1)%int64(len(p.sentAt))].Load()
+		p.ackLatency.add(uint64(time.Since(p.f.base)) - sent)
 	}
 }

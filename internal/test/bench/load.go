@@ -60,6 +60,8 @@ type Spec struct {
 	Window int
 	// AtSocket: latencies end where messages reach the subscriber's socket, not where it reads them.
 	AtSocket bool
+	// TimeAcks: a run at QoS 1 also measures the time from PUBLISH to PUBACK.
+	TimeAcks bool
 	// Persistent: the subscribers' sessions outlive their connections.
 	Persistent bool
 	Rate       int
@@ -85,6 +87,8 @@ type Result struct {
 	Seconds, CPU float64
 	// P50 and P99 are from publisher to subscriber.
 	P50, P99 time.Duration
+	// AckP50 is from PUBLISH to PUBACK, with Spec.TimeAcks.
+	AckP50 time.Duration
 	// RSS is the broker's at the end, RSSBefore that before the first connection.
 	RSS, RSSBefore int64
 }
