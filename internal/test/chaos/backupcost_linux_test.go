@@ -19,7 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-var backupMiB = flag.Int("backup-mib", 0, "MiB of queued messages with which the memory and latency of a backup are measured")
+var backupMiB = flag.Int("backup-mib", 0, "MiB of queued messages with which the cost of a backup or of a new second copy is measured")
 
 // fillQueues queues incompressible messages of 16 KiB for a new session on each node.
 func (r *ring) fillQueues(ctx context.Context, mib int) {
@@ -119,13 +119,8 @@ func (r *ring) measureP99(ctx context.Context) time.Duration {
 	return p99
 }
 
-// TestBackupLatency needs a machine that does nothing else.
-func TestBackupLatency(t *testing.T) {
-	if *backupMiB == 0 {
-		t.Skip("needs -backup-mib")
-	}
-	ctx := t.Context()
-	r := newRing(ctx, t, 1, 3, "max_offline_bytes = 0")
+// checkLatency fills the queues, and compares the p99 of other clients while job runs with their p99 before.
+func (r *ring) checkLatency(ctx context.Context, job func() error) {
 	r.fillQueues(ctx, *backupMiB)
 	f := r.traffic(false)
 	f.subscriber(ctx, r.nodes[1])
@@ -138,11 +133,46 @@ func TestBackupLatency(t *testing.T) {
 	running, done := context.WithCancel(ctx)
 	go func() {
 		defer done()
-		if result := r.nodes[0].Admin(ctx, "backup", os.DevNull); result.Code != 0 {
-			t.Errorf("backup: %+v", result)
-		}
+		f.report(job())
 	}()
 	if during := r.measureP99(running); during > 2*before {
-		t.Errorf("the p99 rose from %v to %v during the backup", before, during)
+		r.t.Errorf("the p99 rose from %v to %v", before, during)
 	}
+}
+
+// TestBackupLatency needs a machine that does nothing else.
+func TestBackupLatency(t *testing.T) {
+	if *backupMiB == 0 {
+		t.Skip("needs -backup-mib")
+	}
+	ctx := t.Context()
+	r := newRing(ctx, t, 1, 3, "max_offline_bytes = 0")
+	r.checkLatency(ctx, func() error {
+		if result := r.nodes[0].Admin(ctx, "backup", os.DevNull); result.Code != 0 {
+			return fmt.Errorf("backup: %+v", result)
+		}
+		return nil
+	})
+}
+
+// TestNewCopyLatency switches a cluster with full queues from one copy to two. It needs a machine that does nothing else.
+func TestNewCopyLatency(t *testing.T) {
+	if *backupMiB == 0 {
+		t.Skip("needs -backup-mib")
+	}
+	ctx := t.Context()
+	r := newRing(ctx, t, 1, 3, "max_offline_bytes = 0", "message_store.copies = 1")
+	r.checkLatency(ctx, func() error {
+		if result := r.nodes[0].Admin(ctx, "set", "message_store.copies=2", "--all"); result.Code != 0 {
+			return fmt.Errorf("set: %+v", result)
+		}
+		ctx, cancel := context.WithTimeout(ctx, 20*patience)
+		defer cancel()
+		for {
+			time.Sleep(time.Second) // each check starts a process, which must not disturb the measurement
+			if err := clustertest.CheckCopies(ctx, clustertest.CopyCurrent, r.nodes...); err == nil || ctx.Err() != nil {
+				return err
+			}
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,6 +17,7 @@ import (
 // connection (MQTT 5.0 §4.4).
 type publisher struct {
 	id       string
+	root     string // the first level of its topic; empty for defaultRoot
 	addrs    addresses
 	version  byte
 	qos      byte
@@ -33,7 +35,15 @@ type publisher struct {
 	mu      sync.Mutex // guards the fields below
 	acked   []bool     // by number, of all that were sent
 	refused int
+	// resent has the numbers that were published again on a later connection.
+	resent map[int]bool
+	// longestPause is the longest time between two acknowledgements, and lastAck is the time of the latest one.
+	longestPause time.Duration
+	lastAck      time.Time
 }
+
+// defaultRoot is the first level of the topics.
+const defaultRoot = "k"
 
 type sending struct {
 	pid      uint16
@@ -41,7 +51,7 @@ type sending struct {
 	received bool // PUBREC came
 }
 
-func (p *publisher) topic() string { return "k/" + p.id }
+func (p *publisher) topic() string { return cmp.Or(p.root, defaultRoot) + "/" + p.id }
 
 func (p *publisher) payload(n int) []byte { return fmt.Appendf(nil, "%s %d", p.id, n) }
 
@@ -61,6 +71,21 @@ func (p *publisher) sent() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.acked)
+}
+
+func (p *publisher) wasResent(n int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.resent[n]
+}
+
+func (p *publisher) markResent(n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.resent == nil {
+		p.resent = map[int]bool{}
+	}
+	p.resent[n] = true
 }
 
 // run publishes until stop is set and everything is acknowledged.
@@ -90,6 +115,7 @@ func (p *publisher) session(c *conn) (done bool, err error) {
 			continue
 		}
 		p.h.add("%s sends PUBLISH %d (%d) again", p.id, s.n, s.pid)
+		p.markResent(s.n)
 		_ = c.send(&packet.Publish{Topic: p.topic(), Payload: p.payload(s.n), QoS: p.qos, PacketID: s.pid, Dup: true})
 	}
 	for {
@@ -142,6 +168,10 @@ func (p *publisher) handle(c *conn, in packet.Packet) error {
 		p.refused++
 	case a.Kind != packet.TypePubcomp:
 		p.acked[s.n] = true
+		if !p.lastAck.IsZero() {
+			p.longestPause = max(p.longestPause, time.Since(p.lastAck))
+		}
+		p.lastAck = time.Now()
 	}
 	p.mu.Unlock()
 	if a.Kind == packet.TypePubrec && !refused {

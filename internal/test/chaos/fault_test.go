@@ -24,6 +24,8 @@ type fault struct {
 // outcome is the result of a fault.
 type outcome struct {
 	Runs, Faults, Sent, Acked, Lost, Twice, Refused, Disordered, Forgotten int
+	// Resent counts those of Twice that their publisher had sent again.
+	Resent int
 	// Slowest is the longest time from CONNECT to the last message that waited.
 	Slowest time.Duration
 	Wrong   string // the first broken promise
@@ -36,6 +38,7 @@ func (o *outcome) add(p outcome) {
 	o.Acked += p.Acked
 	o.Lost += p.Lost
 	o.Twice += p.Twice
+	o.Resent += p.Resent
 	o.Forgotten += p.Forgotten
 	o.Refused += p.Refused
 	o.Disordered += p.Disordered

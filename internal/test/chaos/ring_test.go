@@ -88,18 +88,32 @@ func (r *ring) kill(n *clustertest.Node) {
 // whole waits until every node sees all of them.
 func (r *ring) whole(ctx context.Context) {
 	r.t.Helper()
-	wait, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	err := clustertest.Await(wait, func() error {
+	r.await(ctx, func(ctx context.Context) error {
 		for _, n := range r.nodes {
-			if err := n.AllRunning(wait, r.nodes...); err != nil {
+			if err := n.AllRunning(ctx, r.nodes...); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	if err != nil {
-		r.t.Fatal(err)
+}
+
+// await waits until check returns nil, and ends the test if that takes too long.
+func (r *ring) await(ctx context.Context, check func(context.Context) error) {
+	r.t.Helper()
+	wait, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for {
+		began := time.Now()
+		err := check(wait)
+		if err == nil {
+			return
+		}
+		select {
+		case <-time.After(20*time.Millisecond + 2*time.Since(began)): // a check that runs mqadmin must leave the CPU to the brokers
+		case <-wait.Done():
+			r.t.Fatal(err)
+		}
 	}
 }
 
@@ -143,6 +157,7 @@ func (r *ring) others(n *clustertest.Node) []*clustertest.Node {
 type traffic struct {
 	*ring
 	name   string
+	root   string // the first level of its topics
 	shared bool
 	beat   pulse
 	pubs   []*publisher
@@ -154,7 +169,7 @@ type traffic struct {
 
 func (r *ring) traffic(shared bool) *traffic {
 	r.runs++
-	f := &traffic{ring: r, name: fmt.Sprintf("r%d", r.runs), shared: shared}
+	f := &traffic{ring: r, name: fmt.Sprintf("r%d", r.runs), root: defaultRoot, shared: shared}
 	f.beat.more.L = &f.beat.mu
 	return f
 }
@@ -164,7 +179,7 @@ func (f *traffic) publishers(n *clustertest.Node) {
 	for _, qos := range []byte{1, 2} {
 		f.pubs = append(f.pubs, &publisher{
 			id: fmt.Sprintf("%s-pub%d-q%d", f.name, len(f.pubs), qos), addrs: f.from(n), version: byte(4 + (len(f.pubs)+int(qos))%2), qos: qos,
-			window: 10, h: f.h, progress: f.beat.beat,
+			root: f.root, window: 10, h: f.h, progress: f.beat.beat,
 		})
 	}
 }
@@ -173,8 +188,8 @@ func (f *traffic) publishers(n *clustertest.Node) {
 func (f *traffic) subscriber(ctx context.Context, n *clustertest.Node) *subscriber {
 	f.t.Helper()
 	s := newSubscriber(fmt.Sprintf("%s-sub%d", f.name, len(f.subs)), byte(4+len(f.subs)%2), f.h, f.beat.beat, f.from(n)...)
-	if s.filter = "k/+"; f.shared {
-		s.filter = "$share/" + f.name + "/k/+"
+	if s.filter = f.root + "/+"; f.shared {
+		s.filter = "$share/" + f.name + "/" + s.filter
 	}
 	if err := s.subscribe(ctx); err != nil {
 		f.t.Fatal(err)
@@ -205,14 +220,25 @@ func (f *traffic) report(err error) {
 	}
 }
 
-// end lets the publishers finish, waits until everything has arrived, and
-// counts.
-func (f *traffic) end(ctx context.Context) (o outcome) {
+// end is finish, and then removes the sessions.
+func (f *traffic) end(ctx context.Context) outcome {
 	f.t.Helper()
+	defer f.remove(ctx)
+	return f.finish(ctx)
+}
+
+// stopSending returns when the publishers have no unacknowledged message left.
+func (f *traffic) stopSending() {
 	for _, p := range f.pubs {
 		p.stop.Store(true)
 	}
 	f.sending.Wait()
+}
+
+// finish lets the publishers finish, waits until everything has arrived, and counts.
+func (f *traffic) finish(ctx context.Context) (o outcome) {
+	f.t.Helper()
+	f.stopSending()
 	for before := math.MaxInt; ; before = o.Lost { // a long run may leave long queues
 		wait, cancel := context.WithTimeout(ctx, patience)
 		err := clustertest.Await(wait, func() error {
@@ -228,7 +254,6 @@ func (f *traffic) end(ctx context.Context) (o outcome) {
 	}
 	f.leave()
 	f.receiving.Wait()
-	f.remove(ctx)
 	return o
 }
 
@@ -247,7 +272,7 @@ func (f *traffic) count() (o outcome) {
 			}
 			v := judge(p, group...)
 			o.Lost, o.Twice, o.Disordered = o.Lost+v.lost, o.Twice+v.twice, o.Disordered+v.disordered
-			o.Forgotten += v.forgotten
+			o.Forgotten, o.Resent = o.Forgotten+v.forgotten, o.Resent+v.resent
 			if v.wrong != "" && o.Wrong == "" {
 				o.Wrong = v.wrong + "\nwhat happened to it:\n" + f.h.about(v.about)
 			}
