@@ -33,7 +33,7 @@ func copyFaults() []copyFault {
 		{"Return", "3 nodes: the killed node returns with its disk", 2, "", 0, returnAfterTransfer},
 		{"ReturnDuringTransfer", "3 nodes: the killed node returns during a transfer", 2, "", 0, returnDuringTransfer},
 		{"Cut", "2 nodes: they are cut apart, and both serve", 10, "to agree", 10 * time.Second, cutApart},
-		{"HolderDies", "3 nodes: `kill -9` of the holder of a copy", 2, "without acknowledgements", 3 * time.Second, killHolder},
+		{"HolderDies", "3 nodes: `kill -9` of the holder of a copy", 4, "without acknowledgements", 3 * time.Second, killHolder},
 	}
 }
 
