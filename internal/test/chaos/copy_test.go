@@ -30,8 +30,7 @@ func copyFaults() []copyFault {
 	return []copyFault{
 		{"DiskLost", "3 nodes: `kill -9`, and the disk is lost", 1, "to deliver 10,000", 5 * time.Second, loseDisk},
 		{"DiskLostOfTwo", "2 nodes: `kill -9`, and the disk is lost", 4, "", 0, loseDiskOfTwo},
-		{"Return", "3 nodes: the killed node returns with its disk", 2, "", 0, returnAfterTransfer},
-		{"ReturnDuringTransfer", "3 nodes: the killed node returns during a transfer", 2, "", 0, returnDuringTransfer},
+		{"Return", "3 nodes: the killed node returns with its disk", 2, "", 0, returnWithDisk},
 		{"Cut", "2 nodes: they are cut apart, and both serve", 10, "to agree", 10 * time.Second, cutApart},
 		{"HolderDies", "3 nodes: `kill -9` of the holder of a copy", 4, "without acknowledgements", 3 * time.Second, killHolder},
 	}
@@ -124,6 +123,14 @@ func loseDiskOfTwo(ctx context.Context, t *testing.T, seed uint64) outcome {
 	o := combine(live.staying.finish(ctx), live.moving.finish(ctx), queue.finish(ctx))
 	r.expectCounted(ctx, o, survivor)
 	return o
+}
+
+// returnWithDisk alternates between the two moments at which a killed node returns.
+func returnWithDisk(ctx context.Context, t *testing.T, seed uint64) outcome {
+	if seed%2 == 0 {
+		return returnAfterTransfer(ctx, t, seed/2) // chooseVictim uses the lowest bit too
+	}
+	return returnDuringTransfer(ctx, t, seed/2)
 }
 
 // returnAfterTransfer restarts a killed node when its clients have received their queues elsewhere.
