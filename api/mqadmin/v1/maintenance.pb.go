@@ -503,7 +503,7 @@ type RemoveNodeRequest struct {
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// If true, the node is removed even if it is down. Removing a node that is down loses the
-	// messages that are queued on it.
+	// messages that are queued on it, unless another node has a current copy of them.
 	AcceptLoss bool `protobuf:"varint,2,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
 	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -657,7 +657,7 @@ type RemoveResult struct {
 	// False if the node was not in the cluster.
 	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Whether the node was running. If the node was down, the messages that were
-	// queued on it are lost.
+	// queued on it are lost, unless another node had a current copy of them.
 	Running bool `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
 	// Number of connected clients. The number is 0 if the node was down.
 	Clients uint64 `protobuf:"varint,4,opt,name=clients,proto3" json:"clients,omitempty"`

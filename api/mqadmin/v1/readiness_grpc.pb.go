@@ -42,7 +42,9 @@ type ReadinessServiceClient interface {
 	WaitForCluster(ctx context.Context, in *WaitForClusterRequest, opts ...grpc.CallOption) (*WaitForClusterResponse, error)
 	// CheckSafeToStop reports whether the node that handles the call can be stopped. Stopping the
 	// node is safe if the other running nodes form a majority of the Raft voters, and none of them is
-	// still catching up with the cluster. The call does not prevent other nodes from being stopped at
+	// still catching up with the cluster. It is not safe while a second copy of queued messages is
+	// missing or still being made, or while the node holds the copy of a node that is down.
+	// The call does not prevent other nodes from being stopped at
 	// the same time, so check and stop only one node at a time.
 	//
 	// The call can fail with these status codes:
@@ -99,7 +101,9 @@ type ReadinessServiceServer interface {
 	WaitForCluster(context.Context, *WaitForClusterRequest) (*WaitForClusterResponse, error)
 	// CheckSafeToStop reports whether the node that handles the call can be stopped. Stopping the
 	// node is safe if the other running nodes form a majority of the Raft voters, and none of them is
-	// still catching up with the cluster. The call does not prevent other nodes from being stopped at
+	// still catching up with the cluster. It is not safe while a second copy of queued messages is
+	// missing or still being made, or while the node holds the copy of a node that is down.
+	// The call does not prevent other nodes from being stopped at
 	// the same time, so check and stop only one node at a time.
 	//
 	// The call can fail with these status codes:
