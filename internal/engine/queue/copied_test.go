@@ -140,3 +140,38 @@ func TestNothingReliesOnARefusedMessage(t *testing.T) {
 		}
 	})
 }
+
+// TestRefusedImportDeletesNothing: the import replaces a withheld message by the same message from another pull.
+func TestRefusedImportDeletesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replica := newCopiedRig(t)
+		r.open(noLimits, true)
+		r.seq = 1
+		part := Part{Entries: []Stored{{Seq: 1, Message: r.message(2), Entry: msgstore.Entry{QoS: 2}}}, Next: 2}
+		r.must(r.m.Import(t.Context(), sid, part, ImportPart{Source: 2, Next: 2, Copy: 1}))
+		replica.refuses.Store(true)
+		if r.m.Import(t.Context(), sid, part, ImportPart{Source: 2, Next: 2, Copy: 2}) == nil {
+			t.Fatal("the store has accepted the import")
+		}
+		synctest.Wait()
+		if on, err := r.store.Queue(sid); err != nil || on.Messages != 1 {
+			t.Errorf("the queue has %d messages: %v", on.Messages, err)
+		}
+	})
+}
+
+func TestSubscriptionsAreStoredWithTheRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replica := newCopiedRig(t)
+		release := make(chan struct{})
+		defer close(release)
+		replica.release.Store(&release)
+		go func() {
+			_, _ = r.m.Open(OpenRequest{ID: sid, Durable: true, Subscriptions: func() []message.Subscription { return []message.Subscription{{Filter: "t"}} }})
+		}()
+		synctest.Wait()
+		if record, err := r.store.Session(sid); err != nil || record == nil || len(record.Subscriptions) != 1 {
+			t.Errorf("a crash at this moment would leave %+v: %v", record, err)
+		}
+	})
+}

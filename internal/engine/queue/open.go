@@ -75,7 +75,7 @@ func (m *Manager) openQueue(r OpenRequest, replaced replacement) (*Queue, error)
 		if q.stored {
 			q.backlog.onDisk, q.groups.unread = replaced.messages, replaced.messages > 0
 		}
-		if err := q.createRecord(); err != nil {
+		if err := q.createRecord(r.Subscriptions); err != nil {
 			return nil, err
 		}
 		if err := q.prepareReturn(); err != nil {
@@ -92,13 +92,19 @@ func (m *Manager) openQueue(r OpenRequest, replaced replacement) (*Queue, error)
 
 // createRecord stores the record of a new session and waits for it. The deletion of a former
 // session with this id was committed before, so it is then on disk as well, and nothing of
-// that session can be read.
-func (q *Queue) createRecord() error {
+// that session can be read. The subscriptions of a session that has moved here are in the same batch,
+// because a queue that exists after a restart is not opened again until its client returns.
+func (q *Queue) createRecord(listSubscriptions func() []message.Subscription) error {
 	if !q.stored {
 		return nil
 	}
+	var subs []message.Subscription
+	if listSubscriptions != nil {
+		subs = listSubscriptions()
+	}
 	err := q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
 		q.putRecord(b)
+		b.PutSubscriptions(q.id, subs)
 		return nil
 	})
 	if err != nil {

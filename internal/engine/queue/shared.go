@@ -137,7 +137,7 @@ func (m *Manager) openConnQueue(q *Queue, r OpenRequest) (*Queue, error) {
 	r.ID = connQueueID(r.ID, shared.lastNumber)
 	b := m.newQueue(r)
 	b.shared.Store(shared)
-	if err := b.createRecord(); err != nil {
+	if err := b.createRecord(nil); err != nil {
 		return nil, err
 	}
 	m.setup.Inc()

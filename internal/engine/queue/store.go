@@ -50,6 +50,7 @@ func (q *Queue) commit(fill func(b *msgstore.Batch) (done func(error))) {
 	b := q.m.cfg.Store.NewBatch()
 	q.mu.Lock()
 	q.addCorrections(b) // first, as fill may write the same records
+	earlier := len(q.pendingDeletes)
 	done := fill(b)
 	q.addCorrections(b)
 	deleted := q.pendingDeletes
@@ -66,7 +67,7 @@ func (q *Queue) commit(fill func(b *msgstore.Batch) (done func(error))) {
 	answer := done
 	switch {
 	case len(deleted) > 0:
-		answer = func(err error) { q.onDeleted(deleted, err, done) }
+		answer = func(err error) { q.onDeleted(deleted, min(earlier, len(deleted)), err, done) }
 	case done == nil:
 		answer = q.m.logCommit
 	}
@@ -85,16 +86,16 @@ func (q *Queue) deleteStored(seq uint64) {
 	b.unsyncedDeletes[seq] = struct{}{}
 }
 
-// onDeleted handles the store's answer to a batch that deletes messages, before done, if that is not nil.
-func (q *Queue) onDeleted(seqs []uint64, err error, done func(error)) {
+// onDeleted handles the store's answer to a batch that deletes messages, before done, if that is not nil. The first
+// independent deletions are repeated if the store has refused a message in the same batch. The others must only happen together with it.
+func (q *Queue) onDeleted(seqs []uint64, independent int, err error, done func(error)) {
 	q.mu.Lock()
-	if msgstore.IsRefusal(err) { // because of a message in the same batch
-		q.pendingDeletes = append(q.pendingDeletes, seqs...)
+	if msgstore.IsRefusal(err) && independent > 0 {
+		q.pendingDeletes, seqs = append(q.pendingDeletes, seqs[:independent]...), seqs[independent:]
 		q.m.spawn(func() { q.commit(func(*msgstore.Batch) func(error) { return nil }) })
-	} else {
-		for _, seq := range seqs {
-			delete(q.backlog.unsyncedDeletes, seq)
-		}
+	}
+	for _, seq := range seqs {
+		delete(q.backlog.unsyncedDeletes, seq)
 	}
 	q.mu.Unlock()
 	if done == nil {
