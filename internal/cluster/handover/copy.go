@@ -50,7 +50,8 @@ func (r *Receiver) askReplica(ctx context.Context, id message.SessionID, node me
 		if !r.cfg.isReachable(replica.Holder) {
 			return fmt.Errorf("the node is down, and so is %s, which holds the second copy of its messages", r.cfg.NameOf(replica.Holder))
 		}
-		if err := r.pullCopy(ctx, s, node, replica.Holder, onAnswer); status.Code(err) != codes.NotFound {
+		// The holder may not know yet that the node was removed. If it really has no replica, it drops the record.
+		if err := r.pullCopy(ctx, s, node, replica.Holder, onAnswer); status.Code(err) != codes.NotFound || !r.isMember(node) {
 			return err
 		}
 	}

@@ -245,6 +245,21 @@ func TestWithheldUntilNoSource(t *testing.T) {
 }
 
 // A transfer stops once the session has left, but not for the end of an earlier registration.
+// TestLateStartKeepsTheTransfer: a task that has waited behind others starts a transfer for an earlier registration.
+func TestLateStartKeepsTheTransfer(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	earlier, _ := w.Session(sid)
+	w.setDown(a, true)
+	b.connect()
+	b.await(incomplete)
+	<-b.receiver.Start(sid, earlier.Epoch).asked
+	if b.receiver.countIncomplete() != 1 {
+		t.Error("the transfer of the present registration has ended")
+	}
+}
+
 func TestCancel(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.nodes[1], w.nodes[2]

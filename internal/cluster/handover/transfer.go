@@ -89,10 +89,12 @@ func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 	ctx, cancel := context.WithCancel(r.ctx)
 	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), retry: make(chan struct{}, 1), state: fetching}
 	r.mu.Lock()
-	if old := r.transfers[id]; old != nil {
-		old.stop()
+	if s, ok := r.cfg.Metadata.Session(id); ok && s.HasEpoch(epoch) { // otherwise t ends at once, and must not stop that of a later registration
+		if old := r.transfers[id]; old != nil {
+			old.stop()
+		}
+		r.transfers[id] = t
 	}
-	r.transfers[id] = t
 	r.mu.Unlock()
 	r.cfg.Go(func() {
 		defer t.end()
