@@ -44,6 +44,7 @@ func (h debugHandler) Handle(ctx context.Context, r slog.Record) error {
 }
 
 func (h debugHandler) WithAttrs(a []slog.Attr) slog.Handler { return debugHandler{h.next.WithAttrs(a)} }
+
 func (h debugHandler) WithGroup(name string) slog.Handler {
 	return debugHandler{h.next.WithGroup(name)}
 }
