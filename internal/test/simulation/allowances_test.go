@@ -34,6 +34,8 @@ const (
 	allowForgotten      allowance = "QoS 2 twice: the subscriber was told to forget its messages in flight"
 	allowReset          allowance = "session present = 0 after two former nodes could not be asked"
 	allowLatePart       allowance = "out of order: the session moved while a node did not answer in time"
+	allowDroppedFirst   allowance = "out of order: the message was dropped at a limit, and then sent again by another node"
+	allowRepeatedEarly  allowance = "out of order: the publisher repeated a later QoS 2 message while the subscriber was moving"
 	allowTwoPaths       allowance = "out of order: the publisher changed nodes"
 	allowRepeated       allowance = "out of order: the publisher repeated a message that had not been acknowledged"
 	allowRetainedWiped  allowance = "a retained message was lost with the metadata"
@@ -228,6 +230,8 @@ func (k *checker) hasAnnouncedReset() bool {
 func (k *checker) excuseDisorder(d, later delivery) bool {
 	arrived, since := d.copies[0].At, k.w.timeline.calmBefore(d.Began).Add(-time.Second)
 	return k.allow(allowRepeated, d.Repeated && !d.Again.Before(later.Began)) ||
+		k.allow(allowDroppedFirst, k.countDropped(d.to) > 0 && k.isDisturbed(d.Began, d.KeptAt)) ||
+		k.allow(allowRepeatedEarly, later.Repeated && later.QoS == 2 && d.to[0].hasMoved(d.Began.Add(-2*time.Second), later.Again)) ||
 		k.allow(allowStoredAgain, k.hasDiskFault(d.Began, arrived)) ||
 		k.allow(allowTwoPaths, d.from.hasMoved(d.Began, later.copies[0].At) && (d.QoS == 0 || k.isDisturbed(d.Began, arrived))) ||
 		k.allow(allowLatePart, k.isDisturbed(d.Began, arrived) && (d.to[0].hasMoved(since, arrived) || k.hasReassigned(since, arrived)))

@@ -284,7 +284,8 @@ func (k *checker) checkLeftovers() {
 	view := k.w.c.Nodes[0].Parts().Meta.View()
 	view.Sessions(message.SessionID{}, func(s *state.Session) bool {
 		for _, source := range s.Sources {
-			if _, isMember := view.Member(source.Node); isMember && !k.hasLostDisk() {
+			_, isMember := view.Member(source.Node)
+			if r, ok := view.Replica(source.Node); isMember && !k.hasLostDisk() || !isMember && ok && s.NeedsReplica(r) {
 				k.report(kindLeftover, "", []string{s.ID.ClientID}, "%s still waits for its former nodes: %+v", s.ID.ClientID, s.Sources)
 				break
 			}
@@ -306,7 +307,7 @@ func (k *checker) checkLeftovers() {
 		}
 	}
 	if n := metric(k.w.c, "cluster_spool_bytes"); n > 0 {
-		k.report(kindLeftover, "", nil, "the spools still hold %d bytes", n)
+		k.report(kindLeftover, "", nil, "the spools still hold %d bytes; replicas: %+v", n, view.Replicas())
 	}
 }
 

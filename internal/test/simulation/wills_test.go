@@ -180,6 +180,8 @@ func (k *checker) isWillDue(d *device) bool {
 		return true
 	case !k.w.timeline.isCalm(d.began, d.returned.Add(willMargin)), k.w.plan.losesLeaders():
 		return false
+	case k.hasLogged("could not publish a will message", d.ended, d.returned): // a limit has delayed it
+		return false
 	default:
 		return d.delay == 0 || d.returning.After(d.ended.Add(d.delay+willMargin))
 	}
