@@ -336,7 +336,7 @@ func (b *Broker) openEngine() (err error) {
 		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, HandoverQueues: b.queues, Records: b.store, Router: b.router,
 		Spool: b.spool, Listeners: cordon{b}, Replicas: b.replica, StandIns: b.standIns, StoreID: b.store.Lineage().Store,
-		ReassignAfter:  func() time.Duration { return b.live.Config().Duration("message_store.reassign_after") },
+		ReassignAfter:  b.reassignAfter,
 		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,

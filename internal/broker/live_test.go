@@ -39,7 +39,7 @@ func atConnect(value, field string) probe {
 	}}
 }
 
-// exported reads a field of the settings that $SYS or Graphite read every second.
+// exported reads a field of settings that their user reads again and again.
 func exported[S any](value, field string, settings func(*Broker) S) probe {
 	return probe{value, func(b *Broker) any { return reflect.ValueOf(settings(b)).FieldByName(field).Interface() }}
 }
@@ -108,6 +108,13 @@ func bridgeProbes() map[string]probe {
 // probes has one for every setting that is said to take effect at run time.
 func probes(dir string) map[string]probe {
 	return map[string]probe{
+		"message_store.copies":                  exported("1", "Copies", (*Broker).replicaSettings),
+		"message_store.without_copy":            exported("refuse", "Refuses", (*Broker).replicaSettings),
+		"message_store.copy_timeout":            exported("1m", "Timeout", (*Broker).replicaSettings),
+		"message_store.new_copy_after":          exported("1h", "ReplaceAfter", (*Broker).replicaSettings),
+		"message_store.copy_rate":               exported("1MB", "Rate", (*Broker).replicaSettings),
+		"message_store.max_copy_log":            exported("64MB", "MaxLogBytes", (*Broker).replicaSettings),
+		"message_store.reassign_after":          {"1h", func(b *Broker) any { return b.reassignAfter() }},
 		"systree_enabled":                       exported("off", "Enabled", (*Broker).systreeSettings),
 		"systree_interval":                      exported("1m", "Interval", (*Broker).systreeSettings),
 		"systree_mountpoint":                    exported("mp", "Mountpoint", (*Broker).systreeSettings),

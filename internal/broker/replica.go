@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
@@ -54,6 +55,10 @@ func (b *Broker) replicaSettings() replica.Settings {
 		s.Copies = 2
 	}
 	return s
+}
+
+func (b *Broker) reassignAfter() time.Duration {
+	return b.live.Config().Duration("message_store.reassign_after")
 }
 
 func (b *Broker) outdatedStoreError(holder string) error {
