@@ -83,13 +83,14 @@ func TestStoredSubscriptions(t *testing.T) {
 	s := &subscriber{rig: newRig(t, true), now: map[string]message.Subscription{"old": {Filter: "old"}}}
 	s.connect(false)
 	s.check(t, "a session from another node")
+	s.listed = 0
 	s.subscribe("a", "b", "$share/g/c")
 	delete(s.now, "a")
 	s.changed("a", "unknown")
 	s.check(t, "after changes")
 	s.connect(false)
-	if s.listed != 1 {
-		t.Errorf("all subscriptions were listed %d times", s.listed)
+	if s.listed != 0 {
+		t.Errorf("changes and a reconnect listed all subscriptions %d times", s.listed)
 	}
 	s.now["missed"] = message.Subscription{Filter: "missed"}
 	delete(s.now, "old")
