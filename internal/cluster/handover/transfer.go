@@ -275,7 +275,7 @@ func (t *transfer) askSource(ctx context.Context, s *state.Session, src state.So
 	switch err := t.r.askReplica(ctx, s.ID, src.Node, onAnswer); {
 	case err == nil:
 		return copied, nil
-	case !errors.Is(err, errNoReplica):
+	case !errors.Is(err, errNoReplica) && !t.r.cfg.isReachable(src.Node): // its link may have come up while the holder was asked
 		return sending, err
 	}
 	switch m, isMember := t.r.cfg.Metadata.Member(src.Node); {
