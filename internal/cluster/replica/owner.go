@@ -89,11 +89,14 @@ func (o *Owner) AwaitChecked(ctx context.Context) error {
 func (o *Owner) Release(ctx context.Context) (resume func(), err error) {
 	o.isLeaving.Store(true)
 	o.Wake()
-	cadence.Await(ctx, 10*time.Millisecond, func() bool {
+	isReleased := func() bool {
 		_, ok := o.cfg.Metadata.Replica(o.cfg.Self)
 		return !ok
-	})
-	return func() { o.isLeaving.Store(false) }, ctx.Err()
+	}
+	if !cadence.Await(ctx, commitPoll, isReleased) {
+		err = ctx.Err()
+	}
+	return func() { o.isLeaving.Store(false) }, err
 }
 
 // Run maintains the replica until ctx ends. The log continues until Close, for the last writes of the process.
