@@ -80,24 +80,35 @@ func TestRetriedMessageDoesNotReplaceANewerValue(t *testing.T) {
 	}
 }
 
+// With one copy, the older message waits for its node. With two, the next node of the bridge sends it first.
 func TestReturningNodeDoesNotReplaceANewerValue(t *testing.T) {
-	runSite(t, simulation.Options{Nodes: 3}, []string{".topic.1=* out 1 retain", ".mqtt_version=4"}, func(s *site) {
-		s.remote.start()
-		runner := s.awaitRunner()
-		s.node = s.Nodes[(slices.Index(s.Nodes, runner)+1)%3]
-		s.client = s.connect("other", s.node)
-		s.remote.stop()
-		time.Sleep(time.Second)
-		s.publish("a", 1, true, "old")
-		runner.Kill()
-		s.remote.start()
-		s.awaitRunner()
-		s.publish("a", 1, true, "new")
-		expect(s, "messages there", []string{"new"}, s.remote.payloads)
-		s.start(runner)
-		expect(s, "messages there", []string{"new", "old"}, s.remote.payloads)
-		s.expectRetained(map[string]string{"a": "new"})
-	})
+	for _, tt := range []struct {
+		copies        string
+		before, after []string // the node's return
+	}{
+		{"1", []string{"new"}, []string{"new", "old"}},
+		{"2", []string{"old", "new"}, []string{"old", "new"}},
+	} {
+		lines := []string{".topic.1=* out 1 retain", ".mqtt_version=4", "message_store.copies=" + tt.copies}
+		runSite(t, simulation.Options{Nodes: 3}, lines, func(s *site) {
+			s.remote.start()
+			runner := s.awaitRunner()
+			s.node = s.Nodes[(slices.Index(s.Nodes, runner)+1)%3]
+			s.client = s.connect("other", s.node)
+			s.remote.stop()
+			time.Sleep(time.Second)
+			s.publish("a", 1, true, "old")
+			runner.Kill()
+			s.remote.start()
+			s.awaitRunner()
+			s.publish("a", 1, true, "new")
+			expect(s, "messages there", tt.before, s.remote.payloads)
+			s.start(runner)
+			time.Sleep(time.Minute)
+			expect(s, "messages there", tt.after, s.remote.payloads)
+			s.expectRetained(map[string]string{"a": "new"})
+		})
+	}
 }
 
 // TestSubscribingAgainRepeatsNoCommand: MQTT 3.1.1 replays retained messages for each SUBSCRIBE.
