@@ -201,6 +201,7 @@ func (s *stack) openEngine() {
 		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues, HandoverQueues: s.queues,
 		PublishWill: s.sessions.PublishWill, Records: s.store, Router: s.router, Spool: noSpool{}, Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
 		JoinTimeout: time.Second, QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
+		Replicas: noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
 		OnLeft: func() {}, Metrics: s.registry, Logger: log,
 	})
 	plugins := hook.New(hook.Options{})
@@ -287,3 +288,10 @@ func (r registrar) OnConnectionEnded(ctx context.Context, e session.ConnectionEn
 }
 
 func (noSpool) Nodes() ([]message.NodeID, error) { return nil, nil }
+
+// noReplica is a node that keeps one copy of its messages.
+type noReplica struct{}
+
+func (noReplica) Wake()                                   {}
+func (noReplica) AwaitChecked(context.Context) error      { return nil }
+func (noReplica) Release(context.Context) (func(), error) { return func() {}, nil }

@@ -146,8 +146,10 @@ func TestSessionReturnsToItsNodeBeforeItsCopyIsDeleted(t *testing.T) {
 	bubble(t, simulation.Options{Seed: 2, Nodes: 5}, func(c *simulation.Cluster) {
 		holder, _ := holderOf(c, c.Nodes[0])
 		f := newFailover(c, holder)
+		next := c.Nodes[slices.IndexFunc(c.Nodes, func(n *simulation.Node) bool { // its own copy has to stay current
+			return n != f.home && n != holder && findCurrentHolder(n) != f.home.Parts().Node
+		})]
 		f.home.Kill()
-		next := c.Nodes[slices.IndexFunc(c.Nodes, func(n *simulation.Node) bool { return n != f.home && n != holder })]
 		f.reconnect(next)
 		next.Kill()
 		startNode(c, f.home)

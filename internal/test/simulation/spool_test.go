@@ -27,7 +27,7 @@ func mustJoin(c *simulation.Cluster, n, via *simulation.Node) {
 
 // The spool of a wiped node has frames with high sequence numbers. The receiver must not take new frames for older ones.
 func TestNewFramesFollowThoseFromBeforeAWipe(t *testing.T) {
-	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		wiped, owner := followers[0], followers[1]
 		sub := leaveSession(c, "sub", owner)
