@@ -9,6 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 )
 
 // slowReplica is a msgstore.Log whose holder answers when the test lets it.
@@ -174,4 +175,26 @@ func TestSubscriptionsAreStoredWithTheRecord(t *testing.T) {
 			t.Errorf("a crash at this moment would leave %+v: %v", record, err)
 		}
 	})
+}
+
+// TestKeyOfDroppedDuplicateIsStored: a late import records the keys of the messages that are here, and then deletes one
+// of them because the source has it too. If the disk kept the earlier key, the message would be refused when it comes back.
+func TestKeyOfDroppedDuplicateIsStored(t *testing.T) {
+	r := newRig(t, true)
+	r.open(noLimits, true)
+	partOf := func(sequence uint64) Part {
+		m := &message.Message{ID: message.ID{Origin: 9, Sequence: sequence}, Topic: "t", QoS: 2}
+		return Part{Entries: []Stored{{Seq: sequence, Message: m, Entry: msgstore.Entry{QoS: 2}}}, Next: sequence + 1}
+	}
+	r.must(r.m.Import(t.Context(), sid, partOf(2), ImportPart{Source: 2, Next: 3}))
+	r.m.EndImport(sid)
+	first := partOf(1)
+	first.More, first.Unconfirmed, first.DedupKeys = true, []uint64{1}, []transfer.Key{transfer.KeyOfStored(partOf(2).Entries[0])}
+	r.must(r.m.Import(t.Context(), sid, first, ImportPart{Source: 3, Next: 2}))
+	r.restart()
+	defer r.stop()
+	r.must(r.m.Import(t.Context(), sid, partOf(2), ImportPart{Source: 3, From: 2, Next: 3}))
+	if on, err := r.store.Queue(sid); err != nil || on.Messages != 2 {
+		t.Errorf("the queue has %d of 2 messages: %v", on.Messages, err)
+	}
 }

@@ -56,6 +56,7 @@ func (q *Queue) importPart(b *msgstore.Batch, part Part, pull ImportPart) error 
 		if err := q.recordLeftBehind(); err != nil {
 			return err
 		}
+		q.addCorrections(b) // otherwise its keys would replace those that the import changes
 	}
 	withheld, err := q.readLists(q.transfer.SeqsToCompare(pull))
 	if err != nil {
