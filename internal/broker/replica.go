@@ -64,8 +64,9 @@ func (b *Broker) reassignAfter() time.Duration {
 func (b *Broker) outdatedStoreError(holder string) error {
 	return fmt.Errorf("the message store in %s is empty or an old copy: node %s has messages of this node that the store lacks. "+
 		"To recover them, run \"mqadmin cluster remove node=%s\" on another node, or force a recovery there if it has no majority. "+
-		"Then delete %s, start this node, and join it to the cluster again",
-		b.cfg.String("message_store.directory"), holder, b.name, b.id.dir)
+		"Then delete %s, start this node, and join it to the cluster again. "+
+		"If you have restored all nodes from archives, instead delete the subdirectory %s of the message store on every node",
+		b.cfg.String("message_store.directory"), holder, b.name, b.id.dir, replicasDir)
 }
 
 // lateSessions gives the spool the metadata, which is opened after it.
