@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -98,10 +99,17 @@ func (s *service) Admit(ctx context.Context, req *clusterpb.AdmitRequest) (*clus
 // admitWait is how long a join waits for the next leader.
 const admitWait = 5 * time.Second
 
+// linkWait is the part of admitWait in which a join also waits for links to other members.
+const linkWait = 2 * time.Second
+
 // checkAdmission makes every check of an admission and changes nothing.
 func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error {
 	waiting, stop := context.WithTimeout(ctx, admitWait)
 	defer stop()
+	// A member that is joining itself connects its links again, and awaitLeader would take that for a lost majority.
+	linking, cancel := context.WithTimeout(waiting, linkWait)
+	defer cancel()
+	cadence.Await(linking, electionPoll, func() bool { return c.cfg.Meta.Status().Quorum })
 	if !c.awaitLeader(waiting) {
 		return errNoLeader
 	}
