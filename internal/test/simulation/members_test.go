@@ -140,7 +140,7 @@ func TestCutOffNodeGivesTheTrueReason(t *testing.T) {
 
 // A former node that is cut off from the leader cannot hand a queue over, and says so at once.
 func TestConnectDoesNotWaitForNodeWithoutLeader(t *testing.T) {
-	bubble(t, simulation.Options{Seed: 58, Nodes: 3}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 58, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		leader := c.Leader()
 		others := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == leader })
 		cl := connect(c, "moves", 5, true, others[0])
