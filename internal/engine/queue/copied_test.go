@@ -7,9 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
-	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 )
 
 // slowReplica is a msgstore.Log whose holder answers when the test lets it.
