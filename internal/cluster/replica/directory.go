@@ -15,7 +15,7 @@ import (
 const (
 	// formerSuffix is for a replica while a new one takes its place.
 	formerSuffix = ".former"
-	// temporarySuffix is for what is useless after the end of the process.
+	// temporarySuffix marks directories that only the running process needs.
 	temporarySuffix = ".tmp"
 )
 

@@ -62,7 +62,7 @@ func (r *Router) areAllCopied(node message.NodeID, frame peer.Frame) bool {
 }
 
 // listFormerOwners lists the other nodes that are sources of a session, each once, the most recent owner last. It leaves out
-// those that a replica stands in for, because the owner gets their records of deliveries with the queue.
+// nodes whose queue is fetched from a replica, because the owner gets their delivery records with that queue.
 func (r *Router) listFormerOwners(s *state.Session) (nodes []message.NodeID) {
 	for i, src := range s.Sources {
 		again := slices.ContainsFunc(s.Sources[i+1:], func(o state.Source) bool { return o.Node == src.Node })
