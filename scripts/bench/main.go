@@ -32,6 +32,7 @@ type options struct {
 	markdown string
 	environ  string
 	against  string
+	running  []bench.Running
 }
 
 func main() {
@@ -62,6 +63,11 @@ func role(ctx context.Context, args []string) error {
 	f.StringVar(&o.markdown, "markdown", "", "`file` to write the tables to")
 	f.StringVar(&o.environ, "env", "", "comma separated `NAME=value` for our broker")
 	f.StringVar(&o.against, "against", "", "`directory` with another build of our broker, with which alone -bin is compared; at least 100 rounds say something")
+	f.Func("running", "also measure a broker that already runs on this machine, as `NAME=HOST:PORT,PID`; may be repeated", func(text string) error {
+		r, err := bench.ParseRunning(text)
+		o.running = append(o.running, r)
+		return err
+	})
 	if err := f.Parse(args); err != nil {
 		return err
 	}
@@ -223,7 +229,7 @@ func prepare(ctx context.Context, o options, chosen []bench.Scenario, dir string
 	if err != nil {
 		return nil, err
 	}
-	l := &bench.Launcher{Bin: o.bin, Self: self, Dir: dir}
+	l := &bench.Launcher{Bin: o.bin, Self: self, Dir: dir, Running: o.running}
 	if o.environ != "" {
 		l.Environ = strings.Split(o.environ, ",")
 	}

@@ -41,7 +41,8 @@ func BuildScenarios(t Times) []Scenario {
 	across := []Scenario{after}
 	for _, sc := range all {
 		s := sc.Spec
-		if sc.Over != "" && s.Shape == Pair && s.QoS < 2 && s.Window > 1 {
+		isFewPairs := s.Shape == Pair && s.QoS < 2 && s.Window > 1 && s.Publishers == 10
+		if sc.Over != "" && (isFewPairs || s.Persistent) {
 			sc.Name, sc.Across = "across nodes, "+sc.Name, true
 			across = append(across, sc)
 		}

@@ -257,7 +257,7 @@ func (f frame) publish(n int, version byte) (frame, int, error) {
 		}
 		at += 1 + int(f.body[at])
 	}
-	if len(f.body) != at+Payload {
+	if len(f.body) < at+Payload {
 		return frame{}, 0, bad()
 	}
 	f.body = f.body[at:]

@@ -3,14 +3,13 @@ package bench
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // flow is one run with publishers and subscribers.
@@ -27,23 +26,6 @@ type flow struct {
 	ending    atomic.Bool
 	failed    chan error
 	wg        sync.WaitGroup
-}
-
-// publisher sends its messages in windows.
-type publisher struct {
-	f         *flow
-	c         *connection
-	index     int
-	head      []byte // the packet up to the payload
-	pidAt     int    // where in head the packet identifier is, 0 none
-	sent      atomic.Int64
-	delivered atomic.Int64 // copies of its messages that have arrived
-	completed atomic.Int64 // acknowledged messages
-	kick      chan struct{}
-	out       []byte
-	// sentAt has the times of the unacknowledged messages, by sequence number modulo the window. It is nil without Spec.TimeAcks.
-	sentAt     []atomic.Uint64
-	ackLatency histogram
 }
 
 func runFlow(ctx context.Context, s Spec) (Result, error) {
@@ -72,6 +54,11 @@ func runFlow(ctx context.Context, s Spec) (Result, error) {
 		return Result{}, err
 	}
 	f.close()
+	if s.EndSessions && s.Persistent {
+		if err := f.endSessions(ctx); err != nil {
+			return Result{}, err
+		}
+	}
 	var all histogram
 	for _, s := range f.subs {
 		all.merge(&s.latency)
@@ -96,37 +83,79 @@ func (f *flow) startSender(send func() error) {
 
 // open connects all clients, subscribers first.
 func (f *flow) open(ctx context.Context) error {
-	for i := range f.Subscribers {
-		c, err := dial(ctx, login{
-			address: f.Address, version: f.Version, id: fmt.Sprintf("bench-sub-%d", i), persistent: f.Persistent,
-			filter: f.filter(i), qos: f.QoS, buffer: 32 << 10,
-		})
-		if err != nil {
+	f.subs, f.pubs = make([]*subscriber, f.Subscribers), make([]*publisher, f.Publishers)
+	err := parallel(ctx, dialers, len(f.subs), func(i int) (err error) {
+		f.subs[i], err = f.dialSubscriber(ctx, i)
+		return err
+	})
+	if err == nil {
+		err = parallel(ctx, dialers, len(f.pubs), func(i int) (err error) {
+			f.pubs[i], err = f.dialPublisher(ctx, i)
 			return err
-		}
-		if f.AtSocket {
-			if err := c.stampArrivals(); err != nil {
-				return err
-			}
-		}
-		s := &subscriber{f: f, c: c, last: make([]int64, f.Publishers), fresh: make([]int64, f.Publishers)}
-		f.subs = append(f.subs, s)
-	}
-	for i := range f.Publishers {
-		c, err := dial(ctx, login{
-			address: cmp.Or(f.PublishAt, f.Address), version: f.Version, id: fmt.Sprintf("bench-pub-%d", i), buffer: 16 << 10,
 		})
-		if err != nil {
-			return err
-		}
-		p := &publisher{f: f, c: c, index: i, kick: make(chan struct{}, 1)}
-		if f.TimeAcks {
-			p.sentAt = make([]atomic.Uint64, f.Window)
-		}
-		p.encode(f.topic(i))
-		f.pubs = append(f.pubs, p)
 	}
-	return nil
+	f.subs = slices.DeleteFunc(f.subs, func(s *subscriber) bool { return s == nil })
+	f.pubs = slices.DeleteFunc(f.pubs, func(p *publisher) bool { return p == nil })
+	return err
+}
+
+// dialers is the number of clients that connect at the same time.
+const dialers = 50
+
+// readBuffer returns the size of a client's buffer. Thousands of slow clients get small ones.
+func (f *flow) readBuffer() int {
+	if f.Subscribers >= 1000 {
+		return 1 << 10
+	}
+	return max(32<<10, 16*f.payloadBytes())
+}
+
+func subscriberID(i int) string { return fmt.Sprintf("bench-sub-%d", i) }
+
+func (f *flow) dialSubscriber(ctx context.Context, i int) (*subscriber, error) {
+	c, err := dial(ctx, login{
+		address: f.Address, version: f.Version, id: subscriberID(i), persistent: f.Persistent,
+		filter: f.filter(i), qos: f.QoS, buffer: f.readBuffer(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	if f.AtSocket {
+		if err := c.stampArrivals(); err != nil {
+			c.abort()
+			return nil, err
+		}
+	}
+	if f.Shape == Pair {
+		return &subscriber{f: f, c: c, first: i, sources: make([]source, 1)}, nil
+	}
+	return &subscriber{f: f, c: c, sources: make([]source, f.Publishers)}, nil
+}
+
+func (f *flow) dialPublisher(ctx context.Context, i int) (*publisher, error) {
+	c, err := dial(ctx, login{
+		address: cmp.Or(f.PublishAt, f.Address), version: f.Version, id: fmt.Sprintf("bench-pub-%d", i), buffer: f.readBuffer(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	p := &publisher{f: f, c: c, index: i, kick: make(chan struct{}, 1)}
+	if f.TimeAcks {
+		p.sentAt = make([]atomic.Uint64, f.Window)
+	}
+	p.encode(f.topic(i))
+	return p, nil
+}
+
+// endSessions deletes the durable sessions of the subscribers.
+func (f *flow) endSessions(ctx context.Context) error {
+	return parallel(ctx, dialers, f.Subscribers, func(i int) error {
+		c, err := dial(ctx, login{address: f.Address, version: f.Version, id: subscriberID(i)})
+		if err == nil {
+			c.abort()
+		}
+		return err
+	})
 }
 
 // close ends all connections and waits for the goroutines that use them.
@@ -260,111 +289,4 @@ func (f *flow) done() bool {
 		}
 	}
 	return true
-}
-
-// encode makes the part of the packet that is always the same.
-func (p *publisher) encode(topic string) {
-	b := packet.AppendPublish(nil, p.f.Version, &packet.Publish{
-		QoS: p.f.QoS, PacketID: 1, Topic: topic, Payload: make([]byte, Payload),
-	})
-	p.head = b[:len(b)-Payload]
-	if p.f.QoS > 0 {
-		p.pidAt = 2 + 2 + len(topic) // the remaining length of these packets has one byte
-	}
-}
-
-// credit is the number of messages that may be sent now.
-func (p *publisher) credit() int64 {
-	sent, copies := p.sent.Load(), p.f.copies()
-	free := int64(p.f.Window) - (sent*copies-p.delivered.Load()+copies-1)/copies
-	if p.f.QoS > 0 {
-		free = min(free, int64(p.f.Window)-(sent-p.completed.Load()))
-	}
-	return free
-}
-
-// run publishes half a window at a time, until it is stopped.
-func (p *publisher) run() error {
-	for !p.f.stopped.Load() {
-		n := p.credit()
-		if n < int64(max(1, p.f.Window/2)) {
-			<-p.kick
-			continue
-		}
-		if err := p.send(int(n)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// send writes n messages in one go.
-func (p *publisher) send(n int) error {
-	p.out = p.out[:0]
-	seq := p.sent.Load()
-	now := uint64(time.Since(p.f.base))
-	for range n {
-		seq++
-		if p.sentAt != nil {
-			p.sentAt[seq%int64(len(p.sentAt))].Store(now)
-		}
-		at := len(p.out)
-		p.out = append(p.out, p.head...)
-		if p.pidAt > 0 {
-			binary.BigEndian.PutUint16(p.out[at+p.pidAt:], uint16((seq-1)%65535+1))
-		}
-		var payload [Payload]byte
-		binary.BigEndian.PutUint64(payload[0:], now)
-		binary.BigEndian.PutUint32(payload[8:], uint32(p.index))
-		binary.BigEndian.PutUint64(payload[12:], uint64(seq))
-		p.out = append(p.out, payload[:]...)
-	}
-	p.sent.Store(seq)
-	p.f.published.Add(int64(n))
-	_, err := p.c.Write(p.out)
-	return err
-}
-
-// acks reads the broker's acknowledgements.
-func (p *publisher) acks() error {
-	var out []byte
-	for {
-		out = out[:0]
-		for {
-			f, n, err := next(p.c.in, p.f.Version)
-			if err != nil {
-				return err
-			}
-			if n == 0 {
-				break
-			}
-			p.c.in = p.c.in[n:]
-			switch packet.Type(f.kind) {
-			case packet.TypePubrec:
-				out = appendAck(out, packet.TypePubrel, f.pid)
-			case packet.TypePuback, packet.TypePubcomp:
-				p.timeAck()
-				p.completed.Add(1)
-			default:
-				return fmt.Errorf("%w: a publisher got packet type %d", errBehaviour, f.kind)
-			}
-		}
-		if len(out) > 0 {
-			if _, err := p.c.Write(out); err != nil {
-				return err
-			}
-		}
-		latch.Signal(p.kick)
-		if err := p.c.fill(); err != nil {
-			return err
-		}
-	}
-}
-
-// timeAck records the latency of the oldest unacknowledged message. Acknowledgements arrive in order [MQTT-4.6.0-2].
-func (p *publisher) timeAck() {
-	if p.sentAt != nil && p.f.measuring.Load() {
-		sent := p.sentAt[(p.completed.Load()+1)%int64(len(p.sentAt))].Load()
-		p.ackLatency.add(uint64(time.Since(p.f.base)) - sent)
-	}
 }

@@ -4,6 +4,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,7 +65,11 @@ type Spec struct {
 	TimeAcks bool
 	// Persistent: the subscribers' sessions outlive their connections.
 	Persistent bool
-	Rate       int
+	// EndSessions: the run deletes those sessions at its end, because the broker is used again.
+	EndSessions bool
+	Rate        int
+	// PayloadBytes is the size of each payload, if that is not Payload.
+	PayloadBytes int
 	// Connections of Connects and Idle, Parallel of them being opened at once.
 	Connections, Parallel int
 	Warmup, Measure       time.Duration
@@ -74,9 +79,10 @@ type Spec struct {
 	Patience time.Duration
 }
 
-// Payload is the number of payload bytes of each message: a time, the
-// publisher and a sequence number, filled up.
+// Payload is the usual size of a payload. It contains a time, the publisher, a sequence number and padding.
 const Payload = 64
+
+func (s Spec) payloadBytes() int { return cmp.Or(s.PayloadBytes, Payload) }
 
 // Result has the measurements of a run.
 type Result struct {

@@ -10,10 +10,12 @@ import (
 
 // runMany opens many connections and keeps them until the last is there.
 func runMany(ctx context.Context, s Spec) (r Result, err error) {
-	if r.RSSBefore, err = settledBytes(ctx, s.PID); err != nil {
-		return r, err
+	if s.Kind == Idle {
+		if r.RSSBefore, err = settledBytes(ctx, s.PID); err != nil {
+			return r, err
+		}
 	}
-	cpu, err := cpuSeconds(s.PID)
+	cpu, err := settledCPU(ctx, s.PID)
 	if err != nil {
 		return r, err
 	}
@@ -103,4 +105,23 @@ func settledBytes(ctx context.Context, pid int) (int64, error) {
 		}
 	}
 	return last, nil
+}
+
+// settledCPU waits until the broker has finished the work of earlier runs, and returns its CPU time.
+// It waits five seconds at most.
+func settledCPU(ctx context.Context, pid int) (seconds float64, err error) {
+	const interval, idle = 100 * time.Millisecond, 0.003
+	last := -1.0
+	for range 50 {
+		if seconds, err = cpuSeconds(pid); err != nil || seconds-last < idle {
+			break
+		}
+		last = seconds
+		select {
+		case <-time.After(interval):
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
+	return seconds, err
 }

@@ -100,6 +100,18 @@ func Scenarios(t Times) []Scenario {
 			Kind: Rate, Shape: Pair, QoS: qos, Publishers: 10, Subscribers: 10, Window: 100, Rate: 2000,
 		}, Target{CPU, 2.0}, Target{Latency, 1.3})
 	}
+	add("persistent 2,000 msg/s QoS 1", Spec{
+		Kind: Rate, Shape: Pair, QoS: 1, Publishers: 10, Subscribers: 10, Window: 100, Rate: 2000, Persistent: true,
+	})
+	add("persistent shared 10→5 QoS 2", Spec{
+		Kind: Flow, Shape: Shared, QoS: 2, Publishers: 10, Subscribers: 5, Window: 100, Persistent: true,
+	})
+	add("16 KB pair 10→10 QoS 1", Spec{
+		Kind: Flow, Shape: Pair, QoS: 1, Publishers: 10, Subscribers: 10, Window: 20, PayloadBytes: 16 << 10,
+	})
+	add("fleet 2,000→2,000 QoS 1", Spec{
+		Kind: Rate, Shape: Pair, QoS: 1, Publishers: 2000, Subscribers: 2000, Window: 100, Rate: 8000,
+	})
 	add("5,000 connects", Spec{Kind: Connects, Connections: 5000, Parallel: 50}, Target{CPU, 1.5})
 	add("10,000 idle", Spec{Kind: Idle, Connections: 10_000, Parallel: 50}, Target{Memory, 8 << 10})
 	return all

@@ -53,7 +53,9 @@ type Launcher struct {
 	Environ []string
 	// Settings are further ones of our broker.
 	Settings []string
-	runs     int
+	// Running are brokers that somebody else has started. They are neither started nor stopped.
+	Running []Running
+	runs    int
 }
 
 // Names are the brokers that can be started.
@@ -64,6 +66,9 @@ func (l *Launcher) Names() []string {
 	}
 	if l.NATS != "" {
 		names = append(names, NATS)
+	}
+	for _, r := range l.Running {
+		names = append(names, r.Name)
 	}
 	return names
 }

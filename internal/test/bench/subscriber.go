@@ -13,10 +13,16 @@ import (
 type subscriber struct {
 	f       *flow
 	c       *connection
-	last    []int64 // by publisher
-	fresh   []int64 // deliveries by publisher since the last report to them
+	first   int      // the index of the publisher of sources[0]
+	sources []source // the publishers whose messages may arrive
 	latency histogram
 	out     []byte
+}
+
+// source is what a subscriber has received from one publisher.
+type source struct {
+	last  int64 // sequence number
+	fresh int64 // deliveries that the publisher has not been told about
 }
 
 // run receives until the connection ends.
@@ -68,14 +74,15 @@ func (s *subscriber) take(f frame, now uint64) error {
 		s.out = appendAck(s.out, packet.TypePubrec, f.pid)
 	}
 	sent, from, seq := binary.BigEndian.Uint64(f.body), int(binary.BigEndian.Uint32(f.body[8:])), int64(binary.BigEndian.Uint64(f.body[12:]))
-	switch {
-	case f.qos != s.f.QoS || from >= len(s.last):
+	if f.qos != s.f.QoS || from < s.first || from >= s.first+len(s.sources) || len(f.body) != s.f.payloadBytes() {
 		return fmt.Errorf("%w: a message that nobody sent", errBehaviour)
-	case seq <= s.last[from] || s.f.Shape != Shared && seq != s.last[from]+1:
-		return fmt.Errorf("%w: message %d of publisher %d came after %d", errBehaviour, seq, from, s.last[from])
 	}
-	s.last[from] = seq
-	s.fresh[from]++
+	src := &s.sources[from-s.first]
+	if seq <= src.last || s.f.Shape != Shared && seq != src.last+1 {
+		return fmt.Errorf("%w: message %d of publisher %d came after %d", errBehaviour, seq, from, src.last)
+	}
+	src.last = seq
+	src.fresh++
 	if s.f.measuring.Load() {
 		s.latency.add(max(now, sent) - sent)
 	}
@@ -85,12 +92,13 @@ func (s *subscriber) take(f frame, now uint64) error {
 // report reports the arrived messages to their publishers.
 func (s *subscriber) report() {
 	var sum int64
-	for i, n := range s.fresh {
-		if n > 0 {
-			s.fresh[i] = 0
+	for i := range s.sources {
+		if n := s.sources[i].fresh; n > 0 {
+			s.sources[i].fresh = 0
 			sum += n
-			s.f.pubs[i].delivered.Add(n)
-			latch.Signal(s.f.pubs[i].kick)
+			p := s.f.pubs[s.first+i]
+			p.delivered.Add(n)
+			latch.Signal(p.kick)
 		}
 	}
 	s.f.delivered.Add(sum)

@@ -111,6 +111,11 @@ func stopAll(servers map[string]*Server) {
 
 // one makes one run. A broker that failed is started anew for the next.
 func (s *Suite) one(ctx context.Context, sc Scenario, servers map[string]*Server, name string) (r Result, err error) {
+	spec := sc.Spec
+	if running, ok := s.Launcher.findRunning(name); ok {
+		spec.Address, spec.PID, spec.EndSessions = running.Address, running.PID, true
+		return s.Launcher.load(ctx, spec)
+	}
 	sv := servers[name]
 	if sv == nil {
 		if sv, err = s.Launcher.Start(ctx, name); err != nil {
@@ -118,7 +123,6 @@ func (s *Suite) one(ctx context.Context, sc Scenario, servers map[string]*Server
 		}
 		servers[name] = sv
 	}
-	spec := sc.Spec
 	spec.Address, spec.PID = sv.Address, sv.PID()
 	r, err = s.Launcher.load(ctx, spec)
 	if err != nil || sc.Fresh {

@@ -4,6 +4,7 @@ package bench
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -110,5 +111,32 @@ func TestPairBesideFlood(t *testing.T) {
 	}
 	if got.Units < 50 || got.P50 <= 0 || got.P99 > time.Minute || flood.Units == 0 {
 		t.Errorf("measured %+v beside %+v", got, flood)
+	}
+}
+
+func TestRunningBroker(t *testing.T) {
+	l, server := startOurs(t)
+	running, err := ParseRunning(fmt.Sprintf("mine=%s,%d", server.Address, server.PID()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Running = []Running{running}
+	spec := short(t, "", Spec{
+		Kind: Flow, Shape: Pair, Version: 4, QoS: 1, Publishers: 2, Subscribers: 2, Window: 4, Persistent: true, PayloadBytes: 16 << 10,
+	})
+	all, err := (&Suite{Launcher: l, Rounds: 2, Brokers: []string{"mine"}, Log: t.Output()}).Run(t.Context(), Scenario{Name: "small", Spec: spec})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if last := all[0].Rounds[1]["mine"]; last.Units == 0 || last.CPU == 0 {
+		t.Errorf("measured %+v", all)
+	}
+	if err := syscall.Kill(server.PID(), 0); err != nil {
+		t.Errorf("the broker was stopped: %v", err)
+	}
+	for _, text := range []string{"", "mine", "mine=127.0.0.1,7", "mine=127.0.0.1:1883", "=127.0.0.1:1883,7", "mosquitto=127.0.0.1:1883,7"} {
+		if _, err := ParseRunning(text); err == nil {
+			t.Errorf("%q was accepted", text)
+		}
 	}
 }
