@@ -222,7 +222,7 @@ func (b *Broker) openData() (err error) {
 	b.store, err = msgstore.Open(msgstore.Config{
 		Dir: b.cfg.String("message_store.directory"), FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode,
 		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.cfg.Bytes("message_store.max_pending_bytes")),
-		OpenFiles:    b.limits.store,
+		OpenFiles: b.limits.store, KeepFormat: true, // until replica.Owner knows that no member is older
 		MinFreeBytes: minFreeBytes(b.cfg.Bytes("message_store.min_free_space")),
 		Logger:       b.log.With("part", "msgstore"), Metrics: b.metrics,
 	})

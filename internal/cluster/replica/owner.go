@@ -103,6 +103,10 @@ func (o *Owner) Release(ctx context.Context) (resume func(), err error) {
 func (o *Owner) Run(ctx context.Context) {
 	defer o.gate.update(func() { o.gate.isStopping = true })
 	for {
+		// The versions that can hold a replica are those that can read redo records. While another version is a member, this
+		// node may still be rolled back.
+		isSupported, _ := o.cfg.Metadata.SupportsReplicas()
+		o.cfg.Store.SetKeepFormat(!isSupported)
 		o.update(ctx)
 		select {
 		case <-o.woken:

@@ -44,7 +44,7 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, complete bo
 		}
 		return q.recordPubrec(e, b)
 	}
-	if q.stored {
+	if q.stored && !complete { // a deletion waits for the next batch, which Pull commits at the latest
 		q.commit(change)
 	} else {
 		q.mu.Lock()

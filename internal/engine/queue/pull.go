@@ -35,8 +35,13 @@ func (a *Attachment) Pull(dst []Out, limit int) []Out {
 		q.startRetryTimer()
 		q.spare.release()
 		read := !p.isFull() && q.backlog.memory.Len() == 0 && q.backlog.hasUnread() && (q.inflight.hasRoom() || q.inflight.canPreassign())
+		hasDeletes := len(q.pendingDeletes) > 0
 		q.mu.Unlock()
-		q.saveEntries(unsaved)
+		if len(unsaved) > 0 {
+			q.saveEntries(unsaved)
+		} else if hasDeletes {
+			q.commitDeletes()
+		}
 		if p.bytes >= pullBytes {
 			a.consumer.Wake()
 		}
@@ -84,9 +89,6 @@ func (q *Queue) sendWaiting(p *pull) (unsaved []*entry) {
 // must never see the message under two identifiers. In a clean session it waits for the
 // nodes that keep copies.
 func (q *Queue) saveEntries(entries []*entry) {
-	if len(entries) == 0 {
-		return
-	}
 	if !q.stored {
 		q.confirmCopies(entries)
 		return

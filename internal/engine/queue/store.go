@@ -86,13 +86,21 @@ func (q *Queue) deleteStored(seq uint64) {
 	b.unsyncedDeletes[seq] = struct{}{}
 }
 
+// commitDeletes commits pendingDeletes. Nobody waits for them: after a crash, the client gets such a message or its PUBREL again.
+func (q *Queue) commitDeletes() {
+	q.commit(func(b *msgstore.Batch) func(error) {
+		b.SetLazy()
+		return nil
+	})
+}
+
 // onDeleted handles the store's answer to a batch that deletes messages, before done, if that is not nil. The first
 // independent deletions are repeated if the store has refused a message in the same batch. The others must only happen together with it.
 func (q *Queue) onDeleted(seqs []uint64, independent int, err error, done func(error)) {
 	q.mu.Lock()
 	if msgstore.IsRefusal(err) && independent > 0 {
 		q.pendingDeletes, seqs = append(q.pendingDeletes, seqs[:independent]...), seqs[independent:]
-		q.m.spawn(func() { q.commit(func(*msgstore.Batch) func(error) { return nil }) })
+		q.m.spawn(q.commitDeletes)
 	}
 	for _, seq := range seqs {
 		delete(q.backlog.unsyncedDeletes, seq)

@@ -242,7 +242,7 @@ func (c *conn) chooseAckReason(res PublishResult, kind packet.Type) (r packet.Re
 func (c *conn) onAck(p *packet.Ack) bool {
 	c.m.count.received[p.Kind].inc(c.version, p.Reason)
 	att := c.attachment
-	if c.queue.IsStored() {
+	if c.queue.IsStored() && p.Kind != packet.TypePuback && p.Kind != packet.TypePubcomp {
 		c.round.Yield()
 	}
 	var err error

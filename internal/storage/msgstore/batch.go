@@ -57,8 +57,10 @@ type Batch struct {
 	one   [2]op // most batches are this small
 	bytes int64
 	grows bool // adds data: refused while the disk is nearly full
-	done  func(error)
-	at    time.Time // of Commit
+	// isLazy: see SetLazy.
+	isLazy bool
+	done   func(error)
+	at     time.Time // of Commit
 }
 
 // NewBatch returns an empty batch.
@@ -67,6 +69,10 @@ func (s *Store) NewBatch() *Batch {
 	b.ops = b.one[:0]
 	return b
 }
+
+// SetLazy lets the batch wait a few milliseconds for another one, so that it needs no fsync of its own. It is for
+// changes that nobody waits for.
+func (b *Batch) SetLazy() { b.isLazy = true }
 
 // Len returns the number of operations.
 func (b *Batch) Len() int { return len(b.ops) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 // Position numbers the groups of a store that has a replica. Positions grow, also across restarts, and have gaps.
@@ -44,7 +45,7 @@ func appendNumbers(b []byte, numbers ...uint64) []byte {
 func numberAt(b []byte, i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
 
 // readLineage returns the lineage in a database, which is zero if the store has never had a Log.
-func readLineage(db pebble.Reader) (Lineage, error) {
+func readLineage(db writebuf.Reader) (Lineage, error) {
 	v, err := value(db, appendName(nil, keyStore, storeLineage))
 	switch {
 	case err != nil || v == nil:
@@ -104,7 +105,7 @@ type copying struct {
 
 // loadLineage reads the lineage, and chooses a position above all that a replica or a record may have.
 func (in *instance) loadLineage() error {
-	l, err := readLineage(in.db)
+	l, err := readLineage(in.records)
 	if err != nil {
 		return err
 	}
@@ -149,7 +150,7 @@ func (in *instance) copyGroup(log Log, copied Position) error {
 	pb := in.db.NewBatch()
 	defer func() { _ = pb.Close() }()
 	err := pb.Set(appendName(nil, keyStore, storeLineage), next.appendBinary(nil), nil)
-	if err = firstError(err, in.write(pb, false)); err != nil {
+	if err = firstError(err, in.writeBatch(pb, false)); err != nil {
 		in.db.Fail(err)
 		return err
 	}
@@ -181,7 +182,7 @@ func refuseUncopied(group []*Batch, errs []error, result error) {
 // files are hard links. The content may include the first batches of the group after its Lineage.Position.
 func (s *Store) Checkpoint(dir string) error {
 	var in *instance
-	err := s.read("taking a checkpoint of the message store", func(*pebble.DB) error {
+	err := s.read("taking a checkpoint of the message store", func(writebuf.Reader) error {
 		in = s.in
 		in.wg.Add(1) // instead of the lock, which a checkpoint on a failing disk would hold for too long
 		return nil

@@ -49,7 +49,9 @@ func TestDiskFailure(t *testing.T) {
 		"fsync": func(op errorfs.Op) bool {
 			return op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileSyncTo
 		},
-		"new log":  func(op errorfs.Op) bool { return op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".log") },
+		"new log": func(op errorfs.Op) bool { // Pebble renames an old log if it has one
+			return (op.Kind == errorfs.OpCreate || op.Kind == errorfs.OpRename) && strings.HasSuffix(op.Path, ".log")
+		},
 		"table":    func(op errorfs.Op) bool { return isWrite(op) && strings.HasSuffix(op.Path, ".sst") },
 		"manifest": func(op errorfs.Op) bool { return isWrite(op) && strings.Contains(op.Path, "MANIFEST") },
 	} {

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 var (
@@ -37,6 +37,14 @@ func openMem(t testing.TB) *Store {
 	t.Helper()
 	s := open(t, testConfig(vfs.NewMem()))
 	t.Cleanup(func() { closeStore(t, s) })
+	return s
+}
+
+// openUnbuffered opens a store whose records a test can change directly in Pebble.
+func openUnbuffered(t testing.TB) *Store {
+	t.Helper()
+	s := openMem(t)
+	s.SetKeepFormat(true)
 	return s
 }
 
@@ -79,15 +87,19 @@ func msg(seq uint64, n int) *message.Message {
 
 func seqs(t testing.TB, s *Store, id message.SessionID) []uint64 {
 	t.Helper()
-	all, err := s.ReadQueue(id, 0, 1<<30)
-	if err != nil {
-		t.Fatal(err)
-	}
 	out := []uint64{}
-	for _, st := range all {
-		out = append(out, st.Seq)
+	for from := uint64(0); ; from = out[len(out)-1] + 1 {
+		page, err := s.ReadQueue(id, from, 1<<30)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(page) == 0 {
+			return out
+		}
+		for _, st := range page {
+			out = append(out, st.Seq)
+		}
 	}
-	return out
 }
 
 // audit checks the store record by record: references and queues agree, bodies have references,
@@ -98,10 +110,12 @@ func audit(s *Store) error {
 	if s.in == nil {
 		return errors.New("no instance")
 	}
-	return auditDB(s.in.db.DB)
+	return auditDB(s.in.records.Committed())
 }
 
-func auditDB(db *pebble.DB) error {
+type queueSeq struct{ queue, seq uint64 }
+
+func auditDB(db writebuf.Reader) error {
 	type place struct {
 		id message.ID
 		qs queueSeq

@@ -116,10 +116,13 @@ func (in *instance) run() {
 			if !more {
 				return
 			}
+			if len(batches) == 0 { // the last group has taken them
+				break
+			}
 			began := time.Now()
 			in.commit(batches)
 			if len(in.purges) == 0 {
-				in.s.pending.gather(len(batches), time.Since(began)-in.awaited)
+				in.s.pending.gather(countUrgent(batches), time.Since(began)-in.awaited)
 			}
 		case p := <-in.s.pauses:
 			in.pause(p)
@@ -140,17 +143,13 @@ func (in *instance) commit(group []*Batch) {
 	began := time.Now()
 	errs := make([]error, len(group))
 	log, copied := in.beginGroup()
-	dirty := false
-	for i, b := range group {
-		var synced bool
-		synced, errs[i] = in.apply(b, log == nil && i == len(group)-1)
-		dirty = !synced && (dirty || errs[i] == nil)
-	}
+	in.updateFormat()
+	in.applyGroup(group, errs, log == nil)
 	switch {
 	case in.db.Err() != nil:
 	case log != nil:
 		refuseUncopied(group, errs, in.copyGroup(log, copied))
-	case dirty:
+	case !in.isSynced:
 		_ = in.syncLog() // db.Err has the error
 	}
 	in.s.n.groups.Inc()
@@ -171,6 +170,7 @@ func (in *instance) syncLog() error {
 	if err := in.db.LogData(nil, pebble.Sync); err != nil {
 		in.db.Fail(err)
 	}
+	in.isSynced = true
 	return in.db.Err()
 }
 

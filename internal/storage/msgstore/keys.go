@@ -14,6 +14,7 @@ import (
 //	d message-id destination  the destination has a QoS 2 message that may come again
 //	h mountpoint NUL client   queue header, see header
 //	i queue packet-id         received QoS 2 PUBLISH, see Inbound
+//	j number                  redo record, see package writebuf
 //	k key                     caller's metadata
 //	l len(name) name seq      record of a log
 //	m message-id              message shared by queues
@@ -32,6 +33,7 @@ const (
 	keyDestination = 'd'
 	keyHeader      = 'h'
 	keyInbound     = 'i'
+	keyRedo        = 'j'
 	keyMeta        = 'k'
 	keyLog         = 'l'
 	keyMessage     = 'm'

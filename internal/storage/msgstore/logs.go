@@ -1,41 +1,49 @@
 package msgstore
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 // Logs returns the names of all logs that have records.
 func (s *Store) Logs() (names []string, err error) {
-	err = s.read("listing logs", func(db *pebble.DB) (err error) {
+	err = s.read("listing logs", func(db writebuf.Reader) (err error) {
 		names, err = listLogs(db)
 		return err
 	})
 	return names, err
 }
 
-func listLogs(db pebble.Reader) (names []string, err error) {
-	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyLog}, UpperBound: []byte{keyLog + 1}})
-	if err != nil {
-		return nil, err
-	}
-	for ok := it.First(); ok; ok = it.SeekGE(after(appendLogRange(nil, names[len(names)-1]))) {
-		key := it.Key()[1:]
-		length, n := binary.Uvarint(key)
-		if n <= 0 || length > uint64(len(key)-n) {
-			return nil, firstError(fmt.Errorf("malformed key %x", it.Key()), it.Close())
+func listLogs(db writebuf.Reader) (names []string, err error) {
+	for lower := []byte{keyLog}; ; lower = after(appendLogRange(nil, names[len(names)-1])) {
+		key, err := findKey(db, lower, []byte{keyLog + 1}, false)
+		if err != nil || key == nil {
+			return names, err
 		}
-		names = append(names, string(key[n:n+int(length)]))
+		length, n := binary.Uvarint(key[1:])
+		if n <= 0 || length > uint64(len(key)-1-n) {
+			return nil, fmt.Errorf("malformed key %x", key)
+		}
+		names = append(names, string(key[1+n:][:length]))
 	}
-	return names, it.Close()
+}
+
+// findKey returns the first or last key of a range, or nil if the range is empty.
+func findKey(db writebuf.Reader, lower, upper []byte, last bool) (found []byte, err error) {
+	err = db.Scan(lower, upper, last, func(key, _ []byte) (bool, error) {
+		found = bytes.Clone(key)
+		return false, nil
+	})
+	return found, err
 }
 
 // ReadLog returns up to limit records of a log from sequence from on.
 func (s *Store) ReadLog(log string, from uint64, limit int) ([]LogRecord, error) {
 	var out []LogRecord
-	err := s.read("reading log", func(db *pebble.DB) error {
+	err := s.read("reading log", func(db writebuf.Reader) error {
 		if limit <= 0 {
 			return nil
 		}
@@ -49,9 +57,9 @@ func (s *Store) ReadLog(log string, from uint64, limit int) ([]LogRecord, error)
 
 // LogSize estimates the bytes that a log takes on disk.
 func (s *Store) LogSize(log string) (size int64, err error) {
-	err = s.read("reading the size of a log in the message store", func(db *pebble.DB) error {
+	err = s.read("reading the size of a log in the message store", func(writebuf.Reader) error {
 		prefix := appendLogRange(nil, log)
-		n, err := db.EstimateDiskUsage(prefix, after(prefix))
+		n, err := s.in.db.EstimateDiskUsage(prefix, after(prefix))
 		size = int64(n)
 		return err
 	})
@@ -61,19 +69,17 @@ func (s *Store) LogSize(log string) (size int64, err error) {
 // LogBounds returns the first sequence of a log and one above the last; both
 // are zero when it is empty.
 func (s *Store) LogBounds(log string) (first, next uint64, err error) {
-	err = s.read("reading log bounds", func(db *pebble.DB) error {
+	err = s.read("reading log bounds", func(db writebuf.Reader) error {
 		prefix := appendLogRange(nil, log)
-		it, err := db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
-		if err != nil {
+		oldest, err := findKey(db, prefix, after(prefix), false)
+		if err != nil || oldest == nil {
 			return err
 		}
-		if it.First() {
-			first = keySeq(it.Key())
+		newest, err := findKey(db, prefix, after(prefix), true)
+		if newest != nil { // the log may have been truncated meanwhile
+			first, next = keySeq(oldest), keySeq(newest)+1
 		}
-		if it.Last() {
-			next = keySeq(it.Key()) + 1
-		}
-		return it.Close()
+		return err
 	})
 	return first, next, err
 }

@@ -89,8 +89,10 @@ type Config struct {
 	// RetryInterval is the pause before the store is opened again after an I/O
 	// error; it doubles up to 16 times while that fails.
 	RetryInterval time.Duration
-	Logger        *slog.Logger
-	Metrics       *metrics.Registry
+	// KeepFormat keeps the store readable for versions that do not know redo records. Writes then cost more.
+	KeepFormat bool
+	Logger     *slog.Logger
+	Metrics    *metrics.Registry
 	// OnFailure is called with the cause when the store becomes unavailable and
 	// with nil when it is back, from a goroutine of the store. Optional.
 	OnFailure func(error)

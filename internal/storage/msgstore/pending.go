@@ -10,7 +10,7 @@ import (
 // pending has the batches that wait for the committer, limited in bytes. The current ones count
 // until they are on disk.
 type pending struct {
-	wake     chan struct{} // has a token when batches is not empty, or closed is set
+	wake     chan struct{} // has a token when batches have to be written, or closed is set
 	gathered chan struct{} // has a token when there are as many batches as gather expects
 
 	mu      sync.Mutex
@@ -21,8 +21,12 @@ type pending struct {
 	closed  bool
 	// isStalled suspends the limit; see Log.Await. The in-flight limits of clients and links still apply.
 	isStalled bool
-	// expected is the number of batches for which gather waits, 0 while it does not.
+	// urgent is the number of batches that are not lazy.
+	urgent int
+	// expected is the number of urgent batches for which gather waits, 0 while it does not.
 	expected int
+	// hasLazyTimer: wakeForLazy will be called.
+	hasLazyTimer bool
 }
 
 func (p *pending) init(limit int64) {
@@ -39,6 +43,7 @@ func (p *pending) put(b *Batch) (blocked, ok bool) {
 	defer p.mu.Unlock()
 	for !p.closed && !p.isStalled && p.limit >= 0 && p.bytes > 0 && b.bytes > 0 && p.bytes+b.bytes > p.limit {
 		blocked = true
+		latch.Signal(p.wake) // lazy batches may hold the space
 		p.space.Wait()
 	}
 	if p.closed {
@@ -46,14 +51,41 @@ func (p *pending) put(b *Batch) (blocked, ok bool) {
 	}
 	p.batches = append(p.batches, b)
 	p.bytes += b.bytes
-	latch.Signal(p.wake)
-	p.checkGathered()
+	switch {
+	case !b.isLazy:
+		p.urgent++
+		latch.Signal(p.wake)
+		p.checkGathered()
+	case !p.hasLazyTimer:
+		p.hasLazyTimer = true
+		time.AfterFunc(lazyDelay, p.wakeForLazy)
+	}
 	return blocked, true
+}
+
+// lazyDelay is the longest time for which a lazy batch waits for another batch.
+const lazyDelay = 10 * time.Millisecond
+
+func (p *pending) wakeForLazy() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.hasLazyTimer = false; len(p.batches) > 0 {
+		latch.Signal(p.wake)
+	}
+}
+
+func countUrgent(batches []*Batch) (n int) {
+	for _, b := range batches {
+		if !b.isLazy {
+			n++
+		}
+	}
+	return n
 }
 
 // checkGathered ends gather when all expected batches are there, or none will come. p.mu is held.
 func (p *pending) checkGathered() {
-	if p.expected > 0 && (len(p.batches) >= p.expected || p.closed) {
+	if p.expected > 0 && (p.urgent >= p.expected || p.closed) {
 		p.expected = 0
 		p.gathered <- struct{}{}
 	}
@@ -74,7 +106,7 @@ func (p *pending) gather(answered int, took time.Duration) {
 		return
 	}
 	p.mu.Lock()
-	p.expected = len(p.batches) + answered
+	p.expected = p.urgent + answered
 	p.checkGathered()
 	p.mu.Unlock()
 	t := time.NewTimer(limit)
@@ -97,7 +129,7 @@ func (p *pending) gather(answered int, took time.Duration) {
 func (p *pending) take() (batches []*Batch, more bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	batches, p.batches = p.batches, nil
+	batches, p.batches, p.urgent = p.batches, nil, 0
 	if p.closed {
 		latch.Signal(p.wake) // the next caller finds the end again
 	}

@@ -1,10 +1,6 @@
 package msgstore
 
-import (
-	"fmt"
-
-	"github.com/cockroachdb/pebble/v2"
-)
+import "bytes"
 
 // purgeChunk is the number of records of a deleted queue that are deleted between two groups, so
 // that a long queue delays no batch.
@@ -30,52 +26,33 @@ func (in *instance) purge() {
 
 // purgeQueue drops up to purgeChunk records in one batch, and all that is left
 // with the last of them.
-func (in *instance) purgeQueue(queue uint64) (int, error) {
-	pb := in.db.NewBatch()
-	defer func() { _ = pb.Close() }()
+func (in *instance) purgeQueue(queue uint64) (n int, err error) {
 	prefix := appendQueueRange(nil, keyQueue, queue)
-	it, err := in.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
+	end, isLast := after(prefix), true
+	err = each(in.records, prefix, end, func(key, v []byte) (bool, error) {
+		if n == purgeChunk {
+			end, isLast = bytes.Clone(key), false
+			return false, nil
+		}
+		n++
+		r, err := decodeRecord(v)
+		if err != nil {
+			in.s.log.Error("skipping an unreadable record in the queue of a deleted session", "queue", queue, "sequence", keySeq(key), "error", err)
+			return true, nil
+		}
+		return true, in.letGo(&r, queue, keySeq(key))
+	})
 	if err != nil {
 		return 0, err
 	}
-	n, end := 0, after(prefix)
-	for ok := it.First(); ok; ok = it.Next() {
-		if n == purgeChunk {
-			end = append([]byte(nil), it.Key()...)
-			break
+	in.records.DeleteRange(prefix, end)
+	if isLast {
+		for _, kind := range []byte{keyInbound, keyDedup, keyFilter} {
+			keys := appendQueueRange(nil, kind, queue)
+			in.records.DeleteRange(keys, after(keys))
 		}
-		n++
-		r, derr := decodeRecord(it.Value())
-		if derr != nil {
-			in.s.log.Error("skipping an unreadable record in the queue of a deleted session", "queue", queue, "sequence", keySeq(it.Key()), "error", derr)
-			continue
-		}
-		if err = in.letGo(pb, &r, queue, keySeq(it.Key())); err != nil {
-			break
-		}
+		in.records.Delete(appendQueueRange(nil, keyPurge, queue))
 	}
-	more := it.Valid() && err == nil
-	if err = firstError(err, it.Close()); err != nil {
-		return 0, err
-	}
-	if err := in.purgeRanges(pb, prefix, end, queue, !more); err != nil {
-		return 0, err
-	}
-	return n, in.write(pb, false)
-}
-
-func (in *instance) purgeRanges(pb *pebble.Batch, start, end []byte, queue uint64, last bool) error {
-	if err := pb.DeleteRange(start, end, nil); err != nil {
-		return fmt.Errorf("dropping records: %w", err)
-	}
-	if !last {
-		return nil
-	}
-	for _, kind := range []byte{keyInbound, keyDedup, keyFilter} {
-		keys := appendQueueRange(nil, kind, queue)
-		if err := pb.DeleteRange(keys, after(keys), nil); err != nil {
-			return fmt.Errorf("could not delete the stored state of a session: %w", err)
-		}
-	}
-	return pb.Delete(appendQueueRange(nil, keyPurge, queue), nil)
+	in.write(false)
+	return n, nil
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 // read runs fn with the database, which stays open meanwhile.
-func (s *Store) read(doing string, fn func(db *pebble.DB) error) error {
+func (s *Store) read(doing string, fn func(db writebuf.Reader) error) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.in == nil {
@@ -22,14 +23,14 @@ func (s *Store) read(doing string, fn func(db *pebble.DB) error) error {
 		}
 		return fmt.Errorf("%s: %w", doing, ErrUnavailable)
 	}
-	if err := fn(s.in.db.DB); err != nil {
+	if err := fn(s.in.records.Committed()); err != nil {
 		return fmt.Errorf("%s: %w", doing, err)
 	}
 	return nil
 }
 
 // value returns a copy of the value under key, nil for none.
-func value(db pebble.Reader, key []byte) ([]byte, error) {
+func value(db writebuf.Reader, key []byte) ([]byte, error) {
 	v, closer, err := db.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
@@ -42,31 +43,12 @@ func value(db pebble.Reader, key []byte) ([]byte, error) {
 }
 
 // each calls fn for the pairs in a range until it returns false.
-func each(db pebble.Reader, lower, upper []byte, fn func(key, value []byte) (bool, error)) error {
-	return iterate(db, lower, upper, false, fn)
-}
-
-// iterate is each in either direction.
-func iterate(db pebble.Reader, lower, upper []byte, backwards bool, fn func(key, value []byte) (bool, error)) error {
-	it, err := db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-	if err != nil {
-		return err
-	}
-	first, next := it.First, it.Next
-	if backwards {
-		first, next = it.Last, it.Prev
-	}
-	for ok := first(); ok; ok = next() {
-		var more bool
-		if more, err = fn(it.Key(), it.Value()); err != nil || !more {
-			break
-		}
-	}
-	return firstError(err, it.Close())
+func each(db writebuf.Reader, lower, upper []byte, fn func(key, value []byte) (bool, error)) error {
+	return db.Scan(lower, upper, false, fn)
 }
 
 // readHeader returns the header of the session; ok is false for none.
-func readHeader(db pebble.Reader, sid message.SessionID) (h header, ok bool, err error) {
+func readHeader(db writebuf.Reader, sid message.SessionID) (h header, ok bool, err error) {
 	v, err := value(db, appendSessionKey(nil, keyHeader, sid))
 	if err != nil || v == nil {
 		return header{}, false, err
@@ -87,9 +69,9 @@ const (
 )
 
 // shrinkCache makes the cache as small as it was before large messages were read. A queue is read once,
-// and the cache, which may have a twelfth of the machine's memory, would keep all of it.
-func (s *Store) shrinkCache(db *pebble.DB, before int64) {
-	room := s.cache.MaxSize() - int64(db.Metrics().MemTable.Size) // Pebble takes its memory tables off the cache
+// and the cache, which may have a twelfth of the machine's memory, would keep all of it. s.mu is held for reading.
+func (s *Store) shrinkCache(before int64) {
+	room := s.cache.MaxSize() - int64(s.in.db.Metrics().MemTable.Size) // Pebble takes its memory tables off the cache
 	if surplus := room - max(before, smallCache); surplus > 0 {
 		release := s.cache.Reserve(int(surplus)) // evicts the blocks for which there is no room then
 		release()
@@ -114,11 +96,11 @@ func (s *Store) ReadQueueBelow(sid message.SessionID, below uint64, limit int) (
 func (s *Store) readPage(sid message.SessionID, from, below uint64, limit int, backwards bool) ([]Stored, error) {
 	var out []Stored
 	size, largest := 0, 0
-	err := s.read("reading queue", func(db *pebble.DB) error {
+	err := s.read("reading queue", func(db writebuf.Reader) error {
 		cached := s.cache.Size()
 		defer func() {
 			if largest >= largeMessage {
-				s.shrinkCache(db, cached)
+				s.shrinkCache(cached)
 			}
 		}()
 		h, ok, err := readHeader(db, sid)
@@ -127,7 +109,7 @@ func (s *Store) readPage(sid message.SessionID, from, below uint64, limit int, b
 			return err
 		}
 		out = make([]Stored, 0, min(uint64(limit), h.count))
-		return iterate(db, appendQueueKey(nil, h.queue, from), appendQueueKey(nil, h.queue, below), backwards, func(key, v []byte) (bool, error) {
+		return db.Scan(appendQueueKey(nil, h.queue, from), appendQueueKey(nil, h.queue, below), backwards, func(key, v []byte) (bool, error) {
 			st, err := readStored(db, key, v)
 			if err != nil {
 				return false, err
@@ -145,7 +127,7 @@ func (s *Store) readPage(sid message.SessionID, from, below uint64, limit int, b
 
 // readStored completes a queue record with its message; that is nil when the
 // record was dequeued after the iteration began.
-func readStored(db pebble.Reader, key, v []byte) (Stored, error) {
+func readStored(db writebuf.Reader, key, v []byte) (Stored, error) {
 	st := Stored{Seq: keySeq(key)}
 	r, err := decodeRecord(v)
 	if err != nil {
@@ -166,7 +148,7 @@ func readStored(db pebble.Reader, key, v []byte) (Stored, error) {
 }
 
 // checkDequeued returns an error if the queue record under key still exists although its shared message does not.
-func checkDequeued(db pebble.Reader, key []byte, id message.ID) error {
+func checkDequeued(db writebuf.Reader, key []byte, id message.ID) error {
 	if still, err := value(db, key); err != nil || still == nil {
 		return err
 	}
@@ -174,7 +156,7 @@ func checkDequeued(db pebble.Reader, key []byte, id message.ID) error {
 }
 
 // readMessage returns a shared message, nil for none. It copies a payload, which may be large, once.
-func readMessage(db pebble.Reader, id message.ID) (*message.Message, error) {
+func readMessage(db writebuf.Reader, id message.ID) (*message.Message, error) {
 	v, closer, err := db.Get(appendMessageKey(nil, id))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil //nolint:nilnil // none is no error
@@ -198,7 +180,7 @@ func (s *Store) Bounds(sid message.SessionID) (first, next uint64, n int, err er
 // same for any length.
 func (s *Store) Queue(sid message.SessionID) (QueueInfo, error) {
 	var q QueueInfo
-	err := s.read("reading queue bounds", func(db *pebble.DB) error {
+	err := s.read("reading queue bounds", func(db writebuf.Reader) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err
@@ -227,7 +209,7 @@ func (h *header) info() QueueInfo {
 // InFlight calls fn with the packet ids of the session's queue and the sequences of their messages,
 // oldest first. It reads no message that other queues share.
 func (s *Store) InFlight(sid message.SessionID, fn func(pid uint16, seq uint64)) error {
-	return s.read("reading outbound packet ids", func(db *pebble.DB) error {
+	return s.read("reading outbound packet ids", func(db writebuf.Reader) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err
@@ -246,7 +228,7 @@ func (s *Store) InFlight(sid message.SessionID, fn func(pid uint16, seq uint64))
 // Inbound returns the QoS 2 packet ids received and not yet released.
 func (s *Store) Inbound(sid message.SessionID) (map[uint16]Inbound, error) {
 	ids := map[uint16]Inbound{}
-	err := s.read("reading inbound packet ids", func(db *pebble.DB) error {
+	err := s.read("reading inbound packet ids", func(db writebuf.Reader) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err
@@ -267,7 +249,7 @@ func (s *Store) Inbound(sid message.SessionID) (map[uint16]Inbound, error) {
 // DedupKeys calls fn with the dedup keys of the session's queue, by origin and incarnation,
 // until it returns false.
 func (s *Store) DedupKeys(sid message.SessionID, fn func(position uint16, k DedupKey) bool) error {
-	return s.read("reading the duplicate detection records of a queue", func(db *pebble.DB) error {
+	return s.read("reading the duplicate detection records of a queue", func(db writebuf.Reader) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err
@@ -288,7 +270,7 @@ func (s *Store) DedupKeys(sid message.SessionID, fn func(position uint16, k Dedu
 // Session returns the session's record with its subscriptions, nil for none.
 func (s *Store) Session(sid message.SessionID) (*message.SessionRecord, error) {
 	var r *message.SessionRecord
-	err := s.read("reading session", func(db *pebble.DB) error {
+	err := s.read("reading session", func(db writebuf.Reader) error {
 		v, err := value(db, appendSessionKey(nil, keySession, sid))
 		if err != nil || v == nil {
 			return err
@@ -304,14 +286,14 @@ func (s *Store) Session(sid message.SessionID) (*message.SessionRecord, error) {
 // Subscriptions returns the subscriptions of the session that have records of their own, ordered by
 // filter.
 func (s *Store) Subscriptions(sid message.SessionID) (subs []message.Subscription, err error) {
-	err = s.read("reading subscriptions", func(db *pebble.DB) (err error) {
+	err = s.read("reading subscriptions", func(db writebuf.Reader) (err error) {
 		subs, err = readSubscriptions(db, sid)
 		return err
 	})
 	return subs, err
 }
 
-func readSubscriptions(db *pebble.DB, sid message.SessionID) (subs []message.Subscription, err error) {
+func readSubscriptions(db writebuf.Reader, sid message.SessionID) (subs []message.Subscription, err error) {
 	h, ok, err := readHeader(db, sid)
 	if err != nil || !ok {
 		return nil, err
@@ -328,7 +310,7 @@ func readSubscriptions(db *pebble.DB, sid message.SessionID) (subs []message.Sub
 // Meta returns the value under key, nil for none.
 func (s *Store) Meta(key string) ([]byte, error) {
 	var v []byte
-	err := s.read("reading metadata", func(db *pebble.DB) (err error) {
+	err := s.read("reading metadata", func(db writebuf.Reader) (err error) {
 		v, err = value(db, appendName(nil, keyMeta, key))
 		return err
 	})

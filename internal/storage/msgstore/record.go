@@ -10,7 +10,6 @@ import (
 // Format bytes of the records. Other formats are refused. Queue records and headers that have a position use the
 // following number, so a store that has never had a replica stays readable for older versions.
 const (
-	formatStore        = 1
 	formatRecord       = 2
 	formatHeader       = 1
 	formatInbound      = 2

@@ -203,7 +203,7 @@ func FuzzRecord(f *testing.F) {
 
 // A damaged record fails the batch that needs it and no other.
 func TestCorruptRecord(t *testing.T) {
-	s := openMem(t)
+	s := openUnbuffered(t)
 	commit(t, s, func(b *Batch) {
 		b.Enqueue(sid("c"), 1, msg(1, 0), Entry{})
 		b.Enqueue(sid("d"), 1, msg(2, 500), Entry{})

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 // A replica is only written, so it needs little cache and few open files.
@@ -70,10 +71,11 @@ func OpenReplica(fs vfs.FS, dir string, log *slog.Logger) (_ *Replica, err error
 func IsDamaged(err error) bool { return errors.Is(err, ErrCorrupt) || pebble.IsCorruptionError(err) }
 
 func (r *Replica) load() (err error) {
-	if r.lineage, err = readLineage(r.db); err != nil {
+	db := writebuf.Direct{Reader: r.db} // these two records are never buffered
+	if r.lineage, err = readLineage(db); err != nil {
 		return err
 	}
-	v, err := value(r.db, appendName(nil, keyStore, storeProgress))
+	v, err := value(db, appendName(nil, keyStore, storeProgress))
 	switch {
 	case err != nil:
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 // recordingLog keeps the changes of a store. The test reads it only while no batch is pending.
@@ -27,7 +28,7 @@ func (l *recordingLog) Await(Position, func()) error { return l.result }
 func dumpRecords(t *testing.T, db pebble.Reader) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	if err := each(db, nil, nil, func(key, v []byte) (bool, error) { all[string(key)] = string(v); return true, nil }); err != nil {
+	if err := each(writebuf.Direct{Reader: db}, nil, nil, func(key, v []byte) (bool, error) { all[string(key)] = string(v); return true, nil }); err != nil {
 		t.Fatal(err)
 	}
 	delete(all, string(appendName(nil, keyStore, storeProgress)))

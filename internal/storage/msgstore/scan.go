@@ -3,9 +3,8 @@ package msgstore
 import (
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 // scanPage is how many pairs are read at a time; between pages the store may
@@ -20,7 +19,7 @@ func (s *Store) scan(doing string, kind byte, fn func(key, value []byte) (bool, 
 	next := []byte{kind}
 	for next != nil {
 		var page []pair
-		err := s.read(doing, func(db *pebble.DB) error {
+		err := s.read(doing, func(db writebuf.Reader) error {
 			return each(db, next, []byte{kind + 1}, func(key, v []byte) (bool, error) {
 				page = append(page, pair{append([]byte(nil), key...), append([]byte(nil), v...)})
 				return len(page) < scanPage, nil

@@ -9,15 +9,17 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 // Snapshot is the content of the store at one moment. The disk space of messages that are deleted later is freed only
 // after Close. Reads fail with ErrUnavailable once the store has been closed or has had an I/O error.
 type Snapshot struct {
 	in      *instance
-	db      *pebble.Snapshot
-	resume  chan struct{} // the committer receives from it while it is paused
-	resumed chan struct{} // closed when the pause has ended
+	pinned  *pebble.Snapshot
+	db      writebuf.Reader // reads pinned
+	resume  chan struct{}   // the committer receives from it while it is paused
+	resumed chan struct{}   // closed when the pause has ended
 }
 
 // pause asks the committer for a snapshot.
@@ -40,7 +42,9 @@ func (s *Store) Pause(ctx context.Context, limit time.Duration) (*Snapshot, erro
 
 // pause runs on the committer.
 func (in *instance) pause(p pause) {
-	sn := &Snapshot{in: in, db: in.db.NewSnapshot(), resume: make(chan struct{}), resumed: make(chan struct{})}
+	in.flushRecords()
+	pinned := in.db.NewSnapshot()
+	sn := &Snapshot{in: in, pinned: pinned, db: writebuf.Direct{Reader: pinned}, resume: make(chan struct{}), resumed: make(chan struct{})}
 	defer close(sn.resumed)
 	in.mu.Lock()
 	in.snapshots = append(in.snapshots, sn)
@@ -71,7 +75,7 @@ func (sn *Snapshot) Close() {
 	defer sn.in.mu.Unlock()
 	if i := slices.Index(sn.in.snapshots, sn); i >= 0 {
 		sn.in.snapshots = slices.Delete(sn.in.snapshots, i, i+1)
-		_ = sn.db.Close() // it cannot fail
+		_ = sn.pinned.Close() // it cannot fail
 	}
 }
 
@@ -80,15 +84,15 @@ func (in *instance) closeSnapshots() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for _, sn := range in.snapshots {
-		_ = sn.db.Close() // it cannot fail
+		_ = sn.pinned.Close() // it cannot fail
 	}
 	in.snapshots = nil
 }
 
 // read runs fn without letting the block cache grow.
 func (sn *Snapshot) read(fn func() error) error {
-	return sn.in.s.readOnce("reading a snapshot", func(db *pebble.DB) error {
-		if db != sn.in.db.DB {
+	return sn.in.s.readOnce("reading a snapshot", func(writebuf.Reader) error {
+		if sn.in.s.in != sn.in || sn.in.db.Err() != nil {
 			return ErrUnavailable
 		}
 		return fn()

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 // Bounds of the committer's caches, in entries. A miss costs a read.
@@ -18,28 +19,28 @@ const (
 	// probeAfter is how many dequeues may leave the head of a queue where it is
 	// before the committer looks where the queue begins by now.
 	probeAfter = 256
-	// keepOverlay records of a batch leave a map that is used again.
-	keepOverlay = 256
+	// maxScratch is the size up to which the memory for encoding is used again.
+	maxScratch = 1 << 20
 )
 
 // state is the state of the committer, which alone uses it. After an error it is read again.
 type state struct {
+	records   *writebuf.Buffer // other goroutines read through its Committed
+	format    byte             // of the store
+	isSynced  bool             // all writes are on the disk
 	nextQueue uint64
 	headers   map[message.SessionID]*cachedHeader
 	shared    map[message.ID]*sharedMessage
 	purges    []uint64      // queues of deleted sessions
 	busy      chan struct{} // closed
-	deleted   atomic.Int64  // bytes deleted since the last flush
+	deleted   atomic.Int64  // bytes deleted since Pebble's last flush
 
-	// Of the batch being built:
-	overlay map[queueSeq]*record // records changed; nil: deleted
+	// Of the write being built:
 	touched []*cachedHeader
 	dropped []uint64 // queues to purge
-	key     []byte
-	val     []byte
+	// key, val and body are memory for encoding.
+	key, val, body []byte
 }
-
-type queueSeq struct{ queue, seq uint64 }
 
 // cachedHeader is a header in the cache.
 type cachedHeader struct {
@@ -58,71 +59,47 @@ type sharedMessage struct {
 	size int
 }
 
+// reset discards the write that is being built, and the caches.
 func (in *instance) reset() {
+	in.records.Discard()
 	in.headers = map[message.SessionID]*cachedHeader{}
 	in.shared = map[message.ID]*sharedMessage{}
-	in.overlay = map[queueSeq]*record{}
 	in.touched = nil
 	in.dropped = nil
 }
 
-// load reads the state of the committer, and checks or writes the format.
-func (in *instance) load() error {
+// load reads the state of the committer.
+func (in *instance) load() (err error) {
+	if err := in.recoverRecords(); err != nil {
+		return err
+	}
+	in.records, in.isSynced = writebuf.New(in.db.DB, keyRedo), true
 	in.reset()
 	in.busy = make(chan struct{})
 	close(in.busy)
-	format, err := in.get(appendName(nil, keyStore, storeFormat), nil)
-	switch {
-	case errors.Is(err, pebble.ErrNotFound):
-		if err := in.db.Set(appendName(nil, keyStore, storeFormat), []byte{formatStore}, pebble.Sync); err != nil {
-			return err
-		}
-		if cause := in.db.Err(); cause != nil {
-			return cause
-		}
-	case err != nil:
-		return err
-	case len(format) != 1 || format[0] > formatStore:
-		return ErrFormat
-	}
 	if in.nextQueue, err = in.loadNextQueue(); err != nil {
 		return err
 	}
 	if err := in.loadLineage(); err != nil {
 		return err
 	}
-	it, err := in.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyPurge}, UpperBound: []byte{keyPurge + 1}})
-	if err != nil {
-		return err
-	}
-	for ok := it.First(); ok; ok = it.Next() {
-		in.purges = append(in.purges, keySeq(it.Key()))
-	}
-	return it.Close()
+	return each(in.records, []byte{keyPurge}, []byte{keyPurge + 1}, func(key, _ []byte) (bool, error) {
+		in.purges = append(in.purges, keySeq(key))
+		return true, nil
+	})
 }
 
 func (in *instance) loadNextQueue() (uint64, error) {
-	v, err := in.get(appendName(nil, keyStore, storeQueue), nil)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return 1, nil
-	}
-	if err == nil && len(v) != 8 {
-		err = ErrCorrupt
-	}
-	if err != nil {
+	switch v, err := value(in.records, appendName(nil, keyStore, storeQueue)); {
+	case err != nil:
 		return 0, err
+	case v == nil:
+		return 1, nil
+	case len(v) != 8:
+		return 0, ErrCorrupt
+	default:
+		return binary.BigEndian.Uint64(v), nil
 	}
-	return binary.BigEndian.Uint64(v), nil
-}
-
-// get appends the value under key to b.
-func (in *instance) get(key, b []byte) ([]byte, error) {
-	v, closer, err := in.db.Get(key)
-	if err != nil {
-		return nil, err
-	}
-	b = append(b, v...)
-	return b, closer.Close()
 }
 
 // header returns the header of the session, making one if create is set; else
@@ -132,7 +109,7 @@ func (in *instance) header(sid message.SessionID, create bool) (*cachedHeader, e
 	if !ok {
 		h = &cachedHeader{sid: sid, probe: probeAfter}
 		in.key = appendSessionKey(in.key[:0], keyHeader, sid)
-		v, closer, err := in.db.Get(in.key)
+		v, closer, err := in.records.Get(in.key)
 		switch {
 		case err == nil:
 			h.header, err = decodeHeader(v)
@@ -165,25 +142,22 @@ func (in *instance) touch(h *cachedHeader) {
 	}
 }
 
-// entry returns the record at seq of a queue, nil for none.
-func (in *instance) entry(queue, seq uint64) (*record, error) {
-	if r, ok := in.overlay[queueSeq{queue, seq}]; ok {
-		return r, nil
-	}
+// entry returns the record at seq of a queue. Its body is valid until the next call of entry or place.
+func (in *instance) entry(queue, seq uint64) (r record, exists bool, err error) {
 	in.key = appendQueueKey(in.key[:0], queue, seq)
-	v, closer, err := in.db.Get(in.key)
+	v, closer, err := in.records.Get(in.key)
 	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, nil //nolint:nilnil // none is no error
+		return r, false, nil
 	}
 	if err != nil {
-		return nil, err
+		return r, false, err
 	}
-	r, err := decodeRecord(v)
-	r.body = append([]byte(nil), r.body...)
+	in.body = append(in.body[:0], v...)
+	r, err = decodeRecord(in.body)
 	if err = firstError(err, closer.Close()); err != nil {
-		return nil, fmt.Errorf("queue %d, sequence %d: %w", queue, seq, err)
+		return r, false, fmt.Errorf("queue %d, sequence %d: %w", queue, seq, err)
 	}
-	return &r, nil
+	return r, true, nil
 }
 
 // message returns the reference count of a shared message.
@@ -193,7 +167,7 @@ func (in *instance) message(id message.ID) (*sharedMessage, error) {
 	}
 	m := &sharedMessage{}
 	in.key = appendMessageKey(in.key[:0], id)
-	v, closer, err := in.db.Get(in.key)
+	v, closer, err := in.records.Get(in.key)
 	switch {
 	case err == nil:
 		m.size = len(v)
@@ -210,29 +184,22 @@ func (in *instance) message(id message.ID) (*sharedMessage, error) {
 	return m, nil
 }
 
-func (in *instance) countRefs(id message.ID) (int, error) {
+func (in *instance) countRefs(id message.ID) (n int, err error) {
 	prefix := id.AppendBinary([]byte{keyRef})
-	it, err := in.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
-	if err != nil {
-		return 0, err
-	}
-	n := 0
-	for ok := it.First(); ok; ok = it.Next() {
+	err = each(in.records, prefix, after(prefix), func(_, _ []byte) (bool, error) {
 		n++
-	}
-	return n, it.Close()
+		return true, nil
+	})
+	return n, err
 }
 
-// finishBatch ends a batch that was applied: caches are trimmed and heads of queues
-// caught up.
-func (in *instance) finishBatch() {
-	if len(in.overlay) > keepOverlay { // clearing a large map costs its capacity each time
-		in.overlay = map[queueSeq]*record{}
+// finishWrite trims the caches after a write.
+func (in *instance) finishWrite() {
+	if cap(in.body) > maxScratch || cap(in.val) > maxScratch {
+		in.body, in.val = nil, nil
 	}
-	clear(in.overlay)
 	for _, h := range in.touched {
 		h.touched = false
-		in.catchUp(h)
 		if !h.exists {
 			delete(in.headers, h.sid)
 		}
@@ -254,21 +221,17 @@ func (in *instance) finishBatch() {
 	}
 }
 
-// catchUp moves the head of a queue that was dequeued out of order. The new
-// head reaches the disk with the next change of the queue; until then an older
-// one is only slower. While the head does stay, it looks ever less often.
+// catchUp moves the head of a queue that was dequeued out of order. While the head stays where it is, it looks ever less often.
 func (in *instance) catchUp(h *cachedHeader) {
 	if !h.exists || h.stray < h.probe {
 		return
 	}
 	lower := appendQueueKey(nil, h.queue, h.head)
-	it, err := in.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: after(lower[:9])})
-	if err != nil {
-		return
-	}
 	h.stray, h.probe = 0, 2*h.probe
-	if it.First() && keySeq(it.Key()) > h.head {
-		h.head, h.probe = keySeq(it.Key()), probeAfter
-	}
-	_ = it.Close() // an error shows again where it matters
+	_ = each(in.records, lower, after(lower[:9]), func(key, _ []byte) (bool, error) { // an error shows again where it matters
+		if keySeq(key) > h.head {
+			h.head, h.probe = keySeq(key), probeAfter
+		}
+		return false, nil
+	})
 }

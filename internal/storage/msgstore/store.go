@@ -36,8 +36,9 @@ type Store struct {
 	full      atomic.Bool    // the disk has less than MinFreeBytes
 	keeper    sync.WaitGroup
 
-	changeLog atomic.Pointer[Log]
-	lineage   atomic.Pointer[Lineage]
+	keepsFormat atomic.Bool // see Config.KeepFormat
+	changeLog   atomic.Pointer[Log]
+	lineage     atomic.Pointer[Lineage]
 }
 
 // counters are the metrics of the store.
@@ -58,6 +59,7 @@ func Open(c Config) (*Store, error) {
 		return nil, fmt.Errorf("could not open message store %s: cannot lock it (is another broker running on it?): %w", c.Dir, err)
 	}
 	s := &Store{c: c, log: c.Logger, lock: lock, cache: pebble.NewCache(c.CacheBytes), pauses: make(chan pause)}
+	s.keepsFormat.Store(c.KeepFormat)
 	s.pending.init(c.PendingBytes)
 	s.register(c.Metrics)
 	in, err := s.openInstance()

@@ -389,7 +389,7 @@ func TestClosed(t *testing.T) {
 func TestNewerFormat(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, testConfig(fs))
-	if err := s.in.db.Set(appendName(nil, keyStore, storeFormat), []byte{formatStore + 1}, nil); err != nil {
+	if err := s.in.db.Set(appendName(nil, keyStore, storeFormat), []byte{formatStoreRedo + 1}, nil); err != nil {
 		t.Fatal(err)
 	}
 	closeStore(t, s)

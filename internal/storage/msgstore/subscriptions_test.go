@@ -63,7 +63,7 @@ func TestSubscriptionFormat(t *testing.T) {
 	s := openMem(t)
 	want := message.Subscription{Filter: "a/#", QoS: 2, NoLocal: true, RetainAsPublished: true, RetainHandling: 2, Identifier: 300}
 	commit(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), []message.Subscription{want}) })
-	v, err := value(s.in.db.DB, append(appendQueueRange(nil, keyFilter, 1), want.Filter...))
+	v, err := value(s.in.records.Committed(), append(appendQueueRange(nil, keyFilter, 1), want.Filter...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestSubscriptionFormat(t *testing.T) {
 
 // A damaged record is an error, not another subscription.
 func TestDamagedSubscription(t *testing.T) {
-	s := openMem(t)
+	s := openUnbuffered(t)
 	commit(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), []message.Subscription{{Filter: "x"}}) })
 	for _, v := range [][]byte{{}, {formatSubscription}, {formatSubscription + 1, 0, 0, 0}, {formatSubscription, 0, 0, 1, 'x'}, {formatSubscription, 0, 0, 0, 0}} {
 		if err := s.in.db.Set(append(appendQueueRange(nil, keyFilter, 1), 'x'), v, pebble.NoSync); err != nil {

@@ -54,7 +54,7 @@ func runFlow(ctx context.Context, s Spec) (Result, error) {
 		return Result{}, err
 	}
 	f.close()
-	if s.EndSessions && s.Persistent {
+	if s.Persistent {
 		if err := f.endSessions(ctx); err != nil {
 			return Result{}, err
 		}

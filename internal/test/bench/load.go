@@ -63,11 +63,9 @@ type Spec struct {
 	AtSocket bool
 	// TimeAcks: a run at QoS 1 also measures the time from PUBLISH to PUBACK.
 	TimeAcks bool
-	// Persistent: the subscribers' sessions outlive their connections.
+	// Persistent: the subscribers have durable sessions, which the run deletes at its end.
 	Persistent bool
-	// EndSessions: the run deletes those sessions at its end, because the broker is used again.
-	EndSessions bool
-	Rate        int
+	Rate       int
 	// PayloadBytes is the size of each payload, if that is not Payload.
 	PayloadBytes int
 	// Connections of Connects and Idle, Parallel of them being opened at once.

@@ -113,7 +113,7 @@ func stopAll(servers map[string]*Server) {
 func (s *Suite) one(ctx context.Context, sc Scenario, servers map[string]*Server, name string) (r Result, err error) {
 	spec := sc.Spec
 	if running, ok := s.Launcher.findRunning(name); ok {
-		spec.Address, spec.PID, spec.EndSessions = running.Address, running.PID, true
+		spec.Address, spec.PID = running.Address, running.PID
 		return s.Launcher.load(ctx, spec)
 	}
 	sv := servers[name]

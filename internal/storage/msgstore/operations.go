@@ -1,0 +1,302 @@
+package msgstore
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// operation translates one operation of a batch into writes of records.
+func (in *instance) operation(o *op) error {
+	switch o.kind {
+	case opEnqueue:
+		return in.enqueue(o)
+	case opDequeue:
+		return in.dequeue(o)
+	case opSetEntry:
+		return in.setEntry(o)
+	case opKeepQueue:
+		return in.keepQueue(o.sid)
+	case opPutInbound, opDeleteInbound:
+		return in.inbound(o)
+	case opDeleteSession:
+		return in.deleteSession(o.sid)
+	case opRename:
+		return in.rename(o)
+	case opAppendLog, opTruncateLog:
+		return in.logOperation(o)
+	case opPutSubscriptions, opDeleteSubscriptions:
+		return in.subscriptions(o)
+	case opPutDedupKey, opDeleteDedupKeys:
+		return in.applyDedupKey(o)
+	case opPutSession:
+		in.records.Set(appendSessionKey(in.key[:0], keySession, o.sid), o.data)
+	case opPutWill:
+		in.records.Set(appendSessionKey(in.key[:0], keyWill, o.sid), o.data)
+	case opDeleteWill:
+		in.records.Delete(appendSessionKey(in.key[:0], keyWill, o.sid))
+	case opPutMeta:
+		in.putMeta(o)
+	case opPutDestination:
+		in.records.Set(appendDestinationKey(in.key[:0], o.id, o.name), nil)
+	case opDeleteDestination:
+		in.records.Delete(appendDestinationKey(in.key[:0], o.id, o.name))
+	default:
+		return fmt.Errorf("unknown operation %d", o.kind)
+	}
+	return nil
+}
+
+func (in *instance) putMeta(o *op) {
+	if in.key = appendName(in.key[:0], keyMeta, o.name); o.data == nil {
+		in.records.Delete(in.key)
+	} else {
+		in.records.Set(in.key, o.data)
+	}
+}
+
+func (in *instance) enqueue(o *op) error {
+	h, err := in.header(o.sid, true)
+	if err != nil {
+		return err
+	}
+	if o.seq < h.next { // may replace a record
+		if err := in.remove(h, o.seq); err != nil {
+			return err
+		}
+	}
+	r, err := in.place(o.msg, h.queue, o.seq)
+	if err != nil {
+		return err
+	}
+	r.entry, r.position = o.entry, in.position
+	if h.count == 0 || o.seq < h.head {
+		h.head = o.seq
+	}
+	h.next = max(h.next, o.seq+1)
+	h.count++
+	h.bytes += uint64(r.size)
+	in.touch(h)
+	in.key, in.val = appendQueueKey(in.key[:0], h.queue, o.seq), r.appendBinary(in.val[:0])
+	in.records.Insert(in.key, in.val)
+	return nil
+}
+
+// place stores the message for one more queue: in its record when that is small, else shared. The
+// body of the record is valid until the next call.
+func (in *instance) place(m *message.Message, queue, seq uint64) (record, error) {
+	known := in.shared[m.ID]
+	if known == nil || known.refs == 0 {
+		in.body = m.AppendBinary(in.body[:0])
+		if len(in.body) < in.s.c.EmbedBelow || m.ID.IsZero() {
+			return record{body: in.body, size: len(in.body)}, nil
+		}
+		var err error
+		if known, err = in.message(m.ID); err != nil {
+			return record{}, err
+		}
+	}
+	if known.refs == 0 {
+		known.size = len(in.body)
+		in.key = appendMessageKey(in.key[:0], m.ID)
+		in.records.Insert(in.key, in.body)
+	}
+	known.refs++
+	in.key = appendRefKey(in.key[:0], m.ID, queue, seq)
+	in.records.Insert(in.key, nil)
+	return record{shared: true, id: m.ID, size: known.size}, nil
+}
+
+func (in *instance) dequeue(o *op) error {
+	h, err := in.header(o.sid, false)
+	if err != nil || h == nil || o.seq >= h.next {
+		return err
+	}
+	return in.remove(h, o.seq)
+}
+
+// remove deletes the record at seq, if there is one, and lets go of its
+// message.
+func (in *instance) remove(h *cachedHeader, seq uint64) error {
+	r, exists, err := in.entry(h.queue, seq)
+	if err != nil || !exists {
+		return err
+	}
+	in.key = appendQueueKey(in.key[:0], h.queue, seq)
+	in.records.Delete(in.key)
+	h.count -= min(h.count, 1)
+	h.bytes -= min(h.bytes, uint64(r.size))
+	switch {
+	case h.count == 0:
+		h.head = h.next
+	case seq == h.head:
+		h.head++
+	default:
+		h.stray++
+	}
+	in.touch(h)
+	return in.letGo(&r, h.queue, seq)
+}
+
+// letGo deletes the reference of a removed record to its message, and the
+// message with its last reference.
+func (in *instance) letGo(r *record, queue, seq uint64) error {
+	if !r.shared {
+		in.deleted.Add(int64(r.size))
+		return nil
+	}
+	m, err := in.message(r.id)
+	if err != nil {
+		return err
+	}
+	in.key = appendRefKey(in.key[:0], r.id, queue, seq)
+	in.records.Delete(in.key)
+	m.refs--
+	if m.refs > 0 {
+		return nil
+	}
+	m.refs = 0
+	in.deleted.Add(int64(m.size))
+	in.key = appendMessageKey(in.key[:0], r.id)
+	in.records.DeleteSized(in.key, m.size)
+	return nil
+}
+
+func (in *instance) setEntry(o *op) error {
+	h, err := in.header(o.sid, false)
+	if err != nil || h == nil || o.seq >= h.next {
+		return err
+	}
+	r, exists, err := in.entry(h.queue, o.seq)
+	if err != nil || !exists {
+		return err
+	}
+	r.entry = o.entry
+	in.key, in.val = appendQueueKey(in.key[:0], h.queue, o.seq), r.appendBinary(in.val[:0])
+	in.records.Set(in.key, in.val)
+	return nil
+}
+
+func (in *instance) keepQueue(sid message.SessionID) error {
+	h, err := in.header(sid, false)
+	if err == nil && h != nil {
+		h.keptAt = in.position
+		in.touch(h)
+	}
+	return err
+}
+
+func (in *instance) inbound(o *op) error {
+	put := o.kind == opPutInbound
+	h, err := in.header(o.sid, put)
+	if err != nil || h == nil {
+		return err
+	}
+	in.key = appendInboundKey(in.key[:0], h.queue, uint16(o.seq))
+	if !put {
+		in.records.Delete(in.key)
+		return nil
+	}
+	in.val = appendInbound(in.val[:0], o.flags, o.id)
+	in.records.Set(in.key, in.val)
+	return nil
+}
+
+// subscriptions writes or deletes the record of each subscription in o.
+func (in *instance) subscriptions(o *op) error {
+	put := o.kind == opPutSubscriptions
+	h, err := in.header(o.sid, put)
+	if err != nil || h == nil {
+		return err
+	}
+	for rest := o.data; len(rest) > 0; {
+		var s message.Subscription
+		if s, rest, err = message.DecodeSubscription(rest); err != nil {
+			return err
+		}
+		in.key = append(appendQueueRange(in.key[:0], keyFilter, h.queue), s.Filter...)
+		if !put {
+			in.records.Delete(in.key)
+			continue
+		}
+		s.Filter = "" // it is the key
+		in.val = s.AppendBinary(append(in.val[:0], formatSubscription))
+		in.records.Set(in.key, in.val)
+	}
+	return nil
+}
+
+func (in *instance) applyDedupKey(o *op) error {
+	isPut := o.kind == opPutDedupKey
+	h, err := in.header(o.sid, isPut)
+	if err != nil || h == nil {
+		return err
+	}
+	in.key = appendDedupRange(in.key[:0], h.queue, DedupKey{Origin: o.id.Origin, Incarnation: o.id.Incarnation})
+	if !isPut {
+		in.records.DeleteRange(in.key, after(in.key))
+		return nil
+	}
+	in.key = binary.BigEndian.AppendUint16(in.key, uint16(o.seq))
+	in.val = binary.BigEndian.AppendUint64(in.val[:0], o.id.Sequence)
+	in.records.Set(in.key, in.val)
+	return nil
+}
+
+// deleteSession forgets the session at once; its queue, which no key leads to
+// any more, is left to purge.
+func (in *instance) deleteSession(sid message.SessionID) error {
+	in.key = appendSessionKey(in.key[:0], keySession, sid)
+	in.records.Delete(in.key)
+	h, err := in.header(sid, false)
+	if err != nil || h == nil {
+		return err
+	}
+	in.touch(h)
+	h.exists = false
+	in.dropped = append(in.dropped, h.queue)
+	in.records.Set(appendQueueRange(nil, keyPurge, h.queue), nil)
+	return nil
+}
+
+// rename lets another session's key lead to the queue.
+func (in *instance) rename(o *op) error {
+	in.key = appendSessionKey(in.key[:0], keySession, o.sid)
+	in.records.Delete(in.key)
+	h, err := in.header(o.sid, false)
+	if err != nil || h == nil {
+		return err
+	}
+	id := message.SessionID{Mountpoint: o.sid.Mountpoint, ClientID: o.name}
+	if there, err := in.header(id, false); err != nil || there != nil {
+		return firstError(err, fmt.Errorf("%w: a queue for %s already exists", ErrCorrupt, id))
+	}
+	to := in.headers[id]
+	to.header, to.exists, to.stray, to.probe = h.header, true, h.stray, h.probe
+	h.exists = false
+	in.touch(h)
+	in.touch(to)
+	return nil
+}
+
+// errLogName: a log's name is at most 255 bytes, so that its keys stay small.
+var errLogName = errors.New("the name of a log in the message store is longer than 255 bytes")
+
+func (in *instance) logOperation(o *op) error {
+	if len(o.name) > 255 {
+		return errLogName
+	}
+	if o.kind == opAppendLog {
+		in.key = appendLogKey(in.key[:0], o.name, o.seq)
+		in.records.Set(in.key, o.data)
+		return nil
+	}
+	upper := after(appendLogRange(nil, o.name))
+	if o.seq+1 != 0 {
+		upper = appendLogKey(nil, o.name, o.seq+1)
+	}
+	in.records.DeleteRange(appendLogRange(nil, o.name), upper)
+	return nil
+}
