@@ -1,7 +1,5 @@
 package queue
 
-import "github.com/mqadmin/mqadmin/internal/storage/msgstore"
-
 // Puback completes a QoS 1 message. It returns ErrUnknownPacketID if no message with the
 // identifier is in flight, and ErrWrongAck if that message has another QoS.
 func (a *Attachment) Puback(pid uint16) error {
@@ -20,37 +18,23 @@ func (a *Attachment) Pubrec(pid uint16, failed bool) error {
 }
 
 // acknowledge finds the message with identifier pid, checks it with fits, and completes it
-// or records its PUBREC.
-func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, complete bool) error {
+// or records its PUBREC. It does not wait for the disk: the next Pull commits the change.
+func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, complete bool) (err error) {
 	q := a.q
-	var err error
-	change := func(b *msgstore.Batch) func(error) {
-		e := q.inflight.byID.find(pid)
-		if q.att != a {
-			err = ErrDetached
-			return nil
-		}
-		if e == nil || e.state < entrySent {
-			err = ErrUnknownPacketID
-			return nil
-		}
-		if !fits(e) {
-			err = ErrWrongAck
-			return nil
-		}
-		if complete {
-			q.completeEntry(e)
-			return nil
-		}
-		return q.recordPubrec(e, b)
+	q.mu.Lock()
+	switch e := q.inflight.byID.find(pid); {
+	case q.att != a:
+		err = ErrDetached
+	case e == nil || e.state < entrySent:
+		err = ErrUnknownPacketID
+	case !fits(e):
+		err = ErrWrongAck
+	case complete:
+		q.completeEntry(e)
+	default:
+		q.recordPubrec(e)
 	}
-	if q.stored && !complete { // a deletion waits for the next batch, which Pull commits at the latest
-		q.commit(change)
-	} else {
-		q.mu.Lock()
-		change(nil)
-		q.mu.Unlock()
-	}
+	q.mu.Unlock()
 	if err == nil {
 		a.consumer.Wake()
 	}
@@ -73,23 +57,21 @@ func (q *Queue) completeEntry(e *entry) {
 
 // recordPubrec records the PUBREC of e and queues PUBREL, which waits until that is on disk.
 // q.mu is held.
-func (q *Queue) recordPubrec(e *entry, b *msgstore.Batch) func(error) {
+func (q *Queue) recordPubrec(e *entry) {
 	if e.state == entryReceived { // a repeated PUBREC: send PUBREL again
 		if e.sentAt != 0 { // else it is still queued
 			q.inflight.queuePacket(e)
 		}
-		return nil
+		return
 	}
 	e.state = entryReceived
 	q.inflight.setOrder(e)
 	q.inflight.queuePacket(e)
 	e.deleteCopy()
-	if e.seq == 0 {
-		return nil
+	if e.seq != 0 {
+		e.ready = false
+		q.pending.entries = append(q.pending.entries, e)
 	}
-	e.ready = false
-	b.SetEntry(q.id, e.seq, e.record())
-	return func(err error) { q.onEntriesSaved([]*entry{e}, err) }
 }
 
 // Discard completes a message that cannot be sent: it is larger than what the

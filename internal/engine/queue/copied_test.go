@@ -15,7 +15,9 @@ import (
 // slowReplica is a msgstore.Log whose holder answers when the test lets it.
 type slowReplica struct {
 	refuses atomic.Bool
-	release atomic.Pointer[chan struct{}]
+	// hasFailed refuses a group after it was written.
+	hasFailed atomic.Bool
+	release   atomic.Pointer[chan struct{}]
 }
 
 func (s *slowReplica) Begin() (msgstore.Position, bool) { return 0, s.refuses.Load() }
@@ -24,6 +26,9 @@ func (*slowReplica) Append(msgstore.Changes)            {}
 func (s *slowReplica) Await(msgstore.Position, func()) error {
 	if c := s.release.Load(); c != nil {
 		<-*c
+	}
+	if s.hasFailed.Load() {
+		return msgstore.ErrNoCopy
 	}
 	return nil
 }
@@ -197,4 +202,35 @@ func TestKeyOfDroppedDuplicateIsStored(t *testing.T) {
 	if on, err := r.store.Queue(sid); err != nil || on.Messages != 2 {
 		t.Errorf("the queue has %d of 2 messages: %v", on.Messages, err)
 	}
+}
+
+// The first message is refused when it is on disk already, and the second before it is written. If the first one were
+// deleted and its key kept, the reloaded queue would take the resent message for a duplicate.
+func TestRefusedMessageIsAcceptedAfterAReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replica := newCopiedRig(t)
+		r.open(noLimits, false)
+		deliver := func(seq uint64, qos byte) error {
+			r.seq = seq
+			done := make(chan error, 1)
+			r.m.Deliver(sid, Delivery{Message: r.message(qos), QoS: 2, MayRepeat: true}, func(err error) { done <- err })
+			return <-done
+		}
+		replica.hasFailed.Store(true)
+		first := deliver(1, 2)
+		replica.refuses.Store(true)
+		if second := deliver(2, 1); first == nil || second == nil {
+			t.Fatalf("results without a copy: %v, %v", first, second)
+		}
+		synctest.Wait()
+		replica.hasFailed.Store(false)
+		replica.refuses.Store(false)
+		r.m.reloadQueue(sid)
+		r.open(noLimits, false)
+		r.must(deliver(1, 2))
+		r.must(deliver(2, 1))
+		if got := r.handOverPayloads(); !slices.Equal(got, []string{"1", "2"}) {
+			t.Errorf("the queue has %v", got)
+		}
+	})
 }

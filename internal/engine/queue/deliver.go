@@ -78,7 +78,9 @@ func (q *Queue) upgradesQoS() bool {
 // deliverStored delivers a message of QoS 1 or 2 to a durable session: it has to be on disk before done
 // is called.
 func (q *Queue) deliverStored(d *Delivery, now int64, done func(error)) {
-	d.Waker.BeforeWait() // commit may block
+	if q.m.cfg.Store.IsCongested() {
+		d.Waker.BeforeWait()
+	}
 	var a *Attachment
 	var err error
 	qos, onDisk := notAccepted, false // onDisk: the store calls done
@@ -104,7 +106,8 @@ func (q *Queue) deliverStored(d *Delivery, now int64, done func(error)) {
 // on disk, too. The entry is nil if the queue has not accepted the message. repeated: the queue has received
 // it before. q.mu is held.
 func (q *Queue) receiveMessage(d *Delivery, now int64, b *msgstore.Batch) (e *entry, repeated bool, err error) {
-	if q.stored {
+	if q.stored && !q.extentLoaded {
+		d.Waker.BeforeWait()
 		if err := q.loadExtent(); err != nil {
 			return nil, false, err
 		}
@@ -200,7 +203,7 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 	}
 	q.groups.addWaiting(d.Group, d.Filter)
 	e := q.newEntry()
-	e.msg, e.size, e.qos, e.retain, e.ready, e.owned = d.Message, int32(d.Message.Size()), qos, d.Retain, true, d.Owned && online
+	e.msg, e.size, e.qos, e.retain, e.ready, e.owned = d.Message, int32(d.Message.Size()), qos, d.Retain, true, d.Owned && online && !q.stored
 	e.entryOrigin = q.originFor(d)
 	return e, nil
 }
@@ -228,10 +231,13 @@ func (q *Queue) awaitEnqueued(e *entry, done func(error)) func(error) {
 	return func(err error) {
 		q.mu.Lock()
 		a := q.att
-		if err == nil {
-			e.ready = e.ready || identified
-		} else {
+		switch {
+		case err != nil:
 			q.revertEnqueue(e)
+		case identified && !e.ready:
+			e.ready = true
+		case !q.backlog.hasUnread():
+			a = nil // the connection did not have to wait for this batch
 		}
 		q.mu.Unlock()
 		a.wake()

@@ -178,7 +178,7 @@ func (q *Queue) revokeDelivery(e *entry) {
 	id, to := e.msg.ID, q.destinationOf(e.group, e.filter)
 	if open, _ := q.m.destinations.findDestination(id, to); open {
 		q.m.destinations.removeDestination(id, to)
-		q.pendingCorrections = append(q.pendingCorrections, func(b *msgstore.Batch) { b.DeleteDestination(id, to) })
+		q.pending.corrections = append(q.pending.corrections, func(b *msgstore.Batch) { b.DeleteDestination(id, to) })
 	}
 	q.writeKeyLater(q.transfer.Revoke(transfer.KeyOf(id, e.group, e.filter)))
 }

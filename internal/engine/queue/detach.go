@@ -138,7 +138,7 @@ func (q *Queue) revokePreassigned() {
 		q.backlog.addStored(e.seq)
 		q.backlog.skipUntilSynced(e.seq)
 	}
-	q.pendingCorrections = append(q.pendingCorrections, func(b *msgstore.Batch) {
+	q.pending.corrections = append(q.pending.corrections, func(b *msgstore.Batch) {
 		for _, e := range early {
 			if !q.closed {
 				b.SetEntry(q.id, e.seq, e.record())

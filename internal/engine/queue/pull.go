@@ -5,13 +5,25 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Pull appends up to limit packets to dst, in the order in which they have to be
 // written, and marks them as sent. It must be called by one goroutine at a
 // time. When it ends early because the messages are large, it wakes the consumer.
 func (a *Attachment) Pull(dst []Out, limit int) []Out {
+	dst, _ = a.pull(dst, limit, true)
+	return dst
+}
+
+// TryPull is Pull for a goroutine that must not wait for the disk. If isComplete is false, Pull has to follow.
+func (a *Attachment) TryPull(dst []Out, limit int) (packets []Out, isComplete bool) {
+	if a.q.stored && a.q.m.cfg.Store.IsCongested() {
+		return dst, false
+	}
+	return a.pull(dst, limit, false)
+}
+
+func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, isComplete bool) {
 	q := a.q
 	p := pull{packets: dst, limit: limit}
 	for {
@@ -20,10 +32,10 @@ func (a *Attachment) Pull(dst []Out, limit int) []Out {
 		q.mu.Lock()
 		if q.att != a {
 			q.mu.Unlock()
-			return p.packets
+			return p.packets, true
 		}
 		q.inflight.sendQueued(&p)
-		unsaved := q.sendWaiting(&p)
+		unconfirmed := q.sendWaiting(&p)
 		if p.publishes > 0 {
 			q.m.messagesOut.Add(p.publishes)
 			p.publishes = 0
@@ -35,26 +47,27 @@ func (a *Attachment) Pull(dst []Out, limit int) []Out {
 		q.startRetryTimer()
 		q.spare.release()
 		read := !p.isFull() && q.backlog.memory.Len() == 0 && q.backlog.hasUnread() && (q.inflight.hasRoom() || q.inflight.canPreassign())
-		hasDeletes := len(q.pendingDeletes) > 0
+		hasPending := q.stored && !q.pending.isEmpty()
 		q.mu.Unlock()
-		if len(unsaved) > 0 {
-			q.saveEntries(unsaved)
-		} else if hasDeletes {
-			q.commitDeletes()
+		if len(unconfirmed) > 0 {
+			q.confirmCopies(unconfirmed)
+		}
+		if hasPending {
+			q.commitPending()
 		}
 		if p.bytes >= pullBytes {
 			a.consumer.Wake()
 		}
-		if !read || !q.readPage(a) {
-			return p.packets
+		if !read || !mayRead || !q.readPage(a) {
+			return p.packets, !read || mayRead
 		}
 	}
 }
 
-// sendWaiting moves waiting messages into the window while there is room, and adds their
-// packets to p. It returns the entries whose packet identifier has to be stored. q.mu is
-// held.
-func (q *Queue) sendWaiting(p *pull) (unsaved []*entry) {
+// sendWaiting moves waiting messages into the window while there is room, and adds their packets to p. A PUBLISH
+// of QoS 2 waits until its packet identifier is stored, because the client must never see the message under two
+// identifiers. In a clean session it waits for the node that keeps a copy; sendWaiting returns those entries. q.mu is held.
+func (q *Queue) sendWaiting(p *pull) (unconfirmed []*entry) {
 	for !p.isFull() {
 		b := &q.backlog
 		if b.memory.Len() == 0 {
@@ -75,60 +88,17 @@ func (q *Queue) sendWaiting(p *pull) (unsaved []*entry) {
 			q.freeEntry(e)
 		default:
 			q.inflight.assignID(e)
-			if e.seq != 0 || e.copy != nil && e.qos == 2 {
+			if e.seq != 0 {
 				e.ready = e.qos < 2
-				unsaved = append(unsaved, e)
+				q.pending.entries = append(q.pending.entries, e)
+			} else if e.copy != nil && e.qos == 2 {
+				e.ready = false
+				unconfirmed = append(unconfirmed, e)
 			}
 			q.inflight.sendPublish(e, p)
 		}
 	}
-	return unsaved
-}
-
-// saveEntries stores packet identifiers. A PUBLISH of QoS 2 waits for that, as the client
-// must never see the message under two identifiers. In a clean session it waits for the
-// nodes that keep copies.
-func (q *Queue) saveEntries(entries []*entry) {
-	if !q.stored {
-		q.confirmCopies(entries)
-		return
-	}
-	q.commit(func(b *msgstore.Batch) func(error) {
-		for _, e := range entries {
-			if e.state != entryRemoved && !q.closed {
-				b.SetEntry(q.id, e.seq, e.record())
-			}
-		}
-		return func(err error) { q.onEntriesSaved(entries, err) }
-	})
-}
-
-// saveRetryPause is the pause after which a refused write is repeated, if packets wait for
-// it.
-const saveRetryPause = time.Second
-
-// onEntriesSaved handles the store's answer: the next packets of the entries may be sent, or the
-// write is repeated after a pause.
-func (q *Queue) onEntriesSaved(entries []*entry, err error) {
-	if err != nil {
-		q.m.logCommit(err)
-		time.AfterFunc(saveRetryPause, func() {
-			q.mu.Lock()
-			again := !q.closed // even without a connection: the next one needs the entries, too
-			q.mu.Unlock()
-			if again {
-				q.saveEntries(entries)
-			}
-		})
-		return
-	}
-	q.mu.Lock()
-	for _, e := range entries {
-		e.ready = true
-	}
-	a := q.att
-	q.mu.Unlock()
-	a.wake()
+	return unconfirmed
 }
 
 // startRetryTimer starts the timer for packets that are not acknowledged on the open

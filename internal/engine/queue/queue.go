@@ -94,11 +94,8 @@ type Queue struct {
 	absence    absence     // time without a connection
 	retryTimer *time.Timer // sends unacknowledged packets again
 
-	// The next batch for the store.
-	pendingDeletes []uint64 // sequence numbers to delete
-	// pendingCorrections are added first. They restore records that differ from memory, for example
-	// after a refused batch.
-	pendingCorrections []func(*msgstore.Batch)
+	// The store.
+	pending pendingChanges
 	// hasUnsavedKeys says that the store has refused a batch with dedup keys.
 	hasUnsavedKeys bool
 	// refusals counts the messages that the store has refused. A store without space accepts later batches that add

@@ -107,9 +107,7 @@ func (q *Queue) hasRedispatchable() bool {
 // renameForRedispatch turns the stored messages into redispatch queue to, in the batch that
 // ends the session. The time does not depend on their number. q.mu is held.
 func (q *Queue) renameForRedispatch(to message.SessionID, b *msgstore.Batch) {
-	for _, seq := range q.pendingDeletes {
-		b.Dequeue(q.id, seq)
-	}
+	q.addEntriesAndDeletes(b)
 	for _, e := range q.inflight.byID.all() {
 		if e.qos == 2 && e.state < entrySent && e.seq != 0 { // on disk it looks sent, as it has a packet identifier
 			b.SetEntry(q.id, e.seq, resetDelivery(e.record()))

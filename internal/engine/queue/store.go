@@ -13,6 +13,8 @@ type Store interface {
 	// Commit calls done once, when the batch is on disk, in the order of the calls. It may
 	// block while too much data waits for the disk.
 	Commit(b *msgstore.Batch, done func(error))
+	// IsCongested reports whether Commit is likely to block.
+	IsCongested() bool
 	// ReadQueue and ReadQueueBelow may lack the messages of batches that Commit has not answered yet.
 	ReadQueue(id message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
 	ReadQueueBelow(id message.SessionID, below uint64, limit int) ([]msgstore.Stored, error)
@@ -44,72 +46,23 @@ type Stored = msgstore.Stored
 // q.mu: Commit may wait for the disk, whose callbacks take q.mu. q.commitMu keeps batches in
 // the order of their sequence numbers. An empty batch is not committed. If fill returns nil,
 // an error is logged.
+//
+// The changes that were pending before get a batch of their own. A store without space refuses a batch that adds a
+// message, and must not refuse them with it. Changes that fill makes pending happen only together with its batch.
 func (q *Queue) commit(fill func(b *msgstore.Batch) (done func(error))) {
 	q.commitMu.Lock()
 	defer q.commitMu.Unlock()
+	q.mu.Lock()
+	earlier, onEarlier := q.takePending()
 	b := q.m.cfg.Store.NewBatch()
-	q.mu.Lock()
-	q.addCorrections(b) // first, as fill may write the same records
-	earlier := len(q.pendingDeletes)
-	done := fill(b)
-	q.addCorrections(b)
-	deleted := q.pendingDeletes
-	q.pendingDeletes = nil
-	for _, seq := range deleted {
-		if !q.closed { // else the whole queue is deleted
-			b.Dequeue(q.id, seq)
-		}
-	}
+	done := q.addPending(b, fill(b))
 	q.mu.Unlock()
-	if b.Len() == 0 {
-		return
+	if earlier != nil {
+		q.m.cfg.Store.Commit(earlier, onEarlier)
 	}
-	answer := done
-	switch {
-	case len(deleted) > 0:
-		answer = func(err error) { q.onDeleted(deleted, min(earlier, len(deleted)), err, done) }
-	case done == nil:
-		answer = q.m.logCommit
+	if b.Len() > 0 {
+		q.m.cfg.Store.Commit(b, done)
 	}
-	q.m.cfg.Store.Commit(b, answer)
-}
-
-// deleteStored deletes a message from the disk with the next batch. Until that is on disk, readers skip the
-// message. q.mu is held.
-func (q *Queue) deleteStored(seq uint64) {
-	q.pendingDeletes = append(q.pendingDeletes, seq)
-	b := &q.backlog
-	b.skipUntilSynced(seq)
-	if b.unsyncedDeletes == nil {
-		b.unsyncedDeletes = map[uint64]struct{}{}
-	}
-	b.unsyncedDeletes[seq] = struct{}{}
-}
-
-// commitDeletes commits pendingDeletes. Nobody waits for them: after a crash, the client gets such a message or its PUBREL again.
-func (q *Queue) commitDeletes() {
-	q.commit(func(b *msgstore.Batch) func(error) {
-		b.SetLazy()
-		return nil
-	})
-}
-
-// onDeleted handles the store's answer to a batch that deletes messages, before done, if that is not nil. The first
-// independent deletions are repeated if the store has refused a message in the same batch. The others must only happen together with it.
-func (q *Queue) onDeleted(seqs []uint64, independent int, err error, done func(error)) {
-	q.mu.Lock()
-	if msgstore.IsRefusal(err) && independent > 0 {
-		q.pendingDeletes, seqs = append(q.pendingDeletes, seqs[:independent]...), seqs[independent:]
-		q.m.spawn(q.commitDeletes)
-	}
-	for _, seq := range seqs {
-		delete(q.backlog.unsyncedDeletes, seq)
-	}
-	q.mu.Unlock()
-	if done == nil {
-		done = q.m.logCommit
-	}
-	done(err)
 }
 
 // flush waits until all earlier batches are on disk.
@@ -134,26 +87,6 @@ func (q *Queue) commitAndWait(ctx context.Context, fill func(*msgstore.Batch) er
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
-	}
-}
-
-// addCorrections adds pendingCorrections to b. q.mu is held.
-func (q *Queue) addCorrections(b *msgstore.Batch) {
-	for _, correct := range q.pendingCorrections {
-		correct(b)
-	}
-	q.pendingCorrections = nil
-}
-
-// saveChanges commits changes that wait for another batch before the queue is closed: pendingDeletes and
-// pendingCorrections, without which a dropped message would be back after a restart, and the number of
-// dropped messages.
-func (q *Queue) saveChanges() {
-	q.mu.Lock()
-	unsaved := len(q.pendingDeletes)+len(q.pendingCorrections) > 0 || q.drops.total() != q.drops.saved
-	q.mu.Unlock()
-	if unsaved {
-		q.saveRecord()
 	}
 }
 

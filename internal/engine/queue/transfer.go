@@ -37,7 +37,7 @@ func (q *Queue) writeKey(b *msgstore.Batch, w transfer.KeyWrite) {
 // writeKeyLater adds w to the next batch. q.mu is held.
 func (q *Queue) writeKeyLater(w transfer.KeyWrite) {
 	if w.Put {
-		q.pendingCorrections = append(q.pendingCorrections, func(b *msgstore.Batch) { q.writeKey(b, w) })
+		q.pending.corrections = append(q.pending.corrections, func(b *msgstore.Batch) { q.writeKey(b, w) })
 	}
 }
 

@@ -242,9 +242,6 @@ func (c *conn) chooseAckReason(res PublishResult, kind packet.Type) (r packet.Re
 func (c *conn) onAck(p *packet.Ack) bool {
 	c.m.count.received[p.Kind].inc(c.version, p.Reason)
 	att := c.attachment
-	if c.queue.IsStored() && p.Kind != packet.TypePuback && p.Kind != packet.TypePubcomp {
-		c.round.Yield()
-	}
 	var err error
 	switch p.Kind {
 	case packet.TypePuback:
@@ -288,6 +285,9 @@ func (c *conn) onUnknownPubrec(p *packet.Ack) bool {
 // connection before PUBCOMP. It gets success, because libraries report 0x92 to their users as a
 // message that was not published.
 func (c *conn) onPubrel(pid uint16) {
+	if c.queue.IsStored() {
+		c.round.Yield()
+	}
 	s := c.openAck(packet.TypePubcomp, pid)
 	c.attachment.Pubrel(pid, s.releasedFn)
 	c.queueAck(s)

@@ -141,13 +141,20 @@ func (c *conn) appendOutput(b []byte, mayWait bool) ([]byte, netio.Next) {
 		scratchPool.Put(s)
 	}()
 	att, reason := c.gatherAnswers(s)
-	for att != nil && reason == nil && len(s.buf) < writeSize {
-		s.outs = att.Pull(s.outs[:0], pullSize)
+	hasMore := att != nil
+	for hasMore && reason == nil && len(s.buf) < writeSize {
+		isComplete := true
+		if mayWait {
+			s.outs = att.Pull(s.outs[:0], pullSize)
+		} else {
+			s.outs, isComplete = att.TryPull(s.outs[:0], pullSize)
+		}
 		used = max(used, len(s.outs))
 		for i := range s.outs {
 			c.encodeMessage(s, &s.outs[i], att)
 		}
 		if len(s.outs) < pullSize {
+			hasMore = !isComplete
 			break
 		}
 	}
@@ -165,19 +172,19 @@ func (c *conn) appendOutput(b []byte, mayWait bool) ([]byte, netio.Next) {
 	if t := c.m.tracer.Load(); t != nil {
 		c.traceSent(*t, s.buf)
 	}
-	if len(s.buf) >= writeSize {
+	if hasMore {
 		return s.buf, netio.More
 	}
 	return s.buf, netio.Done
 }
 
-// hasToWaitForOutput reports whether writing may have to wait: for the last packet to be written, for
-// the disk that has the queue, or for a plugin.
+// hasToWaitForOutput reports whether writing may have to wait: for the last packet to be written,
+// or for a plugin.
 func (c *conn) hasToWaitForOutput() bool {
 	o := &c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.closeReason != nil || o.attachment != nil && (c.queue.IsStored() || c.listener.Chain.MayWait(hook.PointOnDeliver))
+	return o.closeReason != nil || o.attachment != nil && c.listener.Chain.MayWait(hook.PointOnDeliver)
 }
 
 // gatherAnswers moves the waiting answers and the completed acknowledgements to s.buf.

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -63,11 +64,27 @@ type Batch struct {
 	at     time.Time // of Commit
 }
 
+var unusedBatches = sync.Pool{New: func() any { return new(Batch) }}
+
 // NewBatch returns an empty batch.
 func (s *Store) NewBatch() *Batch {
-	b := &Batch{}
-	b.ops = b.one[:0]
+	b := unusedBatches.Get().(*Batch)
+	if b.ops == nil {
+		b.ops = b.one[:0]
+	}
 	return b
+}
+
+// maxKeptOps is the largest number of operations whose memory is used again.
+const maxKeptOps = 128
+
+// free lets NewBatch return the batch again.
+func (b *Batch) free() {
+	if cap(b.ops) <= maxKeptOps {
+		clear(b.ops)
+		*b = Batch{ops: b.ops[:0]}
+		unusedBatches.Put(b)
+	}
 }
 
 // SetLazy lets the batch wait a few milliseconds for another one, so that it needs no fsync of its own. It is for

@@ -15,6 +15,9 @@ import (
 // memTableBytes is how much is written before it goes into tables.
 const memTableBytes = 8 << 20
 
+// extendLog shortens the fsync of a small group; see pebbledb.Options.ExtendLog.
+const extendLog = 256 << 10
+
 // instance is one opening of the Pebble database with its committer. After an
 // I/O error it is given up whole and another takes its place.
 type instance struct {
@@ -38,7 +41,7 @@ type instance struct {
 func (s *Store) openInstance() (*instance, error) {
 	db, err := pebbledb.Open(s.c.Dir, pebbledb.Options{
 		FS: s.c.FS, DeferSync: s.c.Sync != SyncAlways, MemTableBytes: s.c.memTable, Cache: s.cache, Logger: s.log,
-		OpenFiles: s.c.OpenFiles, Tune: tunePebble,
+		OpenFiles: s.c.OpenFiles, ExtendLog: extendLog, Tune: tunePebble,
 	})
 	if err != nil {
 		return nil, err
@@ -119,10 +122,10 @@ func (in *instance) run() {
 			if len(batches) == 0 { // the last group has taken them
 				break
 			}
-			began := time.Now()
+			began, urgent := time.Now(), countUrgent(batches)
 			in.commit(batches)
 			if len(in.purges) == 0 {
-				in.s.pending.gather(countUrgent(batches), time.Since(began)-in.awaited)
+				in.s.pending.gather(urgent, time.Since(began)-in.awaited)
 			}
 		case p := <-in.s.pauses:
 			in.pause(p)
@@ -163,6 +166,9 @@ func (in *instance) commit(group []*Batch) {
 		err = unavailable(cause)
 	}
 	in.s.finish(group, err, errs)
+	for _, b := range group {
+		b.free()
+	}
 }
 
 // syncLog waits until all applied batches are on the disk.

@@ -13,9 +13,6 @@ import (
 // errFull is the error of a batch that adds data while the disk is nearly full.
 var errFull = fmt.Errorf("%w: the disk is nearly full", ErrUnavailable)
 
-// IsRefusal reports whether a batch has failed only because it adds data. Batches that add none still succeed.
-func IsRefusal(err error) bool { return errors.Is(err, errFull) || errors.Is(err, ErrNoCopy) }
-
 // How the keeper paces itself.
 const (
 	spaceInterval = time.Second // between looks at the free disk space

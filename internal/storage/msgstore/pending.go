@@ -2,6 +2,7 @@ package msgstore
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
@@ -12,6 +13,8 @@ import (
 type pending struct {
 	wake     chan struct{} // has a token when batches have to be written, or closed is set
 	gathered chan struct{} // has a token when there are as many batches as gather expects
+
+	isCongested atomic.Bool // see Store.IsCongested
 
 	mu      sync.Mutex
 	space   sync.Cond // bytes went down, or closed was set
@@ -50,7 +53,7 @@ func (p *pending) put(b *Batch) (blocked, ok bool) {
 		return blocked, false
 	}
 	p.batches = append(p.batches, b)
-	p.bytes += b.bytes
+	p.addBytes(b.bytes)
 	switch {
 	case !b.isLazy:
 		p.urgent++
@@ -61,6 +64,14 @@ func (p *pending) put(b *Batch) (blocked, ok bool) {
 		time.AfterFunc(lazyDelay, p.wakeForLazy)
 	}
 	return blocked, true
+}
+
+// addBytes changes p.bytes. p.mu is held.
+func (p *pending) addBytes(n int64) {
+	p.bytes += n
+	if now := p.limit >= 0 && p.bytes > p.limit/2; now != p.isCongested.Load() {
+		p.isCongested.Store(now)
+	}
 }
 
 // lazyDelay is the longest time for which a lazy batch waits for another batch.
@@ -140,7 +151,7 @@ func (p *pending) take() (batches []*Batch, more bool) {
 func (p *pending) release(batches []*Batch) {
 	p.mu.Lock()
 	for _, b := range batches {
-		p.bytes -= b.bytes
+		p.addBytes(-b.bytes)
 	}
 	p.mu.Unlock()
 	p.space.Broadcast()

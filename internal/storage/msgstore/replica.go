@@ -21,9 +21,6 @@ const (
 	replicaOpenFiles  = 64
 )
 
-// replicaExtendLog shortens the fsync of a replica, for which the original waits.
-const replicaExtendLog = 256 << 10
-
 // Progress says how far a replica has followed a log. It is stored in the same batch as the changes.
 type Progress struct {
 	// Log and Index identify the last entry. The caller chooses them.
@@ -51,7 +48,7 @@ type Replica struct {
 func OpenReplica(fs vfs.FS, dir string, log *slog.Logger) (_ *Replica, err error) {
 	r := &Replica{cache: pebble.NewCache(replicaCacheBytes)}
 	r.db, err = pebbledb.Open(dir, pebbledb.Options{
-		FS: fs, MemTableBytes: memTableBytes, Cache: r.cache, OpenFiles: replicaOpenFiles, ExtendLog: replicaExtendLog, Logger: log, Tune: tunePebble,
+		FS: fs, MemTableBytes: memTableBytes, Cache: r.cache, OpenFiles: replicaOpenFiles, ExtendLog: extendLog, Logger: log, Tune: tunePebble,
 	})
 	if err != nil {
 		r.cache.Unref()

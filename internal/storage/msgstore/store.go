@@ -177,6 +177,9 @@ func (s *Store) Commit(b *Batch, done func(error)) {
 	}
 }
 
+// IsCongested reports whether half of Config.PendingBytes is used, so that Commit may block soon.
+func (s *Store) IsCongested() bool { return s.pending.isCongested.Load() }
+
 // Close waits for the batches already committed and their callbacks, then
 // closes the files. Batches committed later fail with ErrClosed. It must not be
 // called from a callback, and once only.
