@@ -25,7 +25,7 @@ type BelowTLS struct {
 }
 
 // belowTLSBuffer is the size of one read.
-const belowTLSBuffer = 64 << 10
+const belowTLSBuffer = largeBuffer
 
 // Start begins to buffer. The reader handles all received bytes in one round; see Round.Begin for own.
 // No other goroutine may use the connection meanwhile.

@@ -1,7 +1,6 @@
 package netio
 
 import (
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -28,7 +27,6 @@ type Reader struct {
 
 	*socket
 	handler Handler
-	group   *Group
 	above   tryReader // nil unless nc is a connection above a socket, such as TLS
 	idle    Idle
 	try     func(fd uintptr) bool // the method attempt, bound once because binding allocates
@@ -39,12 +37,11 @@ type Reader struct {
 	stopped    atomic.Bool
 	hasTimeout bool  // so the connection keeps its goroutine
 	hasResult  bool  // n and err have a result that read has not returned
+	isBulky    bool  // large packets are arriving, so the next read gets a large buffer
 	lively     uint8 // consecutive reads without a long gap, see livelyReads
 
-	buf    []byte // from readBuffers, or larger for a large packet; nil while idle
-	r, w   int    // unread bytes are buf[r:w]
-	pooled *[]byte
-	small  [48]byte // receives the first bytes of a connection that is no plain socket, while there is no buffer
+	readBuffer
+	small [48]byte // receives the first bytes of a connection that is no plain socket, while there is no buffer
 }
 
 // tryReader is a connection above a socket that can be read without waiting for data.
@@ -57,12 +54,6 @@ type tryReader interface {
 // bytesAwaiter is a connection that can wait for data without a buffer.
 type bytesAwaiter interface{ AwaitBytes() }
 
-// readBuffer is the size of a pooled buffer. It has room for hundreds of small packets, so that a
-// busy connection needs few reads.
-const readBuffer = 16 << 10
-
-var readBuffers = sync.Pool{New: func() any { b := make([]byte, readBuffer); return &b }}
-
 // A connection that is not lively becomes idle. A lively one stays on its goroutine, which avoids a
 // change of goroutines for each packet. A connection is lively after livelyReads consecutive reads with
 // gaps of at most livelyGap.
@@ -74,7 +65,7 @@ const (
 // Init sets the handler, the connection, which is that of w, and the Group in which it is idle, before
 // all other calls.
 func (r *Reader) Init(h Handler, w *Writer, g *Group) {
-	r.handler, r.socket, r.group, r.idle.Reader = h, &w.socket, g, r
+	r.handler, r.socket, r.idle.Reader, w.group = h, &w.socket, r, g
 	if r.raw != nil {
 		r.try = r.attempt
 	}
@@ -231,7 +222,7 @@ func (r *Reader) read() (int, error) {
 		n, err := r.readConn(r.small[:])
 		return r.bufferSmall(n), err
 	}
-	r.ensureRoom()
+	r.ensureRoom(r.raw != nil)
 	n, err := r.readConn(r.buf[r.w:])
 	r.w += n
 	return n, err
@@ -253,7 +244,7 @@ func (r *Reader) readConn(b []byte) (int, error) {
 // bufferSmall moves n bytes from small to a buffer.
 func (r *Reader) bufferSmall(n int) int {
 	if n > 0 {
-		r.ensureRoom()
+		r.ensureRoom(r.raw != nil)
 		r.w = copy(r.buf, r.small[:n])
 	}
 	return n
@@ -262,49 +253,16 @@ func (r *Reader) bufferSmall(n int) int {
 // attempt reads into the buffer, which it gets only when the poller has signalled data. It returns false
 // if there was none.
 func (r *Reader) attempt(fd uintptr) (done bool) {
-	r.ensureRoom()
+	r.ensureRoom(r.raw != nil)
 	n, e := readFD(fd, r.buf[r.w:])
 	done, r.err = resultOf(n, e)
 	r.n = n
 	if r.w += n; n == 0 {
-		r.releaseIfEmpty() // frees memory early, as many connections may end at once
+		r.shrink() // the connection may wait for long, or many may end at once
 	}
+	r.isBulky = r.isBulky && (n == 0 || n >= smallBuffer)
 	if !done {
 		r.Share.Begin()
 	}
 	return done
-}
-
-// releaseIfEmpty returns the buffer to the pool unless it has a part of a packet.
-func (r *Reader) releaseIfEmpty() {
-	if r.r == r.w {
-		r.releaseBuffer()
-	}
-}
-
-func (r *Reader) releaseBuffer() {
-	if r.pooled != nil {
-		readBuffers.Put(r.pooled)
-	}
-	r.buf, r.pooled, r.r, r.w = nil, nil, 0, 0
-}
-
-// ensureRoom makes room for data behind w. The buffer grows only after it was filled, never by the
-// length in a header, which may be false.
-func (r *Reader) ensureRoom() {
-	switch {
-	case r.buf == nil:
-		r.pooled = readBuffers.Get().(*[]byte)
-		r.buf = *r.pooled
-	case r.w < len(r.buf):
-	case r.r > 0:
-		r.w = copy(r.buf, r.buf[r.r:r.w])
-		r.r = 0
-	default:
-		b := make([]byte, 2*len(r.buf))
-		copy(b, r.buf[:r.w])
-		w := r.w
-		r.releaseBuffer()
-		r.buf, r.w = b, w
-	}
 }

@@ -52,6 +52,8 @@ type Writer struct {
 type socket struct {
 	nc  net.Conn
 	raw syscall.RawConn // nil unless nc is a plain socket: only there reads and writes can do without waiting
+	// group has the goroutines of the connection. It is nil for a Writer without a Reader.
+	group *Group
 }
 
 // Bits of Writer.state. woken implies one of the others.
@@ -62,7 +64,7 @@ const (
 )
 
 // Init sets the source and the connection, before all other calls.
-func (w *Writer) Init(s Source, nc net.Conn) { w.source, w.socket = s, socket{nc, Raw(nc)} }
+func (w *Writer) Init(s Source, nc net.Conn) { w.source, w.socket = s, socket{nc: nc, raw: Raw(nc)} }
 
 // Finished returns a channel that is closed after End. Then AppendData is not called any more.
 func (w *Writer) Finished() <-chan struct{} { return w.finished.Done() }
@@ -126,7 +128,7 @@ func (w *Writer) writeClaimed(now bool) {
 		case now && w.raw != nil:
 			w.run(newBatch(), false)
 		default:
-			go w.run(newBatch(), true)
+			w.runElsewhere(newBatch())
 		}
 		return
 	}
@@ -145,6 +147,18 @@ func (w *Writer) release() bool {
 		}
 	}
 }
+
+// runElsewhere continues with b on a goroutine that may wait.
+func (w *Writer) runElsewhere(b *batch) {
+	if b.writer = w; w.group != nil {
+		w.group.Go(b)
+	} else {
+		go b.Run()
+	}
+}
+
+// Run implements Task for runElsewhere.
+func (b *batch) Run() { b.writer.run(b, true) }
 
 // run writes until no data is left. Without mayWait it passes the rest to a new goroutine when it would
 // have to wait, or has used up its share of time.
@@ -165,14 +179,14 @@ func (w *Writer) run(b *batch, mayWait bool) {
 			b.free()
 			return
 		case !mayWait && (next == More || len(b.rest) > 0):
-			go w.run(b, true)
+			w.runElsewhere(b)
 			return
 		case next == Done && w.release():
 			b.free()
 			return
 		}
 		if share.Use(1+len(b.data)>>8) && !mayWait {
-			go w.run(b, true)
+			w.runElsewhere(b)
 			return
 		}
 	}
@@ -202,6 +216,7 @@ func (w *Writer) write(b *batch) {
 
 // batch is the data of one write, and its memory.
 type batch struct {
+	writer  *Writer // see runElsewhere
 	data    []byte
 	rest    []byte // of data, not written yet
 	mayWait bool
@@ -211,7 +226,7 @@ type batch struct {
 
 const (
 	// maxKept is the largest memory of a batch that is used again, in bytes.
-	maxKept = 256 << 10
+	maxKept = 512 << 10
 	// maxAttempt is the size of the largest single system call, because Go's scheduler cannot replace a
 	// thread in such a call.
 	maxAttempt = 128 << 10
@@ -226,7 +241,7 @@ var batches = sync.Pool{New: func() any {
 func newBatch() *batch { return batches.Get().(*batch) }
 
 func (b *batch) free() {
-	if b.rest = nil; cap(b.data) <= maxKept {
+	if b.rest, b.writer = nil, nil; cap(b.data) <= maxKept {
 		batches.Put(b)
 	}
 }

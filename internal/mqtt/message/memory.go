@@ -2,6 +2,7 @@ package message
 
 import (
 	"bytes"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 )
@@ -18,7 +19,7 @@ type Memory struct {
 }
 
 // A block stays in memory for as long as one of its messages is in a queue. So it is for few messages,
-// and for small payloads only.
+// and contains only small payloads.
 const (
 	blockMessages = 8
 	blockBytes    = 1024
@@ -32,14 +33,51 @@ type block struct {
 	holds    atomic.Int32 // one for each message and for the Memory, until they are released
 	messages [blockMessages]Message
 	payloads [blockBytes]byte
+	large    [blockMessages]*[]byte // the pooled payloads of the messages
 }
 
 var blocks = sync.Pool{New: func() any { return new(block) }}
 
 func (b *block) release(holds int) {
-	if b.holds.Add(int32(-holds)) == 0 {
-		blocks.Put(b)
+	if b.holds.Add(int32(-holds)) != 0 {
+		return
 	}
+	for i, p := range b.large {
+		if p != nil {
+			class, _ := classOf(len(*p))
+			payloadPools[class].Put(p)
+			b.large[i] = nil
+		}
+	}
+	blocks.Put(b)
+}
+
+// Payloads of these sizes are used again with their block. The collector would otherwise run after every few thousand messages.
+const (
+	smallestPooled = 1<<10 + 1
+	largestPooled  = 1 << 16
+)
+
+// payloadPools has four sizes for each power of two, so at most a fifth of the memory is unused.
+var payloadPools [4 * (16 - 10)]sync.Pool
+
+// classOf returns the pool for a payload of n bytes, and the size of the memory in that pool.
+func classOf(n int) (class, size int) {
+	shift := bits.Len(uint(n-1)) - 3
+	quarters := (n-1)>>shift + 1 // 5 to 8
+	return 4*(shift-8) + quarters - 5, quarters << shift
+}
+
+// copyLarge copies the payload of a message into pooled memory.
+func (b *block) copyLarge(message int, payload []byte) []byte {
+	class, size := classOf(len(payload))
+	p, _ := payloadPools[class].Get().(*[]byte)
+	if p == nil {
+		p = new(make([]byte, size))
+	}
+	b.large[message] = p
+	n := copy(*p, payload)
+	return (*p)[:n:n]
 }
 
 // New returns an empty message.
@@ -65,6 +103,8 @@ func (m *Memory) Copy(b []byte) []byte {
 	switch {
 	case n == 0:
 		return nil
+	case n >= smallestPooled && n <= largestPooled && !m.single:
+		return m.block.copyLarge(m.used-1, b)
 	case n > largestShared || m.single:
 		return bytes.Clone(b)
 	}

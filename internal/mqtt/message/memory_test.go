@@ -2,6 +2,7 @@ package message
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -33,7 +34,7 @@ func TestMemoryIsNotSharedInUse(t *testing.T) {
 				var memory Memory
 				for i := range 1 + turn%20 {
 					m := memory.New()
-					text := fmt.Sprint(publisher, turn, i)
+					text := strings.Repeat(fmt.Sprint(publisher, turn, i), 1+i%2*turn)
 					m.ID.Sequence, m.Payload = uint64(i), memory.Copy([]byte(text))
 					h := held{m, fmt.Sprintf("%s %d", text, i)}
 					if i%3 == 0 {
@@ -47,4 +48,13 @@ func TestMemoryIsNotSharedInUse(t *testing.T) {
 		})
 	}
 	wg.Wait()
+}
+
+func TestPayloadClasses(t *testing.T) {
+	for n := smallestPooled; n <= largestPooled; n++ {
+		class, size := classOf(n)
+		if again, _ := classOf(size); class < 0 || class >= len(payloadPools) || again != class || size < n || size > n*5/4 {
+			t.Fatalf("%d bytes have class %d of %d bytes", n, class, size)
+		}
+	}
 }
