@@ -72,7 +72,7 @@ type Direct struct {
 	// Spooled is set by the link on a frame from the spool. Its sender was already told
 	// CodeAccepted, so a refusal reaches nobody, and the receiver has to store the message.
 	Spooled bool
-	// Waker is set for the receiver, as in Publish.
+	// Waker is as in Publish.
 	Waker wake.Waker
 	// Relayed says that the answer to another frame waits for the answer to this one. The receiver then does not hold
 	// it back behind earlier frames, which may in turn be waiting for that other frame.

@@ -178,7 +178,11 @@ func (p *Port) IsHeard(node message.NodeID) bool {
 // must not block. With a nil error the code is the answer of the other node, or CodeAccepted after
 // the frame was spooled.
 func (p *Port) Send(to message.NodeID, f Frame, done func(Code, error)) {
-	p.sendQueued(to, new(f.toQueued()), replyFunc(done), wake.Waker{})
+	var w wake.Waker
+	if direct, ok := f.(*Direct); ok {
+		w = direct.Waker
+	}
+	p.sendQueued(to, new(f.toQueued()), replyFunc(done), w)
 }
 
 // Forward is Send for the path that most messages take. It allocates neither a frame nor a closure.

@@ -3,6 +3,7 @@ package router
 import (
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -40,7 +41,13 @@ type dispatch struct {
 	copy        *copies.Kept     // for the current member; nil if it needs none
 	anyFull     bool             // a member's queue was full
 	storeErr    error            // error of a member that should have stored the message
+	isOwned     bool             // see scratch.isOwned
+	// onLocalAnswerFunc is the method onLocalAnswer, bound once because binding allocates.
+	onLocalAnswerFunc func(error)
 }
+
+// unusedDispatches has those that a member on this node has ended.
+var unusedDispatches = sync.Pool{New: func() any { return new(dispatch) }}
 
 // dispatchMode is the reason for a dispatch.
 type dispatchMode byte
@@ -212,7 +219,11 @@ func (d *dispatch) tryCurrent(w wake.Waker) {
 		t.Group, t.Filter, t.RefuseIfOffline = d.key.name, d.key.filter, d.pass == passOnline
 		t.MayRepeat, t.Redispatched = d.mode == modeResume, d.mode.isRedispatched()
 		t.DeletePrevious, t.Waker = d.deletePrevious, w
-		d.router.cfg.Queues.Deliver(m.session, t, d.onLocalAnswer)
+		t.Owned = d.isOwned && w.IsBatched() && !m.durable
+		if d.onLocalAnswerFunc == nil {
+			d.onLocalAnswerFunc = d.onLocalAnswer
+		}
+		d.router.cfg.Queues.Deliver(m.session, t, d.onLocalAnswerFunc)
 		return
 	}
 	to, f := m.owner(), d.newFrame()
@@ -227,6 +238,7 @@ func (d *dispatch) tryCurrent(w wake.Waker) {
 	default:
 		d.router.counters.matchesRemote.Inc()
 		d.pending.elsewhere.Store(true)
+		f.Waker = w
 		d.router.cfg.Links.Send(to, &f, d.onRemoteAnswer)
 	}
 }
@@ -285,7 +297,10 @@ func (d *dispatch) onLocalAnswer(err error) {
 	switch code := codeOf(err); {
 	case code == peer.CodeNoSession && d.pass != passOnline && d.followMember():
 	case code == peer.CodeAccepted, code == peer.CodeError:
-		d.pending.finishDestination(err)
+		p := d.pending
+		*d = dispatch{onLocalAnswerFunc: d.onLocalAnswerFunc}
+		unusedDispatches.Put(d)
+		p.finishDestination(err)
 	default:
 		d.skipRefusing(code == peer.CodeFull)
 	}

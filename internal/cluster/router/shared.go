@@ -47,7 +47,9 @@ func (r *Router) dispatchToGroups(s *scratch, m *message.Message, o *session.Pub
 		mode = modeResume
 	}
 	for _, g := range s.groups {
-		d := &dispatch{undelivered: undelivered{message: m, key: g.key, mode: mode}, router: r, group: g, policy: policy, pending: p}
+		d := unusedDispatches.Get().(*dispatch)
+		d.message, d.key, d.mode, d.isOwned = m, g.key, mode, s.isOwned(m, o.Waker)
+		d.router, d.group, d.policy, d.pending = r, g, policy, p
 		if d.findMember() {
 			p.addMatched(1)
 			d.start(o.Waker)
