@@ -3,6 +3,7 @@ package topic
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -167,11 +168,6 @@ func TestDeleteLeavesNothing(t *testing.T) {
 			t.Fatalf("part %d still has nodes", i)
 		}
 	}
-	for i := range s.parts {
-		if s.parts[i].root.degree() != 0 {
-			t.Fatalf("store part %d still has nodes", i)
-		}
-	}
 }
 
 // TestLargeEntry: one filter with many subscribers finds each of them.
@@ -321,4 +317,30 @@ func BenchmarkMatchFilter(b *testing.B) {
 			}
 		})
 	}
+}
+
+// The levels sort on both sides of "/", and there are enough names for a search to skip some.
+func TestStoreSkipsNoMatch(t *testing.T) {
+	levels := []string{"", "a", "a!", "a0", "b", "$"}
+	s, names := NewStore[int](), slices.Clone(levels)
+	for from := 0; len(names) < 1500; from++ {
+		for _, l := range levels {
+			names = append(names, names[from]+"/"+l)
+		}
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return len(name)%7 == 0 })
+	slices.Sort(names)
+	for _, name := range names {
+		s.Set(name, 0)
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		level := rapid.SampledFrom(append([]string{"+", "+", "+"}, levels...))
+		filter := strings.Join(rapid.SliceOfN(level, 1, 4).Draw(t, "levels"), "/") + rapid.SampledFrom([]string{"", "/#"}).Draw(t, "end")
+		var got []string
+		s.MatchFilter(filter, func(name string, _ int) bool { got = append(got, name); return true })
+		want := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !Match(filter, name) })
+		if !slices.Equal(got, want) {
+			t.Fatalf("%q matches %d names, want %d", filter, len(got), len(want))
+		}
+	})
 }

@@ -3,7 +3,22 @@ package state
 import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/tidwall/btree"
 )
+
+func newRetainedTree() *btree.BTreeG[*Retained] {
+	return btree.NewBTreeGOptions(func(a, b *Retained) bool {
+		if a.Message.Mountpoint != b.Message.Mountpoint {
+			return a.Message.Mountpoint < b.Message.Mountpoint
+		}
+		return a.Message.Topic < b.Message.Topic
+	}, btree.Options{NoLocks: true})
+}
+
+// retainedAt returns an item with which the tree is searched for a topic.
+func retainedAt(mountpoint, topic string) *Retained {
+	return &Retained{Message: message.Message{Mountpoint: mountpoint, Topic: topic}}
+}
 
 // setRetained makes the message the retained one of its topic; with absent only if there is none.
 // The later stamp wins, not the later index. A command that a node proposed before it was isolated
@@ -15,15 +30,16 @@ func (s *State) setRetained(c *metapb.Command, record []byte, absent bool) Resul
 		return Result{Err: err}
 	}
 	key, st := routeKey(m.Mountpoint, m.Topic), stampOf(c)
-	old, ok := s.retained.Get(key)
+	r := &Retained{Message: *m, Stamp: st}
+	old, ok := s.retained.Get(r)
 	switch {
 	case absent && ok:
 		return Result{Existed: []bool{true}}
 	case ok && !st.After(old.Stamp) || s.isDeletedAfter(tombRetained, key, st):
 		return Result{Existed: []bool{ok}}
 	}
-	s.retained.Set(key, &Retained{Message: m, Stamp: st})
-	s.emit(RetainedChanged{Mountpoint: m.Mountpoint, Topic: m.Topic, Message: m})
+	s.retained.Set(r)
+	s.emit(RetainedChanged{Mountpoint: m.Mountpoint, Topic: m.Topic, Message: &r.Message})
 	return Result{Existed: []bool{ok}}
 }
 
@@ -31,7 +47,7 @@ func (s *State) setRetained(c *metapb.Command, record []byte, absent bool) Resul
 // time.
 func (s *State) deleteRetained(c *metapb.Command, r *metapb.DeleteRetained) Result {
 	key, st := routeKey(r.GetMountpoint(), r.GetTopic()), stampOf(c)
-	old, ok := s.retained.Get(key)
+	old, ok := s.retained.Get(retainedAt(r.GetMountpoint(), r.GetTopic()))
 	if ok && old.Stamp.After(st) {
 		return Result{Existed: []bool{true}}
 	}
@@ -42,7 +58,7 @@ func (s *State) deleteRetained(c *metapb.Command, r *metapb.DeleteRetained) Resu
 		st = old.Stamp // deletes only the expired message, not a newer one that is not applied yet
 	}
 	if ok {
-		s.retained.Delete(key)
+		s.retained.Delete(old)
 		s.emit(RetainedChanged{Mountpoint: r.GetMountpoint(), Topic: r.GetTopic()})
 	}
 	s.addTombstone(tombRetained, key, st)

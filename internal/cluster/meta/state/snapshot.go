@@ -108,7 +108,7 @@ func (v *View) writeRecords(w *recordWriter) {
 			Mountpoint: m.Session.Mountpoint, Client: m.Session.ClientID, Node: uint64(m.Node), Subscription: SubToPB(m.Subscription),
 		}}})
 	})
-	v.retained.Scan(func(_ string, e *Retained) bool {
+	v.retained.Scan(func(e *Retained) bool {
 		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Retained{Retained: &metapb.RetainedRecord{
 			Message: e.Message.AppendBinary(nil), Stamp: e.Stamp.Time, StampNode: uint64(e.Stamp.Node),
 		}}})

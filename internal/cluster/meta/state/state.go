@@ -54,13 +54,15 @@ type Result struct {
 }
 
 // New returns the state before the first command.
-func New() *State { return &State{View: View{subs: newSubTable(), accounts: &account.Table{}}} }
+func New() *State {
+	return &State{View: View{subs: newSubTable(), retained: newRetainedTree(), accounts: &account.Table{}}}
+}
 
 // Copy returns a second state. Both share all data until one of them changes.
 func (s *State) Copy() *State {
 	c := *s
 	c.members, c.sessions, c.subs = *s.members.Copy(), *s.sessions.Copy(), s.subs.copy()
-	c.routes, c.memberships, c.retained = *s.routes.Copy(), *s.memberships.Copy(), *s.retained.Copy()
+	c.routes, c.memberships, c.retained = *s.routes.Copy(), *s.memberships.Copy(), s.retained.Copy()
 	c.tombstones, c.origins, c.keys = *s.tombstones.Copy(), *s.origins.Copy(), *s.keys.Copy()
 	c.settings, c.bans, c.events = *s.settings.Copy(), *s.bans.Copy(), nil
 	c.wills, c.orphanedWills, c.replicas = *s.wills.Copy(), *s.orphanedWills.Copy(), *s.replicas.Copy()

@@ -36,7 +36,7 @@ type View struct {
 	// memberships are those of clean sessions, by SessionID.Key. Durable sessions are members by their
 	// subscriptions.
 	memberships btree.Map[string, *memberships]
-	retained    btree.Map[string, *Retained] // mountpoint, NUL, topic
+	retained    *btree.BTreeG[*Retained] // has no keys, which would repeat each topic
 	tombstones  btree.Map[string, tombstone]
 	origins     btree.Map[message.NodeID, Origin]
 	keys        btree.Map[string, *Key] // hash, scope
@@ -170,8 +170,8 @@ func (v *View) SharedMembers(fn func(*SharedMember) bool) {
 
 // Retained returns the retained message of a topic.
 func (v *View) Retained(mountpoint, topic string) (*message.Message, bool) {
-	if r, ok := v.retained.Get(routeKey(mountpoint, topic)); ok {
-		return r.Message, true
+	if r, ok := v.retained.Get(retainedAt(mountpoint, topic)); ok {
+		return &r.Message, true
 	}
 	return nil, false
 }
@@ -179,17 +179,17 @@ func (v *View) Retained(mountpoint, topic string) (*message.Message, bool) {
 // RetainedFrom calls fn for each retained message from that mountpoint and topic on, in order,
 // until it returns false.
 func (v *View) RetainedFrom(mountpoint, topic string, fn func(*message.Message) bool) {
-	v.retained.Ascend(routeKey(mountpoint, topic), func(_ string, r *Retained) bool { return fn(r.Message) })
+	v.retained.Ascend(retainedAt(mountpoint, topic), func(r *Retained) bool { return fn(&r.Message) })
 }
 
 // RetainedSince calls fn for each retained message that was set after a time of Stamp, until it
 // returns false.
 func (v *View) RetainedSince(stamp uint64, fn func(*message.Message) bool) {
-	v.retained.Scan(func(_ string, r *Retained) bool { return r.Stamp.Time <= stamp || fn(r.Message) })
+	v.retained.Scan(func(r *Retained) bool { return r.Stamp.Time <= stamp || fn(&r.Message) })
 }
 
 // AllRetained calls fn for each retained message, ordered by mountpoint and
 // topic, until it returns false.
 func (v *View) AllRetained(fn func(*message.Message) bool) {
-	v.retained.Scan(func(_ string, r *Retained) bool { return fn(r.Message) })
+	v.retained.Scan(func(r *Retained) bool { return fn(&r.Message) })
 }
