@@ -4,7 +4,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidwall/btree"
+	"github.com/mqadmin/mqadmin/internal/base/sorted"
 )
 
 // Store maps topic names to values and finds all names that match a filter, for retained messages.
@@ -14,11 +14,11 @@ import (
 // A trie would take six times as much memory.
 type Store[V any] struct {
 	mu    sync.RWMutex // guards names
-	names btree.Map[string, V]
+	names sorted.Map[string, V]
 }
 
 // NewStore returns an empty store.
-func NewStore[V any]() *Store[V] { return &Store[V]{} }
+func NewStore[V any]() *Store[V] { return &Store[V]{names: sorted.NewMap[string, V]()} }
 
 // Set stores v under name and returns whether the name is new. The store keeps the string, which should
 // not be a part of a much larger one.
@@ -52,7 +52,7 @@ func (s *Store[V]) Len() int {
 }
 
 // snapshot takes constant time. Reading it needs no lock, so a long search delays no change.
-func (s *Store[V]) snapshot() *btree.Map[string, V] {
+func (s *Store[V]) snapshot() sorted.Map[string, V] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.names.Copy()

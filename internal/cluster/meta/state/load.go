@@ -115,7 +115,7 @@ func (l *loader) insertRoutes() {
 			l.routes.Load(r.key, route{r.key, slices.Clone(r.nodes)}) // without spare capacity
 		}
 	}
-	l.routes = *l.routes.Copy()
+	l.routes = l.routes.Copy()
 	l.routes.ScanMut(func(string, route) bool { return true })
 	for _, s := range l.sharing {
 		l.enlargeIfNeeded(s.Session, 0)

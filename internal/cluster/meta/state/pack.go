@@ -61,13 +61,10 @@ func (v *View) packSubscriptions(w *recordWriter, numbers map[string]uint32) {
 		return ok
 	}
 	var key []byte
-	runs := v.subs.runs.Iter()
-	defer runs.Release()
-	more := runs.First()
 	for session, owner := range v.sessions.Scan {
 		before := len(p.Routes)
-		for ; more && runs.Item().session == session; more = runs.Next() {
-			for _, h := range runs.Item().list {
+		for run := range v.subs.runsOf(session) {
+			for _, h := range run {
 				if _, _, shared := topic.SplitShare(h.sub.Filter); shared {
 					continue
 				}

@@ -1,18 +1,18 @@
 package state
 
 import (
+	"github.com/mqadmin/mqadmin/internal/base/sorted"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/tidwall/btree"
 )
 
-func newRetainedTree() *btree.BTreeG[*Retained] {
-	return btree.NewBTreeGOptions(func(a, b *Retained) bool {
+func newRetainedTree() sorted.Set[*Retained] {
+	return sorted.NewSet(func(a, b *Retained) bool {
 		if a.Message.Mountpoint != b.Message.Mountpoint {
 			return a.Message.Mountpoint < b.Message.Mountpoint
 		}
 		return a.Message.Topic < b.Message.Topic
-	}, btree.Options{NoLocks: true})
+	})
 }
 
 // retainedAt returns an item with which the tree is searched for a topic.

@@ -1,8 +1,7 @@
 package state
 
 import (
-	"github.com/tidwall/btree"
-
+	"github.com/mqadmin/mqadmin/internal/base/sorted"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -12,7 +11,12 @@ import (
 // session leaves all of them with one deletion, however many there are, because all other commands
 // wait for that. A tree copies its values when it is changed after state.copy, so GetMut returns
 // memberships that no other state has.
-type memberships = btree.Map[string, *SharedMember]
+type memberships struct {
+	sorted.Map[string, *SharedMember]
+}
+
+// Copy is called by the tree that has the memberships as a value.
+func (m memberships) Copy() memberships { return memberships{m.Map.Copy()} }
 
 // newSharedMember returns the member of a shared group that a subscription makes. The node is 0 for a
 // durable session. ok is false if the filter names no group.
@@ -42,7 +46,7 @@ func (s *State) setMembership(m *SharedMember) (existed bool) {
 	key := m.Session.Key()
 	all, ok := s.memberships.GetMut(key)
 	if !ok {
-		all = new(memberships)
+		all = memberships{sorted.NewMap[string, *SharedMember]()}
 		s.memberships.Set(key, all)
 	}
 	old, existed := all.Set(m.Subscription.Filter, m)

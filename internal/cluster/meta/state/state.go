@@ -16,7 +16,9 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/mqadmin/mqadmin/internal/base/sorted"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -55,17 +57,33 @@ type Result struct {
 
 // New returns the state before the first command.
 func New() *State {
-	return &State{View: View{subs: newSubTable(), retained: newRetainedTree(), accounts: &account.Table{}}}
+	return &State{View: View{
+		members:       sorted.NewMap[message.NodeID, *Member](),
+		sessions:      sorted.NewMap[string, *Session](),
+		subs:          newSubTable(),
+		routes:        sorted.NewMap[string, route](),
+		memberships:   sorted.NewMap[string, memberships](),
+		retained:      newRetainedTree(),
+		tombstones:    sorted.NewMap[string, tombstone](),
+		origins:       sorted.NewMap[message.NodeID, Origin](),
+		keys:          sorted.NewMap[string, *Key](),
+		settings:      sorted.NewMap[string, string](),
+		wills:         sorted.NewMap[string, *Will](),
+		orphanedWills: sorted.NewMap[string, *Will](),
+		bans:          sorted.NewMap[string, *ban.Ban](),
+		replicas:      sorted.NewMap[message.NodeID, Replica](),
+		accounts:      &account.Table{},
+	}}
 }
 
 // Copy returns a second state. Both share all data until one of them changes.
 func (s *State) Copy() *State {
 	c := *s
-	c.members, c.sessions, c.subs = *s.members.Copy(), *s.sessions.Copy(), s.subs.copy()
-	c.routes, c.memberships, c.retained = *s.routes.Copy(), *s.memberships.Copy(), s.retained.Copy()
-	c.tombstones, c.origins, c.keys = *s.tombstones.Copy(), *s.origins.Copy(), *s.keys.Copy()
-	c.settings, c.bans, c.events = *s.settings.Copy(), *s.bans.Copy(), nil
-	c.wills, c.orphanedWills, c.replicas = *s.wills.Copy(), *s.orphanedWills.Copy(), *s.replicas.Copy()
+	c.members, c.sessions, c.subs = s.members.Copy(), s.sessions.Copy(), s.subs.copy()
+	c.routes, c.memberships, c.retained = s.routes.Copy(), s.memberships.Copy(), s.retained.Copy()
+	c.tombstones, c.origins, c.keys = s.tombstones.Copy(), s.origins.Copy(), s.keys.Copy()
+	c.settings, c.bans, c.events = s.settings.Copy(), s.bans.Copy(), nil
+	c.wills, c.orphanedWills, c.replicas = s.wills.Copy(), s.orphanedWills.Copy(), s.replicas.Copy()
 	return &c
 }
 

@@ -419,11 +419,11 @@ func TestMergeRules(t *testing.T) {
 	}
 	do(at(middle, 1, retainedCmd("t", "new")))
 	do(overlayed(m.from(2, retainedCmd("t", "old")), early))
-	if got, _ := s.retained.Get(routeKey("", "t")); string(got.Message.Payload) != "new" {
+	if got, _ := s.retained.Get(retainedAt("", "t")); string(got.Message.Payload) != "new" {
 		t.Errorf("retained %q", got.Message.Payload)
 	}
 	do(at(early, 2, retainedCmd("t", "late")))
-	if got, _ := s.retained.Get(routeKey("", "t")); string(got.Message.Payload) != "new" {
+	if got, _ := s.retained.Get(retainedAt("", "t")); string(got.Message.Payload) != "new" {
 		t.Errorf("what was proposed first and committed last is retained: %q", got.Message.Payload)
 	}
 	expired := func(at int64) *metapb.Command {
@@ -442,12 +442,12 @@ func TestMergeRules(t *testing.T) {
 	next.Stamp += 1<<16 + 1 // between the stamps of the two
 	do(expired(100))
 	do(next)
-	if _, ok := s.retained.Get(routeKey("", "x")); !ok {
+	if _, ok := s.retained.Get(retainedAt("", "x")); !ok {
 		t.Error("the end of an expired message took the next one with it")
 	}
 	do(at(late, 1, &metapb.Command{Op: &metapb.Command_DeleteRetained{DeleteRetained: &metapb.DeleteRetained{Topic: "t"}}}))
 	do(overlayed(m.from(2, retainedCmd("t", "old")), middle))
-	if _, ok := s.retained.Get(routeKey("", "t")); ok {
+	if _, ok := s.retained.Get(retainedAt("", "t")); ok {
 		t.Error("an older value undid a delete")
 	}
 	do(m.from(1, &metapb.Command{Op: &metapb.Command_TrimTombstones{TrimTombstones: &metapb.TrimTombstones{Index: index}}}))

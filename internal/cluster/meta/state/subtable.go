@@ -5,8 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
+	"github.com/mqadmin/mqadmin/internal/base/sorted"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -30,7 +29,7 @@ func (h stampedSub) compare(filter string) int { return strings.Compare(h.sub.Fi
 // subTable has the subscriptions of all durable sessions, ordered by session and filter. There can
 // be millions, so they are stored in runs without spare capacity, which name their session once.
 type subTable struct {
-	runs  *btree.BTreeG[subRun]
+	runs  sorted.Set[subRun]
 	count int
 }
 
@@ -49,7 +48,7 @@ func (r subRun) before(o subRun) bool {
 }
 
 func newSubTable() subTable {
-	return subTable{runs: btree.NewBTreeGOptions(subRun.before, btree.Options{NoLocks: true})}
+	return subTable{runs: sorted.NewSet(subRun.before)}
 }
 
 func (s *subTable) copy() subTable {

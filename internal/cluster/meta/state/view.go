@@ -3,8 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
+	"github.com/mqadmin/mqadmin/internal/base/sorted"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -29,22 +28,22 @@ type View struct {
 	// restoredFile is the SHA-256 of the file that the last restore loaded completely. Its bytes are never changed.
 	restoredFile []byte
 
-	members  btree.Map[message.NodeID, *Member]
-	sessions btree.Map[string, *Session] // SessionID.Key
+	members  sorted.Map[message.NodeID, *Member]
+	sessions sorted.Map[string, *Session] // SessionID.Key
 	subs     subTable
-	routes   btree.Map[string, route] // mountpoint, NUL, filter
+	routes   sorted.Map[string, route] // mountpoint, NUL, filter
 	// memberships are those of clean sessions, by SessionID.Key. Durable sessions are members by their
 	// subscriptions.
-	memberships btree.Map[string, *memberships]
-	retained    *btree.BTreeG[*Retained] // has no keys, which would repeat each topic
-	tombstones  btree.Map[string, tombstone]
-	origins     btree.Map[message.NodeID, Origin]
-	keys        btree.Map[string, *Key] // hash, scope
-	settings    btree.Map[string, string]
+	memberships sorted.Map[string, memberships]
+	retained    sorted.Set[*Retained] // has no keys, which would repeat each topic
+	tombstones  sorted.Map[string, tombstone]
+	origins     sorted.Map[message.NodeID, Origin]
+	keys        sorted.Map[string, *Key] // hash, scope
+	settings    sorted.Map[string, string]
 	// wills are those that their nodes publish, orphanedWills those that the leader does, by SessionID.Key.
-	wills, orphanedWills btree.Map[string, *Will]
-	bans                 btree.Map[string, *ban.Ban] // Target.Key
-	replicas             btree.Map[message.NodeID, Replica]
+	wills, orphanedWills sorted.Map[string, *Will]
+	bans                 sorted.Map[string, *ban.Ban] // Target.Key
+	replicas             sorted.Map[message.NodeID, Replica]
 	// accounts is replaced as a whole, so copies of the state share it.
 	accounts *account.Table
 }
