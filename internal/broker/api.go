@@ -89,10 +89,10 @@ func (b *Broker) node() adapter.Node {
 	}
 }
 
-// acceptsPublishes reports whether the listeners were opened, and the disk and the netsplit settings allow a
-// publish at the moment.
+// acceptsPublishes reports whether the listeners were opened, and the disk, the second copy and the netsplit settings
+// allow a publish at the moment.
 func (b *Broker) acceptsPublishes() bool {
-	return b.isOpen.Load() && b.store.Err() == nil && (b.settings.load().AllowPublish || b.meta.Status().Quorum)
+	return b.isOpen.Load() && b.store.Err() == nil && b.replica.AcceptsMessages() && (b.settings.load().AllowPublish || b.meta.Status().Quorum)
 }
 
 // configureListener checks a listener of an operator as one of the file.

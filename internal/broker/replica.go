@@ -27,6 +27,9 @@ func (b *Broker) openReplicas() (err error) {
 		return err
 	}
 	b.replica = replica.NewOwner(cfg)
+	if b.cfg.Enum("message_store.copies") == "2" && b.cfg.Enum("message_store.sync") != "always" {
+		b.log.Warn("this node keeps only one copy of its messages, because message_store.copies = 2 requires message_store.sync = always")
+	}
 	return nil
 }
 

@@ -108,6 +108,13 @@ func (g *gate) close() (last msgstore.Position) {
 	return last
 }
 
+// isObstructing reports whether messages are refused, or have waited for longer than the timeout.
+func (g *gate) isObstructing() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.isOpen && g.refuses || !g.isOpen && g.isLate
+}
+
 // accept records that the holder has the groups up to p.
 func (g *gate) accept(p msgstore.Position) { g.update(func() { g.accepted = max(g.accepted, p) }) }
 

@@ -25,6 +25,8 @@ type Owner struct {
 	woken     chan struct{}
 	isLeaving atomic.Bool
 	checked   latch.Latch // see AwaitChecked
+	// isVerified: a holder has found the store not to be outdated, or this process has recorded the replica.
+	isVerified atomic.Bool
 	pauses    *metrics.Counter
 
 	// The fields below belong to Run.
@@ -71,6 +73,14 @@ func (o *Owner) Wake() { latch.Signal(o.woken) }
 func (o *Owner) IsCurrent() bool {
 	r, ok := o.cfg.Metadata.Replica(o.cfg.Self)
 	return ok && !r.Behind && !o.gate.state().isOpen
+}
+
+// AcceptsMessages reports whether the store is known to take messages now. It does not while it waits for a holder that is
+// late or refuses messages without one, and a store that may be outdated is about to end its process.
+func (o *Owner) AcceptsMessages() bool {
+	r, ok := o.cfg.Metadata.Replica(o.cfg.Self)
+	isAboutToCompare := ok && !o.isVerified.Load() && o.cfg.Port.IsUp(r.Holder)
+	return isClosed(&o.checked) && !isAboutToCompare && !o.gate.isObstructing()
 }
 
 // AwaitChecked returns when the store is not suspected of being outdated. An outdated store must not tell another node
@@ -176,6 +186,7 @@ func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
 		}
 		if isOutdated = isOutdated || saysOutdated; !isOutdated {
 			o.comparedBy = record.Holder
+			o.isVerified.Store(true)
 		}
 	}
 	if isOutdated {
@@ -316,7 +327,10 @@ func (o *Owner) recordCurrent(ctx context.Context, record state.Replica) {
 func (o *Owner) putRecord(ctx context.Context, record state.Replica) bool {
 	l := o.cfg.Store.Lineage()
 	record.Store, record.Copied, record.MayGoAlone = uint64(l.Store), uint64(l.Copied), o.mayGoAlone()
-	return o.commit(ctx, func(ctx context.Context) error { return o.cfg.Metadata.PutReplica(ctx, record) })
+	return o.commit(ctx, func(ctx context.Context) error {
+		o.isVerified.Store(true) // the metadata is current, and update has checked the store against its record
+		return o.cfg.Metadata.PutReplica(ctx, record)
+	})
 }
 
 // commitPoll is the time between two looks for a leader.

@@ -303,8 +303,14 @@ func TestRefuseWithoutCopy(t *testing.T) {
 				c.T.Fatal("a message was acknowledged without a second copy")
 			}
 		}
+		if f.home.Parts().Replica.AcceptsMessages() {
+			c.T.Error("the node is ready although it refuses messages")
+		}
 		startNode(c, holder)
 		awaitCopies(c)
+		if !f.home.Parts().Replica.AcceptsMessages() {
+			c.T.Error("the node is not ready with a current copy")
+		}
 		f.publish(2)
 		f.reconnect(f.home)
 	})
