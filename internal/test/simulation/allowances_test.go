@@ -64,13 +64,13 @@ func (k *checker) hasLostDisk() bool {
 }
 
 // wasOnLostDisk reports whether the only copy of a message may have been on a disk that was lost: in the
-// spool of the publisher's node, or in a queue on a node that the session has been on.
+// spool of the publisher's node, or in a queue on a node that the session has been on or may have been moved to.
 func (k *checker) wasOnLostDisk(d delivery) bool {
 	return k.w.timeline.has(d.Began, time.Now(), func(lost span) bool {
 		if !lost.losesDisks() || len(lost.copied) == len(lost.nodes) || d.Began.After(lost.from.Add(time.Second)) {
 			return false
 		}
-		reassigned := k.w.timeline.has(time.Time{}, lost.from.Add(-time.Nanosecond), span.isAction)
+		reassigned := k.w.timeline.has(time.Time{}, lost.from.Add(-time.Nanosecond), span.isAction) || k.hasReassigned(time.Time{}, lost.from)
 		return reassigned || slices.ContainsFunc(lost.nodes, func(n *simulation.Node) bool {
 			return d.from.hasVisited(n, d.KeptAt) || slices.ContainsFunc(d.to, func(s *subscriber) bool { return s.hasVisited(n, lost.to) })
 		})
