@@ -46,7 +46,6 @@ type dispatch struct {
 	onLocalAnswerFunc func(error)
 }
 
-// unusedDispatches has those that a member on this node has ended.
 var unusedDispatches = sync.Pool{New: func() any { return new(dispatch) }}
 
 // dispatchMode is the reason for a dispatch.
@@ -297,13 +296,18 @@ func (d *dispatch) onLocalAnswer(err error) {
 	switch code := codeOf(err); {
 	case code == peer.CodeNoSession && d.pass != passOnline && d.followMember():
 	case code == peer.CodeAccepted, code == peer.CodeError:
-		p := d.pending
-		*d = dispatch{onLocalAnswerFunc: d.onLocalAnswerFunc}
-		unusedDispatches.Put(d)
-		p.finishDestination(err)
+		d.finishAndFree(err)
 	default:
 		d.skipRefusing(code == peer.CodeFull)
 	}
+}
+
+// finishAndFree finishes the dispatch after the answer of a member. Nothing refers to d then.
+func (d *dispatch) finishAndFree(err error) {
+	p := d.pending
+	*d = dispatch{onLocalAnswerFunc: d.onLocalAnswerFunc}
+	unusedDispatches.Put(d)
+	p.finishDestination(err)
 }
 
 // followMember forwards the message to a durable member that moved to another node after it was
@@ -328,7 +332,7 @@ var errNotStored = errors.New("the node that owns the session could not store th
 func (d *dispatch) onRemoteAnswer(code peer.Code, err error) {
 	switch {
 	case err == nil && code == peer.CodeAccepted:
-		d.pending.finishDestination(nil)
+		d.finishAndFree(nil)
 	case errors.Is(err, peer.ErrUnknownOutcome):
 		d.router.counters.remoteFailed.Inc()
 		if d.copy != nil {

@@ -85,6 +85,7 @@ func (q *Queue) addCorrections(b *msgstore.Batch) {
 
 // addEntriesAndDeletes adds the other pending changes to b. q.mu is held.
 func (q *Queue) addEntriesAndDeletes(b *msgstore.Batch) {
+	b.Grow(len(q.pending.entries) + len(q.pending.deletes))
 	for _, e := range q.pending.entries {
 		if e.state != entryRemoved {
 			b.SetEntry(q.id, e.seq, e.record())

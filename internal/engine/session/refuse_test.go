@@ -40,6 +40,7 @@ func TestRefuse(t *testing.T) {
 		"too large":     {[]byte{0x10, 0xff, 0xff, 0xff, 0x7f}, nil},
 	} {
 		m := New(Config{Logger: slog.New(slog.DiscardHandler), Metrics: metrics.New(), Settings: func() *Settings { return &Settings{} }})
+		t.Cleanup(m.group.Close)
 		trace := &seen{id: message.SessionID{Mountpoint: "mp", ClientID: "a"}}
 		m.SetTracer(trace)
 		near, far := net.Pipe()

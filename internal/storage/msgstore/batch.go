@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -69,23 +70,18 @@ var unusedBatches = sync.Pool{New: func() any { return new(Batch) }}
 // NewBatch returns an empty batch.
 func (s *Store) NewBatch() *Batch {
 	b := unusedBatches.Get().(*Batch)
-	if b.ops == nil {
-		b.ops = b.one[:0]
-	}
+	b.ops = b.one[:0]
 	return b
 }
 
-// maxKeptOps is the largest number of operations whose memory is used again.
-const maxKeptOps = 128
-
 // free lets NewBatch return the batch again.
 func (b *Batch) free() {
-	if cap(b.ops) <= maxKeptOps {
-		clear(b.ops)
-		*b = Batch{ops: b.ops[:0]}
-		unusedBatches.Put(b)
-	}
+	*b = Batch{}
+	unusedBatches.Put(b)
 }
+
+// Grow reserves memory for n more operations.
+func (b *Batch) Grow(n int) { b.ops = slices.Grow(b.ops, n) }
 
 // SetLazy lets the batch wait a few milliseconds for another one, so that it needs no fsync of its own. It is for
 // changes that nobody waits for.

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"context"
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
@@ -37,7 +38,10 @@ func (in *instance) recoverRecords() error {
 	if err := firstError(writebuf.Recover(in.db.DB, keyRedo, pb), pb.Set(key, []byte{formatStore}, nil)); err != nil {
 		return err
 	}
-	return in.db.Write(pb, pebble.Sync)
+	if err := in.db.Write(pb, pebble.Sync); err != nil || format == nil {
+		return err
+	}
+	return in.db.FlushAndWait(context.Background()) // LogSize sees only tables
 }
 
 // updateFormat runs before each group, and switches redo records on or off.

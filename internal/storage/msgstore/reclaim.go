@@ -48,7 +48,7 @@ func (r reclaimer) run(ctx context.Context) {
 func (r reclaimer) reclaimOnce(ctx context.Context) error {
 	if r.deleted.Load() >= flushBytes {
 		r.deleted.Store(0)
-		if err := r.flush(ctx); err != nil {
+		if err := r.db.FlushAndWait(ctx); err != nil {
 			return err
 		}
 	}
@@ -61,17 +61,4 @@ func (r reclaimer) reclaimOnce(ctx context.Context) error {
 		r.compactions.Inc()
 	}
 	return r.db.Compact(ctx, []byte{0}, []byte{0xff}, false)
-}
-
-func (r reclaimer) flush(ctx context.Context) error {
-	flushed, err := r.db.AsyncFlush()
-	if err != nil {
-		return err
-	}
-	select {
-	case <-flushed:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

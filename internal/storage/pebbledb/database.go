@@ -159,6 +159,21 @@ func (db *DB) Checkpoint(dir string) (err error) {
 	return db.Err()
 }
 
+// FlushAndWait writes the memory tables to disk. Unlike Pebble's Flush, it returns after a failed write.
+func (db *DB) FlushAndWait(ctx context.Context) error {
+	flushed, err := db.AsyncFlush()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-flushed:
+	case <-db.Failed():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return db.Err()
+}
+
 // makeRoom is called before n bytes are applied. It waits while Pebble's flushes or
 // compactions lag behind, as Pebble would by itself, but gives up after a failed
 // write.
