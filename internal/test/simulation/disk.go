@@ -46,8 +46,28 @@ func NewDisk() *Disk { return newDisk(vfs.NewCrashableMem(), new(defects)) }
 
 func newDisk(mem *vfs.MemFS, defects *defects) *Disk {
 	d := &Disk{mem: mem, defects: defects}
-	d.fs = faultfs.Wrap(mem, d.inject)
+	d.fs = faultfs.Wrap(shortPadding{mem}, d.inject)
 	return d
+}
+
+// shortPadding shortens the zeros with which pebbledb extends a log in advance. Each sync in memory copies the whole
+// file, so they took a tenth of the time of a simulation.
+type shortPadding struct{ vfs.FS }
+
+func (fs shortPadding) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := fs.FS.Create(name, c)
+	if err != nil || !strings.HasSuffix(name, ".log") {
+		return f, err
+	}
+	return paddedLog{f}, nil
+}
+
+type paddedLog struct{ vfs.File }
+
+// WriteAt is only called for the padding.
+func (f paddedLog) WriteAt(zeros []byte, offset int64) (int, error) {
+	_, err := f.File.WriteAt(zeros[:min(len(zeros), 16<<10)], offset)
+	return len(zeros), err
 }
 
 // inject is called before each operation of the process.
