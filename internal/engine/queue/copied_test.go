@@ -234,3 +234,32 @@ func TestRefusedMessageIsAcceptedAfterAReload(t *testing.T) {
 		}
 	})
 }
+
+// The owner begins a pull again while the confirmation of its abandoned pull is still on its way.
+func TestPartHasTheMessagesOfItsKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replica := newCopiedRig(t)
+		r.open(noLimits, false)
+		r.seq++
+		r.m.Deliver(sid, Delivery{Message: r.message(2), QoS: 2, MayRepeat: true}, r.must)
+		synctest.Wait()
+		pull := func(confirmed uint64) Part {
+			part, err := r.m.HandOverPart(t.Context(), sid, confirmed, PartSize, alwaysTheirs)
+			if err != nil {
+				t.Error(err)
+			}
+			return part
+		}
+		abandoned, again := pull(0), make(chan Part, 1)
+		resume := replica.stall(r.store)
+		go func() { again <- pull(0) }()
+		synctest.Wait()
+		go pull(abandoned.Next)
+		synctest.Wait()
+		resume()
+		if part := <-again; len(part.Entries) == 0 && slices.Contains(part.DedupKeys, transfer.KeyOfStored(abandoned.Entries[0])) {
+			t.Error("the part says that the client has received the message")
+		}
+		synctest.Wait()
+	})
+}

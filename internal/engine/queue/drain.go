@@ -55,11 +55,16 @@ func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confir
 	q.mu.Lock()
 	next := q.transfer.NextSeq()
 	q.mu.Unlock()
-	keys, err := q.deleteConfirmed(ctx, confirmed, isTheirs)
+	keys, handedOver, err := q.deleteConfirmed(ctx, confirmed, isTheirs)
 	if err != nil {
 		return Part{}, err
 	}
 	h, err := q.readPart(confirmed, limit)
+	// A request of an abandoned pull may have deleted messages since. A key without its message would tell the
+	// owner that the client has received the message, and the owner would delete the last copy.
+	if q.countHandedOver() != handedOver {
+		return m.HandOverPart(ctx, id, confirmed, limit, isTheirs)
+	}
 	if err == nil && len(h.Entries) == 0 {
 		q.forgetUnstored(next)
 	}
@@ -138,9 +143,9 @@ func (q *Queue) readPart(from uint64, limit int) (h Part, err error) {
 }
 
 // deleteConfirmed deletes the messages before upTo, which the new owner has stored. It
-// returns the dedup keys at that time; when it returns, the messages behind them are on
+// returns the dedup keys and q.handedOver at that time; when it returns, the messages behind them are on
 // disk. See HandOverPart for isTheirs.
-func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func() bool) (keys []msgstore.DedupKey, err error) {
+func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func() bool) (keys []msgstore.DedupKey, handedOver uint32, err error) {
 	var refusals uint32
 	err = q.commitAndWait(ctx, func(b *msgstore.Batch) error {
 		refusals = q.refusals
@@ -165,6 +170,7 @@ func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func(
 			q.rewriteUnsavedKeys(b)
 		}
 		keys = q.transfer.ExportKeys(q.m.destinations.messagesOf(destinationSession + q.id.Key()))
+		handedOver = q.handedOver
 		return err
 	})
 	if err == nil && q.countRefusals() != refusals { // its key would make the owner drop the message when it is sent again
@@ -175,7 +181,13 @@ func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func(
 		q.hasUnsavedKeys = true
 		q.mu.Unlock()
 	}
-	return keys, err
+	return keys, handedOver, err
+}
+
+func (q *Queue) countHandedOver() uint32 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.handedOver
 }
 
 // rewriteUnsavedKeys adds all dedup keys to b if those on disk may be out of date. q.mu is held.
@@ -192,6 +204,7 @@ func (q *Queue) rewriteUnsavedKeys(b *msgstore.Batch) {
 // forgetHandedOver removes a message that the new owner has stored from memory and counts.
 // q.mu is held.
 func (q *Queue) forgetHandedOver(b *msgstore.Batch, s Stored, env transfer.Env) {
+	q.handedOver++
 	w, wasWithheld := q.transfer.HandOver(s, env)
 	q.writeKey(b, w)
 	if e := q.inflight.byID.find(s.Entry.PacketID); e != nil && e.seq == s.Seq {

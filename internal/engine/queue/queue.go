@@ -101,6 +101,8 @@ type Queue struct {
 	// refusals counts the messages that the store has refused. A store without space accepts later batches that add
 	// nothing, so their success does not show that earlier messages are on disk.
 	refusals uint32
+	// handedOver counts the messages that were deleted because another node has them.
+	handedOver uint32
 }
 
 // Consumer is the connection that a queue delivers to. Neither method may
