@@ -316,9 +316,8 @@ func (b *Broker) openEngine() (err error) {
 		Self: b.id.node, Incarnation: b.id.incarnation, Queues: b.queues, Links: b.port,
 		Metadata: b.meta, Subscriptions: b.meta, Routes: b.meta, Retained: b.meta,
 		Settings: b.routing.Load, SeparateOverlapping: cfg.Enum("overlapping_subscriptions") == "separate",
-		HasReplica: func(node message.NodeID) bool { return b.cluster.HasReplica(node) },
-		MaxCopies:  int(cfg.Bytes("outgoing_clustering_buffer_size")),
-		Losses:     b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
+		MaxCopies: int(cfg.Bytes("outgoing_clustering_buffer_size")),
+		Losses:    b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
 	})
 	b.onClose(b.router.Close)
 	b.openStandIns()

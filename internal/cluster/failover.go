@@ -108,8 +108,8 @@ func isShared(s message.Subscription) bool {
 	return ok
 }
 
-// HasReplica reports whether the messages of a node can be fetched from a replica at present.
-func (c *Cluster) HasReplica(node message.NodeID) bool {
+// hasReplica reports whether the messages of a node can be fetched from a replica at present.
+func (c *Cluster) hasReplica(node message.NodeID) bool {
 	r, ok := handover.FindReplica(c.cfg.Meta, node)
 	return ok && (r.Holder == c.cfg.Self || c.cfg.Port.IsUp(r.Holder))
 }
@@ -125,7 +125,7 @@ func (c *Cluster) AwaitsRepeats(id message.SessionID) bool {
 
 // countAtRisk returns the number of durable sessions that may have messages on no other disk than that of a node.
 func (c *Cluster) countAtRisk(node message.NodeID) int {
-	if r, _ := c.cfg.Meta.Replica(node); r.IsExact() && c.HasReplica(node) && !c.cfg.Port.IsUp(node) && node != c.cfg.Self {
+	if r, _ := c.cfg.Meta.Replica(node); r.IsExact() && c.hasReplica(node) && !c.cfg.Port.IsUp(node) && node != c.cfg.Self {
 		return 0
 	}
 	return c.countDurableOn(node)

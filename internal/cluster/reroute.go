@@ -117,7 +117,7 @@ func (c *Cluster) rerouteOnce(gone message.NodeID) (pass reroutePass, err error)
 
 // ownsSessions reports whether a node is the owner of any session, or its stand-in is about to read the spool for one.
 func (c *Cluster) ownsSessions(node message.NodeID) bool {
-	hasReplica := c.HasReplica(node)
+	hasReplica := c.hasReplica(node)
 	for s := range c.cfg.Meta.Sessions {
 		if s.Owner == node || hasReplica && s.AwaitsNode(node) && (s.Owner == c.cfg.Self || c.cfg.Port.IsUp(s.Owner)) {
 			return true

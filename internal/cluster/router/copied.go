@@ -62,11 +62,11 @@ func (r *Router) areAllCopied(node message.NodeID, frame peer.Frame) bool {
 }
 
 // listFormerOwners lists the other nodes that are sources of a session, each once, the most recent owner last. It leaves out
-// nodes whose queue is fetched from a replica, because the owner gets their delivery records with that queue.
+// unreachable nodes whose queue was fetched from a replica, because the owner has got their delivery records with that queue.
 func (r *Router) listFormerOwners(s *state.Session) (nodes []message.NodeID) {
 	for i, src := range s.Sources {
 		again := slices.ContainsFunc(s.Sources[i+1:], func(o state.Source) bool { return o.Node == src.Node })
-		isReplaced := src.Node != r.cfg.Self && !r.cfg.Links.IsUp(src.Node) && (src.Copied || r.cfg.HasReplica != nil && r.cfg.HasReplica(src.Node))
+		isReplaced := src.Copied && src.Node != r.cfg.Self && !r.cfg.Links.IsUp(src.Node)
 		if !again && !isReplaced && src.Node != s.Owner {
 			nodes = append(nodes, src.Node)
 		}

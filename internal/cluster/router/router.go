@@ -97,8 +97,6 @@ type Config struct {
 	Losses  *loss.Ledger
 	Metrics *metrics.Registry
 	Logger  *slog.Logger
-	// HasReplica reports whether the messages of a node that is down can be fetched from a replica; nil for never.
-	HasReplica func(message.NodeID) bool
 }
 
 // Settings can change while messages are routed.

@@ -405,3 +405,32 @@ func TestCopiesChangeAtRunTime(t *testing.T) {
 		f.reconnect(c.Nodes[2])
 	})
 }
+
+// TestResentMessageWhileTheFormerNodeIsCutOff: only the former node knows that the subscriber has the message. Its copy cannot
+// be used, because the holder still reaches it.
+func TestResentMessageWhileTheFormerNodeIsCutOff(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 14, Nodes: 5}, func(c *simulation.Cluster) {
+		followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == c.Leader() })
+		former := followers[0]
+		holder, _ := holderOf(c, former)
+		others := slices.DeleteFunc(followers[1:], func(n *simulation.Node) bool { return n == holder })
+		next, failing := others[0], others[1]
+		sub, pub := connect(c, "sub", 5, true, former), connect(c, "pub", 4, true, c.Leader())
+		subscribe(c, sub, "t", 2)
+		subscribe(c, connect(c, "other", 5, true, failing), "t", 2)
+		failing.FailStore(0, 100)
+		sending := pub.Publish("t", "once", 2, false)
+		<-pub.Gone()
+		failing.FailStore(0, 0)
+		expect(c, sub, "once")
+		c.Split([]*simulation.Node{former}, []*simulation.Node{next})
+		time.Sleep(5 * time.Second)
+		sub.Disconnect()
+		c.Await("the subscriber moves", func() error { _, err := sub.Connect(next); return err })
+		c.Await("the publisher returns", func() error { _, err := pub.Connect(c.Leader()); return err })
+		<-sending.Done()
+		c.Heal()
+		time.Sleep(10 * time.Second)
+		expect(c, sub, "once")
+	})
+}
