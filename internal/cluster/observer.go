@@ -174,8 +174,8 @@ func (c *Cluster) reconcileLater() {
 
 // resolveStored handles a durable session on this node's disk that the registry does not assign to
 // this node. If it was registered in this cluster, it has ended or moved since and is deleted.
-// Otherwise the metadata directory was wiped or the node has joined another cluster; then the
-// session is registered again, so that no queued message is lost.
+// Otherwise the metadata directory was wiped, the node has joined another cluster, or a forced recovery has dropped the
+// registration; then the session is registered again, so that no queued message is lost.
 func (c *Cluster) resolveStored(id message.SessionID) error {
 	rec, err := c.cfg.Records.Session(id)
 	if err != nil {
@@ -191,7 +191,7 @@ func (c *Cluster) resolveStored(id message.SessionID) error {
 	if elsewhere && (now.Owner == c.cfg.Self || now.HasSource(c.cfg.Self)) {
 		return nil
 	}
-	if rec.Epoch.Cluster == c.cfg.Meta.Cluster() || elsewhere && !now.Durable {
+	if rec.Epoch.Cluster == c.cfg.Meta.Cluster() && !c.cfg.Meta.HasLostRegistration(id, rec.Epoch) || elsewhere && !now.Durable {
 		c.log.Info("deleting the local copy of a session that ended or moved while this node was down", "client", id.String())
 		c.cfg.Queues.Delete(id)
 		return nil

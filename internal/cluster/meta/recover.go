@@ -42,6 +42,13 @@ func (s *Store) Recover(ctx context.Context, gone []message.NodeID) (message.Gen
 	return g, s.ctx.Err()
 }
 
+// HasLostRegistration reports whether a forced recovery has dropped the registration of a session with an epoch.
+func (s *Store) HasLostRegistration(id message.SessionID, e message.Epoch) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().HasLostRegistration(id, e)
+}
+
 // beginRecovery is the part of Recover that belongs to the run loop.
 func (s *Store) beginRecovery(g message.Generation, gone []message.NodeID) error {
 	old := s.node

@@ -3,6 +3,7 @@ package simulation_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -245,4 +246,38 @@ func TestPowerCutWhileGoingOn(t *testing.T) {
 			expectKept(c, kept, numbered("m", 2))
 		})
 	}
+}
+
+// TestRecoveryHasMissedAMove: the survivor does not know the node that has the queue, and that node has forgotten the move too,
+// because it cannot learn which of its log entries were committed.
+func TestRecoveryHasMissedAMove(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 5, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
+		first := c.Leader()
+		followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == first })
+		second, survivor := followers[0], followers[1]
+		sub := connect(c, "sub", 5, true, first)
+		subscribe(c, sub, "t", 2)
+		sub.Disconnect()
+		publish(c, connect(c, "pub", 5, false, first), "t", "queued", 2, false)
+		time.Sleep(time.Second)
+		c.Split([]*simulation.Node{survivor}, []*simulation.Node{first, second})
+		time.Sleep(5 * time.Second)
+		if err := sub.Abort(second); err != nil {
+			t.Fatal(err)
+		}
+		awaitStored(c, second, 1, 1)
+		awaitStored(c, first, 1, 0)
+		first.Kill()
+		second.Kill()
+		c.Heal()
+		if err := goOn(survivor, first); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range []*simulation.Node{second, first} {
+			startNode(c, n)
+			c.Await("the node joins", func() error { return n.Join(survivor) })
+		}
+		c.Await("the subscriber connects", func() error { _, err := sub.Connect(survivor); return err })
+		expect(c, sub, "queued")
+	})
 }

@@ -16,6 +16,10 @@ func endedGeneration(p *GenerationEnd) message.Generation {
 	return message.Generation{Number: p.GetNumber(), Random: p.GetRandom()}
 }
 
+// lastKeptIndex returns the last log index of an ended generation that the survivors had. A recovery appends two entries
+// after it, the Raft configuration and the first command, so the other members may have used those indexes differently.
+func lastKeptIndex(p *GenerationEnd) uint64 { return max(p.GetIndex(), 2) - 2 }
+
 // beginGeneration ends the present generation and gives up members. It applies at every level: all
 // remaining members know the command, as Recover has checked.
 func (s *State) beginGeneration(c *metapb.Command, b *metapb.BeginGeneration) {
@@ -72,5 +76,14 @@ func (v *View) IsImportNeeded(former *View, e *Session, joined message.NodeID) b
 		return true
 	}
 	p := v.FindParting(former)
-	return e.Owner == joined && e.Epoch.Index < OverlayIndex(0) && (e.Epoch.Generation > p.GetNumber() || e.Epoch.Index > p.GetIndex())
+	return e.Owner == joined && e.Epoch.Index < OverlayIndex(0) && (e.Epoch.Generation > p.GetNumber() || e.Epoch.Index > lastKeptIndex(p))
+}
+
+// HasLostRegistration reports whether a forced recovery has dropped the registration with an epoch, because the
+// surviving members did not have it. A later clean start of the session makes it irrelevant.
+func (v *View) HasLostRegistration(id message.SessionID, e message.Epoch) bool {
+	s, exists := v.Session(id)
+	return e.Cluster == v.cluster && e.Index < OverlayIndex(0) && slices.ContainsFunc(v.generationEnds, func(end *GenerationEnd) bool {
+		return end.GetNumber() == e.Generation && e.Index > lastKeptIndex(end) && (!exists || s.CleanStartStamp <= end.GetStamp())
+	})
 }

@@ -18,13 +18,14 @@ func TestPartings(t *testing.T) {
 		e      *Session
 		want   bool
 	}{
-		"another cluster":          {&View{cluster: 8}, session(1, 0, 5), true},
-		"known when they parted":   {&View{cluster: 7}, session(2, 0, 99), false},
-		"made since by the others": {&View{cluster: 7}, session(2, 0, 101), true},
-		"another node's":           {&View{cluster: 7}, session(3, 0, 101), false},
-		"in the journal":           {&View{cluster: 7}, session(2, 0, OverlayIndex(9)), false},
-		"both recovered, before":   {&View{cluster: 7, generation: other, generationEnds: living.generationEnds}, session(2, 0, 50), false},
-		"both recovered, since":    {&View{cluster: 7, generation: other, generationEnds: living.generationEnds}, session(2, 1, 50), true},
+		"another cluster":           {&View{cluster: 8}, session(1, 0, 5), true},
+		"known when they parted":    {&View{cluster: 7}, session(2, 0, 98), false},
+		"the first that is missing": {&View{cluster: 7}, session(2, 0, 99), true},
+		"made since by the others":  {&View{cluster: 7}, session(2, 0, 101), true},
+		"another node's":            {&View{cluster: 7}, session(3, 0, 101), false},
+		"in the journal":            {&View{cluster: 7}, session(2, 0, OverlayIndex(9)), false},
+		"both recovered, before":    {&View{cluster: 7, generation: other, generationEnds: living.generationEnds}, session(2, 0, 50), false},
+		"both recovered, since":     {&View{cluster: 7, generation: other, generationEnds: living.generationEnds}, session(2, 1, 50), true},
 	} {
 		if got := living.IsImportNeeded(c.former, c.e, 2); got != c.want {
 			t.Errorf("%s: %v", name, got)
