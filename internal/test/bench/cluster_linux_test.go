@@ -12,11 +12,8 @@ func TestCluster(t *testing.T) {
 	if clustertest.RaceEnabled {
 		t.Skip("the broker processes of this test are without the race detector")
 	}
-	dir := t.TempDir()
-	if err := clustertest.Build(t.Context(), dir, false); err != nil {
-		t.Fatal(err)
-	}
-	c := Cluster{Bin: dir, Dir: dir, Log: t.Output(), Sizes: ClusterSizes{
+	bin, dir := buildPrograms(t), t.TempDir()
+	c := Cluster{Bin: bin, Dir: dir, Log: t.Output(), Sizes: ClusterSizes{
 		Times: Times{Warmup: 10 * time.Millisecond, Measure: 100 * time.Millisecond}, Rounds: 1, Rate: 100 * time.Millisecond,
 		Sessions: 20, Queued: 100, Nodes: []int{2},
 	}}
@@ -40,7 +37,7 @@ func TestCluster(t *testing.T) {
 	}
 	var log strings.Builder
 	l := newLauncher(t)
-	l.Bin = dir
+	l.Bin = bin
 	builds := Builds{This: l, Other: l, Rounds: 2, Log: &log}
 	spec := Spec{Kind: Flow, Shape: Pair, Version: 4, Publishers: 1, Subscribers: 1, Window: 4, Patience: 5 * time.Second}
 	if err := builds.Run(t.Context(), Scenario{Name: "small", Spec: spec}); err != nil || !strings.Contains(log.String(), "2 rounds") {

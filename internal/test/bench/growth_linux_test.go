@@ -3,16 +3,11 @@ package bench
 import (
 	"strings"
 	"testing"
-
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
 func TestGrowth(t *testing.T) {
-	dir := t.TempDir()
-	if err := clustertest.Build(t.Context(), dir, false); err != nil {
-		t.Fatal(err)
-	}
-	rows, err := Growth(t.Context(), dir, dir, Sizes{Subscriptions: []int{1000}, Sessions: 50, Queued: 3}, t.Output())
+	bin, dir := buildPrograms(t), t.TempDir()
+	rows, err := Growth(t.Context(), bin, dir, Sizes{Subscriptions: []int{1000}, Sessions: 50, Queued: 3}, t.Output())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,11 +22,8 @@ func TestGrowth(t *testing.T) {
 
 // The ratios of so small sizes say nothing, as each broker does some work anyway.
 func TestRatios(t *testing.T) {
-	dir := t.TempDir()
-	if err := clustertest.Build(t.Context(), dir, false); err != nil {
-		t.Fatal(err)
-	}
-	rows, err := Ratios(t.Context(), dir, dir, 1, 50, t.Output())
+	bin, dir := buildPrograms(t), t.TempDir()
+	rows, err := Ratios(t.Context(), bin, dir, 1, 50, t.Output())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,12 +1,14 @@
 package bench
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -53,14 +55,28 @@ func newLauncher(t *testing.T) *Launcher {
 	return &Launcher{Self: self, Dir: t.TempDir()}
 }
 
+// programs is the directory into which buildPrograms builds. TestMain creates it.
+var programs string
+
+var buildOnce = sync.OnceValue(func() error { return clustertest.Build(context.Background(), programs, false) })
+
+// buildPrograms returns a directory with the broker and mqadmin.
+func buildPrograms(t *testing.T) string {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skip("brokers are measured through /proc")
+	}
+	if err := buildOnce(); err != nil {
+		t.Fatal(err)
+	}
+	return programs
+}
+
 // startOurs builds and starts our broker.
 func startOurs(t *testing.T) (*Launcher, *Server) {
 	t.Helper()
 	l := newLauncher(t)
-	l.Bin = t.TempDir()
-	if err := clustertest.Build(t.Context(), l.Bin, false); err != nil {
-		t.Fatal(err)
-	}
+	l.Bin = buildPrograms(t)
 	server, err := l.Start(t.Context(), Ours)
 	if err != nil {
 		t.Fatal(err)

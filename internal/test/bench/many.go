@@ -84,9 +84,11 @@ func parallel(ctx context.Context, workers, n int, fn func(i int) error) error {
 	return ctx.Err()
 }
 
-// settledBytes waits until the broker's memory has stopped changing, and returns it. It
-// takes ten seconds at least, as a broker gives memory back when it has been quiet for
-// five, and forty at most.
+// settleSeconds is the least time for which settledBytes waits, because a broker gives memory back only when it has been
+// quiet for five seconds. Tests shorten it.
+var settleSeconds = 10
+
+// settledBytes waits until the broker's memory has stopped changing, at most for forty seconds, and returns it.
 func settledBytes(ctx context.Context, pid int) (int64, error) {
 	var last int64
 	for i := range 40 {
@@ -94,7 +96,7 @@ func settledBytes(ctx context.Context, pid int) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if diff := n - last; i >= 10 && diff < 256<<10 && diff > -256<<10 {
+		if diff := n - last; i >= settleSeconds && diff < 256<<10 && diff > -256<<10 {
 			return n, nil
 		}
 		last = n

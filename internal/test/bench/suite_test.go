@@ -25,7 +25,12 @@ func TestMain(m *testing.M) {
 		err = RunMochi(ctx, os.Args[2])
 	default:
 		stop()
-		os.Exit(m.Run())
+		settleSeconds = 1
+		if programs, err = os.MkdirTemp("", "mqadmin-bin-"); err == nil {
+			code := m.Run()
+			_ = os.RemoveAll(programs)
+			os.Exit(code)
+		}
 	}
 	stop()
 	if err != nil {
