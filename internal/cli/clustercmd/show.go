@@ -41,7 +41,8 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			"  - All nodes can vote. If the cluster has more than five nodes, five voting nodes are enough.\n\n" +
 			"With --check, the command exits with code 8 if the cluster is not healthy. With --wait-ready, the\n" +
 			"command waits until the cluster is healthy, and exits with code 8 if --timeout expires first. The\n" +
-			"values in the Lag and Copy columns do not affect the result of --check or --wait-ready.",
+			"values in the Lag and Copy columns do not affect the result, unless a node refuses messages because\n" +
+			"its second copy is not current.",
 		Example: "  mqadmin cluster show\n  mqadmin cluster show --check --format json\n  mqadmin cluster show --wait-ready --timeout 60s",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
