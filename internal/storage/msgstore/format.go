@@ -2,6 +2,7 @@ package msgstore
 
 import (
 	"context"
+
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
