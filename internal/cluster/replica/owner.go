@@ -27,7 +27,7 @@ type Owner struct {
 	checked   latch.Latch // see AwaitChecked
 	// isVerified: a holder has found the store not to be outdated, or this process has recorded the replica.
 	isVerified atomic.Bool
-	pauses    *metrics.Counter
+	pauses     *metrics.Counter
 
 	// The fields below belong to Run.
 	stream     *stream
