@@ -36,7 +36,8 @@ func TestSilenceWithoutOwnPauses(t *testing.T) {
 	}
 }
 
-// TestPausesChangeNoLeader: members that do not answer for up to a second do not count as dead.
+// TestPausesChangeNoLeader: members that do not answer for up to 0.8 s do not count as dead. Longer cuts may exceed the
+// leader timeout of 1.5 s, because Raft adds up to 0.3 s between heartbeats before and after the cut, and a back-off.
 func TestPausesChangeNoLeader(t *testing.T) {
 	for _, size := range []int{2, 3} {
 		synctest.Test(t, func(t *testing.T) {
@@ -46,7 +47,7 @@ func TestPausesChangeNoLeader(t *testing.T) {
 			for i := range 40 {
 				n := nodes[i%size]
 				n.net.disconnect(n)
-				time.Sleep(time.Duration(200+i*20) * time.Millisecond)
+				time.Sleep(time.Duration(200+i*15) * time.Millisecond)
 				n.net.rejoin(n)
 				time.Sleep(time.Duration(400+i*37%300) * time.Millisecond)
 			}
