@@ -71,7 +71,8 @@ func clusterSettings() []Setting {
 		{
 			Key: "outgoing_clustering_buffer_size", Type: TypeBytes, Default: "67108864",
 			Doc: "The size of the memory buffer for each slow or unreachable node. " +
-				"When the buffer is full, the broker drops messages whose recipients all have clean sessions. The dropped messages are counted.",
+				"When the buffer is full, the broker drops messages whose recipients all have clean sessions. The dropped messages are counted. " +
+				"While the node is connected, the buffer takes at least 1 MB of QoS 1 and 2 messages.",
 		},
 		{
 			Key: "incoming_clustering_buffer_size", Type: TypeBytes, Default: "268500992",

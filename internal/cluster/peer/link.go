@@ -36,6 +36,9 @@ const (
 const (
 	// maxBatch is the approximate size of a batch, in bytes.
 	maxBatch = 128 << 10
+	// minWindow is how many bytes of QoS ≥ 1 frames a connected link takes, however small Config.BufferSize is. A
+	// publisher that is refused sends the same messages again, so it would never get past a buffer that they do not fit into.
+	minWindow = 1 << 20
 	// spoolPage is the number of frames in one read of the spool.
 	spoolPage = 64
 )
@@ -190,7 +193,7 @@ func (l *link) enqueue(e *queuedFrame) error {
 		return ErrTooLarge
 	case e.direct != nil && e.direct.RefuseIfOffline && l.state == linkDown:
 		return ErrLinkDown
-	case l.bytes+e.size > l.p.cfg.BufferSize:
+	case !l.hasRoom(e):
 		if e.direct == nil && e.msg.QoS == 0 {
 			l.p.counters.dropped.Add(e.size)
 		}
@@ -205,6 +208,11 @@ func (l *link) enqueue(e *queuedFrame) error {
 		l.buffer.Push(*e)
 	}
 	return nil
+}
+
+// hasRoom reports whether the buffer takes a frame. mu is held.
+func (l *link) hasRoom(e *queuedFrame) bool {
+	return l.bytes+e.size <= l.p.cfg.BufferSize || e.msg.QoS > 0 && l.state != linkDown && l.bytes < minWindow
 }
 
 // run keeps the link connected until the member is removed or the port closed.

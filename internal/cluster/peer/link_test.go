@@ -248,6 +248,24 @@ func TestBufferIsBounded(t *testing.T) {
 	})
 }
 
+func TestSmallBufferTakesMessagesWhileConnected(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		one, _ := pair(t, newFabric(), func(c *testConfig) { c.BufferSize = 1000 })
+		out := newOutcomes()
+		for i := range 20 {
+			p := publish("t", 1)
+			p.Message.Payload = make([]byte, 2000)
+			one.Send(2, p, out.of(fmt.Sprint(i)))
+		}
+		pass(time.Second)
+		for i := range 20 {
+			if got := out.get(fmt.Sprint(i)); got != "accepted" {
+				t.Errorf("frame %d: %q", i, got)
+			}
+		}
+	})
+}
+
 func TestDeadPeerIsNoticed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFabric()
