@@ -227,6 +227,11 @@ func (c *Cluster) publishOrphans() {
 			known = nil
 			continue
 		}
+		// A node that was declared down may be running. Until it knows that or has lost its lease, it publishes its wills itself.
+		isNew := func(w *state.Will) bool { return known[w.GetToken()] == nil }
+		if slices.ContainsFunc(copies, isNew) && c.cfg.Meta.WaitVisible(c.ctx, c.cfg.Meta.Applied()) != nil {
+			return
+		}
 		var g errgroup.Group
 		g.SetLimit(maxOrphansAtOnce)
 		next := make(map[uint64]*orphan, len(copies))

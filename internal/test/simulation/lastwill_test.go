@@ -54,6 +54,12 @@ func TestWillIsPublishedOnce(t *testing.T) {
 			s.expectWills(29*time.Second, 0)
 			s.expectWills(16*time.Second, 1)
 		}},
+		{"its node is declared down while it has a lease", simulation.Options{Nodes: 3, Settings: map[string]string{"netsplit_grace": "0"}}, 0, func(s willScene) {
+			time.Sleep(5 * time.Second) // a new leader publishes no wills
+			s.node.Kill()               // to the others, a node that runs and may publish the will looks the same
+			s.expectWills(600*time.Millisecond, 0)
+			s.expectWills(15*time.Second, 1)
+		}},
 		{"its node restarts at once", three, 0, func(s willScene) {
 			s.node.Kill()
 			mustStart(s.Cluster, s.node)
