@@ -67,7 +67,9 @@ const (
 type Config struct {
 	// Dir is the store's own directory, made if absent.
 	Dir string
-	FS  vfs.FS
+	// Replacement is a directory on the same file system. If it exists, Open replaces the store with the checkpoint in it.
+	Replacement string
+	FS          vfs.FS
 	// CacheBytes bounds the cache of blocks read from disk.
 	CacheBytes int64
 	Sync       SyncMode

@@ -107,3 +107,42 @@ func (s *Store) Wills(fn func(sid message.SessionID, will []byte) bool) error {
 		return fn(sid, v), nil
 	})
 }
+
+// HasMessages reports whether any queue or log has a record.
+func (s *Store) HasMessages() (found bool, err error) {
+	err = s.Queues(func(_ message.SessionID, q QueueInfo) bool {
+		found = q.Messages > 0
+		return !found
+	})
+	if found || err != nil {
+		return found, err
+	}
+	logs, err := s.Logs()
+	return len(logs) > 0, err
+}
+
+// ForgetInbound deletes the records of all received QoS 2 messages, and waits for the disk. It is for a store that was put
+// back from an old copy: the clients have used the packet identifiers again, so their new messages would count as duplicates.
+func (s *Store) ForgetInbound() error {
+	var sessions []message.SessionID
+	err := s.Queues(func(sid message.SessionID, _ QueueInfo) bool {
+		sessions = append(sessions, sid)
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	b := s.NewBatch()
+	for _, sid := range sessions {
+		ids, err := s.Inbound(sid)
+		if err != nil {
+			return err
+		}
+		for id := range ids {
+			b.DeleteInbound(sid, id)
+		}
+	}
+	done := make(chan error, 1)
+	s.Commit(b, func(err error) { done <- err })
+	return <-done
+}

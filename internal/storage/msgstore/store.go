@@ -13,6 +13,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // Store is an open message store. Its methods may be called from any
@@ -57,6 +58,11 @@ func Open(c Config) (*Store, error) {
 	lock, err := c.FS.Lock(c.FS.PathJoin(c.Dir, "LOCK"))
 	if err != nil {
 		return nil, fmt.Errorf("could not open message store %s: cannot lock it (is another broker running on it?): %w", c.Dir, err)
+	}
+	if c.Replacement != "" {
+		if err := pebbledb.Replace(c.FS, c.Dir, c.Replacement); err != nil {
+			return nil, fmt.Errorf("could not replace message store %s with %s: %w", c.Dir, c.Replacement, firstError(err, lock.Close()))
+		}
 	}
 	s := &Store{c: c, log: c.Logger, lock: lock, cache: pebble.NewCache(c.CacheBytes), pauses: make(chan pause)}
 	s.keepsFormat.Store(c.KeepFormat)

@@ -425,3 +425,21 @@ func TestLargeMessagesLeaveTheCache(t *testing.T) {
 		t.Errorf("after %d messages of %d MiB the cache has %d MiB", n, size>>20, cached>>20)
 	}
 }
+
+func TestForgetInboundKeepsMessages(t *testing.T) {
+	s := openMem(t)
+	commit(t, s, func(b *Batch) {
+		b.PutInbound(sid("a"), 7, Inbound{Routed: true})
+		b.PutInbound(sid("b"), 8, Inbound{Routed: true})
+		b.Enqueue(sid("b"), 1, msg(1, 10), Entry{QoS: 1})
+	})
+	if err := s.ForgetInbound(); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"a", "b"} {
+		if ids, err := s.Inbound(sid(name)); len(ids) > 0 || err != nil {
+			t.Errorf("%s still has %v, %v", name, ids, err)
+		}
+	}
+	equal(t, seqs(t, s, sid("b")), 1)
+}
