@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -220,7 +221,8 @@ func (b *Broker) openData() (err error) {
 	}
 	b.waiting("opening the message store")
 	b.store, err = msgstore.Open(msgstore.Config{
-		Dir: b.cfg.String("message_store.directory"), FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode,
+		Dir: b.cfg.String("message_store.directory"), Replacement: filepath.Join(b.replicasPath(), replica.FetchedDir),
+		FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode,
 		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.cfg.Bytes("message_store.max_pending_bytes")),
 		OpenFiles: b.limits.store, KeepFormat: true, // until replica.Owner knows that no member is older
 		MinFreeBytes: minFreeBytes(b.cfg.Bytes("message_store.min_free_space")),
@@ -235,6 +237,9 @@ func (b *Broker) openData() (err error) {
 		}
 	})
 	b.measureDisk()
+	if err := b.forgetStalePacketIDs(); err != nil {
+		return err
+	}
 	return b.id.skipSpooledIncarnations(b.store)
 }
 

@@ -15,13 +15,17 @@ import (
 // replicasDir is the subdirectory of message_store.directory with the replicas of other nodes.
 const replicasDir = "replicas"
 
+func (b *Broker) replicasPath() string {
+	return filepath.Join(b.cfg.String("message_store.directory"), replicasDir)
+}
+
 // openReplicas creates the parts that copy this node's message store, and that hold the copies of other nodes.
 func (b *Broker) openReplicas() (err error) {
 	cfg := replica.Config{
-		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: filepath.Join(b.cfg.String("message_store.directory"), replicasDir),
+		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: b.replicasPath(),
 		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings,
-		OnOutdated: func(holder string) { b.fail(b.outdatedStoreError(holder)) },
-		Metrics:    b.metrics, Logger: b.log.With("part", "replica"),
+		OnFetched: b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
+		Metrics: b.metrics, Logger: b.log.With("part", "replica"),
 	}
 	if b.holder, err = replica.NewHolder(cfg); err != nil {
 		return err
@@ -64,12 +68,11 @@ func (b *Broker) reassignAfter() time.Duration {
 	return b.live.Config().Duration("message_store.reassign_after")
 }
 
-func (b *Broker) outdatedStoreError(holder string) error {
-	return fmt.Errorf("the message store in %s is empty or an old copy: node %s has messages of this node that the store lacks. "+
-		"To recover them, run \"mqadmin cluster remove node=%s\" on another node, or force a recovery there if it has no majority. "+
-		"Then delete %s, start this node, and join it to the cluster again. "+
-		"If you have restored all nodes from archives, instead delete the subdirectory %s of the message store on every node",
-		b.cfg.String("message_store.directory"), holder, b.name, b.id.dir, replicasDir)
+func (b *Broker) divergedStoreError(holder string) error {
+	return fmt.Errorf("the message store in %s is older than its second copy on node %s, but it has messages that the copy may lack. "+
+		"To keep the messages of both, run \"mqadmin cluster remove node=%s\" on another node, or force a recovery there if it has no majority. "+
+		"Then delete %s, start this node, and join it to the cluster again",
+		b.cfg.String("message_store.directory"), holder, b.name, b.id.dir)
 }
 
 // lateSessions gives the spool the metadata, which is opened after it.

@@ -45,6 +45,26 @@ func (b *Broker) onMetadataFailed(err error) {
 	b.fail(err)
 }
 
+// onReplicaFetched ends the broker, whose next start replaces the message store with its second copy.
+func (b *Broker) onReplicaFetched(isExact bool) {
+	var failed error
+	if !isExact {
+		failed = b.id.write(restoredFile, "old copy")
+	}
+	b.fail(fmt.Errorf("the message store was empty or older than its second copy: %w", cmp.Or(failed, ErrReopen)))
+}
+
+// forgetStalePacketIDs prepares the message store of an old copy.
+func (b *Broker) forgetStalePacketIDs() error {
+	if !atomicfile.Exists(b.id.fs, filepath.Join(b.id.dir, restoredFile)) {
+		return nil
+	}
+	if err := b.store.ForgetInbound(); err != nil {
+		return fmt.Errorf("could not delete the outdated packet identifiers in the restored message store: %w", err)
+	}
+	return nil
+}
+
 // recordRestore records that the messages are lost which were queued on this node after its data was copied.
 func (b *Broker) recordRestore(ctx context.Context) {
 	path := filepath.Join(b.id.dir, restoredFile)
@@ -54,6 +74,9 @@ func (b *Broker) recordRestore(ctx context.Context) {
 	select {
 	case <-b.cluster.Reconciled():
 	case <-ctx.Done():
+		return
+	}
+	if b.replica.AwaitChecked(ctx) != nil || b.replica.IsRecovering() { // the file is needed again at the next start
 		return
 	}
 	b.cluster.RecordLostQueues(b.id.node, b.name)

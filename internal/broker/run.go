@@ -55,6 +55,8 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	b.limits.warnIfTooLow(b.cfg, b.log)
 	switch {
 	case len(b.fatal) > 0: // it ends below, without having served a client
+	case b.replica.IsRecovering(): // it ends below too, when the transfer is complete
+		b.waiting("fetching the message store from its second copy")
 	case b.cluster.IsSeeking():
 		if err := b.startListeners(false); err != nil {
 			return err
@@ -130,7 +132,7 @@ func (b *Broker) awaitQuorum(ctx context.Context) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		if len(b.fatal) > 0 {
+		if len(b.fatal) > 0 || b.replica.IsRecovering() {
 			return
 		}
 		if st := b.meta.Status(); st.Quorum && !st.Provisional && b.router.IsReady() {

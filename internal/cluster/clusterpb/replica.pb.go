@@ -221,6 +221,96 @@ func (x *HoldResponse) GetLogEnded() bool {
 	return false
 }
 
+type FetchReplicaRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FetchReplicaRequest) Reset() {
+	*x = FetchReplicaRequest{}
+	mi := &file_replica_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FetchReplicaRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FetchReplicaRequest) ProtoMessage() {}
+
+func (x *FetchReplicaRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FetchReplicaRequest.ProtoReflect.Descriptor instead.
+func (*FetchReplicaRequest) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{4}
+}
+
+type FetchReplicaResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The next part of a tar archive with the files of the replica.
+	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// Set in the last response: the replica has everything that the caller has acknowledged.
+	Exact         bool `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FetchReplicaResponse) Reset() {
+	*x = FetchReplicaResponse{}
+	mi := &file_replica_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FetchReplicaResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FetchReplicaResponse) ProtoMessage() {}
+
+func (x *FetchReplicaResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FetchReplicaResponse.ProtoReflect.Descriptor instead.
+func (*FetchReplicaResponse) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *FetchReplicaResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *FetchReplicaResponse) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
 type PullCopyRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Source uint64                 `protobuf:"fixed64,1,opt,name=source,proto3" json:"source,omitempty"`
@@ -233,7 +323,7 @@ type PullCopyRequest struct {
 
 func (x *PullCopyRequest) Reset() {
 	*x = PullCopyRequest{}
-	mi := &file_replica_proto_msgTypes[4]
+	mi := &file_replica_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -245,7 +335,7 @@ func (x *PullCopyRequest) String() string {
 func (*PullCopyRequest) ProtoMessage() {}
 
 func (x *PullCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[4]
+	mi := &file_replica_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -258,7 +348,7 @@ func (x *PullCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullCopyRequest.ProtoReflect.Descriptor instead.
 func (*PullCopyRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{4}
+	return file_replica_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PullCopyRequest) GetSource() uint64 {
@@ -298,7 +388,7 @@ type PullCopyResponse struct {
 
 func (x *PullCopyResponse) Reset() {
 	*x = PullCopyResponse{}
-	mi := &file_replica_proto_msgTypes[5]
+	mi := &file_replica_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -310,7 +400,7 @@ func (x *PullCopyResponse) String() string {
 func (*PullCopyResponse) ProtoMessage() {}
 
 func (x *PullCopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[5]
+	mi := &file_replica_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -323,7 +413,7 @@ func (x *PullCopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullCopyResponse.ProtoReflect.Descriptor instead.
 func (*PullCopyResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{5}
+	return file_replica_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PullCopyResponse) GetPart() *PullResponse {
@@ -389,7 +479,7 @@ type ReadSpoolRequest struct {
 
 func (x *ReadSpoolRequest) Reset() {
 	*x = ReadSpoolRequest{}
-	mi := &file_replica_proto_msgTypes[6]
+	mi := &file_replica_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -401,7 +491,7 @@ func (x *ReadSpoolRequest) String() string {
 func (*ReadSpoolRequest) ProtoMessage() {}
 
 func (x *ReadSpoolRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[6]
+	mi := &file_replica_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -414,7 +504,7 @@ func (x *ReadSpoolRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSpoolRequest.ProtoReflect.Descriptor instead.
 func (*ReadSpoolRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{6}
+	return file_replica_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReadSpoolRequest) GetNode() uint64 {
@@ -453,7 +543,7 @@ type ReadSpoolResponse struct {
 
 func (x *ReadSpoolResponse) Reset() {
 	*x = ReadSpoolResponse{}
-	mi := &file_replica_proto_msgTypes[7]
+	mi := &file_replica_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -465,7 +555,7 @@ func (x *ReadSpoolResponse) String() string {
 func (*ReadSpoolResponse) ProtoMessage() {}
 
 func (x *ReadSpoolResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[7]
+	mi := &file_replica_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -478,7 +568,7 @@ func (x *ReadSpoolResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSpoolResponse.ProtoReflect.Descriptor instead.
 func (*ReadSpoolResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{7}
+	return file_replica_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReadSpoolResponse) GetFrames() []*ReadSpoolResponse_Frame {
@@ -519,7 +609,7 @@ type ReadSpoolResponse_Frame struct {
 
 func (x *ReadSpoolResponse_Frame) Reset() {
 	*x = ReadSpoolResponse_Frame{}
-	mi := &file_replica_proto_msgTypes[9]
+	mi := &file_replica_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -531,7 +621,7 @@ func (x *ReadSpoolResponse_Frame) String() string {
 func (*ReadSpoolResponse_Frame) ProtoMessage() {}
 
 func (x *ReadSpoolResponse_Frame) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[9]
+	mi := &file_replica_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -544,7 +634,7 @@ func (x *ReadSpoolResponse_Frame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSpoolResponse_Frame.ProtoReflect.Descriptor instead.
 func (*ReadSpoolResponse_Frame) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{7, 0}
+	return file_replica_proto_rawDescGZIP(), []int{9, 0}
 }
 
 func (x *ReadSpoolResponse_Frame) GetSequence() uint64 {
@@ -575,7 +665,11 @@ const file_replica_proto_rawDesc = "" +
 	"\x03log\x18\x03 \x01(\x06R\x03log\"G\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +
-	"\tlog_ended\x18\x02 \x01(\bR\blogEnded\"y\n" +
+	"\tlog_ended\x18\x02 \x01(\bR\blogEnded\"\x15\n" +
+	"\x13FetchReplicaRequest\"@\n" +
+	"\x14FetchReplicaResponse\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x14\n" +
+	"\x05exact\x18\x02 \x01(\bR\x05exact\"y\n" +
 	"\x0fPullCopyRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\x06R\x06source\x123\n" +
 	"\x04pull\x18\x02 \x01(\v2\x1f.mqadmin.cluster.v1.PullRequestR\x04pull\x12\x19\n" +
@@ -602,10 +696,11 @@ const file_replica_proto_rawDesc = "" +
 	"\aapplied\x18\x04 \x01(\x04R\aapplied\x1a9\n" +
 	"\x05Frame\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
-	"\x05frame\x18\x02 \x01(\fR\x05frame2\xc4\x01\n" +
+	"\x05frame\x18\x02 \x01(\fR\x05frame2\xa9\x02\n" +
 	"\x0eReplicaService\x12g\n" +
 	"\x0eDescribeHolder\x12).mqadmin.cluster.v1.DescribeHolderRequest\x1a*.mqadmin.cluster.v1.DescribeHolderResponse\x12I\n" +
-	"\x04Hold\x12\x1f.mqadmin.cluster.v1.HoldRequest\x1a .mqadmin.cluster.v1.HoldResponse2\xc1\x01\n" +
+	"\x04Hold\x12\x1f.mqadmin.cluster.v1.HoldRequest\x1a .mqadmin.cluster.v1.HoldResponse\x12c\n" +
+	"\fFetchReplica\x12'.mqadmin.cluster.v1.FetchReplicaRequest\x1a(.mqadmin.cluster.v1.FetchReplicaResponse0\x012\xc1\x01\n" +
 	"\x0eStandInService\x12U\n" +
 	"\bPullCopy\x12#.mqadmin.cluster.v1.PullCopyRequest\x1a$.mqadmin.cluster.v1.PullCopyResponse\x12X\n" +
 	"\tReadSpool\x12$.mqadmin.cluster.v1.ReadSpoolRequest\x1a%.mqadmin.cluster.v1.ReadSpoolResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
@@ -622,36 +717,40 @@ func file_replica_proto_rawDescGZIP() []byte {
 	return file_replica_proto_rawDescData
 }
 
-var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_replica_proto_goTypes = []any{
 	(*DescribeHolderRequest)(nil),   // 0: mqadmin.cluster.v1.DescribeHolderRequest
 	(*DescribeHolderResponse)(nil),  // 1: mqadmin.cluster.v1.DescribeHolderResponse
 	(*HoldRequest)(nil),             // 2: mqadmin.cluster.v1.HoldRequest
 	(*HoldResponse)(nil),            // 3: mqadmin.cluster.v1.HoldResponse
-	(*PullCopyRequest)(nil),         // 4: mqadmin.cluster.v1.PullCopyRequest
-	(*PullCopyResponse)(nil),        // 5: mqadmin.cluster.v1.PullCopyResponse
-	(*ReadSpoolRequest)(nil),        // 6: mqadmin.cluster.v1.ReadSpoolRequest
-	(*ReadSpoolResponse)(nil),       // 7: mqadmin.cluster.v1.ReadSpoolResponse
-	nil,                             // 8: mqadmin.cluster.v1.PullCopyResponse.SpoolsEntry
-	(*ReadSpoolResponse_Frame)(nil), // 9: mqadmin.cluster.v1.ReadSpoolResponse.Frame
-	(*PullRequest)(nil),             // 10: mqadmin.cluster.v1.PullRequest
-	(*PullResponse)(nil),            // 11: mqadmin.cluster.v1.PullResponse
+	(*FetchReplicaRequest)(nil),     // 4: mqadmin.cluster.v1.FetchReplicaRequest
+	(*FetchReplicaResponse)(nil),    // 5: mqadmin.cluster.v1.FetchReplicaResponse
+	(*PullCopyRequest)(nil),         // 6: mqadmin.cluster.v1.PullCopyRequest
+	(*PullCopyResponse)(nil),        // 7: mqadmin.cluster.v1.PullCopyResponse
+	(*ReadSpoolRequest)(nil),        // 8: mqadmin.cluster.v1.ReadSpoolRequest
+	(*ReadSpoolResponse)(nil),       // 9: mqadmin.cluster.v1.ReadSpoolResponse
+	nil,                             // 10: mqadmin.cluster.v1.PullCopyResponse.SpoolsEntry
+	(*ReadSpoolResponse_Frame)(nil), // 11: mqadmin.cluster.v1.ReadSpoolResponse.Frame
+	(*PullRequest)(nil),             // 12: mqadmin.cluster.v1.PullRequest
+	(*PullResponse)(nil),            // 13: mqadmin.cluster.v1.PullResponse
 }
 var file_replica_proto_depIdxs = []int32{
-	10, // 0: mqadmin.cluster.v1.PullCopyRequest.pull:type_name -> mqadmin.cluster.v1.PullRequest
-	11, // 1: mqadmin.cluster.v1.PullCopyResponse.part:type_name -> mqadmin.cluster.v1.PullResponse
-	8,  // 2: mqadmin.cluster.v1.PullCopyResponse.spools:type_name -> mqadmin.cluster.v1.PullCopyResponse.SpoolsEntry
-	9,  // 3: mqadmin.cluster.v1.ReadSpoolResponse.frames:type_name -> mqadmin.cluster.v1.ReadSpoolResponse.Frame
+	12, // 0: mqadmin.cluster.v1.PullCopyRequest.pull:type_name -> mqadmin.cluster.v1.PullRequest
+	13, // 1: mqadmin.cluster.v1.PullCopyResponse.part:type_name -> mqadmin.cluster.v1.PullResponse
+	10, // 2: mqadmin.cluster.v1.PullCopyResponse.spools:type_name -> mqadmin.cluster.v1.PullCopyResponse.SpoolsEntry
+	11, // 3: mqadmin.cluster.v1.ReadSpoolResponse.frames:type_name -> mqadmin.cluster.v1.ReadSpoolResponse.Frame
 	0,  // 4: mqadmin.cluster.v1.ReplicaService.DescribeHolder:input_type -> mqadmin.cluster.v1.DescribeHolderRequest
 	2,  // 5: mqadmin.cluster.v1.ReplicaService.Hold:input_type -> mqadmin.cluster.v1.HoldRequest
-	4,  // 6: mqadmin.cluster.v1.StandInService.PullCopy:input_type -> mqadmin.cluster.v1.PullCopyRequest
-	6,  // 7: mqadmin.cluster.v1.StandInService.ReadSpool:input_type -> mqadmin.cluster.v1.ReadSpoolRequest
-	1,  // 8: mqadmin.cluster.v1.ReplicaService.DescribeHolder:output_type -> mqadmin.cluster.v1.DescribeHolderResponse
-	3,  // 9: mqadmin.cluster.v1.ReplicaService.Hold:output_type -> mqadmin.cluster.v1.HoldResponse
-	5,  // 10: mqadmin.cluster.v1.StandInService.PullCopy:output_type -> mqadmin.cluster.v1.PullCopyResponse
-	7,  // 11: mqadmin.cluster.v1.StandInService.ReadSpool:output_type -> mqadmin.cluster.v1.ReadSpoolResponse
-	8,  // [8:12] is the sub-list for method output_type
-	4,  // [4:8] is the sub-list for method input_type
+	4,  // 6: mqadmin.cluster.v1.ReplicaService.FetchReplica:input_type -> mqadmin.cluster.v1.FetchReplicaRequest
+	6,  // 7: mqadmin.cluster.v1.StandInService.PullCopy:input_type -> mqadmin.cluster.v1.PullCopyRequest
+	8,  // 8: mqadmin.cluster.v1.StandInService.ReadSpool:input_type -> mqadmin.cluster.v1.ReadSpoolRequest
+	1,  // 9: mqadmin.cluster.v1.ReplicaService.DescribeHolder:output_type -> mqadmin.cluster.v1.DescribeHolderResponse
+	3,  // 10: mqadmin.cluster.v1.ReplicaService.Hold:output_type -> mqadmin.cluster.v1.HoldResponse
+	5,  // 11: mqadmin.cluster.v1.ReplicaService.FetchReplica:output_type -> mqadmin.cluster.v1.FetchReplicaResponse
+	7,  // 12: mqadmin.cluster.v1.StandInService.PullCopy:output_type -> mqadmin.cluster.v1.PullCopyResponse
+	9,  // 13: mqadmin.cluster.v1.StandInService.ReadSpool:output_type -> mqadmin.cluster.v1.ReadSpoolResponse
+	9,  // [9:14] is the sub-list for method output_type
+	4,  // [4:9] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -669,7 +768,7 @@ func file_replica_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replica_proto_rawDesc), len(file_replica_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	ReplicaService_DescribeHolder_FullMethodName = "/mqadmin.cluster.v1.ReplicaService/DescribeHolder"
 	ReplicaService_Hold_FullMethodName           = "/mqadmin.cluster.v1.ReplicaService/Hold"
+	ReplicaService_FetchReplica_FullMethodName   = "/mqadmin.cluster.v1.ReplicaService/FetchReplica"
 )
 
 // ReplicaServiceClient is the client API for ReplicaService service.
@@ -35,6 +36,8 @@ type ReplicaServiceClient interface {
 	DescribeHolder(ctx context.Context, in *DescribeHolderRequest, opts ...grpc.CallOption) (*DescribeHolderResponse, error)
 	// Hold compares the caller's store with its replica, and prepares to receive a log.
 	Hold(ctx context.Context, in *HoldRequest, opts ...grpc.CallOption) (*HoldResponse, error)
+	// FetchReplica returns the replica of the caller's store, which the caller has lost.
+	FetchReplica(ctx context.Context, in *FetchReplicaRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchReplicaResponse], error)
 }
 
 type replicaServiceClient struct {
@@ -65,6 +68,25 @@ func (c *replicaServiceClient) Hold(ctx context.Context, in *HoldRequest, opts .
 	return out, nil
 }
 
+func (c *replicaServiceClient) FetchReplica(ctx context.Context, in *FetchReplicaRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchReplicaResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ReplicaService_ServiceDesc.Streams[0], ReplicaService_FetchReplica_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[FetchReplicaRequest, FetchReplicaResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ReplicaService_FetchReplicaClient = grpc.ServerStreamingClient[FetchReplicaResponse]
+
 // ReplicaServiceServer is the server API for ReplicaService service.
 // All implementations must embed UnimplementedReplicaServiceServer
 // for forward compatibility.
@@ -75,6 +97,8 @@ type ReplicaServiceServer interface {
 	DescribeHolder(context.Context, *DescribeHolderRequest) (*DescribeHolderResponse, error)
 	// Hold compares the caller's store with its replica, and prepares to receive a log.
 	Hold(context.Context, *HoldRequest) (*HoldResponse, error)
+	// FetchReplica returns the replica of the caller's store, which the caller has lost.
+	FetchReplica(*FetchReplicaRequest, grpc.ServerStreamingServer[FetchReplicaResponse]) error
 	mustEmbedUnimplementedReplicaServiceServer()
 }
 
@@ -90,6 +114,9 @@ func (UnimplementedReplicaServiceServer) DescribeHolder(context.Context, *Descri
 }
 func (UnimplementedReplicaServiceServer) Hold(context.Context, *HoldRequest) (*HoldResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Hold not implemented")
+}
+func (UnimplementedReplicaServiceServer) FetchReplica(*FetchReplicaRequest, grpc.ServerStreamingServer[FetchReplicaResponse]) error {
+	return status.Error(codes.Unimplemented, "method FetchReplica not implemented")
 }
 func (UnimplementedReplicaServiceServer) mustEmbedUnimplementedReplicaServiceServer() {}
 func (UnimplementedReplicaServiceServer) testEmbeddedByValue()                        {}
@@ -148,6 +175,17 @@ func _ReplicaService_Hold_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ReplicaService_FetchReplica_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(FetchReplicaRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ReplicaServiceServer).FetchReplica(m, &grpc.GenericServerStream[FetchReplicaRequest, FetchReplicaResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ReplicaService_FetchReplicaServer = grpc.ServerStreamingServer[FetchReplicaResponse]
+
 // ReplicaService_ServiceDesc is the grpc.ServiceDesc for ReplicaService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -164,7 +202,13 @@ var ReplicaService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _ReplicaService_Hold_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "FetchReplica",
+			Handler:       _ReplicaService_FetchReplica_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "replica.proto",
 }
 

@@ -176,20 +176,29 @@ func (s service) DescribeHolder(context.Context, *clusterpb.DescribeHolderReques
 // this node has not applied yet.
 func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (resp *clusterpb.HoldResponse, err error) {
 	cfg := &s.h.cfg
-	remote, _ := peer.CallerFrom(ctx)
-	if !cfg.isMember(remote.Node) {
-		return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of this cluster", remote.Name)
+	node, err := findCaller(ctx, cfg)
+	if err != nil {
+		return nil, err
 	}
 	isRecorded := func() bool {
-		r, _ := cfg.Metadata.Replica(remote.Node)
+		r, _ := cfg.Metadata.Replica(node)
 		return req.GetLog() == 0 || r.Holder == cfg.Self && r.Log == req.GetLog()
 	}
 	if !cadence.Await(ctx, commitPoll, isRecorded) {
 		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")
 	}
-	err = s.h.use(remote.Node, func(replica *held) error {
+	err = s.h.use(node, func(replica *held) error {
 		resp, err = replica.hold(req)
 		return err
 	})
 	return resp, err
+}
+
+// findCaller returns the member that has made a call.
+func findCaller(ctx context.Context, cfg *Config) (message.NodeID, error) {
+	remote, _ := peer.CallerFrom(ctx)
+	if !cfg.isMember(remote.Node) {
+		return 0, status.Errorf(codes.PermissionDenied, "%s is not a member of this cluster", remote.Name)
+	}
+	return remote.Node, nil
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,8 @@ type Owner struct {
 	checked   latch.Latch // see AwaitChecked
 	// isVerified: a holder has found the store not to be outdated, or this process has recorded the replica.
 	isVerified atomic.Bool
+	// isOutdated: the holder has messages that the store has lost. The store answers no further batch.
+	isOutdated atomic.Bool
 	pauses     *metrics.Counter
 
 	// The fields below belong to Run.
@@ -38,6 +41,10 @@ type Owner struct {
 	aloneUntil msgstore.Position
 	// comparedBy is the holder that has found the store not to be outdated.
 	comparedBy message.NodeID
+	// isMarkedAlone: aloneFile exists.
+	isMarkedAlone bool
+	// hadNoReplica: this process has answered batches while the metadata had no record.
+	hadNoReplica bool
 	// idleAt and flushedAt are explained at flushPosition.
 	idleAt, flushedAt msgstore.Position
 	placement         placement
@@ -48,10 +55,12 @@ func NewOwner(cfg Config) *Owner {
 	o := &Owner{cfg: cfg, woken: make(chan struct{}, 1)}
 	o.gate.timeout, o.gate.wake = func() time.Duration { return cfg.Settings().Timeout }, o.Wake
 	o.placement.cfg = &o.cfg
+	_, err := cfg.FS.Stat(cfg.FS.PathJoin(cfg.Dir, aloneFile))
+	o.isMarkedAlone = !errors.Is(err, fs.ErrNotExist)
 	if _, ok := cfg.Metadata.Replica(cfg.Self); ok {
 		o.attach()
 	} else {
-		o.gate.open()
+		o.openWithoutReplica()
 		closeOnce(&o.checked)
 	}
 	o.pauses = cfg.Metrics.Counter("message_store_copy_interruptions", "Number of times that the second copy of this node's message store "+
@@ -76,11 +85,11 @@ func (o *Owner) IsCurrent() bool {
 }
 
 // AcceptsMessages reports whether the store is known to take messages now. It does not while it waits for a holder that is
-// late or refuses messages without one, and a store that may be outdated is about to end its process.
+// late or refuses messages without one, and a store that may be outdated is about to be replaced.
 func (o *Owner) AcceptsMessages() bool {
 	r, ok := o.cfg.Metadata.Replica(o.cfg.Self)
 	isAboutToCompare := ok && !o.isVerified.Load() && o.cfg.Port.IsUp(r.Holder)
-	return isClosed(&o.checked) && !isAboutToCompare && !o.gate.isObstructing()
+	return isClosed(&o.checked) && !o.isOutdated.Load() && !isAboutToCompare && !o.gate.isObstructing()
 }
 
 // AwaitChecked returns when the store is not suspected of being outdated. An outdated store must not tell another node
@@ -117,7 +126,11 @@ func (o *Owner) Run(ctx context.Context) {
 		// node may still be rolled back.
 		isSupported, _ := o.cfg.Metadata.SupportsReplicas()
 		o.cfg.Store.SetKeepFormat(!isSupported)
-		o.update(ctx)
+		if o.update(ctx); o.isOutdated.Load() {
+			o.recoverStore(ctx)
+			<-ctx.Done()
+			return
+		}
 		select {
 		case <-o.woken:
 		case <-time.After(cadence.Until(updateInterval)):
@@ -138,7 +151,7 @@ func (o *Owner) Close() {
 func (o *Owner) update(ctx context.Context) {
 	record, hasRecord := o.cfg.Metadata.Replica(o.cfg.Self)
 	if !hasRecord {
-		o.gate.open() // nobody relies on a replica
+		o.openWithoutReplica()
 	} else if !o.checkStore(ctx, record) {
 		return
 	}
@@ -172,42 +185,6 @@ func (o *Owner) isCopyWanted() bool {
 // members, neither has a majority without the other.
 func (o *Owner) mayGoAlone() bool {
 	return o.cfg.Settings().ServesAlone || len(o.cfg.Metadata.Members()) <= 2 || o.cfg.Metadata.IsGivenUp()
-}
-
-// checkStore reports whether the store may be used and may replace the replica. It asks the holder once. If the holder
-// does not answer, only the metadata can show that the store is outdated, and the node then waits for the holder.
-func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
-	isOutdated := o.stream != nil && o.stream.isOutdated.Load()
-	if o.comparedBy != record.Holder && o.cfg.isMember(record.Holder) && !o.cfg.Metadata.IsGivenUp() {
-		saysOutdated, err := o.compareStore(ctx, record.Holder)
-		if err != nil {
-			l := o.cfg.Store.Lineage()
-			return !isOutdated && (record.Copied == 0 || record.Store == uint64(l.Store) && record.Copied <= uint64(l.Copied))
-		}
-		if isOutdated = isOutdated || saysOutdated; !isOutdated {
-			o.comparedBy = record.Holder
-			o.isVerified.Store(true)
-		}
-	}
-	if isOutdated {
-		o.gate.close()
-		o.cfg.OnOutdated(o.cfg.nameOf(record.Holder))
-	}
-	return !isOutdated
-}
-
-// compareStore asks a holder whether the store is outdated. After the start it gives the link time to come up.
-func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, error) {
-	if !isClosed(&o.checked) {
-		waiting, cancel := context.WithTimeout(ctx, callTimeout)
-		defer cancel()
-		cadence.Await(waiting, commitPoll, func() bool { return o.cfg.Port.IsUp(holder) })
-	}
-	if !o.cfg.Port.IsUp(holder) {
-		return false, errHolderDown
-	}
-	resp, err := callHold(ctx, &o.cfg, holder, 0)
-	return isOutdated(o.cfg.Store, resp), err
 }
 
 // giveUpReplica returns to one copy.
@@ -255,7 +232,7 @@ func (o *Owner) followLog(ctx context.Context, record state.Replica) {
 	case err != nil:
 		o.goAloneIfAllowed()
 		if record.Behind && o.isBehind {
-			o.gate.open()
+			o.goAlone()
 		} else if o.recordBehind(ctx, record) && !record.Behind {
 			o.pauses.Inc()
 			o.cfg.Logger.Warn("the second copy of the message store is not current; new messages are on this node's disk only, "+
@@ -298,8 +275,21 @@ func (o *Owner) awaitAccepted(ctx context.Context, p msgstore.Position) bool {
 
 func (o *Owner) goAloneIfAllowed() {
 	if o.mayGoAlone() {
+		o.goAlone()
+	}
+}
+
+// goAlone opens the gate although the store has a replica.
+func (o *Owner) goAlone() {
+	if o.comparedBy != 0 || o.markAlone() {
 		o.gate.open()
 	}
+}
+
+// openWithoutReplica opens the gate of a store whose replica nobody relies on.
+func (o *Owner) openWithoutReplica() {
+	o.hadNoReplica = true
+	o.gate.open()
 }
 
 // recordBehind records that the replica is behind, and then opens the gate. In this order nobody takes the replica for exact
@@ -307,7 +297,7 @@ func (o *Owner) goAloneIfAllowed() {
 func (o *Owner) recordBehind(ctx context.Context, record state.Replica) bool {
 	record.Behind = true
 	if o.isBehind = o.putRecord(ctx, record); o.isBehind {
-		o.gate.open()
+		o.goAlone()
 	}
 	return o.isBehind
 }

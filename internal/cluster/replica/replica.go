@@ -9,6 +9,7 @@
 //	gate.go                  when a batch is answered
 //	stream.go, transport.go  the Raft instance of the owner, with log.go and snapshot.go
 //	holder.go, follower.go   the other side, with directory.go
+//	recover.go               an empty or outdated store is replaced by its replica
 package replica
 
 import (
@@ -82,8 +83,11 @@ type Config struct {
 	Metadata Metadata
 	Port     Port
 	Settings func() Settings
-	// OnOutdated is called when the replica has messages that Store has lost. The process has to end.
-	OnOutdated func(holder string)
+	// OnFetched is called when the replica has been fetched because Store has lost messages. The node has to be opened again
+	// with FetchedDir as the replacement of its store. Unless isExact is set, the replica may lack messages too.
+	OnFetched func(isExact bool)
+	// OnDiverged is called when Store and its replica each may have messages that the other lacks. The process has to end.
+	OnDiverged func(holder string)
 	Metrics    *metrics.Registry
 	Logger     *slog.Logger
 }

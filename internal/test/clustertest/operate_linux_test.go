@@ -107,12 +107,11 @@ func (o *operator) prepare(what string) {
 		o.stopAll()
 		o.install("123")
 	case "others restored":
-		const deleteCopies = "rm -rf /var/lib/mqadmin/messages/replicas"
-		o.restore("125", deleteCopies)
-		o.restore("124", deleteCopies)
+		o.restore("125")
+		o.restore("124")
 	case "only 124 restored":
 		o.stopAll()
-		o.restore("124", "true")
+		o.restore("124")
 	case "with oven":
 		n := o.nodes["124"]
 		c := connect(o.t, who{Addr: n.MQTT, ID: "oven", Version: 5, Durable: true})
@@ -131,8 +130,8 @@ func (o *operator) prepare(what string) {
 // install does what the package does on a new machine: it starts a node without data.
 func (o *operator) install(host string) { o.do(host, "rm -rf /var/lib/mqadmin; systemctl start") }
 
-func (o *operator) restore(host, beforeStart string) {
-	o.do(host, "rm -rf /var/lib/mqadmin; tar -C / -xzf node-"+host+".tar.gz; "+beforeStart+"; systemctl start")
+func (o *operator) restore(host string) {
+	o.do(host, "rm -rf /var/lib/mqadmin; tar -C / -xzf node-"+host+".tar.gz; systemctl start")
 }
 
 func (o *operator) stopAll() {

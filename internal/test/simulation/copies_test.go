@@ -23,6 +23,14 @@ func runUntilEnd(n *simulation.Node) error {
 	return err
 }
 
+// runWithReopens is runUntilEnd with the restarts that the broker program makes by itself.
+func runWithReopens(n *simulation.Node) (reopens int, err error) {
+	for err = runUntilEnd(n); errors.Is(err, broker.ErrReopen) && reopens < 3; reopens++ {
+		err = runUntilEnd(n)
+	}
+	return reopens, err
+}
+
 // backUp copies the disk of a node while it is stopped, as the manual says.
 func backUp(c *simulation.Cluster, n *simulation.Node) simulation.Backup {
 	c.T.Helper()
@@ -79,11 +87,8 @@ func TestOldCopyOfOneNodeRecovers(t *testing.T) {
 		expect(c, sub, "before")
 		restored.Stop()
 		restored.Restore(old)
-		if err := restored.Start(); !errors.Is(err, broker.ErrReopen) {
-			c.T.Fatalf("the first start ended with %v", err)
-		}
-		if err := runUntilEnd(restored); err != nil {
-			c.T.Fatalf("the second start ended with %v", err)
+		if reopens, err := runWithReopens(restored); reopens == 0 || err != nil {
+			c.T.Fatalf("the node ended with %v after %d restarts", err, reopens)
 		}
 		publish(c, connect(c, "after", 5, false, restored), "t", "after", 2, false)
 		expect(c, sub, "before", "after")
@@ -109,15 +114,12 @@ func TestAllNodesAreRestored(t *testing.T) {
 				for i, n := range c.Nodes {
 					n.Stop()
 					n.Restore(backups[i])
-					if err := n.RemoveData("messages/replicas"); err != nil { // as the guide says; they may be newer than the stores
-						c.T.Fatal(err)
-					}
 				}
 				for range 3 { // a service manager starts a node again that has ended
 					for _, i := range order {
 						if n := c.Nodes[i]; !n.Running() {
-							err := runUntilEnd(n)
-							if err != nil && !errors.Is(err, broker.ErrReopen) && (order[0] == 2 || !errors.Is(err, meta.ErrOtherHistory)) {
+							_, err := runWithReopens(n)
+							if err != nil && (order[0] == 2 || !errors.Is(err, meta.ErrOtherHistory)) {
 								c.T.Fatalf("%s ended with %v", n.Name, err)
 							}
 						}

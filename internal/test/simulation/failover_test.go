@@ -3,7 +3,6 @@ package simulation_test
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -314,45 +313,6 @@ func TestRefuseWithoutCopy(t *testing.T) {
 		f.publish(2)
 		f.reconnect(f.home)
 	})
-}
-
-// TestOutdatedStoreDoesNotOverwriteItsCopy follows the procedure that the error describes.
-func TestOutdatedStoreDoesNotOverwriteItsCopy(t *testing.T) {
-	for _, isEmpty := range []bool{true, false} {
-		t.Run(fmt.Sprint("empty=", isEmpty), func(t *testing.T) {
-			bubble(t, simulation.Options{Seed: 11, Nodes: 3}, func(c *simulation.Cluster) {
-				f := newFailover(c, c.Nodes[1])
-				time.Sleep(2 * time.Second)
-				image := f.home.Backup()
-				f.publish(1)
-				time.Sleep(2 * time.Second)
-				if f.home.Kill(); !isEmpty {
-					f.home.Restore(image)
-				} else if err := f.home.RemoveData("messages"); err != nil {
-					c.T.Fatal(err)
-				}
-				for range 2 { // as a service manager does
-					err := f.home.Start()
-					if time.Sleep(5 * time.Second); err == nil { // it may end before or after it serves
-						_, err = f.home.Ended()
-					}
-					if err == nil || !strings.Contains(err.Error(), "is empty or an old copy") {
-						c.T.Fatalf("the node has not refused its store: %v", err)
-					}
-				}
-				if err := c.Nodes[1].Leave(f.home.FullName()); err != nil {
-					c.T.Fatal(err)
-				}
-				if err := f.home.WipeMetadata(); err != nil {
-					c.T.Fatal(err)
-				}
-				startNode(c, f.home)
-				c.Await("the node joins", func() error { return f.home.Join(c.Nodes[1]) })
-				f.reconnect(c.Nodes[2])
-				awaitCopies(c)
-			})
-		})
-	}
 }
 
 func TestReplicasAreSpreadOverTheMembers(t *testing.T) {

@@ -1,0 +1,206 @@
+package replica
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+)
+
+// Entries of Config.Dir.
+const (
+	// FetchedDir is the replica of this node's own store, from the end of its transfer until it has replaced the store.
+	FetchedDir = "fetched"
+	// aloneFile exists while the store may have answered batches that no holder has been compared with. If such a store
+	// turns out to be outdated, replacing it would lose messages.
+	aloneFile = "alone"
+)
+
+// fetchRetry is the pause after a failed transfer of the replica.
+const fetchRetry = 2 * time.Second
+
+// checkStore reports whether the store may be used and may replace the replica. It asks the holder once. If the holder
+// does not answer, only the metadata can show that the store is outdated, and the node then waits for the holder.
+func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
+	isOutdated := o.stream != nil && o.stream.isOutdated.Load()
+	if !isOutdated && o.comparedBy != record.Holder && o.cfg.isMember(record.Holder) && !o.cfg.Metadata.IsGivenUp() {
+		var err error
+		if isOutdated, err = o.compareStore(ctx, record.Holder); err != nil {
+			l := o.cfg.Store.Lineage()
+			return record.Copied == 0 || record.Store == uint64(l.Store) && record.Copied <= uint64(l.Copied)
+		}
+		if !isOutdated {
+			o.comparedBy = record.Holder
+			o.isVerified.Store(true)
+			o.unmarkAlone()
+		}
+	}
+	if isOutdated {
+		o.gate.close()
+		o.isOutdated.Store(true)
+	}
+	return !isOutdated
+}
+
+// compareStore asks a holder whether the store is outdated. After the start it gives the link time to come up.
+func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, error) {
+	if !isClosed(&o.checked) {
+		waiting, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		cadence.Await(waiting, commitPoll, func() bool { return o.cfg.Port.IsUp(holder) })
+	}
+	if !o.cfg.Port.IsUp(holder) {
+		return false, errHolderDown
+	}
+	resp, err := callHold(ctx, &o.cfg, holder, 0)
+	return isOutdated(o.cfg.Store, resp), err
+}
+
+// markAlone reports whether aloneFile is on the disk. If it cannot be written, neither can a batch.
+func (o *Owner) markAlone() bool {
+	if !o.isMarkedAlone {
+		err := atomicfile.MkdirAll(o.cfg.FS, o.cfg.Dir, 0o750)
+		o.isMarkedAlone = err == nil && atomicfile.Replace(o.cfg.FS, o.cfg.FS.PathJoin(o.cfg.Dir, aloneFile), nil) == nil
+	}
+	return o.isMarkedAlone
+}
+
+// unmarkAlone ignores errors, because a file that stays only makes a later recovery ask for the operator.
+func (o *Owner) unmarkAlone() {
+	if o.isMarkedAlone {
+		_ = o.cfg.FS.Remove(o.cfg.FS.PathJoin(o.cfg.Dir, aloneFile))
+		_ = atomicfile.SyncDir(o.cfg.FS, o.cfg.Dir)
+	}
+	o.isMarkedAlone = false
+}
+
+// IsRecovering reports whether the store has lost messages, and is therefore about to be replaced.
+func (o *Owner) IsRecovering() bool { return o.isOutdated.Load() }
+
+// recoverStore fetches the replica in place of an outdated store, unless the store has messages of its own. It tries until
+// ctx ends, because the holder has the only copy of some messages.
+func (o *Owner) recoverStore(ctx context.Context) {
+	o.stopStream()
+	record, _ := o.cfg.Metadata.Replica(o.cfg.Self)
+	holder := o.cfg.nameOf(record.Holder)
+	if o.mayHaveOwnMessages(record) {
+		o.cfg.OnDiverged(holder)
+		return
+	}
+	o.cfg.Logger.Warn("the message store is empty or older than its second copy; replacing it with the copy", "holder", holder)
+	for o.cfg.isMember(record.Holder) {
+		isExact, err := fetchReplica(ctx, &o.cfg, record.Holder)
+		if err == nil {
+			o.cfg.OnFetched(isExact)
+			return
+		}
+		if status.Code(err) == codes.NotFound {
+			break
+		}
+		if !cadence.Sleep(ctx, fetchRetry) {
+			return
+		}
+		o.cfg.Logger.Warn("could not fetch the second copy of the message store; retrying", "holder", holder, "error", err)
+	}
+	o.cfg.OnFetched(false) // the replica is gone, so the next start continues with the store as it is
+}
+
+// mayHaveOwnMessages reports whether an outdated store may have acknowledged messages that the replica has never had. An
+// earlier state of the same store has none, unless it has been used since it was put back.
+func (o *Owner) mayHaveOwnMessages(record state.Replica) bool {
+	isUnchanged := !o.isMarkedAlone && !o.hadNoReplica && o.comparedBy == 0
+	if isUnchanged && record.Store == uint64(o.cfg.Store.Lineage().Store) {
+		return false
+	}
+	hasMessages, err := o.cfg.Store.HasMessages()
+	return hasMessages || err != nil
+}
+
+// fetchReplica writes the replica of this node's store to FetchedDir.
+func fetchReplica(ctx context.Context, cfg *Config, holder message.NodeID) (isExact bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	conn, err := cfg.Port.Conn(ctx, holder)
+	if err != nil {
+		return false, err
+	}
+	stream, err := clusterpb.NewReplicaServiceClient(conn).FetchReplica(ctx, &clusterpb.FetchReplicaRequest{})
+	if err != nil {
+		return false, err
+	}
+	r, dir := &fetchReader{stream: stream}, temporaryPath(cfg, "incoming")
+	if err = extractArchive(r, cfg.FS, dir, ctx.Err); err == nil {
+		err = replaceDirectory(cfg, cfg.FS.PathJoin(cfg.Dir, FetchedDir), dir)
+	}
+	if err != nil {
+		return false, errors.Join(err, cfg.FS.RemoveAll(dir))
+	}
+	return r.isExact, nil
+}
+
+// fetchReader reads the archive in the responses of FetchReplica. It returns io.EOF only after the call has succeeded.
+type fetchReader struct {
+	stream  clusterpb.ReplicaService_FetchReplicaClient
+	unread  []byte
+	isExact bool
+}
+
+func (r *fetchReader) Read(p []byte) (int, error) {
+	for len(r.unread) == 0 {
+		resp, err := r.stream.Recv()
+		if err != nil {
+			return 0, err
+		}
+		r.unread, r.isExact = resp.GetData(), resp.GetExact()
+	}
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, nil
+}
+
+// FetchReplica sends a checkpoint of the caller's replica. The replica stays until the caller has sent its store again.
+func (s service) FetchReplica(_ *clusterpb.FetchReplicaRequest, stream clusterpb.ReplicaService_FetchReplicaServer) error {
+	cfg := &s.h.cfg
+	node, err := findCaller(stream.Context(), cfg)
+	if err != nil {
+		return err
+	}
+	frozen, err := s.h.Freeze(node, func(Contents) bool { return true })
+	if errors.Is(err, ErrNoReplica) {
+		return status.Error(codes.NotFound, err.Error())
+	} else if err != nil {
+		return err
+	}
+	defer func() { _ = cfg.FS.RemoveAll(frozen.Dir) }() // the next start deletes what is left
+	headers, _, err := listFiles(cfg.FS, frozen.Dir)
+	if err != nil {
+		return err
+	}
+	if err := writeArchive(limitRate(stream.Context(), fetchWriter{stream}, cfg.Settings().Rate), cfg.FS, frozen.Dir, headers); err != nil {
+		return err
+	}
+	r, _ := cfg.Metadata.Replica(node)
+	return stream.Send(&clusterpb.FetchReplicaResponse{Exact: cfg.hasCurrentMetadata() && r.Log == frozen.Log && !r.Behind && !r.MayGoAlone})
+}
+
+// fetchWriter sends each write as a response.
+type fetchWriter struct {
+	stream clusterpb.ReplicaService_FetchReplicaServer
+}
+
+func (w fetchWriter) Write(p []byte) (int, error) {
+	// gRPC may use the message after Send has returned.
+	if err := w.stream.Send(&clusterpb.FetchReplicaResponse{Data: bytes.Clone(p)}); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
