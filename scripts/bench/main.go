@@ -256,6 +256,11 @@ func prepare(ctx context.Context, o options, chosen []bench.Scenario, dir string
 	}
 	if o.brokers != "" {
 		s.Brokers = strings.Split(o.brokers, ",")
+		for _, r := range o.running {
+			if !slices.Contains(s.Brokers, r.Name) {
+				s.Brokers = append(s.Brokers, r.Name)
+			}
+		}
 		for _, b := range s.Brokers {
 			if !slices.Contains(l.Names(), b) {
 				return nil, fmt.Errorf("-brokers: there is no %q here, only %s", b, strings.Join(l.Names(), ", "))

@@ -1,6 +1,6 @@
 // Package writebuf keeps the recent writes of a Pebble database in memory, so that a record that is deleted soon never
 // reaches Pebble's index. The writes are durable nevertheless: each commit is stored as the value of one redo record.
-// A flush writes what is left of the buffered records under their own keys, and deletes the redo records.
+// A flush writes the buffered records that still exist under their own keys, and deletes the redo records.
 package writebuf
 
 import (
