@@ -106,12 +106,13 @@ func (s *Store) checkElectable(voters []message.NodeID, now time.Time) bool {
 	return s.election.noMajorityAt.IsZero() || now.Sub(s.election.noMajorityAt) >= time.Duration(s.electionRank(voters, 0))*electionTurn
 }
 
-// hearsMajority reports whether a majority of the voters is connected or heard. A member stops reading its links while
-// it lacks metadata, and only a leader can send it that metadata. So such a member has to count for an election.
+// hearsMajority reports whether a majority of the voters is connected or heard. The link to a running member may stay down
+// until there is a leader: the member may lack metadata, or this node's spool for it may wait for the message store. So
+// such a member has to count for an election, even if it had ended before.
 func (s *Store) hearsMajority(voters []message.NodeID) bool {
 	heard := 0
 	for _, id := range voters {
-		if link := s.links.get(id); link < lost || link == lost && s.cfg.IsHeard != nil && s.cfg.IsHeard(id) {
+		if s.links.get(id) < lost || s.cfg.IsHeard != nil && s.cfg.IsHeard(id) {
 			heard++
 		}
 	}
