@@ -64,6 +64,9 @@ func TestCopies(t *testing.T) {
 				})
 				return nil
 			})
+			if f.test == "Cut" { // otherwise all clusters would send their spools at the same moment, on the same cores
+				time.Sleep(*cutTime / time.Duration(f.parallel))
+			}
 		}
 		_ = group.Wait() // the runs report to t
 	}
