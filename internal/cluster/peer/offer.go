@@ -3,16 +3,15 @@ package peer
 import (
 	"context"
 	"log/slog"
-	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // OfferSpooled offers the spooled frames for an unreachable node to offer, which has to call done.
 // With taken a frame leaves the spool. written reports that the node may have the frame. OfferSpooled
-// returns at the end of the spool, or when the node is reachable again; its link stays down while a
-// page of frames is offered.
-func (p *Port) OfferSpooled(node message.NodeID, offer func(f Frame, written bool, done func(taken bool))) {
+// returns at the end of the spool, when the node is reachable again, or when ctx ends; its link stays down
+// while a page of frames is offered. ctx must end only when this node stops, because an offer may then be unanswered.
+func (p *Port) OfferSpooled(ctx context.Context, node message.NodeID, offer func(f Frame, written bool, done func(taken bool))) {
 	l := p.link(node)
 	if l == nil || p.cfg.Spool == nil {
 		return
@@ -23,7 +22,7 @@ func (p *Port) OfferSpooled(node message.NodeID, offer func(f Frame, written boo
 		default:
 			return
 		}
-		from, more = l.offerPage(from, offer)
+		from, more = l.offerPage(ctx, from, offer)
 		<-l.spoolLock
 	}
 }
@@ -54,7 +53,7 @@ func (p *Port) AwaitSpooling(ctx context.Context, node message.NodeID) bool {
 
 // offerPage offers one page of the spool. It returns the first sequence of the next page, and
 // whether there may be one.
-func (l *link) offerPage(from uint64, offer func(Frame, bool, func(bool))) (next uint64, more bool) {
+func (l *link) offerPage(ctx context.Context, from uint64, offer func(Frame, bool, func(bool))) (next uint64, more bool) {
 	page, err := l.p.cfg.Spool.Read(l.node, from, spoolPage)
 	if err != nil || l.ctx.Err() != nil {
 		l.p.log.Warn("could not read the disk buffer (spool); the shared subscription messages in it will wait until the destination node is reachable again",
@@ -64,22 +63,28 @@ func (l *link) offerPage(from uint64, offer func(Frame, bool, func(bool))) (next
 	l.mu.Lock()
 	written := l.writtenSeq
 	l.mu.Unlock()
-	var offered sync.WaitGroup
+	answers, offered := make(chan struct{}, len(page)), 0
 	for _, s := range page {
 		next = s.Seq + 1
 		f, err := DecodeSpooled(s)
 		if _, isMark := f.(*Mark); err != nil || isMark {
 			continue
 		}
-		offered.Add(1)
+		offered++
 		offer(f, s.Seq <= written, func(taken bool) {
 			if !taken {
-				offered.Done()
+				answers <- struct{}{}
 				return
 			}
-			l.p.cfg.Spool.Replace(l.node, s.Seq, EncodeSpooled(&Mark{}), func(error) { offered.Done() })
+			l.p.cfg.Spool.Replace(l.node, s.Seq, EncodeSpooled(&Mark{}), func(error) { answers <- struct{}{} })
 		})
 	}
-	offered.Wait()
+	for range offered {
+		select {
+		case <-answers:
+		case <-ctx.Done():
+			return 0, false
+		}
+	}
 	return next, len(page) == spoolPage
 }

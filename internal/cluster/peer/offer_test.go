@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"maps"
 	"strings"
 	"testing"
@@ -27,7 +28,7 @@ func TestOfferSpooled(t *testing.T) {
 		send("written 1", 1, "g")
 		send("written 2", 2, "g")
 		synctest.Wait()
-		one.OfferSpooled(2, func(fr Frame, _ bool, _ func(bool)) {
+		one.OfferSpooled(t.Context(), 2, func(fr Frame, _ bool, _ func(bool)) {
 			t.Errorf("%s was offered while the node is there", topicOf(fr))
 		})
 		in.mu.Lock()
@@ -49,7 +50,7 @@ func TestOfferSpooled(t *testing.T) {
 			want := maps.Clone(rest)
 			maps.Copy(want, taken)
 			offered := map[string]int{}
-			one.OfferSpooled(2, func(fr Frame, written bool, done func(bool)) {
+			one.OfferSpooled(t.Context(), 2, func(fr Frame, written bool, done func(bool)) {
 				offered[topicOf(fr)]++
 				if written != strings.HasPrefix(topicOf(fr), "written") {
 					t.Errorf("%s: written %v", topicOf(fr), written)
@@ -70,6 +71,28 @@ func TestOfferSpooled(t *testing.T) {
 		}
 		if d := cmp.Diff([]string{"written 1", "written 2", "nobody's", "refused", "publish"}, got); d != "" {
 			t.Errorf("the node got: %s", d)
+		}
+	})
+}
+
+// A node that stops does not answer all offers, and would never end if OfferSpooled waited for them.
+func TestOfferSpooledEndsWithItsContext(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFabric()
+		one, _ := pair(t, f, func(c *testConfig) { c.Spool = &memSpool{t: t} })
+		f.cut(true)
+		synctest.Wait()
+		one.Send(2, publish("spooled", 1), nil)
+		pass(time.Second)
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		offers := 0
+		one.OfferSpooled(ctx, 2, func(Frame, bool, func(bool)) {
+			offers++
+			stop()
+		})
+		if offers != 1 {
+			t.Errorf("%d frames were offered, want 1", offers)
 		}
 	})
 }

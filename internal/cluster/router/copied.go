@@ -20,7 +20,7 @@ const forwardTimeout = 5 * time.Second
 // replica. It sends those that the stand-in did not have to the present owners.
 func (r *Router) ForwardSpooled(ctx context.Context, m *state.Member) {
 	node := m.ID
-	r.cfg.Links.OfferSpooled(node, func(frame peer.Frame, _ bool, done func(taken bool)) {
+	r.cfg.Links.OfferSpooled(r.ctx, node, func(frame peer.Frame, _ bool, done func(taken bool)) {
 		if f, ok := frame.(*peer.Publish); ok && f.Narrowed && len(f.Recipients) == 0 {
 			done(!m.Up) // the clean sessions of a node end when it is declared down
 			return

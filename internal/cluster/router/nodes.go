@@ -24,7 +24,7 @@ func (r *Router) onMemberChanged(old, now *state.Member) {
 	r.wg.Go(func() { // Apply must not wait
 		r.copies.OnNodeChanged(node, now == nil)
 		if now != nil && !isUp {
-			r.cfg.Links.OfferSpooled(node, r.offerToOnline)
+			r.cfg.Links.OfferSpooled(r.ctx, node, r.offerToOnline)
 		}
 	})
 }

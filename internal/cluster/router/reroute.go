@@ -104,7 +104,7 @@ func (r *Router) findRecipients(m *message.Message, is func(*state.Session) bool
 // their number. It looks only at messages that were matched up to index, which this node must have applied. Messages
 // of shared groups stay, because other members can get them.
 func (r *Router) DiscardSpooled(node message.NodeID, index uint64) (n int) {
-	r.cfg.Links.OfferSpooled(node, func(frame peer.Frame, _ bool, done func(bool)) {
+	r.cfg.Links.OfferSpooled(r.ctx, node, func(frame peer.Frame, _ bool, done func(bool)) {
 		isDiscarded := false
 		switch f := frame.(type) {
 		case *peer.Publish:

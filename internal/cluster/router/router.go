@@ -59,7 +59,7 @@ type Links interface {
 	Linked() []message.NodeID
 	// OfferSpooled calls offer with the spooled frames for an unreachable node. written reports that the
 	// node may have the frame. It leaves the spool when done is called with true.
-	OfferSpooled(node message.NodeID, offer func(f peer.Frame, written bool, done func(taken bool)))
+	OfferSpooled(ctx context.Context, node message.NodeID, offer func(f peer.Frame, written bool, done func(taken bool)))
 }
 
 // Metadata has the index and the sessions of the replicated metadata store.

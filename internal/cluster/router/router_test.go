@@ -136,7 +136,7 @@ func (f *fakeLinks) IsUp(n message.NodeID) bool {
 
 func (f *fakeLinks) Linked() []message.NodeID { return f.linked }
 
-func (f *fakeLinks) OfferSpooled(_ message.NodeID, offer func(peer.Frame, bool, func(bool))) {
+func (f *fakeLinks) OfferSpooled(_ context.Context, _ message.NodeID, offer func(peer.Frame, bool, func(bool))) {
 	for i, fr := range f.spooled {
 		offer(fr, f.written, func(taken bool) {
 			if taken {
