@@ -1,7 +1,9 @@
 package spool
 
 import (
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -45,11 +47,18 @@ func (r *Reader) Read(node message.NodeID, from uint64, limit int) ([]peer.Spool
 	return out, nil
 }
 
-// Delete deletes the frames up to a sequence. It does not wait for the disk.
+// deleteRetry is the pause after a failed deletion.
+const deleteRetry = time.Second
+
+// Delete deletes the frames up to a sequence. It does not wait for the disk, and tries again until the store is closed.
 func (r *Reader) Delete(node message.NodeID, upTo uint64) {
 	b := r.store.NewBatch()
 	b.TruncateLog(logName(node), upTo)
-	r.store.Commit(b, nil)
+	r.store.Commit(b, func(err error) {
+		if err != nil && !errors.Is(err, msgstore.ErrClosed) {
+			time.AfterFunc(deleteRetry, func() { r.Delete(node, upTo) })
+		}
+	})
 }
 
 // IsCopyable reports whether a stand-in takes a spooled frame into its queues. The sender may give a message of a shared

@@ -3,13 +3,19 @@ package spool
 import (
 	"errors"
 	"log/slog"
+	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
 )
 
 // The spool for a node is bounded, over a restart too; what does not fit is
@@ -112,4 +118,36 @@ func TestSpoolIsNeverLessThanEmpty(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// A frame that stayed in the spool would keep its node from leaving the cluster.
+func TestFailedDeletionIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isBroken atomic.Bool
+		fs := faultfs.Wrap(vfs.NewMem(), func(op errorfs.Op) error {
+			if isBroken.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+				return syscall.EIO
+			}
+			return nil
+		})
+		store, err := msgstore.Open(msgstore.Config{Dir: "s", FS: fs, MinFreeBytes: -1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer store.Close()
+		s := New(Config{Store: store, Max: 100, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)})
+		done := make(chan error, 1)
+		s.Append(1, 1, []byte("frame"), func(err error) { done <- err })
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		isBroken.Store(true)
+		s.Delete(1, 1)
+		time.Sleep(5 * time.Second)
+		isBroken.Store(false)
+		time.Sleep(time.Minute)
+		if left, err := s.Read(1, 0, 10); len(left) > 0 || err != nil {
+			t.Errorf("%d frames are left: %v", len(left), err)
+		}
+	})
 }
