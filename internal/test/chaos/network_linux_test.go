@@ -87,10 +87,12 @@ func TestNetworkFaults(t *testing.T) {
 }
 
 // underLoad runs disturb while every node has two publishers and a subscriber that stay, and two more
-// subscribers change nodes. Nothing may be lost, and QoS 2 may repeat only after session present = 0.
+// subscribers change nodes. Nothing may be lost, and QoS 2 may repeat only after session present = 0, or if
+// one of two nodes has counted the message as uncertain.
 func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
 	ctx, cancel := context.WithTimeout(l.t.Context(), 10*patience)
 	defer cancel()
+	uncertain := l.countUncertain(ctx)
 	f := l.traffic(false)
 	for _, n := range l.nodes {
 		f.subscriber(ctx, n).addrs = addresses{n.MQTT}
@@ -121,10 +123,18 @@ func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
 	settle()
 	o := f.end(ctx)
 	l.t.Logf("%s: %d acknowledged, %d lost, %d twice", name, o.Acked, o.Lost, o.Twice)
-	if o.Lost > 0 || o.Twice > 0 || o.Acked == 0 {
+	if o.Lost > 0 || o.Twice > l.countUncertain(ctx)-uncertain || o.Acked == 0 {
 		l.t.Errorf("%s: %+v", name, o)
 	}
 	return o
+}
+
+// countUncertain returns the number of messages so far that were fetched from the copy of a node that may have continued alone.
+func (l *lab) countUncertain(ctx context.Context) int {
+	if len(l.nodes) > 2 {
+		return 0
+	}
+	return l.sumCounter(ctx, "cluster_messages_from_copy_uncertain", l.nodes...)
 }
 
 // hop connects a subscriber to one random node after the other, until ctx ends.
