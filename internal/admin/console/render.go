@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"sync"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -46,16 +47,18 @@ func serveAsset(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(b) // the reader may be gone
 }
 
-// pages are the templates by name, each in the layout.
+// pages are the templates by name, each in the layout. Each is parsed at its first use, because parsing all would delay every start.
 var pages = parsePages(
 	"login", "error", "result", "overview", "clients", "client", "topics", "messages", "nodes", "bridges", "losses", "events",
 	"users", "user", "permissions", "keys", "bans", "settings", "setting", "audit",
 )
 
-func parsePages(names ...string) map[string]*template.Template {
-	out := map[string]*template.Template{}
+func parsePages(names ...string) map[string]func() *template.Template {
+	out := map[string]func() *template.Template{}
 	for _, name := range names {
-		out[name] = template.Must(template.New("layout.html").Funcs(functions).ParseFS(assets, "assets/layout.html", "assets/parts.html", "assets/"+name+".html"))
+		out[name] = sync.OnceValue(func() *template.Template {
+			return template.Must(template.New("layout.html").Funcs(functions).ParseFS(assets, "assets/layout.html", "assets/parts.html", "assets/"+name+".html"))
+		})
 	}
 	return out
 }
@@ -85,7 +88,7 @@ func (s *Console) render(r *request, code int, name, title string, body any) {
 		l.Role = strings.ToLower(strings.TrimPrefix(r.id.Role.String(), "ROLE_"))
 	}
 	b := pageBuffer{err: r.Context().Err}
-	err := pages[name].Execute(&b, l)
+	err := pages[name]().Execute(&b, l)
 	if b.err() != nil {
 		panic(http.ErrAbortHandler) // a browser that still reads must not take an incomplete page for the whole
 	}
