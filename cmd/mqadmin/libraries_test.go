@@ -24,3 +24,11 @@ func TestProgramsLinkTheRequiredLibraries(t *testing.T) {
 		}
 	}
 }
+
+// Pebble would add a third to the size of mqadmin, and milliseconds to each command.
+func TestCommandLineLinksNoDatabase(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".").Output()
+	if err != nil || strings.Contains(string(out), "cockroachdb/pebble") {
+		t.Errorf("mqadmin links Pebble, or its dependencies cannot be listed: %v", err)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // This file is the part of each node in a restore: it creates the sessions that it will own, and fills their queues.
@@ -127,7 +128,8 @@ func (l *loader) addQueued(ctx context.Context, q backupfile.Queued) error {
 			return err
 		}
 	}
-	l.page, l.pageOf = append(l.page, queue.Stored{Message: q.Message, Entry: q.Entry}), q.Session
+	e := msgstore.Entry{QoS: q.Entry.QoS, Retain: q.Entry.Retain, SubscriptionIDs: q.Entry.SubscriptionIDs, Group: q.Entry.Group, Filter: q.Entry.Filter}
+	l.page, l.pageOf = append(l.page, queue.Stored{Message: q.Message, Entry: e}), q.Session
 	l.pageBytes += q.Message.Size() + recordCost
 	return nil
 }

@@ -54,9 +54,9 @@ func decodeEntry(session message.SessionID, e *clusterpb.Entry) (backupfile.Queu
 	if err != nil {
 		return backupfile.Queued{}, fmt.Errorf("could not read the queue of session %s: %w", session, err)
 	}
-	return backupfile.Queued{Session: session, Message: m, Entry: msgstore.Entry{
-		QoS: byte(e.GetQos()), Retain: e.GetRetain(), State: msgstore.State(e.GetState()), SubscriptionIDs: e.GetSubscriptionIds(),
-		Group: e.GetGroup(), Filter: e.GetFilter(),
+	return backupfile.Queued{Session: session, Message: m, Entry: backupfile.Entry{
+		QoS: byte(e.GetQos()), Retain: e.GetRetain(), SubscriptionIDs: e.GetSubscriptionIds(),
+		Group: e.GetGroup(), Filter: e.GetFilter(), IsReceived: msgstore.State(e.GetState()) == msgstore.Released,
 	}}, nil
 }
 

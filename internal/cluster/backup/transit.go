@@ -12,7 +12,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // This file saves the messages that are in transit: those in spools and redispatch queues. The file has them at the end of
@@ -122,7 +121,7 @@ func (w *saver) readSpooled(holder string, spooled *clusterpb.SpooledFrame, fn f
 		if d.QoS == 0 { // queues do not store such messages
 			continue
 		}
-		entry := msgstore.Entry{QoS: d.QoS, Retain: d.Retain, SubscriptionIDs: d.SubscriptionIDs, Group: d.Group, Filter: d.Filter}
+		entry := backupfile.Entry{QoS: d.QoS, Retain: d.Retain, SubscriptionIDs: d.SubscriptionIDs, Group: d.Group, Filter: d.Filter}
 		if err := fn(backupfile.Queued{Session: id, Message: d.Message, Entry: entry}); err != nil {
 			return err
 		}
@@ -141,7 +140,7 @@ type groupMembers struct {
 // saveForGroup saves a message that is not in the queue of a current session. It keeps the message only if it belongs to a
 // shared group and no client has received it. The session in q gets the message if it is still a member.
 func (w *saver) saveForGroup(q backupfile.Queued) error {
-	if q.Entry.Group == "" || q.Entry.State == msgstore.Released || w.markSaved(q) {
+	if q.Entry.Group == "" || q.Entry.IsReceived || w.markSaved(q) {
 		return nil
 	}
 	g := w.findGroup(groupKey{q.Session.Mountpoint, q.Entry.Group, q.Entry.Filter})

@@ -19,7 +19,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // These values are part of the format. Changing one needs a new format number.
@@ -56,7 +55,18 @@ type Session struct {
 type Queued struct {
 	Session message.SessionID
 	Message *message.Message
-	Entry   msgstore.Entry
+	Entry   Entry
+}
+
+// Entry says how a queued message is delivered. It mirrors msgstore.Entry, which would link the database into mqadmin.
+type Entry struct {
+	QoS             byte
+	Retain          bool
+	SubscriptionIDs []uint32
+	// Group and Filter name the shared subscription that chose the session, if any.
+	Group, Filter string
+	// IsReceived reports that the client has answered with PUBREC. It is not written to the file.
+	IsReceived bool
 }
 
 func newContents(h *Header) *pb.BackupContents {

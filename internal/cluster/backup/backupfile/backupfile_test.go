@@ -19,7 +19,6 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 type records struct {
@@ -51,9 +50,9 @@ func sample() records {
 			{ID: b, Expiry: message.NeverExpires, User: &message.User{Name: "ann", Named: true}, SubscriptionsRemoved: true},
 		},
 		Queued: []Queued{
-			{a, shared, msgstore.Entry{QoS: 2, SubscriptionIDs: []uint32{3}}},
-			{b, small, msgstore.Entry{QoS: 1, Retain: true}},
-			{a, shared, msgstore.Entry{QoS: 1, Group: "g", Filter: "#"}},
+			{a, shared, Entry{QoS: 2, SubscriptionIDs: []uint32{3}}},
+			{b, small, Entry{QoS: 1, Retain: true}},
+			{a, shared, Entry{QoS: 1, Group: "g", Filter: "#"}},
 		},
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // section is a part of the file. The records of a section are consecutive.
@@ -136,7 +135,7 @@ func (d *decoder) decodeQueued(r *clusterpb.BackupMessage) (err error) {
 	if d.queue == nil || r.GetQos() > 2 {
 		return damaged("a queued message is invalid")
 	}
-	q := Queued{Session: *d.queue, Entry: msgstore.Entry{
+	q := Queued{Session: *d.queue, Entry: Entry{
 		QoS: byte(r.GetQos()), Retain: r.GetRetain(), SubscriptionIDs: r.GetSubscriptionIds(), Group: r.GetGroup(), Filter: r.GetFilter(),
 	}}
 	if r.GetSameAs() == nil {
