@@ -178,9 +178,14 @@ func isNodeImplied(cmd *cobra.Command) bool {
 	})
 }
 
-// freeLetter returns letter unless cmd uses it.
+// freeLetter returns letter unless cmd uses it. cmd.InheritedFlags would copy the flags of the root into every command,
+// which takes a third of the start-up time.
 func freeLetter(cmd *cobra.Command, letter string) string {
-	if cmd.Flags().ShorthandLookup(letter) != nil || cmd.InheritedFlags().ShorthandLookup(letter) != nil {
+	isUsed := cmd.Flags().ShorthandLookup(letter) != nil
+	for c := cmd; c != nil && !isUsed; c = c.Parent() {
+		isUsed = c.PersistentFlags().ShorthandLookup(letter) != nil
+	}
+	if isUsed {
 		return ""
 	}
 	return letter
