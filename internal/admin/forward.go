@@ -15,6 +15,8 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // nodeKey names the member that shall answer a call. The one that gets the call
@@ -42,10 +44,22 @@ func (s *Server) targetNode(ctx context.Context, id Identity) (string, error) {
 func (s *Server) peerConn(ctx context.Context, name string) (grpc.ClientConnInterface, error) {
 	conn, err := s.cfg.Peers.Conn(ctx, name)
 	if err != nil {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
-			fmt.Sprintf("%s cannot be reached from this node: %v", name, err), "node", name)
+		return nil, newUnreachableError(name, err.Error())
 	}
 	return conn, nil
+}
+
+func newUnreachableError(name, cause string) error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, name+" cannot be reached from this node: "+cause, "node", name)
+}
+
+// explainPeerError names the member whose connection has failed, which happens before its link is known to be down. The
+// caller would otherwise conclude that it has lost its own connection. The errors of the member itself have details.
+func explainPeerError(name string, err error) error {
+	if st := status.Convert(err); st.Code() == codes.Unavailable && len(st.Details()) == 0 {
+		return newUnreachableError(name, st.Message())
+	}
+	return err
 }
 
 // forwardUnary lets another member answer.
@@ -59,7 +73,7 @@ func (s *Server) forwardUnary(ctx context.Context, name, method string, req any)
 		return nil, err
 	}
 	if err := conn.Invoke(ctx, method, req, resp); err != nil {
-		return nil, err
+		return nil, explainPeerError(name, err)
 	}
 	return resp, nil
 }
@@ -90,7 +104,7 @@ func (s *Server) forwardStream(ctx context.Context, name, method string, ss grpc
 	defer cancel()
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, method)
 	if err != nil {
-		return err
+		return explainPeerError(name, err)
 	}
 	if err := errors.Join(stream.SendMsg(req), stream.CloseSend()); err != nil {
 		return stream.RecvMsg(nil) // it has the reason

@@ -9,6 +9,8 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // stoppablePeer is another node that accepts every call while it has a link.
@@ -47,5 +49,20 @@ func TestUnreachableNodeCountsAsStoppedOnlyWithEvidence(t *testing.T) {
 		if !ok || (e.Metadata[apierror.GoalReached] != "") != tc.want {
 			t.Errorf("%s: got %#v, want the goal reached: %v", tc.name, err, tc.want)
 		}
+	}
+}
+
+// refusingPeer is a node that has stopped so recently that its link still counts as up.
+type refusingPeer struct{ grpc.ClientConnInterface }
+
+func (refusingPeer) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+	return status.Error(codes.Unavailable, "connection refused")
+}
+
+func TestRefusedConnectionMeansThatTheNodeIsDown(t *testing.T) {
+	s := &Server{cfg: Config{Peers: fakePeers{"n2": refusingPeer{}}}}
+	_, err := s.forwardUnary(t.Context(), "n2", pb.NodeService_GetNodeStatus_FullMethodName, &pb.GetNodeStatusRequest{})
+	if e, ok := errors.AsType[*apierror.Error](err); !ok || e.Reason != pb.ErrorReason_ERROR_REASON_NODE_DOWN {
+		t.Errorf("got %v, want the reason NODE_DOWN", err)
 	}
 }
