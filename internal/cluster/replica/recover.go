@@ -93,6 +93,7 @@ func (o *Owner) recoverStore(ctx context.Context) {
 	record, _ := o.cfg.Metadata.Replica(o.cfg.Self)
 	holder := o.cfg.nameOf(record.Holder)
 	if o.mayHaveOwnMessages(record) {
+		o.markAlone() // the next process has to refuse too
 		o.cfg.OnDiverged(holder)
 		return
 	}
