@@ -19,7 +19,8 @@ type op struct {
 	session  message.SessionID
 	// hasPermit: the command holds one of proposer.permits.
 	hasPermit bool
-	// data is the encoding. It never changes, because the log of some member may have it already.
+	// data is the encoding. The log of some member may have it already, so its sequence never changes. If the op is
+	// journalled later, it is encoded again, and the cluster applies whichever version it gets first.
 	data []byte
 	// journalled: the command was applied to localState and answered.
 	journalled bool

@@ -67,7 +67,7 @@ func (p *proposer) answerJournalled(ops []*op, results []state.Result) (abandone
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, o := range ops {
-		o.journalled = true
+		o.journalled, o.data = true, nil // it may have been encoded for the former leader, as an ordinary command
 		p.journalledCount++
 		if !p.finish(o, results[i]) {
 			abandoned = append(abandoned, i)
