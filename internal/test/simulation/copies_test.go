@@ -75,9 +75,9 @@ func TestCloneIsRefused(t *testing.T) {
 }
 
 // A node that starts from an old copy would repeat the ids of its messages, and queues would drop the new messages
-// as duplicates.
+// as duplicates. With a second copy of its store it might lose nothing; see TestOutdatedStoreIsReplacedByItsCopy.
 func TestOldCopyOfOneNodeRecovers(t *testing.T) {
-	bubble(t, simulation.Options{Seed: 54, Nodes: 3}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 54, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		restored := c.Nodes[2]
 		sub := connect(c, "sub", 5, true, c.Nodes[0])
 		subscribe(c, sub, "t", 2)

@@ -36,6 +36,8 @@ func TestOutdatedStoreIsReplacedByItsCopy(t *testing.T) {
 					f := newFailover(c, c.Nodes[1])
 					damage(f)
 					f.publish(1) // waits in a spool
+					// Without a leader, the holder could not tell that its copy is current.
+					time.Sleep(5 * time.Second)
 					if reopens, err := runWithReopens(f.home); reopens != 1 || err != nil {
 						c.T.Fatalf("the node ended with %v after %d restarts", err, reopens)
 					}
@@ -84,9 +86,7 @@ func TestDivergedStoreIsNotReplaced(t *testing.T) {
 				c.T.Fatalf("the node has not refused its store: %v", err)
 			}
 		}
-		if err := third.Leave(f.home.FullName()); err != nil {
-			c.T.Fatal(err)
-		}
+		c.Await("the node is removed", func() error { return third.Leave(f.home.FullName()) })
 		if err := f.home.WipeMetadata(); err != nil {
 			c.T.Fatal(err)
 		}
