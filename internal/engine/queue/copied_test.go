@@ -263,3 +263,52 @@ func TestPartHasTheMessagesOfItsKeys(t *testing.T) {
 		synctest.Wait()
 	})
 }
+
+// The node stores a spooled message after the position of its replica and cannot answer, so the stand-in reads the message
+// from the spool too. The session's next owner delivers it.
+func TestMessageAfterTheCopyIsComparedWithTheLaterOwner(t *testing.T) {
+	prepare := func(t *testing.T) (r *rig, copied msgstore.Position, fromLaterOwner Part) {
+		r, _ = newCopiedRig(t)
+		r.open(noLimits, false)
+		r.deliverSome(1)
+		copied = r.store.Lineage().Position
+		delivered := r.deliverSome(2)[0]
+		return r, copied, Part{DedupKeys: []transfer.Key{transfer.KeyOf(delivered.ID, "", "")}}
+	}
+	finish := func(r *rig, fromLaterOwner Part) {
+		r.must(r.m.Import(context.Background(), sid, fromLaterOwner, ImportPart{Source: 3, SeveralSources: true}))
+		r.certain()
+		r.same([]string{"3"}, r.handOverPayloads())
+	}
+	t.Run("the session returns", func(t *testing.T) {
+		r, copied, fromLaterOwner := prepare(t)
+		r.m.Expect(sid)
+		_, err := r.m.Open(OpenRequest{ID: sid, Durable: true, Options: noLimits, Importing: true, Copied: copied})
+		r.must(err)
+		finish(r, fromLaterOwner)
+	})
+	t.Run("the session moves to a third node", func(t *testing.T) {
+		r, copied, fromLaterOwner := prepare(t)
+		r.must(r.m.DeleteCopied(t.Context(), sid, copied, alwaysTheirs))
+		third := newRig(t, true)
+		defer third.stop()
+		third.open(noLimits, true)
+		third.all(r, 2)
+		finish(third, fromLaterOwner)
+	})
+}
+
+func TestMessagesOfTheNextStayAreNotWithheld(t *testing.T) {
+	r, _ := newCopiedRig(t)
+	r.open(noLimits, false)
+	r.deliverSome(1)
+	copied := r.store.Lineage().Position
+	r.m.Expect(sid)
+	_, err := r.m.Open(OpenRequest{ID: sid, Durable: true, Options: noLimits, Copied: copied})
+	r.must(err)
+	r.deliverSome(1)
+	r.must(r.m.DeleteCopied(t.Context(), sid, copied, alwaysTheirs))
+	if part, err := r.m.HandOverPart(t.Context(), sid, 0, PartSize, alwaysTheirs); err != nil || len(part.Entries) != 1 || len(part.Unconfirmed) > 0 {
+		t.Errorf("the part has %d messages, and withholds %v: %v", len(part.Entries), part.Unconfirmed, err)
+	}
+}

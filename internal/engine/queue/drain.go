@@ -207,11 +207,19 @@ func (q *Queue) forgetHandedOver(b *msgstore.Batch, s Stored, env transfer.Env) 
 	q.handedOver++
 	w, wasWithheld := q.transfer.HandOver(s, env)
 	q.writeKey(b, w)
-	if e := q.inflight.byID.find(s.Entry.PacketID); e != nil && e.seq == s.Seq {
-		q.inflight.removeEntry(e)
-	} else if !wasWithheld {
+	if !q.removeInFlight(s) && !wasWithheld {
 		q.backlog.uncountStored()
 	}
+}
+
+// removeInFlight removes a message from the window, and reports whether it was there. q.mu is held.
+func (q *Queue) removeInFlight(s Stored) bool {
+	e := q.inflight.byID.find(s.Entry.PacketID)
+	if e == nil || e.seq != s.Seq {
+		return false
+	}
+	q.inflight.removeEntry(e)
+	return true
 }
 
 // DeleteMoved deletes the queue of a session that has another owner, which does not fetch it: the client has begun a

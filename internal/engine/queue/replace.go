@@ -41,7 +41,7 @@ func (m *Manager) closeFormerQueue(id message.SessionID, copied msgstore.Positio
 	if q.stored && !isReload {
 		_, failed := q.deleteInbound()
 		err = errors.Join(err, failed)
-		if failed := q.deleteCopied(context.Background(), copied, func() bool { return true }); !errors.Is(failed, ErrNotOwner) { // it has ended
+		if failed := q.prepareCopiedReturn(copied); !errors.Is(failed, ErrNotOwner) { // it has ended
 			err = errors.Join(err, failed)
 		}
 	}

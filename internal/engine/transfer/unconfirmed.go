@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // AnySource is the source of messages that were already withheld at the node that handed them over. Any former
@@ -25,6 +26,22 @@ type unconfirmedImport struct {
 }
 
 func (u *unconfirmedImport) isFrom(p Pull) bool { return u.Source == p.Source && u.Epoch == p.Epoch }
+
+// Withhold is the event that the session was fetched from the replica of this node's store, and the replica lacked these
+// messages. Their senders may have had no answer, and have then given them to a later owner too. Withhold returns the
+// messages that it withholds from now on.
+func (s *State) Withhold(messages []msgstore.Stored) (withheld []msgstore.Stored) {
+	u := &unconfirmedImport{Source: AnySource}
+	for _, m := range messages {
+		if m.Entry.QoS == 2 && m.Entry.State != msgstore.Released && !m.Message.ID.IsZero() && !s.IsWithheld(m.Seq) {
+			withheld, u.Seqs = append(withheld, m), append(u.Seqs, m.Seq)
+		}
+	}
+	if len(withheld) > 0 {
+		s.unconfirmed = append(s.unconfirmed, u)
+	}
+	return withheld
+}
 
 // IsWithheld reports whether the message with sequence number seq must not be sent yet.
 func (s *State) IsWithheld(seq uint64) bool {

@@ -174,12 +174,11 @@ func (k *checker) mayBeFromOutdatedCopy(published, arrived time.Time) bool {
 	return k.hasUsedCopy(arrived) && (k.w.plan.mayGoAlone() && k.isDisturbed(published, arrived) || k.w.timeline.has(published, arrived, wasBehind))
 }
 
-// wasInFlightAtFailover reports whether the copy of a node was used, and a message may have been on its way to that node: it was
-// published just before a fault, or a node stopped answering while the message waited. A node that is cut off from the
-// majority may still get a spool from one member, and store it without an answer.
-func (k *checker) wasInFlightAtFailover(published, first, last time.Time) bool {
+// wasInFlightAtFailover reports whether the copy of a node was used, and a message may have been on its way to that node when
+// a fault began.
+func (k *checker) wasInFlightAtFailover(published, last time.Time) bool {
 	isNear := func(s span) bool { return s.from.Sub(published).Abs() < time.Second }
-	return k.hasUsedCopy(last) && (k.w.timeline.has(published, last, isNear) || k.hasLogged("no acknowledgement within", published, first))
+	return k.hasUsedCopy(last) && k.w.timeline.has(published, last, isNear)
 }
 
 func hasOneCopyPerConnection(copies []simulation.Received) bool {
@@ -198,7 +197,7 @@ func (k *checker) excuseDuplicate(d delivery) bool {
 		k.allow(allowBothSides, k.hasChangedSides(d.to[0], first, last)) ||
 		k.allow(allowRerouted, k.wasInFlightAtRemoval(d.Began, last.At)) ||
 		k.allow(allowCopyOutdated, k.mayBeFromOutdatedCopy(d.Began, last.At)) ||
-		k.allow(allowCopyInFlight, k.wasInFlightAtFailover(d.Began, first.At, last.At)) ||
+		k.allow(allowCopyInFlight, k.wasInFlightAtFailover(d.Began, last.At)) ||
 		k.allow(allowForgotten, first.Resets != last.Resets || len(d.to) > 1 && k.hasAnnouncedReset()))
 }
 
