@@ -85,6 +85,7 @@ type link struct {
 	nextSeq      uint64    // next sequence to assign
 	sentSeq      uint64    // highest sequence that the member has, or was sent on this connection
 	writtenSeq   uint64    // highest sequence ever written
+	repeatedSeq  uint64    // highest sequence of a frame whose message the member may have from an earlier frame
 	ackedSeq     uint64    // highest cumulative acknowledgement
 	ackWaitSince time.Time // last progress of acknowledgements, or first unacknowledged write after it
 	ackRequested bool      // by a ping, because the buffer is half full
@@ -202,6 +203,9 @@ func (l *link) enqueue(e *queuedFrame) error {
 	l.bytes += e.size
 	e.seq = l.nextSeq
 	l.nextSeq++
+	if e.direct != nil && e.direct.Spooled {
+		l.repeatedSeq = e.seq
+	}
 	if e.msg.QoS > 0 && (e.direct == nil || !e.direct.Clean) && l.isSpooling() {
 		l.spoolFrame(*e)
 	} else {

@@ -8,7 +8,7 @@ import (
 )
 
 // OfferSpooled offers the spooled frames for an unreachable node to offer, which has to call done.
-// With taken a frame leaves the spool. written reports that the node may have the frame. OfferSpooled
+// With taken a frame leaves the spool. written reports that the node may have its message. OfferSpooled
 // returns at the end of the spool, when the node is reachable again, or when ctx ends; its link stays down
 // while a page of frames is offered. ctx must end only when this node stops, because an offer may then be unanswered.
 func (p *Port) OfferSpooled(ctx context.Context, node message.NodeID, offer func(f Frame, written bool, done func(taken bool))) {
@@ -61,7 +61,7 @@ func (l *link) offerPage(ctx context.Context, from uint64, offer func(Frame, boo
 		return 0, false
 	}
 	l.mu.Lock()
-	written := l.writtenSeq
+	written := max(l.writtenSeq, l.repeatedSeq)
 	l.mu.Unlock()
 	answers, offered := make(chan struct{}, len(page)), 0
 	for _, s := range page {

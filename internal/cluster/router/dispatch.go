@@ -225,7 +225,12 @@ func (d *dispatch) tryCurrent(w wake.Waker) {
 		d.router.cfg.Queues.Deliver(m.session, t, d.onLocalAnswerFunc)
 		return
 	}
-	to, f := m.owner(), d.newFrame()
+	d.sendToNode(m.owner(), w)
+}
+
+// sendToNode sends the message for the current member to another node.
+func (d *dispatch) sendToNode(to message.NodeID, w wake.Waker) {
+	f := d.newFrame()
 	var err error
 	switch d.copy, err = d.router.copies.Keep(to, &f); {
 	case errors.Is(err, copies.ErrFull):

@@ -60,21 +60,36 @@ func (d *dispatch) queryNodes(nodes []message.NodeID) {
 			d.pending.finishDestination(err)
 			return
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, peer.ErrUnknownNode) { // a removed node will never answer
 			d.unreachable = append(d.unreachable, nodes[0])
 		}
 		d.queryNodes(nodes[1:])
 	})
 }
 
-// tryUnreachable sends the message to a durable member on a node that could not be asked, if there is
-// one. That node then checks whether another of its members has the message.
+// tryUnreachable sends the message to a node that could not be asked, if a durable member is or was there. That node
+// then checks whether one of its members has the message, and forwards it otherwise.
 func (d *dispatch) tryUnreachable() {
-	members := d.group.listMembers()
-	if i := slices.IndexFunc(members, func(m *member) bool { return m.durable && slices.Contains(d.unreachable, m.owner()) }); i >= 0 {
-		d.current, d.pass = members[i], passLast
+	for _, m := range d.group.listMembers() {
+		if node, ok := d.findUnreachable(m); ok {
+			d.current, d.pass = m, passLast
+			phase := d.router.routing.enter()
+			defer d.router.routing.leave(phase)
+			d.sendToNode(node, wake.Waker{})
+			return
+		}
 	}
 	d.tryCurrent(wake.Waker{})
+}
+
+// findUnreachable returns a node that could not be asked, and that alone may know what a durable member has received.
+func (d *dispatch) findUnreachable(m *member) (message.NodeID, bool) {
+	if s, ok := d.router.cfg.Metadata.Session(m.session); ok && m.durable {
+		if i := slices.IndexFunc(d.unreachable, s.AwaitsNode); i >= 0 {
+			return d.unreachable[i], true
+		}
+	}
+	return 0, false
 }
 
 // answerGroupQuery returns the answer to another node that asks whether a member here has a message.

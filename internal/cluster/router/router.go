@@ -58,7 +58,7 @@ type Links interface {
 	// Linked lists the nodes whose link is up.
 	Linked() []message.NodeID
 	// OfferSpooled calls offer with the spooled frames for an unreachable node. written reports that the
-	// node may have the frame. It leaves the spool when done is called with true.
+	// node may have the message. A frame leaves the spool when done is called with true.
 	OfferSpooled(ctx context.Context, node message.NodeID, offer func(f peer.Frame, written bool, done func(taken bool)))
 }
 

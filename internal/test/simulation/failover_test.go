@@ -346,15 +346,19 @@ func TestCopiesGoToAnotherZone(t *testing.T) {
 	})
 }
 
+func setCopies(c *simulation.Cluster, copies string) {
+	for _, n := range c.Nodes {
+		if _, _, err := n.Parts().Settings.Set([]config.Override{{Key: "message_store.copies", Value: copies}}, false); err != nil {
+			c.T.Fatal(err)
+		}
+	}
+}
+
 func TestCopiesChangeAtRunTime(t *testing.T) {
 	bubble(t, simulation.Options{Seed: 13, Nodes: 3}, func(c *simulation.Cluster) {
 		f := newFailover(c, c.Nodes[1])
 		for _, copies := range []string{"1", "2"} {
-			for _, n := range c.Nodes {
-				if _, _, err := n.Parts().Settings.Set([]config.Override{{Key: "message_store.copies", Value: copies}}, false); err != nil {
-					c.T.Fatal(err)
-				}
-			}
+			setCopies(c, copies)
 			time.Sleep(2 * time.Second)
 			if n := len(f.home.Parts().Meta.Replicas()); (n == 0) != (copies == "1") {
 				c.T.Fatalf("%d replicas with copies = %s", n, copies)
@@ -393,4 +397,39 @@ func TestResentMessageWhileTheFormerNodeIsCutOff(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		expect(c, sub, "once")
 	})
+}
+
+// TestResentGroupMessageWhileItsNodeIsDown: only a node that is down knows that a member of the group has the message.
+func TestResentGroupMessageWhileItsNodeIsDown(t *testing.T) {
+	for name, isMoving := range map[string]bool{"the member stays": false, "the member moves": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, simulation.Options{Seed: 15, Nodes: 5, Settings: oneCopy}, func(c *simulation.Cluster) {
+				followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == c.Leader() })
+				down, next, failing := followers[0], followers[1], followers[2]
+				first, pub := connect(c, "first", 5, true, down), connect(c, "pub", 4, true, c.Leader())
+				subscribe(c, first, "$share/g/t", 2)
+				subscribe(c, connect(c, "other", 5, true, failing), "t", 2)
+				failing.FailStore(0, 100)
+				sending := pub.Publish("t", "once", 2, false)
+				<-pub.Gone()
+				failing.FailStore(0, 0)
+				expect(c, first, "once")
+				time.Sleep(storeBackoff)
+				second := connect(c, "second", 5, true, next)
+				subscribe(c, second, "$share/g/t", 2)
+				down.Kill()
+				if isMoving {
+					c.Await("the member moves", func() error { _, err := first.Connect(next); return err })
+				}
+				c.Await("the publisher returns", func() error { _, err := pub.Connect(c.Leader()); return err })
+				time.Sleep(10 * time.Second) // the node is declared down, and its spool is offered to the group
+				startNode(c, down)
+				c.AwaitSettled()
+				time.Sleep(5 * time.Second)
+				if got := slices.Concat(first.Got(), second.Got()); len(got) != 1 || !sending.Kept {
+					c.T.Errorf("the group has the message %d times; acknowledged: %v\n%s", len(got), sending.Kept, c.History.About(60))
+				}
+			})
+		})
+	}
 }
