@@ -43,8 +43,9 @@ type Owner struct {
 	comparedBy message.NodeID
 	// isMarkedAlone: aloneFile exists.
 	isMarkedAlone bool
-	// hadNoReplica: this process has answered batches while the metadata had no record.
-	hadNoReplica bool
+	// isLatest: current metadata has had no record, or has named the holder that found the store not to be outdated. Until
+	// then the store answers no batch alone without aloneFile.
+	isLatest bool
 	// idleAt and flushedAt are explained at flushPosition.
 	idleAt, flushedAt msgstore.Position
 	placement         placement
@@ -149,11 +150,17 @@ func (o *Owner) Close() {
 
 // update takes the next step towards a current replica.
 func (o *Owner) update(ctx context.Context) {
+	isCurrent := o.cfg.hasCurrentMetadata()
 	record, hasRecord := o.cfg.Metadata.Replica(o.cfg.Self)
+	if hasRecord && !o.checkStore(ctx, record) {
+		return
+	}
+	if isCurrent && (!hasRecord || o.comparedBy == record.Holder) {
+		o.isLatest = true
+		o.unmarkAlone()
+	}
 	if !hasRecord {
 		o.openWithoutReplica()
-	} else if !o.checkStore(ctx, record) {
-		return
 	}
 	closeOnce(&o.checked)
 	isWanted := o.isCopyWanted()
@@ -281,14 +288,16 @@ func (o *Owner) goAloneIfAllowed() {
 
 // goAlone opens the gate although the store has a replica.
 func (o *Owner) goAlone() {
-	if o.comparedBy != 0 || o.markAlone() {
+	if o.isLatest || o.markAlone() {
 		o.gate.open()
 	}
 }
 
-// openWithoutReplica opens the gate of a store whose replica nobody relies on.
+// openWithoutReplica opens the gate of a store for which the metadata has no record. Outdated metadata may get one later.
 func (o *Owner) openWithoutReplica() {
-	o.hadNoReplica = true
+	if !o.isLatest && len(o.cfg.Metadata.Members()) > 1 {
+		o.markAlone()
+	}
 	o.gate.open()
 }
 

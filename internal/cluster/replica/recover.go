@@ -41,7 +41,6 @@ func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
 		if !isOutdated {
 			o.comparedBy = record.Holder
 			o.isVerified.Store(true)
-			o.unmarkAlone()
 		}
 	}
 	if isOutdated {
@@ -118,7 +117,7 @@ func (o *Owner) recoverStore(ctx context.Context) {
 // mayHaveOwnMessages reports whether an outdated store may have acknowledged messages that the replica has never had. An
 // earlier state of the same store has none, unless it has been used since it was put back.
 func (o *Owner) mayHaveOwnMessages(record state.Replica) bool {
-	isUnchanged := !o.isMarkedAlone && !o.hadNoReplica && o.comparedBy == 0
+	isUnchanged := !o.isMarkedAlone && !o.isLatest
 	if isUnchanged && record.Store == uint64(o.cfg.Store.Lineage().Store) {
 		return false
 	}

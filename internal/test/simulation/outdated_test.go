@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -103,6 +104,43 @@ func TestDivergedStoreIsNotReplaced(t *testing.T) {
 		}
 		if len(got) != len(f.sent) {
 			c.T.Errorf("the subscriber has %v, want %v\n%s", got, f.sent, c.History.About(80))
+		}
+	})
+}
+
+// The old data is from a time without a second copy. The node accepts a message while it is cut off, and is killed after it
+// has learned of the copy, but before it could ask the holder.
+func TestDivergedStoreIsRememberedAfterAKill(t *testing.T) {
+	settings := maps.Clone(servingAlone)
+	maps.Copy(settings, oneCopy)
+	bubble(t, simulation.Options{Seed: 15, Nodes: 3, Settings: settings}, func(c *simulation.Cluster) {
+		home := c.Nodes[0]
+		sub := connect(c, "sub", 5, true, home)
+		subscribe(c, sub, "t", 1)
+		sub.Disconnect()
+		setCopies(c, "2") // gives the store its identity
+		publish(c, connect(c, "first", 5, false, home), "t", "in both", 1, false)
+		awaitCopies(c)
+		setCopies(c, "1")
+		time.Sleep(2 * time.Second)
+		image := backUp(c, home)
+		setCopies(c, "2")
+		holder, _ := holderOf(c, home)
+		publish(c, connect(c, "early", 5, false, home), "t", "only in the copy", 1, false)
+		time.Sleep(2 * time.Second)
+		home.Kill()
+		home.Restore(image)
+		c.Split(c.Nodes[:1], c.Nodes[1:])
+		startNode(c, home)
+		time.Sleep(10 * time.Second)
+		publish(c, connect(c, "late", 5, false, home), "t", "only in the old store", 1, false)
+		holder.Kill()
+		c.Heal()
+		time.Sleep(20 * time.Second)
+		home.Kill()
+		startNode(c, holder)
+		if err := runUntilEnd(home); err == nil || !strings.Contains(err.Error(), "has messages that the copy may lack") {
+			c.T.Fatalf("the node has not refused its store: %v\n%s", err, c.History.About(80))
 		}
 	})
 }
