@@ -20,6 +20,8 @@ type backlog struct {
 	// whose deletion or change is not on disk yet. A reader has to skip them.
 	unorderedEnd  uint64
 	layoutVersion int // changes when messages are deleted or inserted that a connection may just have read: its page is stale
+	// unsyncedImports counts the imports whose batches wait. A reader would pass their messages, so it waits too.
+	unsyncedImports int
 	// unsyncedDeletes are the messages whose deletion is not on disk yet.
 	unsyncedDeletes map[uint64]struct{}
 	searchFrom      uint64 // sequence number at which findOldest begins; 0 until a lifo queue has dropped a message
@@ -81,7 +83,6 @@ func (b *backlog) insertStored(seq uint64) {
 		b.unorderedEnd = max(b.unorderedEnd, b.position)
 		b.unloadMemory()
 	}
-	b.skipUntilSynced(seq) // otherwise a reader could pass it while its batch waits
 	b.addStored(seq)
 	b.layoutVersion++
 }

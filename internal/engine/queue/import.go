@@ -29,6 +29,8 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, p
 		return err
 	}
 	var refused error // by importPart, which has changed nothing then
+	q.countUnsyncedImports(1)
+	defer q.countUnsyncedImports(-1)
 	err := q.commitAndWait(context.WithoutCancel(ctx), func(b *msgstore.Batch) error {
 		refused = q.importPart(b, part, pull)
 		return refused
@@ -40,6 +42,12 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, p
 		m.reloadQueue(id)
 	}
 	return err
+}
+
+func (q *Queue) countUnsyncedImports(change int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.backlog.unsyncedImports += change
 }
 
 // importPart passes a part to q.transfer, and applies the result to b and to memory. If it returns an error,
