@@ -84,7 +84,11 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	case <-b.left:
 		b.log.Info("this node has left its cluster and is stopping")
 	case err = <-b.fatal:
-		b.log.Error("the broker is stopping because of a fatal error", "error", err)
+		if errors.Is(err, ErrReopen) {
+			b.log.Warn("the broker is restarting by itself", "reason", err)
+		} else {
+			b.log.Error("the broker is stopping because of a fatal error", "error", err)
+		}
 		close(b.failed)
 	}
 	b.drain()
