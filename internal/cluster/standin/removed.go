@@ -102,7 +102,7 @@ func (in *standIn) rerouteSpool(spools *spool.Reader, target message.NodeID) err
 			return in.ctx.Err()
 		}
 		spools.Delete(target, page[len(page)-1].Seq)
-		if err := flush(context.WithoutCancel(in.ctx), in.store); err != nil {
+		if err := in.store.CommitAndWait(context.Background(), in.store.NewBatch()); err != nil {
 			return err
 		}
 	}

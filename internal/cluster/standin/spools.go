@@ -2,7 +2,6 @@ package standin
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,7 +17,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/spool"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // This file adds to the queues of a stand-in the messages that the members have spooled for its node. A member whose
@@ -228,17 +226,5 @@ func (s *Service) awaitSpooled(ctx context.Context, node message.NodeID, index u
 	if !cadence.Await(waiting, silencePoll, func() bool { return s.cfg.Port.AwaitSpooling(waiting, node) }) {
 		return status.Error(codes.FailedPrecondition, "it can still reach the node")
 	}
-	return flush(ctx, s.cfg.Store)
-}
-
-// flush waits until the earlier batches of a store can be read.
-func flush(ctx context.Context, store *msgstore.Store) error {
-	done := make(chan error, 1)
-	store.Commit(store.NewBatch(), func(err error) { done <- err })
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return errors.Join(errors.New("its message store is too slow"), ctx.Err())
-	}
+	return s.cfg.Store.CommitAndWait(ctx, s.cfg.Store.NewBatch())
 }

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -142,7 +143,5 @@ func (s *Store) ForgetInbound() error {
 			b.DeleteInbound(sid, id)
 		}
 	}
-	done := make(chan error, 1)
-	s.Commit(b, func(err error) { done <- err })
-	return <-done
+	return s.CommitAndWait(context.Background(), b)
 }

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -180,6 +181,18 @@ func (s *Store) Commit(b *Batch, done func(error)) {
 	}
 	if !ok {
 		done(ErrClosed)
+	}
+}
+
+// CommitAndWait is Commit for a caller that waits for the result. With an empty batch it waits for all earlier batches.
+func (s *Store) CommitAndWait(ctx context.Context, b *Batch) error {
+	done := make(chan error, 1)
+	s.Commit(b, func(err error) { done <- err })
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("the message store is too slow: %w", ctx.Err())
 	}
 }
 
