@@ -71,6 +71,7 @@ func (r *Router) receivePublish(ctx context.Context, from string, f *peer.Publis
 	p.reply, p.from, p.mustStore = done, from, f.Spooled || !f.Addressed && f.Message.QoS > 0
 	r.deliverToSessions(hits, &recent.delivery, f.Message, arrival{
 		mayComeAgain: true, isRepeated: f.Repeated, isOwned: len(missing) == 0 && s.isOwned(f.Message, f.Waker), waker: f.Waker,
+		matchedAt: f.Applied,
 	}, p)
 	for _, to := range missing {
 		p.addDestination()

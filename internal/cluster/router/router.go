@@ -322,6 +322,13 @@ type arrival struct {
 	mayComeAgain, isRepeated bool
 	isOwned                  bool // see scratch.isOwned
 	waker                    wake.Waker
+	// matchedAt is the metadata index at which another node has matched the message, or 0.
+	matchedAt uint64
+}
+
+// isFromPreviousStay reports whether a message was matched before a durable session left this node and returned.
+func (r *Router) isFromPreviousStay(s *state.Session, matchedAt uint64) bool {
+	return s != nil && matchedAt != 0 && matchedAt < s.Since && s.HasSource(r.cfg.Self)
 }
 
 // deliverToSessions delivers m to sessions of this node. d is empty memory for the deliveries.
@@ -338,6 +345,7 @@ func (r *Router) deliverToSessions(hits []hit, d *queue.Delivery, m *message.Mes
 		s := h.sub.session()
 		setDelivery(d, m, &h.sub, h.ids)
 		d.Clean, d.Owned = s == nil, s == nil && a.isOwned && !a.isRepeated
+		d.Late = r.isFromPreviousStay(s, a.matchedAt)
 		done := p.onDeliveredFunc
 		if s != nil {
 			done = r.awaitDurable(s, m, a.isRepeated, p)

@@ -125,7 +125,11 @@ func (q *Queue) receiveMessage(d *Delivery, now int64, b *msgstore.Batch) (e *en
 		q.recordDelivery(d, nil)
 		return e, false, nil
 	}
-	e.seq = q.transfer.AssignSeq()
+	if d.Late {
+		e.seq = q.transfer.AssignLateSeq()
+	} else {
+		e.seq = q.transfer.AssignSeq()
+	}
 	q.placeEntry(e)
 	b.Enqueue(q.id, e.seq, e.msg, e.record())
 	if d.DeletePrevious != nil {

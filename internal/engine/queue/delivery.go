@@ -29,6 +29,9 @@ type Delivery struct {
 	// member. If a member here received it when it was published, that member has given it
 	// up since.
 	Redispatched bool
+	// Late marks a message that was matched before the session left this node and returned. During the import it is
+	// placed before the messages that other nodes have received in between.
+	Late bool
 	// DeletePrevious, if not nil, adds to the batch that stores the message the operations that
 	// delete it from its previous queue. A message that is not stored is deleted there after done.
 	DeletePrevious BatchFunc

@@ -22,7 +22,7 @@ const (
 //  1. messages that the sources had themselves imported, those of the latest source first,
 //  2. messages of sources that owned the session before its previous stay on this node,
 //  3. messages that were delivered during that stay (OwnBase and above),
-//  4. messages that were delivered at later sources,
+//  4. messages for that stay that arrive only now, and then those that were delivered at later sources,
 //  5. messages that are delivered on this node now.
 type sequence struct {
 	next       uint64 // the next number of group 5
@@ -60,6 +60,12 @@ func (s *State) NextSeq() uint64 { return s.sequence.next }
 
 // AssignSeq returns the sequence number for a message that is delivered on this node.
 func (s *State) AssignSeq() uint64 { return s.sequence.assignNext() }
+
+// AssignLateSeq is AssignSeq for a message that was sent to this node during the session's previous stay. It has arrived
+// before the parts of later sources, because the transfer waits for it first.
+func (s *State) AssignLateSeq() uint64 {
+	return s.sequence.assignImport(Pull{}, OwnBase, s.stage == Importing)
+}
 
 // Return is the event that the session has returned to this node, where messages are left from its previous stay. It
 // reserves numbers behind them for the messages that other nodes have received since.

@@ -177,3 +177,30 @@ func TestResetIsRepeatedUntilTheClientAnswers(t *testing.T) {
 		mustResume(c, sub, leader)
 	})
 }
+
+// A message is still on its way to a node when its session leaves that node and returns. The next message has been
+// queued on the other node in between.
+func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
+		followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == c.Leader() })
+		home, sender := followers[0], followers[1]
+		sub, pub := connect(c, "sub", 5, true, home), connect(c, "pub", 5, false, sender)
+		subscribe(c, sub, "t", 2)
+		sub.Disconnect()
+		time.Sleep(time.Second)
+		c.Net.Partition(sender.Name, home.Name) // for less time than the link needs to notice
+		pub.Publish("t", "first", 2, false)
+		time.Sleep(50 * time.Millisecond)
+		go func() { _, _ = c.Client("sub", 5, true).Connect(c.Leader()) }() // is taken over before its CONNACK
+		time.Sleep(50 * time.Millisecond)
+		pub.Publish("t", "second", 2, false)
+		time.Sleep(50 * time.Millisecond)
+		time.AfterFunc(100*time.Millisecond, c.Heal)
+		if _, err := sub.Connect(home); err != nil {
+			c.T.Fatal(err)
+		}
+		if expect(c, sub, "first", "second"); sub.Got()[0].Payload != "first" {
+			c.T.Errorf("the messages are out of order\n%s", c.History.About(20))
+		}
+	})
+}
