@@ -3,6 +3,7 @@ package writebuf
 import (
 	"errors"
 	"io"
+	"iter"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -26,7 +27,7 @@ func (d Direct) Scan(lower, upper []byte, backwards bool, fn func(key, value []b
 	if err != nil {
 		return err
 	}
-	return layer{}.merge(nil, it, backwards, fn)
+	return layer{}.merge(slices.Values([]entry{}), it, backwards, fn)
 }
 
 // Get implements Reader. It includes the writes since the last commit.
@@ -38,7 +39,7 @@ func (b *Buffer) Scan(lower, upper []byte, backwards bool, fn func(key, value []
 	if err != nil {
 		return err
 	}
-	return b.work.merge(b.work.list(lower, upper), it, backwards, fn)
+	return b.work.merge(slices.Values(slices.Collect(b.work.entries(lower, upper, backwards))), it, backwards, fn)
 }
 
 // Committed returns a Reader for any goroutine. It shows the writes up to the last commit, and never waits for a write.
@@ -61,7 +62,7 @@ func (r committedReader) Scan(lower, upper []byte, backwards bool, fn func(key, 
 	if err != nil {
 		return err
 	}
-	return l.merge(l.list(lower, upper), it, backwards, fn)
+	return l.merge(l.entries(lower, upper, backwards), it, backwards, fn)
 }
 
 // inMemory is the Closer of a buffered value.
@@ -90,42 +91,51 @@ type entry struct {
 	record
 }
 
-// list returns the records of a range in ascending order, including the deleted ones.
-func (l layer) list(lower, upper []byte) (entries []entry) {
-	l.records.Ascend(string(lower), func(key string, r record) bool {
-		if key >= string(upper) {
-			return false
+// entries yields the records of a range, including the deleted ones. The layer must not change meanwhile.
+func (l layer) entries(lower, upper []byte, backwards bool) iter.Seq[entry] {
+	return func(yield func(entry) bool) {
+		if backwards {
+			l.records.Descend(string(upper), func(key string, r record) bool {
+				return key == string(upper) || key >= string(lower) && yield(entry{key, r})
+			})
+			return
 		}
-		entries = append(entries, entry{key, r})
-		return true
-	})
-	return entries
+		l.records.Ascend(string(lower), func(key string, r record) bool { return key < string(upper) && yield(entry{key, r}) })
+	}
 }
 
 // merge calls fn with the entries, and with those records of the iterator that the layer does not hide. It closes the iterator.
-func (l layer) merge(entries []entry, it *pebble.Iterator, backwards bool, fn func(key, value []byte) (bool, error)) (err error) {
+func (l layer) merge(entries iter.Seq[entry], it *pebble.Iterator, backwards bool, fn func(key, value []byte) (bool, error)) (err error) {
+	defer func() { err = errors.Join(err, it.Close()) }()
 	first, next := it.First, it.Next
 	if backwards {
 		first, next = it.Last, it.Prev
-		slices.Reverse(entries)
 	}
-	for ok, more := first(), true; more && err == nil && (ok || len(entries) > 0 && it.Error() == nil); {
-		if len(entries) == 0 || ok && comesBefore(it.Key(), entries[0].key, backwards) {
-			if !l.isInDeletedRange(it.Key()) {
-				more, err = visit(it, fn)
+	ok := first()
+	for e := range entries {
+		for ; ok && comesBefore(it.Key(), e.key, backwards); ok = next() {
+			if more, err := l.visit(it, fn); !more || err != nil {
+				return err
 			}
-			ok = more && err == nil && next()
-			continue
 		}
-		e := entries[0]
-		if entries = entries[1:]; ok && string(it.Key()) == e.key {
-			ok = next()
+		if !ok && it.Error() != nil {
+			return nil // Close returns the error
 		}
 		if !e.isDeleted {
-			more, err = fn([]byte(e.key), e.value)
+			if more, err := fn([]byte(e.key), e.value); !more || err != nil {
+				return err
+			}
+		}
+		if ok && string(it.Key()) == e.key {
+			ok = next()
 		}
 	}
-	return errors.Join(err, it.Close())
+	for ; ok; ok = next() {
+		if more, err := l.visit(it, fn); !more || err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func comesBefore(a []byte, b string, backwards bool) bool {
@@ -135,7 +145,11 @@ func comesBefore(a []byte, b string, backwards bool) bool {
 	return string(a) < b
 }
 
-func visit(it *pebble.Iterator, fn func(key, value []byte) (bool, error)) (bool, error) {
+// visit calls fn with the present record of the iterator, unless it is in a deleted range.
+func (l layer) visit(it *pebble.Iterator, fn func(key, value []byte) (bool, error)) (bool, error) {
+	if l.isInDeletedRange(it.Key()) {
+		return true, nil
+	}
 	value, err := it.ValueAndErr()
 	if err != nil {
 		return false, err

@@ -127,7 +127,7 @@ func (b *Buffer) DeleteSized(key []byte, size int) {
 
 // DeleteRange deletes the records from lower up to, but not including, upper. The next commit is a flush.
 func (b *Buffer) DeleteRange(lower, upper []byte) {
-	for _, e := range b.work.list(lower, upper) {
+	for _, e := range slices.Collect(b.work.entries(lower, upper, false)) {
 		b.work.records.Delete(e.key)
 	}
 	b.work.deleted = append(b.work.deleted, keyRange{bytes.Clone(lower), bytes.Clone(upper)})
