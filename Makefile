@@ -108,7 +108,7 @@ soak: ## Run the long tests: large queues and packets, thousands of simulated cl
 	$(GO) test -count=1 -timeout 60m ./internal/test/bridgesim -seeds $(or $(SEEDS),1000)
 	$(GO) test -count=1 -v -timeout 30m -run ViewerCost ./internal/test/clustertest -viewer-cost
 	$(GO) test -count=1 -v -timeout 30m -run 'TestRebalance$$|DeleteManySessions' ./internal/test/clustertest -jobs-at-scale
-	$(GO) test -count=1 -v -timeout 60m -run 'BackupMemory|BackupLatency|NewCopyLatency' ./internal/test/chaos -backup-mib 5120
+	$(GO) test -count=1 -v -timeout 60m -run 'BackupMemory|CopyAndBackupLatency' ./internal/test/chaos -backup-mib 5120
 	$(GO) test -count=1 -v -timeout 30m ./scripts/packages -life
 	$(GO) -C scripts/image test -count=1 -timeout 30m -run ClusterOfContainers . -starts 50
 

@@ -119,13 +119,8 @@ func (r *ring) measureP99(ctx context.Context) time.Duration {
 	return p99
 }
 
-// checkLatency fills the queues, and compares the p99 of other clients while job runs with their p99 before.
-func (r *ring) checkLatency(ctx context.Context, job func() error) {
-	r.fillQueues(ctx, *backupMiB)
-	f := r.traffic(false)
-	f.subscriber(ctx, r.nodes[1])
-	f.begin(ctx)
-	defer f.end(ctx)
+// checkLatency compares the p99 of other clients while job runs with their p99 before.
+func (r *ring) checkLatency(ctx context.Context, what string, job func() error) {
 	time.Sleep(10 * time.Second) // compactions of the new data
 	idle, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
@@ -133,46 +128,50 @@ func (r *ring) checkLatency(ctx context.Context, job func() error) {
 	running, done := context.WithCancel(ctx)
 	go func() {
 		defer done()
-		f.report(job())
+		began := time.Now()
+		if err := job(); err != nil {
+			r.t.Errorf("%s: %v", what, err)
+		}
+		r.t.Logf("%s took %v", what, time.Since(began))
 	}()
 	if during := r.measureP99(running); during > 2*before {
-		r.t.Errorf("the p99 rose from %v to %v", before, during)
+		r.t.Errorf("during %s, the p99 rose from %v to %v", what, before, during)
 	}
 }
 
-// TestBackupLatency needs a machine that does nothing else.
-func TestBackupLatency(t *testing.T) {
-	if *backupMiB == 0 {
-		t.Skip("needs -backup-mib")
+// makeSecondCopies switches the cluster to two copies, and waits until they are current.
+func (r *ring) makeSecondCopies(ctx context.Context) error {
+	if result := r.nodes[0].Admin(ctx, "set", "message_store.copies=2", "--all"); result.Code != 0 {
+		return fmt.Errorf("set: %+v", result)
 	}
-	ctx := t.Context()
-	r := newRing(ctx, t, 1, 3, "max_offline_bytes = 0")
-	r.checkLatency(ctx, func() error {
-		if result := r.nodes[0].Admin(ctx, "backup", os.DevNull); result.Code != 0 {
-			return fmt.Errorf("backup: %+v", result)
+	ctx, cancel := context.WithTimeout(ctx, 20*patience)
+	defer cancel()
+	for {
+		time.Sleep(time.Second) // each check starts a process, which must not disturb the measurement
+		if err := clustertest.CheckCopies(ctx, clustertest.CopyCurrent, r.nodes...); err == nil || ctx.Err() != nil {
+			return err
 		}
-		return nil
-	})
+	}
 }
 
-// TestNewCopyLatency switches a cluster with full queues from one copy to two. It needs a machine that does nothing else.
-func TestNewCopyLatency(t *testing.T) {
+// TestCopyAndBackupLatency makes second copies of full queues, and then a backup. It needs a machine that does nothing else.
+func TestCopyAndBackupLatency(t *testing.T) {
 	if *backupMiB == 0 {
 		t.Skip("needs -backup-mib")
 	}
 	ctx := t.Context()
 	r := newRing(ctx, t, 1, 3, "max_offline_bytes = 0", "message_store.copies = 1")
-	r.checkLatency(ctx, func() error {
-		if result := r.nodes[0].Admin(ctx, "set", "message_store.copies=2", "--all"); result.Code != 0 {
-			return fmt.Errorf("set: %+v", result)
+	r.fillQueues(ctx, *backupMiB)
+	t.Log("the queues are full")
+	f := r.traffic(false)
+	f.subscriber(ctx, r.nodes[1])
+	f.begin(ctx)
+	defer f.end(ctx)
+	r.checkLatency(ctx, "a new copy", func() error { return r.makeSecondCopies(ctx) })
+	r.checkLatency(ctx, "a backup", func() error {
+		if result := r.nodes[0].Admin(ctx, "backup", os.DevNull); result.Code != 0 {
+			return fmt.Errorf("%+v", result)
 		}
-		ctx, cancel := context.WithTimeout(ctx, 20*patience)
-		defer cancel()
-		for {
-			time.Sleep(time.Second) // each check starts a process, which must not disturb the measurement
-			if err := clustertest.CheckCopies(ctx, clustertest.CopyCurrent, r.nodes...); err == nil || ctx.Err() != nil {
-				return err
-			}
-		}
+		return nil
 	})
 }
