@@ -312,3 +312,37 @@ func TestMessagesOfTheNextStayAreNotWithheld(t *testing.T) {
 		t.Errorf("the part has %d messages, and withholds %v: %v", len(part.Entries), part.Unconfirmed, err)
 	}
 }
+
+// The client connects while a message waits for the holder, so the queue reads the message from the disk before it is refused.
+func TestRefusedMessageIsNotSentFromTheDisk(t *testing.T) {
+	for name, opts := range map[string]Options{"in the window": noLimits, "behind the window": {MaxOnline: -1, MaxOffline: -1, MaxInflight: 1}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, replica := newCopiedRig(t)
+				q := r.open(opts, false)
+				r.deliverSome(2)
+				release, result := make(chan struct{}), make(chan error, 1)
+				replica.release.Store(&release)
+				replica.hasFailed.Store(true)
+				r.seq++
+				resent := Delivery{Message: r.message(2), QoS: 2, MayRepeat: true}
+				r.m.Deliver(sid, resent, func(err error) { result <- err })
+				synctest.Wait()
+				c := newConsumer()
+				a, err := q.Attach(c)
+				r.must(err)
+				if early := a.Pull(nil, 10); len(early) > 0 {
+					t.Fatalf("%d packets were sent before their identifiers were stored", len(early))
+				}
+				close(release)
+				if <-result == nil {
+					t.Fatal("the store has accepted the message")
+				}
+				replica.hasFailed.Store(false)
+				r.m.Deliver(sid, resent, r.must)
+				r.deliverSome(1)
+				r.same([]string{"1", "2", "3", "4"}, r.drain(a, c, 4))
+			})
+		})
+	}
+}

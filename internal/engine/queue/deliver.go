@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -274,18 +275,31 @@ func (q *Queue) countRefusals() uint32 {
 func (q *Queue) revertEnqueue(e *entry) {
 	q.m.storeErrors.Inc()
 	q.refusals++
+	if !q.backlog.isDeleted(e.seq) { // otherwise it has left the queue already
+		q.removeUnsent(e)
+	}
 	q.deleteStored(e.seq)
 	q.revokeDelivery(e)
 	q.hasUnsavedKeys = true
-	switch {
-	case e.pid != 0 && e.state < entrySent:
-		q.inflight.removeEntry(e)
-	case e.pid == 0:
-		before := q.backlog.memory.Len()
-		q.backlog.memory.Filter(func(o *entry) bool { return o != e })
-		if q.backlog.memory.Len() == before {
-			q.backlog.uncountStored()
+}
+
+// removeUnsent removes a stored message from the window or the backlog, unless it was sent. A connection may have read
+// the message from the disk into another entry, which has the same sequence number. q.mu is held.
+func (q *Queue) removeUnsent(e *entry) {
+	if e.pid == 0 {
+		e = cmp.Or(q.inflight.entriesBySeq()[e.seq], e)
+	}
+	if e.pid != 0 {
+		if e.state < entrySent {
+			q.inflight.removeEntry(e)
 		}
+		return
+	}
+	before := q.backlog.memory.Len()
+	q.backlog.memory.Filter(func(o *entry) bool { return o.seq != e.seq })
+	if q.backlog.memory.Len() == before {
+		q.backlog.uncountStored()
+		q.backlog.layoutVersion++
 	}
 }
 
