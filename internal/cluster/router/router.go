@@ -328,7 +328,7 @@ type arrival struct {
 
 // isFromPreviousStay reports whether a message was matched before a durable session left this node and returned.
 func (r *Router) isFromPreviousStay(s *state.Session, matchedAt uint64) bool {
-	return s != nil && matchedAt != 0 && matchedAt < s.Since && s.HasSource(r.cfg.Self)
+	return s != nil && matchedAt != 0 && matchedAt < s.Since && s.Owner == r.cfg.Self && s.HasSource(r.cfg.Self)
 }
 
 // deliverToSessions delivers m to sessions of this node. d is empty memory for the deliveries.
