@@ -129,21 +129,28 @@ func TestNothingReliesOnARefusedMessage(t *testing.T) {
 		resume := replica.stall(r.store)
 		replica.refuses.Store(true)
 		r.seq = 1
-		results := make(chan error, 3)
+		results, parts := make(chan error, 2), make(chan Part, 1)
 		for range 2 {
 			r.m.Deliver(sid, Delivery{Message: r.message(2), QoS: 2, MayRepeat: true}, func(err error) { results <- err })
 		}
 		go func() {
-			_, err := r.m.HandOverPart(t.Context(), sid, 0, PartSize, alwaysTheirs) // would return the key of the message
-			results <- err
+			part, err := r.m.HandOverPart(t.Context(), sid, 0, PartSize, alwaysTheirs)
+			if err != nil { // the client would then get newer messages before those of this queue
+				t.Errorf("the hand-over has failed: %v", err)
+			}
+			parts <- part
 		}()
 		synctest.Wait()
 		resume()
-		for _, what := range []string{"the message", "its repetition", "the hand-over"} {
+		for _, what := range []string{"the message", "its repetition"} {
 			if <-results == nil {
 				t.Errorf("%s has succeeded", what)
 			}
 		}
+		if part := <-parts; len(part.Entries)+len(part.DedupKeys) > 0 {
+			t.Errorf("the part has %d messages and the keys %v", len(part.Entries), part.DedupKeys)
+		}
+		synctest.Wait()
 	})
 }
 

@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/mqadmin/mqadmin/internal/engine/transfer"
@@ -56,6 +57,9 @@ func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confir
 	next := q.transfer.NextSeq()
 	q.mu.Unlock()
 	keys, handedOver, err := q.deleteConfirmed(ctx, confirmed, isTheirs)
+	for errors.Is(err, errRefusedMeanwhile) { // this ends, because new messages go to the new owner
+		keys, handedOver, err = q.deleteConfirmed(ctx, confirmed, isTheirs)
+	}
 	if err != nil {
 		return Part{}, err
 	}
