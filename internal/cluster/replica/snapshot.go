@@ -20,9 +20,9 @@ import (
 const (
 	tarBlock = 512
 	// copyBlock is the most that is read or written at a time.
-	copyBlock = 256 << 10
+	copyBlock = 64 << 10
 	// syncBytes is how much the holder writes between two syncs. Otherwise an fsync of its own store could wait for all of it.
-	syncBytes = 1 << 20
+	syncBytes = 128 << 10
 )
 
 // listFiles returns the headers of the files in dir, and the size of their archive, which Raft has to know in advance.
