@@ -23,7 +23,7 @@ import (
 
 const (
 	// defaultRate is the rate in bytes per second at which a backup reads, so that it leaves CPU and disk to the clients.
-	defaultRate = 32 << 20
+	defaultRate = 8 << 20
 	// recordCost is added to the size of each record for the rate, because a small record takes as long as that many bytes.
 	recordCost = 256
 	// progressInterval is the longest time between two responses while messages are read.
