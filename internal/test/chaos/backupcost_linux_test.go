@@ -119,12 +119,8 @@ func (r *ring) measureP99(ctx context.Context) time.Duration {
 	return p99
 }
 
-// checkLatency compares the p99 of other clients while job runs with their p99 before.
-func (r *ring) checkLatency(ctx context.Context, what string, job func() error) {
-	time.Sleep(10 * time.Second) // compactions of the new data
-	idle, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	before := r.measureP99(idle)
+// measureP99During is measureP99 for as long as job runs.
+func (r *ring) measureP99During(ctx context.Context, what string, job func() error) time.Duration {
 	running, done := context.WithCancel(ctx)
 	go func() {
 		defer done()
@@ -134,9 +130,7 @@ func (r *ring) checkLatency(ctx context.Context, what string, job func() error) 
 		}
 		r.t.Logf("%s took %v", what, time.Since(began))
 	}()
-	if during := r.measureP99(running); during > 2*before {
-		r.t.Errorf("during %s, the p99 rose from %v to %v", what, before, during)
-	}
+	return r.measureP99(running)
 }
 
 // makeSecondCopies switches the cluster to two copies, and waits until they are current.
@@ -154,24 +148,33 @@ func (r *ring) makeSecondCopies(ctx context.Context) error {
 	}
 }
 
-// TestCopyAndBackupLatency makes second copies of full queues, and then a backup. It needs a machine that does nothing else.
+// TestCopyAndBackupLatency makes second copies of full queues, and then a backup. It compares the p99 of other clients
+// with that of the cluster at rest, with two copies. It needs a machine that does nothing else.
 func TestCopyAndBackupLatency(t *testing.T) {
 	if *backupMiB == 0 {
 		t.Skip("needs -backup-mib")
 	}
+	const thirdOfDefault = "message_store.copy_rate = 16MB" // the three nodes copy at the same time, and share one disk
 	ctx := t.Context()
-	r := newRing(ctx, t, 1, 3, "max_offline_bytes = 0", "message_store.copies = 1")
+	r := newRing(ctx, t, 1, 3, "max_offline_bytes = 0", "message_store.copies = 1", thirdOfDefault)
 	r.fillQueues(ctx, *backupMiB)
 	t.Log("the queues are full")
 	f := r.traffic(false)
 	f.subscriber(ctx, r.nodes[1])
 	f.begin(ctx)
 	defer f.end(ctx)
-	r.checkLatency(ctx, "a new copy", func() error { return r.makeSecondCopies(ctx) })
-	r.checkLatency(ctx, "a backup", func() error {
+	time.Sleep(10 * time.Second) // compactions of the new data
+	copying := r.measureP99During(ctx, "the new copy", func() error { return r.makeSecondCopies(ctx) })
+	idle, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	atRest := r.measureP99(idle)
+	saving := r.measureP99During(ctx, "the backup", func() error {
 		if result := r.nodes[0].Admin(ctx, "backup", os.DevNull); result.Code != 0 {
 			return fmt.Errorf("%+v", result)
 		}
 		return nil
 	})
+	if max(copying, saving) > 2*atRest {
+		t.Errorf("the p99 is %v at rest, %v during a new copy, and %v during a backup", atRest, copying, saving)
+	}
 }
