@@ -32,6 +32,7 @@ const failoverInterval = time.Second
 
 // forwardSpooled takes the messages of sessions that have moved out of the spools for nodes that are down.
 func (c *Cluster) forwardSpooled() {
+	const restFactor = 20 // reading a large spool again and again must not keep a core busy
 	for pause := failoverInterval; cadence.Sleep(c.ctx, pause); {
 		began := time.Now()
 		for key := range c.copiedFrom.Range {
@@ -41,7 +42,7 @@ func (c *Cluster) forwardSpooled() {
 				c.cfg.Router.ForwardSpooled(c.ctx, m)
 			}
 		}
-		pause = min(max(failoverInterval, rerouteRest*time.Since(began)), expiryInterval)
+		pause = min(max(failoverInterval, restFactor*time.Since(began)), expiryInterval)
 	}
 }
 

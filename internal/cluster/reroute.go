@@ -28,9 +28,9 @@ const (
 	reroutePage = 256
 	// reroutePause is the shortest pause between two passes over a spool.
 	reroutePause = time.Second
-	// rerouteRest multiplies the duration of a pass into the pause behind it. Frames may wait for their
-	// sessions for ever, and reading them again must not keep a core busy.
-	rerouteRest = 20
+	// restPerFrame lengthens that pause for each frame that stays. Frames may wait for their sessions for ever, and
+	// reading them again must not keep a core busy. The duration of a pass would include its waits for other nodes.
+	restPerFrame = 200 * time.Microsecond
 )
 
 // rerouteLeftovers empties the spools of all nodes that are not members, in the background.
@@ -56,7 +56,6 @@ func (c *Cluster) rerouteSpool(gone message.NodeID) {
 		if _, isMember := c.cfg.Meta.Member(gone); isMember {
 			return
 		}
-		began := time.Now()
 		pass, err := c.rerouteOnce(gone)
 		switch {
 		case c.ctx.Err() != nil:
@@ -74,7 +73,7 @@ func (c *Cluster) rerouteSpool(gone message.NodeID) {
 		}
 		pause := reroutePause
 		if pass.delivered == 0 {
-			pause = max(pause, rerouteRest*time.Since(began))
+			pause = max(pause, restPerFrame*time.Duration(pass.waiting))
 		}
 		if !cadence.Sleep(c.ctx, pause) {
 			return
