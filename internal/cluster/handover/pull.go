@@ -78,7 +78,12 @@ func (r *Receiver) importPart(ctx context.Context, s *state.Session, stay state.
 	if now, ok := r.cfg.Metadata.Session(s.ID); ok {
 		pull.SendAsNew = now.HasForgotten(stay)
 	}
-	if err := r.cfg.Queues.Import(ctx, s.ID, part, *pull); err != nil {
+	err := r.cfg.Queues.Import(ctx, s.ID, part, *pull)
+	if errors.Is(err, queue.ErrPartlyImported) {
+		pull.Next, err = r.cfg.Queues.ImportProgress(s.ID, *pull)
+		return err
+	}
+	if err != nil {
 		r.cfg.Go(func() { // opening starts another transfer, which fails as well while the store refuses messages
 			if cadence.Pause(r.ctx, reimportPause) {
 				r.openIfExpected(s.ID)

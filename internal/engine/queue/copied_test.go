@@ -2,6 +2,7 @@ package queue
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -351,5 +352,27 @@ func TestRefusedMessageIsNotSentFromTheDisk(t *testing.T) {
 				r.same([]string{"1", "2", "3", "4"}, r.drain(a, c, 4))
 			})
 		})
+	}
+}
+
+// Two transfers of one session ask for the first part, and the source gets another message in between. If the second import
+// succeeded without that message, its confirmation would delete the only copy.
+func TestLongerPartIsNotSkipped(t *testing.T) {
+	source, r := newRig(t, true), newRig(t, true)
+	defer source.stop()
+	defer r.stop()
+	source.open(noLimits, false)
+	r.open(noLimits, true)
+	source.deliverSome(1)
+	stored := r.pull(source, 2, 0)
+	source.deliverSome(1)
+	part, err := source.m.HandOverPart(t.Context(), sid, 0, PartSize, alwaysTheirs)
+	r.must(err)
+	pull := ImportPart{Source: 2, Next: part.Next}
+	if err := r.m.Import(t.Context(), sid, part, pull); !errors.Is(err, ErrPartlyImported) {
+		t.Fatalf("the import has returned %v", err)
+	}
+	if next, err := r.m.ImportProgress(sid, pull); next != stored || err != nil {
+		t.Errorf("the pull would continue at %d instead of %d: %v", next, stored, err)
 	}
 }

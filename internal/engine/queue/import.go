@@ -2,6 +2,7 @@ package queue
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/mqadmin/mqadmin/internal/engine/transfer"
@@ -11,6 +12,10 @@ import (
 
 // ImportPart identifies the transfer of a queue from one source, and one part of that transfer.
 type ImportPart = transfer.Pull
+
+// ErrPartlyImported means that another transfer has stored the beginning of a part, but not all of it. The caller has to
+// continue at ImportProgress.
+var ErrPartlyImported = errors.New("another transfer has stored the beginning of the part")
 
 // Import stores a part that HandOverPart returned on another node, and waits until it is on disk. The progress
 // of the pull is in the same batch, so a part that is imported again is recognised and skipped. Until
@@ -25,8 +30,13 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, p
 	if !q.stored {
 		return fmt.Errorf("cannot import messages into session %s, because the session is not durable", id)
 	}
-	if imported, err := m.ImportProgress(id, pull); err != nil || imported > pull.From {
+	switch imported, err := m.readProgress(id, pull); {
+	case err != nil:
 		return err
+	case imported > pull.From && imported < pull.Next:
+		return ErrPartlyImported
+	case imported > pull.From:
+		return q.flush(ctx) // see ImportProgress
 	}
 	var refused error // by importPart, which has changed nothing then
 	q.countUnsyncedImports(1)
@@ -211,8 +221,17 @@ func (m *Manager) EndImport(id message.SessionID) {
 	q.redispatchOffline()
 }
 
-// ImportProgress returns the progress of a pull: Next of the last stored part, or 0.
+// ImportProgress returns the progress of a pull: Next of the last stored part, or 0. It waits until that part is on the
+// disk, because the batch of another transfer can be read before, and the caller confirms the part to its source.
 func (m *Manager) ImportProgress(id message.SessionID, pull ImportPart) (uint64, error) {
+	next, err := m.readProgress(id, pull)
+	if err != nil || next == 0 {
+		return 0, err
+	}
+	return next, m.cfg.Store.CommitAndWait(context.Background(), m.cfg.Store.NewBatch())
+}
+
+func (m *Manager) readProgress(id message.SessionID, pull ImportPart) (uint64, error) {
 	if m.cfg.Store == nil {
 		return 0, nil
 	}
@@ -226,7 +245,7 @@ func (m *Manager) ImportProgress(id message.SessionID, pull ImportPart) (uint64,
 // DeleteImportProgress deletes the progress of a pull whose source has confirmed its deletion. A record that
 // remains does no harm.
 func (m *Manager) DeleteImportProgress(id message.SessionID, pull ImportPart) {
-	if at, err := m.ImportProgress(id, pull); err != nil || at == 0 {
+	if at, err := m.readProgress(id, pull); err != nil || at == 0 {
 		return
 	}
 	b := m.cfg.Store.NewBatch()

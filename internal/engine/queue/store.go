@@ -13,6 +13,7 @@ type Store interface {
 	// Commit calls done once, when the batch is on disk, in the order of the calls. It may
 	// block while too much data waits for the disk.
 	Commit(b *msgstore.Batch, done func(error))
+	CommitAndWait(ctx context.Context, b *msgstore.Batch) error
 	// IsCongested reports whether Commit is likely to block.
 	IsCongested() bool
 	// ReadQueue and ReadQueueBelow may lack the messages of batches that Commit has not answered yet.
