@@ -82,7 +82,7 @@ func (d *dispatch) tryUnreachable() {
 	d.tryCurrent(wake.Waker{})
 }
 
-// findUnreachable returns a node that could not be asked, and that alone may know what a durable member has received.
+// findUnreachable returns the owner or a source of a durable member, if that node has not answered the group query.
 func (d *dispatch) findUnreachable(m *member) (message.NodeID, bool) {
 	if s, ok := d.router.cfg.Metadata.Session(m.session); ok && m.durable {
 		if i := slices.IndexFunc(d.unreachable, s.AwaitsNode); i >= 0 {

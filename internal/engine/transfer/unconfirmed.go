@@ -29,7 +29,7 @@ func (u *unconfirmedImport) isFrom(p Pull) bool { return u.Source == p.Source &&
 
 // Withhold is the event that the session was fetched from the replica of this node's store, and the replica lacked these
 // messages. Their senders may have had no answer, and have then given them to a later owner too. Withhold returns the
-// messages that it withholds from now on.
+// messages that this call has added to the withheld ones.
 func (s *State) Withhold(messages []msgstore.Stored) (withheld []msgstore.Stored) {
 	u := &unconfirmedImport{Source: AnySource}
 	for _, m := range messages {
