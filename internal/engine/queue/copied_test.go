@@ -376,3 +376,32 @@ func TestLongerPartIsNotSkipped(t *testing.T) {
 		t.Errorf("the pull would continue at %d instead of %d: %v", next, stored, err)
 	}
 }
+
+// A late message waits for the holder while the queue withholds what it has on disk. The store then refuses the message.
+func TestRefusedMessageIsNotWithheld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replica := newCopiedRig(t)
+		q := r.open(noLimits, false)
+		r.deliverSome(1)
+		r.must(q.beginDrain(alwaysTheirs))
+		release, result := make(chan struct{}), make(chan error, 1)
+		replica.release.Store(&release)
+		replica.hasFailed.Store(true)
+		r.seq++
+		r.m.Deliver(sid, Delivery{Message: r.message(2), QoS: 2}, func(err error) { result <- err })
+		synctest.Wait()
+		q.mu.Lock()
+		err := q.withholdUncopied(r.store.NewBatch(), alwaysTheirs)
+		withheld := q.transfer.CountWithheld()
+		q.mu.Unlock()
+		close(release)
+		if r.must(err); <-result == nil || withheld != 2 {
+			t.Fatalf("%d messages were withheld, or the store has accepted the second one", withheld)
+		}
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if withheld, all := q.transfer.CountWithheld(), q.countMessages(); withheld != 1 || all != 1 {
+			t.Errorf("the queue has %d messages and withholds %d, want 1 and 1", all, withheld)
+		}
+	})
+}

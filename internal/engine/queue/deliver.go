@@ -275,7 +275,8 @@ func (q *Queue) countRefusals() uint32 {
 func (q *Queue) revertEnqueue(e *entry) {
 	q.m.storeErrors.Inc()
 	q.refusals++
-	if !q.backlog.isDeleted(e.seq) { // otherwise it has left the queue already
+	// A message that is withheld or deleted has already left the backlog and the window.
+	if !q.transfer.RemoveWithheld(e.seq) && !q.backlog.isDeleted(e.seq) {
 		q.removeUnsent(e)
 	}
 	q.deleteStored(e.seq)

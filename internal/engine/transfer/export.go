@@ -31,7 +31,7 @@ func (s *State) RewriteKeys() (writes []KeyWrite) {
 // HandOver is the event that the new owner has stored m, so this node deletes it. wasWithheld says that
 // the message was withheld here, in which case the result of EncodeUnconfirmed has changed.
 func (s *State) HandOver(m msgstore.Stored, env Env) (w KeyWrite, wasWithheld bool) {
-	return s.moveElsewhere(m, env), s.removeWithheld(m.Seq)
+	return s.moveElsewhere(m, env), s.RemoveWithheld(m.Seq)
 }
 
 // moveElsewhere records that only another node has m in its queue from now on.

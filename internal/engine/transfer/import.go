@@ -97,7 +97,7 @@ func (s *State) dropWithheldDuplicates(p Part, env Env, r *Imported) {
 			r.Delete = append(r.Delete, m.Seq)
 			r.addKey(s.moveElsewhere(m, env))
 			delete(s.imported, k)
-			s.removeWithheld(m.Seq)
+			s.RemoveWithheld(m.Seq)
 		}
 	}
 }

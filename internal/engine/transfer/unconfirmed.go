@@ -64,8 +64,8 @@ func (s *State) CountWithheld() (n int) {
 // HasUnconfirmed reports whether a source still has to confirm a part. The store then has a record of it.
 func (s *State) HasUnconfirmed() bool { return len(s.unconfirmed) > 0 }
 
-// removeWithheld reports whether the message was withheld.
-func (s *State) removeWithheld(seq uint64) bool {
+// RemoveWithheld is the event that a message has left the store. It reports whether the message was withheld.
+func (s *State) RemoveWithheld(seq uint64) bool {
 	for _, u := range s.unconfirmed {
 		if i := slices.Index(u.Seqs, seq); i >= 0 {
 			u.Seqs = slices.Delete(u.Seqs, i, i+1)
