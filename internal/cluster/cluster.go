@@ -106,7 +106,8 @@ type Router interface {
 	// their number.
 	DiscardSpooled(node message.NodeID, index uint64) int
 	// ForwardSpooled takes the frames out of the spool for an unreachable member whose sessions no longer wait for it.
-	ForwardSpooled(ctx context.Context, m *state.Member)
+	// It returns the number of frames that it has read.
+	ForwardSpooled(ctx context.Context, m *state.Member) (frames int)
 	// Reroute delivers a frame that was spooled for a former member to the present owners of its sessions. done gets
 	// the part that has to stay in the spool, nil for none. isForeign: the node never was a member of this cluster.
 	Reroute(gone message.NodeID, f peer.Frame, isForeign bool, done func(rest peer.Frame))

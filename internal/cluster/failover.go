@@ -32,17 +32,16 @@ const failoverInterval = time.Second
 
 // forwardSpooled takes the messages of sessions that have moved out of the spools for nodes that are down.
 func (c *Cluster) forwardSpooled() {
-	const restFactor = 20 // reading a large spool again and again must not keep a core busy
 	for pause := failoverInterval; cadence.Sleep(c.ctx, pause); {
-		began := time.Now()
+		frames := 0
 		for key := range c.copiedFrom.Range {
 			c.copiedFrom.Delete(key)
 			node, _ := key.(message.NodeID)
 			if m, ok := c.cfg.Meta.Member(node); ok {
-				c.cfg.Router.ForwardSpooled(c.ctx, m)
+				frames += c.cfg.Router.ForwardSpooled(c.ctx, m)
 			}
 		}
-		pause = min(max(failoverInterval, restFactor*time.Since(began)), expiryInterval)
+		pause = min(max(failoverInterval, restPerFrame*time.Duration(frames)), expiryInterval)
 	}
 }
 

@@ -350,8 +350,8 @@ func (s *fakeRouter) RemoveClean(message.SessionID) {}
 func (s *fakeRouter) AwaitRetained(context.Context) {}
 func (s *fakeRouter) AnnounceAgain()                {}
 
-func (s *fakeRouter) DiscardSpooled(message.NodeID, uint64) int   { return 0 }
-func (*fakeRouter) ForwardSpooled(context.Context, *state.Member) {}
+func (s *fakeRouter) DiscardSpooled(message.NodeID, uint64) int       { return 0 }
+func (*fakeRouter) ForwardSpooled(context.Context, *state.Member) int { return 0 }
 
 func (s *fakeRouter) Reroute(_ message.NodeID, _ peer.Frame, _ bool, done func(peer.Frame)) {
 	done(nil)

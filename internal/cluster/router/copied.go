@@ -17,10 +17,11 @@ import (
 const forwardTimeout = 5 * time.Second
 
 // ForwardSpooled removes from the spool for an unreachable node the frames whose sessions have all been fetched from its
-// replica. It sends those that the stand-in did not have to the present owners.
-func (r *Router) ForwardSpooled(ctx context.Context, m *state.Member) {
+// replica. It sends those that the stand-in did not have to the present owners, and returns the number of frames that it has read.
+func (r *Router) ForwardSpooled(ctx context.Context, m *state.Member) (frames int) {
 	node := m.ID
 	r.cfg.Links.OfferSpooled(r.ctx, node, func(frame peer.Frame, _ bool, done func(taken bool)) {
+		frames++
 		if f, ok := frame.(*peer.Publish); ok && f.Narrowed && len(f.Recipients) == 0 {
 			done(!m.Up) // the clean sessions of a node end when it is declared down
 			return
@@ -37,6 +38,7 @@ func (r *Router) ForwardSpooled(ctx context.Context, m *state.Member) {
 			cancel()
 		})
 	})
+	return frames
 }
 
 // areAllCopied reports whether a frame has recipients that were fetched from the replica of node, and none that waits for the node.
