@@ -161,7 +161,5 @@ func (l *loader) finish(ctx context.Context) error {
 			q.SetOfflineSince(q.offlineSince)
 		}
 	}
-	written := make(chan error, 1) // batches are written in order, so this one follows the records and subscriptions
-	l.s.cfg.Store.Commit(l.s.cfg.Store.NewBatch(), func(err error) { written <- err })
-	return <-written
+	return l.s.cfg.Store.CommitAndWait(ctx, l.s.cfg.Store.NewBatch()) // waits for the records and subscriptions
 }
