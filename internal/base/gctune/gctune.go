@@ -29,7 +29,7 @@ func Start() (run func(ctx context.Context, messages func() uint64)) {
 const headroom = 64 << 20
 
 // plenty is the garbage that a broker of any size may have before the collector runs, beside a
-// third of its heap. A heap is large because of sessions and subscriptions. They stay, so their
+// third of the heap that it scans. A heap is large because of sessions and subscriptions. They stay, so their
 // memory is not needed twice.
 const plenty = 96 << 20
 
@@ -59,8 +59,8 @@ const (
 )
 
 // heap is a reading of the runtime's counters. free is memory that was collected and not returned:
-// the runtime keeps it for future garbage.
-type heap struct{ allocated, objects, live, free uint64 }
+// the runtime keeps it for future garbage. scanned is the part of the heap that has pointers.
+type heap struct{ allocated, objects, live, free, scanned uint64 }
 
 // readHeap reads the counters without stopping the world.
 func readHeap() heap {
@@ -69,9 +69,13 @@ func readHeap() heap {
 		{Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/gc/heap/live:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/gc/scan/heap:bytes"},
 	}
 	metrics.Read(s)
-	return heap{allocated: s[0].Value.Uint64(), objects: s[1].Value.Uint64(), live: s[2].Value.Uint64(), free: s[3].Value.Uint64()}
+	return heap{
+		allocated: s[0].Value.Uint64(), objects: s[1].Value.Uint64(), live: s[2].Value.Uint64(), free: s[3].Value.Uint64(),
+		scanned: s[4].Value.Uint64(),
+	}
 }
 
 // isQuiet reports whether almost nothing was allocated since the previous reading.
@@ -81,10 +85,10 @@ func (h heap) isQuiet(before heap) bool { return h.allocated-before.allocated < 
 // the system.
 func (h heap) isWorthTrimming() bool { return h.objects+h.free > h.live+max(trimBytes, h.live/8) }
 
-// percent is the GOGC that leaves headroom: Go's default or more for a heap of up
-// to 144 MiB, less for a larger one.
+// percent is the GOGC that leaves headroom. The allowance grows with the part of the heap that has pointers, because
+// that is what a collection spends its time on. Payloads and the buffers of the stores cost it nearly nothing.
 func (h heap) percent() int {
-	garbage := max(headroom, min(h.live, plenty+h.live/3))
+	garbage := max(headroom, min(h.scanned, plenty+h.scanned/3), h.live/8)
 	return int(garbage * 100 / max(h.live, headroom/10))
 }
 

@@ -98,7 +98,7 @@ func TestCollectorKeepsHeadroom(t *testing.T) {
 	for live, want := range map[uint64]int{
 		1 * mib: 1000, 8 * mib: 800, 32 * mib: 200, 64 * mib: 100, 144 * mib: 100, 300 * mib: 65, 900 * mib: 44,
 	} {
-		f := &fakeCollector{heap: heap{objects: live, live: live}, rate: mib}
+		f := &fakeCollector{heap: heap{objects: live, live: live, scanned: live}, rate: mib}
 		follower := heapFollower{collector: f, percent: startPercent}
 		for range 10 {
 			follower.setPercent()
@@ -122,5 +122,13 @@ func TestReadHeap(t *testing.T) {
 	g.free()
 	if after := g.read(); after.live == 0 || after.allocated < before.allocated {
 		t.Errorf("readings %+v and %+v", before, after)
+	}
+}
+
+func TestPayloadsAddLittleHeadroom(t *testing.T) {
+	for live, want := range map[uint64]int{32 * mib: 200, 256 * mib: 25, 2048 * mib: 12} {
+		if got := (heap{live: live, scanned: 16 * mib}).percent(); got != want {
+			t.Errorf("%d MiB live: GOGC is %d, want %d", live/mib, got, want)
+		}
 	}
 }
