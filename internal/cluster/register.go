@@ -9,6 +9,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/base/stack"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -132,6 +133,7 @@ func (c *Cluster) OnConnectionEnded(_ context.Context, e session.ConnectionEnd) 
 	}
 	c.unrecordedEnds.Add(1)
 	c.wg.Go(func() {
+		stack.Grow()
 		defer c.unrecordedEnds.Add(-1)
 		_, err := c.cfg.Meta.EndRegistration(c.ctx, meta.EndRegistrationRequest{ID: e.ID, Epoch: e.Epoch, Durable: kept, Expiry: e.Expiry, At: e.At})
 		onRecorded(errors.Is(err, state.ErrStaleEpoch))

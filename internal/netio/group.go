@@ -1,6 +1,9 @@
 package netio
 
-import "sync"
+import (
+	"github.com/mqadmin/mqadmin/internal/base/stack"
+	"sync"
+)
 
 // MaxIdleGoroutines limits the goroutines of a Group that wait for work. Further ones are started on
 // demand and end after their task.
@@ -36,6 +39,7 @@ func (g *Group) Go(t Task) {
 }
 
 func (g *Group) run(t Task) {
+	stack.Grow()
 	next := make(chan Task, 1)
 	for t != nil {
 		t.Run()
