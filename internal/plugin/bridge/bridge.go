@@ -292,11 +292,11 @@ func (b *bridge) setMissing(list []MissingSubscription) {
 
 // reportFailure records why a connection could not be made, or has ended. It is logged when it changes.
 func (b *bridge) reportFailure(err error) {
-	b.setError(err.Error())
 	if b.lastLogged != err.Error() {
 		b.lastLogged = err.Error()
 		b.log.Warn("a bridge is not connected; retrying", "remote", b.cfg.Address, "error", err)
 	}
+	b.setError(err.Error()) // last, so that whoever sees the error also finds it in the log
 }
 
 func (b *bridge) info() Status {
