@@ -47,27 +47,27 @@ func (rs retainService) DeleteRetained(ctx context.Context, req *pb.DeleteRetain
 	if topic.HasWildcard(filter) {
 		first = ""
 	}
-	n, err := rs.applyToMatching(ctx, req.GetMountpoint(), first, func(m *message.Message) (bool, bool) {
-		done := m.Mountpoint != req.GetMountpoint() || first != "" && m.Topic != filter
-		return topic.Match(filter, m.Topic), done
-	}, func(m *message.Message) (bool, error) {
+	n, err := rs.applyToMatching(ctx, req.GetMountpoint(), first, func(m *message.Packed) (bool, bool) {
+		done := m.Mountpoint() != req.GetMountpoint() || first != "" && m.Topic() != filter
+		return topic.Match(filter, m.Topic()), done
+	}, func(m *message.Packed) (bool, error) {
 		if req.GetValidateOnly() {
 			return true, nil
 		}
-		return true, rs.s.cfg.Retained.Delete(ctx, m.Mountpoint, m.Topic)
+		return true, rs.s.cfg.Retained.Delete(ctx, m.Mountpoint(), m.Topic())
 	})
 	return &pb.DeleteRetainedResponse{Deleted: n}, err
 }
 
 func (rs retainService) DeleteExpiredRetained(ctx context.Context, req *pb.DeleteExpiredRetainedRequest) (*pb.DeleteExpiredRetainedResponse, error) {
 	now := time.Now()
-	n, err := rs.applyToMatching(ctx, "", "", func(m *message.Message) (bool, bool) {
+	n, err := rs.applyToMatching(ctx, "", "", func(m *message.Packed) (bool, bool) {
 		return m.Expired(now.UnixMilli()), false
-	}, func(m *message.Message) (bool, error) {
+	}, func(m *message.Packed) (bool, error) {
 		if req.GetDryRun() {
 			return true, nil
 		}
-		return rs.s.cfg.Retained.DeleteExpired(ctx, m.Mountpoint, m.Topic, now)
+		return rs.s.cfg.Retained.DeleteExpired(ctx, m.Mountpoint(), m.Topic(), now)
 	})
 	return &pb.DeleteExpiredRetainedResponse{Expired: n}, err
 }
@@ -80,11 +80,11 @@ const retainWorkers = 256
 // until chosen says that there are no more or do has failed. It counts those
 // for which do has answered true.
 func (rs retainService) applyToMatching(ctx context.Context, mountpoint, first string,
-	chosen func(*message.Message) (is, done bool), do func(*message.Message) (bool, error),
+	chosen func(*message.Packed) (is, done bool), do func(*message.Packed) (bool, error),
 ) (uint64, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	next := make(chan *message.Message)
+	next := make(chan *message.Packed)
 	var wg sync.WaitGroup
 	var count atomic.Uint64
 	for range retainWorkers {
@@ -100,7 +100,7 @@ func (rs retainService) applyToMatching(ctx context.Context, mountpoint, first s
 			}
 		})
 	}
-	err := rs.s.cfg.Retained.Each(ctx, mountpoint, first, func(m *message.Message) bool {
+	err := rs.s.cfg.Retained.Each(ctx, mountpoint, first, func(m *message.Packed) bool {
 		is, done := chosen(m)
 		if done || !is {
 			return !done

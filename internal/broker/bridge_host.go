@@ -97,9 +97,9 @@ func (h bridgeHost) HasClient(clientID string) bool {
 func (h bridgeHost) Cluster() string { return h.b.clusterName() }
 
 // Retained implements bridge.Broker.
-func (h bridgeHost) Retained(ctx context.Context, mountpoint, filter string) (list []*message.Message) {
+func (h bridgeHost) Retained(ctx context.Context, mountpoint, filter string) (list []*message.Packed) {
 	h.b.router.AwaitRetained(ctx)
-	h.b.router.Retained(mountpoint, filter, func(m *message.Message) { list = append(list, m) })
+	h.b.router.Retained(mountpoint, filter, func(m *message.Packed) { list = append(list, m) })
 	return list
 }
 

@@ -58,10 +58,10 @@ func (c *Cluster) removeExpired() {
 		var g errgroup.Group
 		g.SetLimit(maxRemovals)
 		v, now := c.cfg.Meta.View(), time.Now()
-		v.AllRetained(func(m *message.Message) bool {
+		v.AllRetained(func(m *message.Packed) bool {
 			if m.Expired(now.UnixMilli()) {
 				g.Go(func() error {
-					_, err := c.cfg.Meta.DeleteExpiredRetained(c.ctx, m.Mountpoint, m.Topic, now)
+					_, err := c.cfg.Meta.DeleteExpiredRetained(c.ctx, m.Mountpoint(), m.Topic(), now)
 					return err
 				})
 			}

@@ -63,7 +63,7 @@ type Queues interface {
 type Retained interface {
 	// Each calls fn with the retained messages, including expired ones, until fn returns false. They are
 	// ordered by mountpoint and topic, starting at the given ones.
-	Each(ctx context.Context, mountpoint, topic string, fn func(*message.Message) bool) error
+	Each(ctx context.Context, mountpoint, topic string, fn func(*message.Packed) bool) error
 }
 
 // Routes gives access to the routes of the cluster. It is implemented by search.Finder.

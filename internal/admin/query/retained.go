@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -19,23 +20,36 @@ var retainSchema = &schema{
 	keys:     []string{"mountpoint", "topic"},
 }
 
+// retainedMessage is a retained message whose payload is read only for a query that needs it.
+type retainedMessage struct {
+	*message.Message
+	payloadSize int
+}
+
+func unpackRetained(p *message.Packed, fields []string) (m retainedMessage, err error) {
+	if m.Message, m.payloadSize = p.Header(); slices.Contains(fields, "payload") {
+		m.Message, err = p.Unpack()
+	}
+	return m, err
+}
+
 // retainFields fills RetainedRow by field name; a test proves it complete.
-var retainFields = map[string]func(*pb.RetainedRow, *message.Message){
-	"payload": func(r *pb.RetainedRow, m *message.Message) {
+var retainFields = map[string]func(*pb.RetainedRow, retainedMessage){
+	"payload": func(r *pb.RetainedRow, m retainedMessage) {
 		if r.Payload = m.Payload; r.Payload == nil {
 			r.Payload = []byte{} // present and empty
 		}
 	},
-	"topic":        func(r *pb.RetainedRow, m *message.Message) { r.Topic = text(m.Topic) },
-	"mountpoint":   func(r *pb.RetainedRow, m *message.Message) { r.Mountpoint = text(m.Mountpoint) },
-	"qos":          func(r *pb.RetainedRow, m *message.Message) { r.Qos = new(uint32(m.QoS)) },
-	"payload_size": func(r *pb.RetainedRow, m *message.Message) { r.PayloadSize = new(int64(len(m.Payload))) },
-	"publisher": func(r *pb.RetainedRow, m *message.Message) {
+	"topic":        func(r *pb.RetainedRow, m retainedMessage) { r.Topic = text(m.Topic) },
+	"mountpoint":   func(r *pb.RetainedRow, m retainedMessage) { r.Mountpoint = text(m.Mountpoint) },
+	"qos":          func(r *pb.RetainedRow, m retainedMessage) { r.Qos = new(uint32(m.QoS)) },
+	"payload_size": func(r *pb.RetainedRow, m retainedMessage) { r.PayloadSize = new(int64(m.payloadSize)) },
+	"publisher": func(r *pb.RetainedRow, m retainedMessage) {
 		if m.Publisher != "" {
 			r.Publisher = text(m.Publisher)
 		}
 	},
-	"expires_at": func(r *pb.RetainedRow, m *message.Message) {
+	"expires_at": func(r *pb.RetainedRow, m retainedMessage) {
 		if m.Expires != 0 {
 			r.ExpiresAt = &m.Expires
 		}
@@ -76,16 +90,20 @@ func (e *Engine) walkRetained(ctx context.Context, q *query, req *pb.ShowRetaine
 	accept := q.textFilter("topic")
 	now := time.Now().UnixMilli()
 	var failed error
-	err := e.Retained.Each(ctx, mountpoint, name, func(m *message.Message) bool {
+	err := e.Retained.Each(ctx, mountpoint, name, func(p *message.Packed) bool {
 		switch {
-		case only != nil && m.Mountpoint != *only:
+		case only != nil && p.Mountpoint() != *only:
 			return false
-		case accept != nil && !accept(m.Topic), req.GetTopicFilter() != "" && !topic.Match(req.GetTopicFilter(), m.Topic):
+		case accept != nil && !accept(p.Topic()), req.GetTopicFilter() != "" && !topic.Match(req.GetTopicFilter(), p.Topic()):
 			return true
 		}
-		expired := m.Expired(now)
+		expired := p.Expired(now)
 		if len(q.base) == 0 && !expired && sel.count(1) { // no row is needed to count it
 			return ctx.Err() == nil && !sel.isDone()
+		}
+		var m retainedMessage
+		if m, failed = unpackRetained(p, q.filled); failed != nil {
+			return false
 		}
 		row := &pb.RetainedRow{}
 		for _, f := range q.filled {

@@ -64,7 +64,7 @@ func TestEveryFieldOfAQueuedMessageCanBeFilled(t *testing.T) {
 }
 
 func TestEveryFieldOfARetainedMessageCanBeFilled(t *testing.T) {
-	m := &message.Message{Expires: 1, Publisher: "p"}
+	m := retainedMessage{Message: &message.Message{Expires: 1, Publisher: "p"}}
 	fds := (*pb.RetainedRow)(nil).ProtoReflect().Descriptor().Fields()
 	for i := range fds.Len() {
 		row := &pb.RetainedRow{}

@@ -18,8 +18,8 @@ type Retained struct {
 }
 
 // Each implements admin.Retained.
-func (r Retained) Each(ctx context.Context, mountpoint, topic string, fn func(*message.Message) bool) error {
-	r.Meta.View().RetainedFrom(mountpoint, topic, func(m *message.Message) bool { return ctx.Err() == nil && fn(m) })
+func (r Retained) Each(ctx context.Context, mountpoint, topic string, fn func(*message.Packed) bool) error {
+	r.Meta.View().RetainedFrom(mountpoint, topic, func(m *message.Packed) bool { return ctx.Err() == nil && fn(m) })
 	return ctx.Err()
 }
 

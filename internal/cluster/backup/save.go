@@ -147,8 +147,12 @@ func (w *saver) saveProvision(ctx context.Context) error {
 }
 
 func (w *saver) saveRetained(ctx context.Context) (err error) {
-	w.cut.view.AllRetained(func(m *message.Message) bool {
-		if !m.Expired(w.cut.at.UnixMilli()) {
+	w.cut.view.AllRetained(func(packed *message.Packed) bool {
+		if packed.Expired(w.cut.at.UnixMilli()) {
+			return true
+		}
+		var m *message.Message
+		if m, err = packed.Unpack(); err == nil {
 			err = cmp.Or(w.file.AddRetained(m), w.throttle(ctx, len(m.Payload)))
 		}
 		return err == nil

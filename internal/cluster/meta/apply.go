@@ -72,7 +72,7 @@ func (s *Store) applyCommands(n *node, l *raft.Log, commands []*metapb.Command) 
 			continue
 		}
 		if o := s.proposer.onApplied(c, r); o != nil {
-			done = append(slices.Grow(done, len(commands)-i), appliedOp{o, r}) // results are large, so allocate only once
+			done = append(slices.Grow(done, len(commands)-i), appliedOp{o, r})
 		}
 	}
 	if o, ok := n.state.Origin(s.self()); ok && !s.mode.isJoining() {
@@ -91,7 +91,7 @@ func (s *Store) applyCommands(n *node, l *raft.Log, commands []*metapb.Command) 
 func isAwaited(c *metapb.Command, r state.Result) bool {
 	switch c.GetOp().(type) {
 	case *metapb.Command_Register:
-		return r.Registration.Connected && r.Registration.Previous != message.NodeID(c.GetOrigin())
+		return r.Registration != nil && r.Registration.Connected && r.Registration.Previous != message.NodeID(c.GetOrigin())
 	case *metapb.Command_Release:
 		return false
 	}
@@ -201,7 +201,7 @@ func (s *Store) answerOp(o *op, r state.Result) {
 // connection. Other operations stay in effect.
 func (s *Store) endAbandoned(o *op, r state.Result) {
 	reg := o.cmd.GetRegister()
-	if reg == nil || r.Err != nil {
+	if reg == nil || r.Registration == nil {
 		return
 	}
 	if w := reg.GetWill(); w != nil && s.KeepsWills() { // a client without CONNACK has no will

@@ -411,7 +411,7 @@ func TestSnapshotsReachFollowersAndRestarts(t *testing.T) {
 
 // TestSnapshotTurns: all members log the same entries, and only one at a time begins its snapshot.
 func TestSnapshotTurns(t *testing.T) {
-	st := state.New()
+	st := state.New(nil)
 	st.SetLocal() // accepts commands without an origin
 	stores := map[message.NodeID]*Store{}
 	for id := message.NodeID(7); id < 10; id++ {

@@ -57,7 +57,7 @@ func (n *node) Snapshot() (raft.FSMSnapshot, error) {
 // Restore implements raft.FSM. It reads the snapshot into a new state and then replaces the old
 // one.
 func (n *node) Restore(r io.ReadCloser) error {
-	st, err := readSnapshot(r)
+	st, err := readSnapshot(r, n.store.payloads)
 	if err = errors.Join(err, r.Close()); err == nil {
 		err = n.store.checkLevel(st)
 	}

@@ -77,10 +77,14 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 		return gctx.Err() == nil
 	})
 	partedAt := now.FindParting(v).GetStamp() // 0 for another cluster
-	v.RetainedSince(partedAt, func(m *message.Message) bool {
+	v.RetainedSince(partedAt, func(packed *message.Packed) bool {
 		out.Retained++
 		g.Go(func() error {
-			_, err := s.propose(gctx, &metapb.ImportRetained{Message: m.AppendBinary(nil)}, Options{})
+			m, err := packed.Unpack()
+			if err != nil {
+				return err
+			}
+			_, err = s.propose(gctx, &metapb.ImportRetained{Message: m.AppendBinary(nil)}, Options{})
 			if errors.Is(err, ErrTooLarge) { // a former version accepted it
 				s.log.Error("could not merge a retained message into the cluster's metadata", "topic", m.Topic, "error", err)
 				return nil
@@ -121,6 +125,9 @@ func (s *Store) importSession(ctx context.Context, e *state.Session, subs []mess
 	}
 	before := s.Subscriptions(e.ID)
 	r, err := s.propose(ctx, imp, Options{})
+	if r.Registration == nil {
+		return message.Epoch{}, err
+	}
 	epoch := r.Registration.Epoch
 	if n == len(subs) || err != nil && !errors.Is(err, state.ErrSuperseded) || epoch.IsZero() {
 		return epoch, err

@@ -25,6 +25,7 @@ const (
 	preJoinDir   = "raft.former"
 	joinFile     = "join.state"
 	journalFile  = "overlay.journal"
+	payloadFile  = "retained.tmp"
 	logDir       = "entries"
 	formerLogDir = "log" // of releases up to 0.1.0
 	snapshotKeep = 2
@@ -65,7 +66,7 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &node{store: s, id: raft.ServerID(s.cfg.NodeID.String()), state: state.New(), timeout: s.cfg.LeaderTimeout, log: l}
+	n := &node{store: s, id: raft.ServerID(s.cfg.NodeID.String()), state: state.New(s.payloads), timeout: s.cfg.LeaderTimeout, log: l}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close())

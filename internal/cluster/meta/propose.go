@@ -139,8 +139,11 @@ func (s *Store) Register(ctx context.Context, r RegisterRequest, o Options) (sta
 			Mountpoint: r.ID.Mountpoint, Client: r.ID.ClientID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry,
 			User: state.UserToPB(r.User), Will: r.Will, IfEpoch: state.EpochToPB(r.IfEpoch),
 		}, o)
+		if err == nil {
+			return *res.Registration, nil
+		}
 		if !errors.Is(err, state.ErrSameEntry) { // the next entry gives another epoch
-			return res.Registration, err
+			return state.Registration{}, err
 		}
 	}
 }
@@ -273,7 +276,7 @@ func (s *Store) LeaveShared(ctx context.Context, id message.SessionID, filter st
 
 // SetRetained makes m the retained message of its topic.
 func (s *Store) SetRetained(ctx context.Context, m *message.Message, o Options) (index uint64, err error) {
-	return s.proposeChange(ctx, &metapb.SetRetained{Message: m.AppendBinary(nil)}, o)
+	return s.proposeChange(ctx, &metapb.SetRetained{Message: m.AppendBinary(make([]byte, 0, m.Size()))}, o)
 }
 
 // DeleteRetained removes the retained message of a topic.

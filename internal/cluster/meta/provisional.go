@@ -83,7 +83,8 @@ func replayLog(l raft.LogStore, st *state.State) (term uint64, err error) {
 }
 
 // readDirectory reads the state from a data directory that no Raft instance uses.
-func readDirectory(disk Disk, dir string, log *slog.Logger) (_ *state.State, err error) {
+func (s *Store) readDirectory(dir string, log *slog.Logger) (_ *state.State, err error) {
+	disk := s.cfg.Disk
 	l, err := openLog(dir, raftlog.Config{FS: disk.FS(), Logger: log})
 	if err != nil {
 		return nil, err
@@ -93,7 +94,7 @@ func readDirectory(disk Disk, dir string, log *slog.Logger) (_ *state.State, err
 	if err != nil {
 		return nil, err
 	}
-	st := state.New()
+	st := state.New(s.payloads)
 	list, err := snaps.List()
 	if err != nil {
 		return nil, fmt.Errorf("listing metadata snapshots: %w", err)
@@ -103,7 +104,7 @@ func readDirectory(disk Disk, dir string, log *slog.Logger) (_ *state.State, err
 		if err != nil {
 			return nil, fmt.Errorf("opening metadata snapshot: %w", err)
 		}
-		st, err = readSnapshot(r)
+		st, err = readSnapshot(r, s.payloads)
 		if err = errors.Join(err, r.Close()); err != nil {
 			return nil, err
 		}

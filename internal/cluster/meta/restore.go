@@ -7,12 +7,13 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // readSnapshot reads a snapshot into a new state. One goroutine decodes the records a few batches
 // ahead of the other, because a restarting node serves no client in that time.
-func readSnapshot(r io.Reader) (*state.State, error) {
-	in, err := state.OpenSnapshot(r)
+func readSnapshot(r io.Reader, payloads message.PayloadStore) (*state.State, error) {
+	in, err := state.OpenSnapshot(r, payloads)
 	if err != nil {
 		return nil, fmt.Errorf("reading snapshot: %w", err)
 	}

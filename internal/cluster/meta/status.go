@@ -23,7 +23,7 @@ func (s *Store) committed() *state.View {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.node == nil {
-		return &state.New().View
+		return &state.New(nil).View
 	}
 	return &s.node.state.Copy().View
 }

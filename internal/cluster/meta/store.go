@@ -17,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/payloadfile"
 )
 
 // openWait is how long Open waits for the next entry of the log to be applied, on a node that is
@@ -61,11 +62,12 @@ type Store struct {
 	preJoinState *state.State
 
 	// The parts below have locks of their own, or are atomic.
-	indexes indexes
-	lease   ownLease
-	leading atomic.Pointer[leadership] // nil while another member leads
-	links   linkTable
-	givenUp atomic.Bool // see GiveUp
+	payloads *payloadfile.File // the large retained payloads of all states
+	indexes  indexes
+	lease    ownLease
+	leading  atomic.Pointer[leadership] // nil while another member leads
+	links    linkTable
+	givenUp  atomic.Bool // see GiveUp
 	// formerContactAt is the last contact with the leader of a former term, on the clock of monotonic; 0
 	// if unknown.
 	formerContactAt atomic.Int64
@@ -124,6 +126,7 @@ func newStore(cfg Config) *Store {
 		cfg: cfg, log: cfg.Logger, started: time.Now(), links: linkTable{members: map[message.NodeID]linkState{}},
 		modeSince: time.Now(), loop: runLoop{calls: make(chan func())},
 	}
+	s.payloads = payloadfile.New(cfg.Disk.FS(), s.path(payloadFile), s.log)
 	s.clock.now = s.cfg.WallClock
 	s.proposer = newProposer(&s.cfg, &s.clock)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -148,7 +151,7 @@ func (s *Store) open() error {
 		return err
 	}
 	s.journal = j
-	s.localState = state.New() // until serveProvisional has read the disk, or this node leads
+	s.localState = state.New(s.payloads) // until serveProvisional has read the disk, or this node leads
 	n, err := s.startNode(filepath.Join(s.cfg.Dir, raftDir), true)
 	if err != nil {
 		return err
@@ -216,6 +219,9 @@ func (s *Store) closeDisk() error {
 	}
 	if s.journal != nil {
 		errs = append(errs, s.journal.close())
+	}
+	if err := s.payloads.Close(); err != nil {
+		s.log.Warn("could not delete the temporary file with large retained messages", "error", err)
 	}
 	return errors.Join(errs...)
 }

@@ -49,7 +49,7 @@ func (noView) Session(message.SessionID) (*state.Session, bool)       { return n
 func (noView) Subscriptions(message.SessionID) []message.Subscription { return nil }
 func (noView) Routes(func(state.Route) bool)                          {}
 func (noView) SharedMembers(func(*state.SharedMember) bool)           {}
-func (noView) AllRetained(func(*message.Message) bool)                {}
+func (noView) AllRetained(func(*message.Packed) bool)                 {}
 
 // A client may subscribe to 65,535 filters in one packet. That must neither start as many
 // goroutines or commands, nor one command that is too large.

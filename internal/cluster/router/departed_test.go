@@ -107,7 +107,7 @@ func (v viewOf) Subscriptions(id message.SessionID) []message.Subscription {
 }
 func (viewOf) Routes(func(state.Route) bool)                {}
 func (viewOf) SharedMembers(func(*state.SharedMember) bool) {}
-func (viewOf) AllRetained(func(*message.Message) bool)      {}
+func (viewOf) AllRetained(func(*message.Packed) bool)       {}
 
 // TestMessageFollowsItsSession: a message whose session moved after the match goes to the new
 // owner, and is acknowledged only when the new owner has it.

@@ -21,7 +21,14 @@ func (r *Router) ImportRetained(ctx context.Context, m *message.Message, try boo
 	m.Retain = true
 	m.MarkImported()
 	outcome := message.ImportCreated
-	r.Retained(m.Mountpoint, m.Topic, func(old *message.Message) { outcome = compareImport(old, m) })
+	var retained *message.Packed
+	if r.Retained(m.Mountpoint, m.Topic, func(p *message.Packed) { retained = p }); retained != nil {
+		old, err := retained.Unpack()
+		if err != nil {
+			return 0, err
+		}
+		outcome = compareImport(old, m)
+	}
 	if outcome == message.ImportKept || outcome == message.ImportUnchanged {
 		return outcome, nil
 	}

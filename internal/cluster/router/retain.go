@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/stack"
 	"github.com/mqadmin/mqadmin/internal/base/stripe"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -114,6 +115,7 @@ func (t *retainTable) takeValue(key routeKey) *retainedValue {
 
 // proposeValues proposes the messages of one topic until none is left.
 func (t *retainTable) proposeValues(key routeKey) {
+	stack.Grow()
 	for v := t.takeValue(key); v != nil; v = t.takeValue(key) {
 		err := t.proposeValue(v.message, meta.Options{WithoutQuorum: v.allowOverlay})
 		t.uncommitted.leave(v.phase)
@@ -146,16 +148,16 @@ func (t *retainTable) proposeValue(m *message.Message, o meta.Options) (err erro
 // Retained calls fn with each retained message that matches filter and has not expired. It first
 // waits until no member answers with an older message: a client that has seen a message must not
 // get its predecessor from another node.
-func (r *Router) Retained(mountpoint, filter string, fn func(*message.Message)) {
+func (r *Router) Retained(mountpoint, filter string, fn func(*message.Packed)) {
 	t := r.tables.lookup(mountpoint)
 	if t == nil {
 		return
 	}
-	var list []*message.Message
+	var list []*message.Packed
 	now := time.Now().UnixMilli()
 	r.version.readTables(func() {
 		list = list[:0]
-		t.retained.MatchFilter(filter, func(_ string, m *message.Message) bool {
+		t.retained.MatchFilter(filter, func(_ string, m *message.Packed) bool {
 			if !m.Expired(now) {
 				list = append(list, m)
 			}

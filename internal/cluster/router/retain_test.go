@@ -45,7 +45,7 @@ func TestRetainedIsAcknowledgedWhenCommitted(t *testing.T) {
 			t.Errorf("after the commit: %v", acked)
 		}
 		var got []string
-		w.Retained("", "#", func(m *message.Message) { got = append(got, string(m.Payload)) })
+		w.Retained("", "#", func(m *message.Packed) { got = append(got, payloadOf(m)) })
 		if len(w.meta.proposals) != 2 || !slices.Equal(got, []string{"last"}) {
 			t.Errorf("proposed %v, retained %v", w.meta.proposals, got)
 		}
@@ -90,7 +90,7 @@ func TestMaxRetainedBytes(t *testing.T) {
 		w.publish(t, m)
 	}
 	var got []string
-	w.Retained("", "#", func(m *message.Message) { got = append(got, m.Topic+" "+string(m.Payload)) })
+	w.Retained("", "#", func(m *message.Packed) { got = append(got, m.Topic()+" "+payloadOf(m)) })
 	slices.Sort(got)
 	if !slices.Equal(got, []string{"a 54321", "b 12345"}) {
 		t.Errorf("retained %v", got)
@@ -108,7 +108,7 @@ func TestRetainedWaitsForTheMembers(t *testing.T) {
 		w.Publish(&message.Message{Topic: "t", Payload: []byte("new"), QoS: 1, Retain: true}, session.PublishOptions{},
 			func(r session.PublishResult) { acked.Store(r.Err == nil) })
 		synctest.Wait() // the message is committed
-		go w.Retained("", "t", func(*message.Message) { read.Store(true) })
+		go w.Retained("", "t", func(*message.Packed) { read.Store(true) })
 		synctest.Wait()
 		if acked.Load() || read.Load() {
 			t.Errorf("not every member has it; acknowledged %v, read %v", acked.Load(), read.Load())
@@ -127,9 +127,9 @@ func TestRetainedWaitsForTheMembers(t *testing.T) {
 func TestRetainedWaitsForRetainedOnly(t *testing.T) {
 	w := newWorld(t, nil)
 	value := &message.Message{Topic: "t", Payload: []byte("v"), Retain: true}
-	w.Apply(7, []state.Event{state.RetainedChanged{Topic: "t", Message: value}})
+	w.Apply(7, []state.Event{state.RetainedChanged{Topic: "t", Message: new(message.Pack(value, nil))}})
 	w.Apply(9, []state.Event{state.RouteChanged{Filter: "f", Node: 2, Present: true}})
-	w.Retained("", "t", func(*message.Message) {})
+	w.Retained("", "t", func(*message.Packed) {})
 	if w.meta.awaited != 7 {
 		t.Errorf("waited for %d, not for 7", w.meta.awaited)
 	}
@@ -171,4 +171,12 @@ func TestKnownRouteWithoutQuorum(t *testing.T) {
 			t.Errorf("allowed %v: %v, %v", allow, res, err)
 		}
 	}
+}
+
+func payloadOf(p *message.Packed) string {
+	m, err := p.Unpack()
+	if err != nil {
+		return err.Error()
+	}
+	return string(m.Payload)
 }

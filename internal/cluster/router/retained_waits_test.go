@@ -45,7 +45,7 @@ func TestSubscribeWhileRetaining(t *testing.T) {
 			var got []string
 			go func() {
 				w.AwaitRetained(t.Context())
-				from.Retained("", "t", func(m *message.Message) { got = append(got, string(m.Payload)) })
+				from.Retained("", "t", func(m *message.Packed) { got = append(got, payloadOf(m)) })
 			}()
 			time.Sleep(5 * time.Millisecond) // less than EnqueueTimeout
 			synctest.Wait()

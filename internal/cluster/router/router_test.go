@@ -303,7 +303,7 @@ func (f *fakeMeta) SetRetained(_ context.Context, m *message.Message, _ meta.Opt
 	if f.blockRoutes != nil {
 		<-f.blockRoutes
 	}
-	return f.propose("retain "+m.Topic, state.RetainedChanged{Topic: m.Topic, Message: m})
+	return f.propose("retain "+m.Topic, state.RetainedChanged{Topic: m.Topic, Message: new(message.Pack(m, nil))})
 }
 
 func (f *fakeMeta) DeleteRetained(_ context.Context, _, topic string, _ meta.Options) (uint64, error) {
@@ -587,7 +587,7 @@ func TestRetained(t *testing.T) {
 	w.publish(t, &message.Message{Topic: "a/c", Payload: []byte("large"), Retain: true, QoS: 1})
 	w.publish(t, &message.Message{Topic: "a/d", Payload: []byte("old"), Retain: true, QoS: 1, Expires: 1})
 	var got []string
-	w.Retained("", "a/+", func(m *message.Message) { got = append(got, m.Topic) })
+	w.Retained("", "a/+", func(m *message.Packed) { got = append(got, m.Topic()) })
 	if !slices.Equal(got, []string{"a/b"}) {
 		t.Errorf("retained %v", got)
 	}
@@ -617,7 +617,7 @@ func TestMaxRetainedMessageSize(t *testing.T) {
 			want, refused = []string{"fits", "more"}, 0
 		}
 		var got []string
-		w.Retained("", "#", func(m *message.Message) { got = append(got, m.Topic) })
+		w.Retained("", "#", func(m *message.Packed) { got = append(got, m.Topic()) })
 		slices.Sort(got)
 		if !slices.Equal(got, want) || len(w.queues.got["c"]) != 2 { // a message that is not retained is still delivered
 			t.Errorf("%d: retained %v, %d delivered", limit, got, len(w.queues.got["c"]))

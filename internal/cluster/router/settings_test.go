@@ -12,7 +12,7 @@ func TestSettingsHoldForTheNextMessage(t *testing.T) {
 	w := newWorld(t, func(c *testConfig) { c.MaxRetainedMessage = 4 })
 	kept := func() []string {
 		var got []string
-		w.Retained("", "#", func(m *message.Message) { got = append(got, m.Topic) })
+		w.Retained("", "#", func(m *message.Packed) { got = append(got, m.Topic()) })
 		slices.Sort(got)
 		return got
 	}

@@ -18,7 +18,7 @@ type table struct {
 	durable, clean *topic.Index[message.SessionID, subOptions]
 	remote         *topic.Index[message.NodeID, struct{}]
 	groups         *topic.Index[groupKey, *group]
-	retained       *topic.Store[*message.Message]
+	retained       *topic.Store[*message.Packed]
 }
 
 // tables has one table per mountpoint. A table is created at first use and never deleted: listeners
@@ -63,7 +63,7 @@ func (t *tables) getOrCreate(mountpoint string) *table {
 			clean:    topic.NewIndex[message.SessionID, subOptions](),
 			remote:   topic.NewIndex[message.NodeID, struct{}](),
 			groups:   topic.NewIndex[groupKey, *group](),
-			retained: topic.NewStore[*message.Message](),
+			retained: topic.NewStore[*message.Packed](),
 		}
 	}
 	return t.byMountpoint[mountpoint]
@@ -90,7 +90,7 @@ func (t *tables) countRetained() (count int64) {
 	return count
 }
 
-func (t *tables) setRetained(mountpoint, name string, m *message.Message) {
+func (t *tables) setRetained(mountpoint, name string, m *message.Packed) {
 	store := t.getOrCreate(mountpoint).retained
 	if old, ok := store.Get(name); ok {
 		t.retainedBytes.Add(-int64(old.Size()))
@@ -187,7 +187,7 @@ type view interface {
 	Subscriptions(id message.SessionID) []message.Subscription
 	Routes(fn func(state.Route) bool)
 	SharedMembers(fn func(*state.SharedMember) bool)
-	AllRetained(fn func(*message.Message) bool)
+	AllRetained(fn func(*message.Packed) bool)
 }
 
 func (r *Router) rebuildTables(index uint64, v view) {
@@ -209,8 +209,8 @@ func (r *Router) rebuildTables(index uint64, v view) {
 		fresh.setMember(*m, s, true)
 		return true
 	})
-	v.AllRetained(func(m *message.Message) bool {
-		fresh.setRetained(m.Mountpoint, m.Topic, m)
+	v.AllRetained(func(m *message.Packed) bool {
+		fresh.setRetained(m.Mountpoint(), m.Topic(), m)
 		return true
 	})
 	wg.Wait()

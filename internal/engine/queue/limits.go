@@ -89,7 +89,7 @@ func (m *Manager) reportByteLimit(id message.SessionID, setting string) {
 
 // HasRoom reports whether the queue of an online client accepts all messages of list without
 // dropping any. It is for callers that can wait with them; admitMessage decides when they come.
-func (q *Queue) HasRoom(list ...*message.Message) bool {
+func (q *Queue) HasRoom(list ...*message.Packed) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if limit := q.opts.MaxOnline; limit >= 0 && q.countWaiting()+len(list) > limit {

@@ -223,16 +223,16 @@ func TestHasRoom(t *testing.T) {
 	r := newRig(t, false)
 	defer r.stop()
 	a, _ := r.attach(Options{MaxOnline: 3, MaxOffline: -1, MaxOnlineBytes: 2 * largeSize})
-	m := &message.Message{Payload: make([]byte, largeSize)}
-	small := &message.Message{}
+	m := new(message.Pack(&message.Message{Payload: make([]byte, largeSize)}, nil))
+	small := new(message.Pack(&message.Message{}, nil))
 	for _, c := range []struct {
-		list []*message.Message
+		list []*message.Packed
 		want bool
 	}{
-		{[]*message.Message{m, m}, true},
-		{[]*message.Message{m, m, m}, false},
-		{[]*message.Message{small, small, small}, true},
-		{[]*message.Message{small, small, small, small}, false},
+		{[]*message.Packed{m, m}, true},
+		{[]*message.Packed{m, m, m}, false},
+		{[]*message.Packed{small, small, small}, true},
+		{[]*message.Packed{small, small, small, small}, false},
 	} {
 		if got := a.q.HasRoom(c.list...); got != c.want {
 			t.Errorf("%d messages: %v", len(c.list), got)

@@ -52,8 +52,10 @@ func (m *Manager) subscribe(ctx context.Context, s Subject, subs ...message.Subs
 		if !results[i].RetainedReady {
 			m.cfg.Router.AwaitRetained(ctx)
 		}
-		for _, msg := range m.readRetained(s.ID, sub) {
-			m.cfg.Queues.Deliver(s.ID, retainedDeliveryOf(sub, msg), func(error) {}) // the queue counts messages beyond its limits
+		for _, p := range m.readRetained(s.ID, sub) {
+			if d, ok := m.unpackRetained(s.ID, sub, p); ok {
+				m.cfg.Queues.Deliver(s.ID, d, func(error) {}) // the queue counts messages beyond its limits
+			}
 		}
 	}
 	return results, nil

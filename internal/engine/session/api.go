@@ -56,7 +56,7 @@ type Router interface {
 	// AwaitRetained returns when Retained finds every message that was published before the call.
 	AwaitRetained(ctx context.Context)
 	// Retained calls fn with the retained messages that match filter.
-	Retained(mountpoint, filter string, fn func(*message.Message))
+	Retained(mountpoint, filter string, fn func(*message.Packed))
 	// Subscriptions returns the subscriptions of a session.
 	Subscriptions(id message.SessionID) []message.Subscription
 	// CountSubscriptions is their number, without a copy of them.

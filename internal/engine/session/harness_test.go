@@ -22,6 +22,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -48,6 +49,7 @@ type fakeRouter struct {
 	retained map[string]*message.Message
 	// retainedReads counts the calls of Retained.
 	retainedReads int
+	payloads      message.PayloadStore
 }
 
 func (r *fakeRouter) Publish(m *message.Message, o PublishOptions, done func(PublishResult)) {
@@ -148,13 +150,13 @@ func (r *fakeRouter) AwaitRetained(ctx context.Context) {
 	}
 }
 
-func (r *fakeRouter) Retained(_, filter string, fn func(*message.Message)) {
+func (r *fakeRouter) Retained(_, filter string, fn func(*message.Packed)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.retainedReads++
 	for name, m := range r.retained {
 		if topic.Match(filter, name) {
-			fn(m)
+			fn(new(message.Pack(m, r.payloads)))
 		}
 	}
 }
@@ -287,6 +289,7 @@ func (f *fakeRegistrar) OnConnectionEnded(_ context.Context, e ConnectionEnd) {
 
 // node runs a Manager with fakes for its collaborators.
 type node struct {
+	losses    *loss.Ledger
 	t         testing.TB
 	m         *Manager
 	queues    *queue.Manager
@@ -391,7 +394,7 @@ func (n *node) start() {
 		Chain:  n.chain,
 		Banned: n.banned, Events: n.events,
 		OnPanic: func(any, []byte) { n.crashes.Add(1) },
-		Metrics: n.registry, Logger: n.log,
+		Losses:  n.losses, Metrics: n.registry, Logger: n.log,
 	})
 	n.queues.Start()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
 // wantsRetained reports whether a new subscription gets retained messages, which depends on its
@@ -42,8 +43,8 @@ type retainedTasks struct {
 type retainedDelivery struct {
 	c       *conn
 	subs    []message.Subscription
-	lists   [][]*message.Message // by subscription; shorter than subs after maxReadAhead
-	isReady bool                 // all messages published before the subscriptions are in the metadata
+	lists   [][]*message.Packed // by subscription; shorter than subs after maxReadAhead
+	isReady bool                // all messages published before the subscriptions are in the metadata
 }
 
 // selectRetained returns a retainedDelivery for the granted subscriptions that want retained
@@ -97,7 +98,7 @@ func (r *retainedDelivery) deliver() {
 func (r *retainedDelivery) deliverAvailable() {
 	c, feeds := r.c, &r.c.retainedTasks.feeds
 	for i, sub := range r.subs {
-		var list []*message.Message
+		var list []*message.Packed
 		if i < len(r.lists) {
 			list, r.lists[i] = r.lists[i], nil
 		} else {
@@ -111,37 +112,56 @@ func (r *retainedDelivery) deliverAvailable() {
 			feeds.Add(func() { c.feedRetained(sub) })
 			continue
 		}
-		for _, m := range list { // the queue drops and counts messages beyond its limit
-			c.queue.Deliver(retainedDeliveryOf(sub, m), func(error) {})
+		for _, m := range list {
+			c.enqueueRetained(sub, m)
 		}
 	}
 }
 
 // readRetained returns the retained messages for a subscription. When the connection has ended there are none:
 // it waits for its tasks, and thousands of wildcards may each match all messages.
-func (c *conn) readRetained(sub message.Subscription) []*message.Message {
+func (c *conn) readRetained(sub message.Subscription) []*message.Packed {
 	if c.ctx.Err() != nil {
 		return nil
 	}
 	return c.m.readRetained(c.client.ID, sub)
 }
 
-// readRetained returns the retained messages for a subscription of a session.
-func (m *Manager) readRetained(id message.SessionID, sub message.Subscription) (list []*message.Message) {
-	m.cfg.Router.Retained(id.Mountpoint, sub.Filter, func(msg *message.Message) {
-		if !sub.NoLocal || msg.Publisher != id.ClientID {
-			list = append(list, msg)
+// readRetained returns the retained messages for a subscription of a session. They stay packed until they are
+// delivered, because there may be millions.
+func (m *Manager) readRetained(id message.SessionID, sub message.Subscription) (list []*message.Packed) {
+	m.cfg.Router.Retained(id.Mountpoint, sub.Filter, func(p *message.Packed) {
+		if sub.NoLocal {
+			if header, _ := p.Header(); header.Publisher == id.ClientID {
+				return
+			}
 		}
+		list = append(list, p)
 	})
 	return list
 }
 
-func retainedDeliveryOf(sub message.Subscription, m *message.Message) queue.Delivery {
-	d := queue.Delivery{Message: m, QoS: sub.QoS, Retain: true}
+// unpackRetained returns the delivery of a retained message to a session. If the message cannot be read, it counts
+// the loss and returns false.
+func (m *Manager) unpackRetained(id message.SessionID, sub message.Subscription, p *message.Packed) (queue.Delivery, bool) {
+	msg, err := p.Unpack()
+	if err != nil {
+		m.cfg.Losses.Add(loss.Loss{Reason: loss.NotRetained, Client: id, Topic: p.Topic()})
+		m.log.Error("a new subscriber did not get a retained message", "client", id.String(), "error", err)
+		return queue.Delivery{}, false
+	}
+	d := queue.Delivery{Message: msg, QoS: sub.QoS, Retain: true}
 	if sub.Identifier != 0 {
 		d.SubscriptionIDs = []uint32{sub.Identifier}
 	}
-	return d
+	return d, true
+}
+
+// enqueueRetained puts a retained message into the queue, which drops and counts messages beyond its limits.
+func (c *conn) enqueueRetained(sub message.Subscription, p *message.Packed) {
+	if d, ok := c.m.unpackRetained(c.client.ID, sub, p); ok {
+		c.queue.Deliver(d, func(error) {})
+	}
 }
 
 // feedRetained delivers the retained messages of a subscription one by one, and waits for room in
@@ -158,6 +178,6 @@ func (c *conn) feedRetained(sub message.Subscription) {
 				return
 			}
 		}
-		c.queue.Deliver(retainedDeliveryOf(sub, m), func(error) {})
+		c.enqueueRetained(sub, m)
 	}
 }

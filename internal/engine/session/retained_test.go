@@ -2,6 +2,7 @@ package session
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
 // granting is a plugin that signals when a SUBACK was sent.
@@ -108,5 +110,29 @@ func TestManyWildcards(t *testing.T) {
 	expect[*packet.Suback](c)
 	for range messages * filters {
 		expect[*packet.Publish](c)
+	}
+}
+
+// unreadablePayloads is a message.PayloadStore on a disk that has failed.
+type unreadablePayloads struct{}
+
+func (u unreadablePayloads) Put([]byte) (message.StoredPayload, bool) { return u, true }
+func (unreadablePayloads) Read() ([]byte, error)                      { return nil, io.ErrUnexpectedEOF }
+
+func TestUnreadableRetainedMessageIsCounted(t *testing.T) {
+	ledger, lost := loss.New(2), make(chan loss.Loss, 2)
+	ledger.Observe(func(l loss.Loss) { lost <- l })
+	n := newNode(t, func(n *node) { n.losses = ledger })
+	n.router.payloads = unreadablePayloads{}
+	n.router.retained["large"] = &message.Message{Topic: "large", Payload: make([]byte, message.MinStoredPayload), Retain: true}
+	n.router.retained["small"] = &message.Message{Topic: "small", Payload: []byte("x"), Retain: true}
+	c := n.join(packet.V5, &packet.Connect{ClientID: "c", CleanStart: true})
+	c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "large"}, {Filter: "small"}}})
+	expect[*packet.Suback](c)
+	if m := expect[*packet.Publish](c); m.Topic != "small" {
+		t.Errorf("got a message of topic %q", m.Topic)
+	}
+	if l := <-lost; l.Reason != loss.NotRetained || l.Topic != "large" || l.Client.ClientID != "c" {
+		t.Errorf("counted %+v", l)
 	}
 }

@@ -41,7 +41,7 @@ const (
 	NodeUnreachable
 	// SpoolFull: the spool for an unreachable node was full.
 	SpoolFull
-	// NotRetained: the message was routed, but could not be retained for later subscribers.
+	// NotRetained: the message was routed, but could not be retained or read for later subscribers.
 	NotRetained
 	// BridgeDropped: a bridge dropped the message.
 	BridgeDropped

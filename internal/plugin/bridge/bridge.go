@@ -36,7 +36,7 @@ type Broker interface {
 	// Cluster names this broker's cluster, for brokers of its kind at the other end.
 	Cluster() string
 	// Retained returns the retained messages that match a filter, including all that were published before the call.
-	Retained(ctx context.Context, mountpoint, filter string) []*message.Message
+	Retained(ctx context.Context, mountpoint, filter string) []*message.Packed
 
 	// Subscriptions returns those of a session.
 	Subscriptions(id message.SessionID) []message.Subscription

@@ -20,9 +20,10 @@ const (
 	reasonUndeliverable reason = "undeliverable" // it failed again and again while others crossed
 	reasonTooLarge      reason = "too_large"
 	reasonInvalidTopic  reason = "invalid_topic"
-	reasonNoRule        reason = "no_rule"  // the rules have changed since it was queued
-	reasonTooSlow       reason = "too_slow" // QoS 0 beyond maxHeld
-	reasonOffline       reason = "offline"  // QoS 0 when the connection ended
+	reasonNoRule        reason = "no_rule"      // the rules have changed since it was queued
+	reasonTooSlow       reason = "too_slow"     // QoS 0 beyond maxHeld
+	reasonOffline       reason = "offline"      // QoS 0 when the connection ended
+	reasonNotRetained   reason = "not_retained" // a large retained message could not be read from disk
 	reasonExpired       reason = "expired"
 )
 

@@ -33,16 +33,16 @@ func (localBroker) DialLocal(*Config, LocalOptions) net.Conn {
 func (localBroker) DialRemote(ctx context.Context, network, address string) (net.Conn, error) {
 	return (&net.Dialer{}).DialContext(ctx, network, address)
 }
-func (localBroker) RunsElsewhere(message.SessionID) string                      { return "" }
-func (localBroker) IsCatchingUp() bool                                          { return false }
-func (localBroker) HasClient(string) bool                                       { return false }
-func (localBroker) Cluster() string                                             { return "0123456789abcdef" }
-func (localBroker) Retained(context.Context, string, string) []*message.Message { return nil }
-func (localBroker) Subscriptions(message.SessionID) []message.Subscription      { return nil }
-func (localBroker) Waiting(message.SessionID) int                               { return 0 }
-func (localBroker) IsIncomplete(message.SessionID) bool                         { return false }
-func (localBroker) Unreleased(message.SessionID) ([]uint16, error)              { return nil, nil }
-func (localBroker) SetWindow(message.SessionID, int)                            {}
+func (localBroker) RunsElsewhere(message.SessionID) string                     { return "" }
+func (localBroker) IsCatchingUp() bool                                         { return false }
+func (localBroker) HasClient(string) bool                                      { return false }
+func (localBroker) Cluster() string                                            { return "0123456789abcdef" }
+func (localBroker) Retained(context.Context, string, string) []*message.Packed { return nil }
+func (localBroker) Subscriptions(message.SessionID) []message.Subscription     { return nil }
+func (localBroker) Waiting(message.SessionID) int                              { return 0 }
+func (localBroker) IsIncomplete(message.SessionID) bool                        { return false }
+func (localBroker) Unreleased(message.SessionID) ([]uint16, error)             { return nil, nil }
+func (localBroker) SetWindow(message.SessionID, int)                           {}
 
 func accept(*packet.Connect) packet.Reason { return packet.Success }
 

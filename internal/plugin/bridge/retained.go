@@ -42,7 +42,7 @@ type retainedState struct {
 
 	due     []message.Subscription // local subscriptions whose retained messages are being sent
 	toSend  []retainedValue
-	pending map[uint64]*message.Message // those of toSend that no other message has replaced
+	pending map[uint64]*message.Packed // those of toSend that no other message has replaced
 }
 
 // retainedValue is a retained message of this broker with one of its remote topics.
@@ -53,6 +53,12 @@ type retainedValue struct {
 
 func (s *retainedState) keyOf(name string) uint64     { return maphash.String(s.seed, name) }
 func (s *retainedState) hashOf(payload []byte) uint64 { return maphash.Bytes(s.seed, payload) }
+
+// hasHash reports whether a retained message is readable and has a payload with that hash.
+func (s *retainedState) hasHash(p *message.Packed, hash uint64) bool {
+	m, err := p.Unpack()
+	return err == nil && s.hashOf(m.Payload) == hash
+}
 
 // remember sets an entry of a table, unless that is full.
 func remember[V any](table map[uint64]V, key uint64, value V) {
@@ -81,7 +87,11 @@ func (r *relay) loadRetained(ctx context.Context, mayBeLost bool) {
 	if s.crossed == nil {
 		s.seed, s.crossed, s.rejected = maphash.MakeSeed(), map[uint64]uint64{}, map[uint64]uint64{}
 		if slices.ContainsFunc(r.subscriptions, func(s *subscription) bool { return s.isTwoWay }) {
-			r.eachRetained(ctx, cfg.retainingSubscriptions(), func(m *message.Message, v retainedValue) { remember(s.crossed, s.keyOf(v.name), s.hashOf(m.Payload)) })
+			r.eachRetained(ctx, cfg.retainingSubscriptions(), func(p *message.Packed, v retainedValue) {
+				if m, err := p.Unpack(); err == nil { // otherwise the value may cross once more
+					remember(s.crossed, s.keyOf(v.name), s.hashOf(m.Payload))
+				}
+			})
 		}
 	}
 	var due []message.Subscription
@@ -97,11 +107,12 @@ func (r *relay) loadRetained(ctx context.Context, mayBeLost bool) {
 	if len(s.due) > 0 && !mayBeLost { // continue where the former connection ended
 		return
 	}
-	s.due, s.toSend, s.pending = due, nil, map[uint64]*message.Message{}
-	r.eachRetained(ctx, due, func(m *message.Message, v retainedValue) {
+	s.due, s.toSend, s.pending = due, nil, map[uint64]*message.Packed{}
+	r.eachRetained(ctx, due, func(p *message.Packed, v retainedValue) {
 		key := s.keyOf(v.name)
-		if hash, ok := s.rejected[key]; m.Publisher != r.b.session().ClientID && !(ok && hash == s.hashOf(m.Payload)) {
-			s.toSend, s.pending[key] = append(s.toSend, v), m
+		m, _ := p.Header()
+		if hash, ok := s.rejected[key]; m.Publisher != r.b.session().ClientID && !(ok && s.hasHash(p, hash)) {
+			s.toSend, s.pending[key] = append(s.toSend, v), p
 		}
 	})
 	for _, t := range r.out.all { // carried over from the former connection
@@ -110,10 +121,10 @@ func (r *relay) loadRetained(ctx context.Context, mayBeLost bool) {
 }
 
 // eachRetained calls fn for each retained message of some local subscriptions, with each of its remote topics.
-func (r *relay) eachRetained(ctx context.Context, subs []message.Subscription, fn func(*message.Message, retainedValue)) {
+func (r *relay) eachRetained(ctx context.Context, subs []message.Subscription, fn func(*message.Packed, retainedValue)) {
 	for _, sub := range subs {
 		for _, m := range r.b.broker.Retained(ctx, r.b.cfg.Mountpoint, sub.Filter) {
-			to := r.b.cfg.route(m.Topic, true)
+			to := r.b.cfg.route(m.Topic(), true)
 			for _, name := range to.names {
 				fn(m, retainedValue{name, to.retain})
 			}
@@ -179,7 +190,12 @@ func (r *relay) sendRetained(now time.Time) {
 
 // addRetained makes a transfer for a retained message. Its QoS is 1 at most: nothing would remember an identifier
 // of QoS 2 after a crash.
-func (r *relay) addRetained(m *message.Message, v retainedValue) {
+func (r *relay) addRetained(p *message.Packed, v retainedValue) {
+	m, err := p.Unpack()
+	if err != nil {
+		r.b.countLoss(reasonNotRetained, p.Topic(), err.Error())
+		return
+	}
 	t := &transfer{names: []string{v.name}, sourceTopic: m.Topic, wasRetained: true, isOwn: true}
 	t.msg = packet.Publish{QoS: min(r.b.cfg.qosOut(m.Topic), 1), Retain: v.retain, Payload: m.Payload, Properties: m.Properties}
 	if m.Expires != 0 {
@@ -237,7 +253,7 @@ func (r *relay) checkReplayed(p *packet.Publish, now time.Time) (isOld, isRepeat
 	}
 	known, ok := s.crossed[key]
 	isKnown := isFirst && ok && known == hash
-	if m := s.pending[key]; m != nil && (!isKnown || bytes.Equal(m.Payload, p.Payload)) {
+	if m := s.pending[key]; m != nil && (!isKnown || s.hasHash(m, hash)) {
 		delete(s.pending, key)
 	}
 	// A new message with the known value looks like the replay. If the remote broker has kept its data, it sends
@@ -261,5 +277,6 @@ func (r *relay) isOutdated(ctx context.Context, p *packet.Publish) bool {
 	if len(current) == 0 {
 		return len(p.Payload) > 0
 	}
-	return !bytes.Equal(current[0].Payload, p.Payload)
+	m, err := current[0].Unpack()
+	return err == nil && !bytes.Equal(m.Payload, p.Payload)
 }

@@ -312,10 +312,15 @@ func (k *checker) checkLeftovers() {
 }
 
 func readRetained(n *simulation.Node, topic string) string {
-	if m, ok := n.Parts().Meta.View().Retained("", topic); ok {
-		return string(m.Payload)
+	packed, ok := n.Parts().Meta.View().Retained("", topic)
+	if !ok {
+		return ""
 	}
-	return ""
+	m, err := packed.Unpack()
+	if err != nil {
+		return err.Error()
+	}
+	return string(m.Payload)
 }
 
 // retainedValue returns the retained payload of a topic, and checks that all nodes agree on it.

@@ -37,7 +37,7 @@ type GroupsLeft struct{ Session message.SessionID }
 // RetainedChanged reports that the retained message of a topic changed. Message is nil if it was deleted.
 type RetainedChanged struct {
 	Mountpoint, Topic string
-	Message           *message.Message
+	Message           *message.Packed
 }
 
 // MemberChanged reports that a member was added (Old is nil), changed, or removed (New is nil).

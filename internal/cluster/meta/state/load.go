@@ -57,7 +57,7 @@ func (l *loader) loadRecord(rec *metapb.SnapshotRecord) error {
 			return err
 		}
 		st := Stamp{Time: v.Retained.GetStamp(), Node: message.NodeID(v.Retained.GetStampNode())}
-		l.retained.Set(&Retained{Message: *m, Stamp: st})
+		l.retained.Set(&Retained{Message: message.Pack(m, l.payloads), Stamp: st})
 	case *metapb.SnapshotRecord_Tombstone:
 		p := v.Tombstone
 		st := Stamp{Time: p.GetStamp(), Node: message.NodeID(p.GetStampNode())}

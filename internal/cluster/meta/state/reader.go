@@ -26,8 +26,8 @@ type SnapshotReader struct {
 	loader *loader
 }
 
-// OpenSnapshot reads the header of a snapshot.
-func OpenSnapshot(r io.Reader) (*SnapshotReader, error) {
+// OpenSnapshot reads the header of a snapshot. See New for payloads.
+func OpenSnapshot(r io.Reader, payloads message.PayloadStore) (*SnapshotReader, error) {
 	head := make([]byte, len(snapshotMagic)+1)
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func OpenSnapshot(r io.Reader) (*SnapshotReader, error) {
 	if !h.GetEnded() {
 		return nil, fmt.Errorf("the metadata snapshot was written by a development version that is older than the first release: %w", ErrUnknownCommand)
 	}
-	s := New()
+	s := New(payloads)
 	s.index, s.cluster, s.stamp, s.level = h.GetIndex(), message.ClusterID(h.GetCluster()), h.GetStamp(), h.GetLevel()
 	if s.level > Level {
 		return nil, fmt.Errorf("level %d: %w", s.level, ErrUnknownCommand)

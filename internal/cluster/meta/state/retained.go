@@ -7,17 +7,12 @@ import (
 )
 
 func newRetainedTree() sorted.Set[*Retained] {
-	return sorted.NewSet(func(a, b *Retained) bool {
-		if a.Message.Mountpoint != b.Message.Mountpoint {
-			return a.Message.Mountpoint < b.Message.Mountpoint
-		}
-		return a.Message.Topic < b.Message.Topic
-	})
+	return sorted.NewSet(func(a, b *Retained) bool { return a.Message.Key() < b.Message.Key() })
 }
 
 // retainedAt returns an item with which the tree is searched for a topic.
 func retainedAt(mountpoint, topic string) *Retained {
-	return &Retained{Message: message.Message{Mountpoint: mountpoint, Topic: topic}}
+	return &Retained{Message: message.PackKey(mountpoint, topic)}
 }
 
 // setRetained makes the message the retained one of its topic; with absent only if there is none.
@@ -30,7 +25,7 @@ func (s *State) setRetained(c *metapb.Command, record []byte, absent bool) Resul
 		return Result{Err: err}
 	}
 	key, st := routeKey(m.Mountpoint, m.Topic), stampOf(c)
-	r := &Retained{Message: *m, Stamp: st}
+	r := &Retained{Message: message.Pack(m, s.payloads), Stamp: st}
 	old, ok := s.retained.Get(r)
 	switch {
 	case absent && ok:
@@ -39,7 +34,7 @@ func (s *State) setRetained(c *metapb.Command, record []byte, absent bool) Resul
 		return Result{Existed: []bool{ok}}
 	}
 	s.retained.Set(r)
-	s.emit(RetainedChanged{Mountpoint: m.Mountpoint, Topic: m.Topic, Message: &r.Message})
+	s.emit(RetainedChanged{Mountpoint: m.Mountpoint, Topic: r.Message.Topic(), Message: &r.Message})
 	return Result{Existed: []bool{ok}}
 }
 

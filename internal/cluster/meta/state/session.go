@@ -132,7 +132,7 @@ func (s *State) addLosingSource(c *metapb.Command, r *metapb.Register, cur *Sess
 
 // registrationResult returns the answer to a Register command.
 func (s *State) registrationResult(n *Session, connected bool) Result {
-	return Result{Registration: Registration{*n, s.index, connected}}
+	return Result{Registration: &Registration{*n, s.index, connected}}
 }
 
 // findSession returns a session. If e is not its epoch, it returns ErrStaleEpoch as well.

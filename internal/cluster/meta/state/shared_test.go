@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -124,7 +125,7 @@ func TestDurableSessionStaysInItsGroups(t *testing.T) {
 			t.Fatal(err, r.Err)
 		}
 		index++
-		return r.Registration.Epoch
+		return cmp.Or(r.Registration, &Registration{}).Epoch
 	}
 	apply(subscribeCmd("c", apply(registerCmd("c", false, true)), "$share/g/a", 1))
 	epoch := apply(registerCmd("c", false, false))

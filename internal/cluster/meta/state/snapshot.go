@@ -8,7 +8,6 @@ import (
 	"io"
 
 	"github.com/klauspost/compress/s2"
-	"google.golang.org/protobuf/encoding/protodelim"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
@@ -60,17 +59,21 @@ func (v *View) WriteSnapshot(w io.Writer, sent func(n int) error) error {
 type recordWriter struct {
 	w    io.Writer
 	sent func(n int) error
+	buf  []byte
 	err  error
 }
 
 // put writes one message and reports whether there was no error yet.
 func (w *recordWriter) put(m proto.Message) bool {
-	n := 0
 	if w.err == nil {
-		n, w.err = protodelim.MarshalTo(w.w, m)
+		length := binary.AppendUvarint(w.buf[:0], uint64(proto.Size(m)))
+		w.buf, w.err = proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(length, m)
 	}
 	if w.err == nil {
-		w.err = w.sent(n)
+		_, w.err = w.w.Write(w.buf)
+	}
+	if w.err == nil {
+		w.err = w.sent(len(w.buf))
 	}
 	return w.err == nil
 }
@@ -94,6 +97,20 @@ func cleanNodes(r route) []uint64 {
 	return out
 }
 
+// writeRetained writes the retained messages. There may be millions, so it uses one record for all.
+func (v *View) writeRetained(w *recordWriter) {
+	r := &metapb.RetainedRecord{}
+	record := &metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Retained{Retained: r}}
+	for e := range v.retained.Scan {
+		if w.err == nil {
+			r.Message, w.err = e.Message.AppendBinary(r.GetMessage()[:0])
+		}
+		if r.Stamp, r.StampNode = e.Stamp.Time, uint64(e.Stamp.Node); !w.put(record) {
+			return
+		}
+	}
+}
+
 // writeRecords writes the records of a snapshot. Sessions come before the records that refer to them.
 func (v *View) writeRecords(w *recordWriter) {
 	v.members.Scan(func(_ message.NodeID, m *Member) bool {
@@ -108,11 +125,7 @@ func (v *View) writeRecords(w *recordWriter) {
 			Mountpoint: m.Session.Mountpoint, Client: m.Session.ClientID, Node: uint64(m.Node), Subscription: SubToPB(m.Subscription),
 		}}})
 	})
-	v.retained.Scan(func(e *Retained) bool {
-		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Retained{Retained: &metapb.RetainedRecord{
-			Message: e.Message.AppendBinary(nil), Stamp: e.Stamp.Time, StampNode: uint64(e.Stamp.Node),
-		}}})
-	})
+	v.writeRetained(w)
 	v.tombstones.Scan(func(k string, t tombstone) bool {
 		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Tombstone{Tombstone: &metapb.Tombstone{
 			Key: []byte(k), Stamp: t.stamp.Time, StampNode: uint64(t.stamp.Node), Index: t.index,

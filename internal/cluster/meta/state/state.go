@@ -32,6 +32,8 @@ type State struct {
 	local bool
 	// events are those of the commands applied since TakeEvents.
 	events []Event
+	// payloads gets the large retained payloads; nil keeps them in memory. It changes the result of no command.
+	payloads message.PayloadStore
 }
 
 // Origin is the progress of one proposer: its incarnation, the last applied sequence, and the
@@ -49,15 +51,15 @@ type Result struct {
 	// Refused: the state machine did not accept the command, and its sequence may be used again.
 	Refused bool
 	Err     error
-	// Registration is the answer to a registration or an import.
-	Registration Registration
+	// Registration is the answer to a registration or an import. It is nil after most errors.
+	Registration *Registration
 	// Existed reports for each item of the command whether it existed before.
 	Existed []bool
 }
 
-// New returns the state before the first command.
-func New() *State {
-	return &State{View: View{
+// New returns the state before the first command. payloads may be nil.
+func New(payloads message.PayloadStore) *State {
+	return &State{payloads: payloads, View: View{
 		members:       sorted.NewMap[message.NodeID, *Member](),
 		sessions:      sorted.NewMap[string, *Session](),
 		subs:          newSubTable(),

@@ -48,7 +48,7 @@ func retainedCmd(topic, payload string) *metapb.Command {
 
 // twoMembers returns a state with members 1 and 2, and its next index.
 func twoMembers(t interface{ Fatal(...any) }, m *maker) (*State, uint64) {
-	s := New()
+	s := New(nil)
 	for i, c := range []*metapb.Command{
 		m.from(1, &metapb.Command{Op: &metapb.Command_Bootstrap{Bootstrap: &metapb.Bootstrap{Cluster: 7, Member: &metapb.Member{Id: 1, Name: "a"}}}}),
 		m.from(1, &metapb.Command{Op: &metapb.Command_PutMember{PutMember: &metapb.PutMember{Member: &metapb.Member{Id: 2, Name: "b"}}}}),
@@ -83,7 +83,7 @@ func dump(t interface{ Fatal(...any) }, s *State) string {
 func sid(client string) message.SessionID { return message.SessionID{ClientID: client} }
 
 func readSnapshot(r io.Reader) (*State, error) {
-	in, err := OpenSnapshot(r)
+	in, err := OpenSnapshot(r, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -419,12 +419,12 @@ func TestMergeRules(t *testing.T) {
 	}
 	do(at(middle, 1, retainedCmd("t", "new")))
 	do(overlayed(m.from(2, retainedCmd("t", "old")), early))
-	if got, _ := s.retained.Get(retainedAt("", "t")); string(got.Message.Payload) != "new" {
-		t.Errorf("retained %q", got.Message.Payload)
+	if got, _ := s.retained.Get(retainedAt("", "t")); payloadOf(t, got) != "new" {
+		t.Errorf("retained %q", payloadOf(t, got))
 	}
 	do(at(early, 2, retainedCmd("t", "late")))
-	if got, _ := s.retained.Get(retainedAt("", "t")); string(got.Message.Payload) != "new" {
-		t.Errorf("what was proposed first and committed last is retained: %q", got.Message.Payload)
+	if got, _ := s.retained.Get(retainedAt("", "t")); payloadOf(t, got) != "new" {
+		t.Errorf("what was proposed first and committed last is retained: %q", payloadOf(t, got))
 	}
 	expired := func(at int64) *metapb.Command {
 		return m.from(1, &metapb.Command{Op: &metapb.Command_DeleteRetained{DeleteRetained: &metapb.DeleteRetained{Topic: "x", ExpiredAt: at}}})
@@ -505,4 +505,13 @@ func TestEpochsAreDistinctAfterDelete(t *testing.T) {
 	if r := do(index+2, m.from(1, registerCmd("c", true, false))); r.Err != nil {
 		t.Errorf("a session that was registered earlier: %v", r.Err)
 	}
+}
+
+func payloadOf(t *testing.T, r *Retained) string {
+	t.Helper()
+	m, err := r.Message.Unpack()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(m.Payload)
 }

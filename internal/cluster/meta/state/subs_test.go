@@ -12,7 +12,7 @@ import (
 // TestUnsubscribeIsLinear: a member of another version may propose all filters in one command.
 func TestUnsubscribeIsLinear(t *testing.T) {
 	took := func(n int) time.Duration {
-		s := New()
+		s := New(nil)
 		s.local = true // accepts commands without an origin
 		apply := func(c *metapb.Command) Result {
 			r, err := s.Apply(1, c)

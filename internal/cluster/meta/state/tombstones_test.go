@@ -7,7 +7,7 @@ import (
 
 // TestTombstonesGoInSteps: one client may leave a hundred thousand tombstones at once.
 func TestTombstonesGoInSteps(t *testing.T) {
-	s := New()
+	s := New(nil)
 	for i := range 5*maxTrim + 1 {
 		s.tombstones.Set(fmt.Sprint(i), tombstone{index: uint64(i/100) + 1})
 	}

@@ -167,7 +167,7 @@ type SharedMember struct {
 
 // Retained is the current retained message of a topic.
 type Retained struct {
-	Message message.Message
+	Message message.Packed
 	Stamp   Stamp
 }
 

@@ -24,7 +24,7 @@ func TestSessionUser(t *testing.T) {
 			}
 			index++
 			s = reload(t, s)
-			return r.Registration
+			return *r.Registration
 		}
 		note := func(e message.Epoch, user string, narrowed bool) {
 			t.Helper()

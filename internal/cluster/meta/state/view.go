@@ -168,7 +168,7 @@ func (v *View) SharedMembers(fn func(*SharedMember) bool) {
 }
 
 // Retained returns the retained message of a topic.
-func (v *View) Retained(mountpoint, topic string) (*message.Message, bool) {
+func (v *View) Retained(mountpoint, topic string) (*message.Packed, bool) {
 	if r, ok := v.retained.Get(retainedAt(mountpoint, topic)); ok {
 		return &r.Message, true
 	}
@@ -177,18 +177,18 @@ func (v *View) Retained(mountpoint, topic string) (*message.Message, bool) {
 
 // RetainedFrom calls fn for each retained message from that mountpoint and topic on, in order,
 // until it returns false.
-func (v *View) RetainedFrom(mountpoint, topic string, fn func(*message.Message) bool) {
+func (v *View) RetainedFrom(mountpoint, topic string, fn func(*message.Packed) bool) {
 	v.retained.Ascend(retainedAt(mountpoint, topic), func(r *Retained) bool { return fn(&r.Message) })
 }
 
 // RetainedSince calls fn for each retained message that was set after a time of Stamp, until it
 // returns false.
-func (v *View) RetainedSince(stamp uint64, fn func(*message.Message) bool) {
+func (v *View) RetainedSince(stamp uint64, fn func(*message.Packed) bool) {
 	v.retained.Scan(func(r *Retained) bool { return r.Stamp.Time <= stamp || fn(&r.Message) })
 }
 
 // AllRetained calls fn for each retained message, ordered by mountpoint and
 // topic, until it returns false.
-func (v *View) AllRetained(fn func(*message.Message) bool) {
+func (v *View) AllRetained(fn func(*message.Packed) bool) {
 	v.retained.Scan(func(r *Retained) bool { return fn(&r.Message) })
 }
