@@ -49,6 +49,8 @@ type backlog struct {
 	// truncated is the highest sequence that Truncate has got.
 	truncated uint64
 	told      int // the share of the limit that the log has spoken of, in percent
+	// isMeasured says that bytes includes the frames of a former process.
+	isMeasured bool
 }
 
 // step is the size of the frames that were appended up to a sequence.
@@ -126,21 +128,31 @@ func (s *Spool) Size(node message.NodeID) int64 {
 
 // of returns the backlog of a node, including that of a former process. s.mu is held.
 func (s *Spool) of(node message.NodeID) *backlog {
-	b := s.by[node]
-	if b != nil {
-		return b
+	b, isKnown := s.by[node]
+	if !isKnown {
+		b = &backlog{}
+		s.by[node] = b
 	}
-	b = &backlog{}
-	s.by[node] = b
-	_, next, err := s.Store.LogBounds(logName(node))
-	if err == nil && next > 0 {
-		b.bytes, err = s.Store.LogSize(logName(node))
-		b.steps = []step{{next - 1, b.bytes}}
-	}
-	if err != nil {
-		s.Logger.Warn("could not determine the size of the disk buffer (spool) for another node", "node", node.String(), "error", err)
+	if !b.isMeasured {
+		err := s.measure(node, b)
+		if b.isMeasured = err == nil; err != nil && !isKnown {
+			s.Logger.Warn("could not determine the size of the disk buffer (spool) for another node", "node", node.String(), "error", err)
+		}
 	}
 	return b
+}
+
+// measure adds the frames on disk that b does not count yet. s.mu is held.
+func (s *Spool) measure(node message.NodeID, b *backlog) error {
+	_, next, err := s.Store.LogBounds(logName(node))
+	if err != nil || next == 0 {
+		return err
+	}
+	size, err := s.Store.LogSize(logName(node))
+	if missing := size - b.bytes; err == nil && missing >= 0 {
+		b.bytes, b.steps = size, append(b.steps, step{next - 1, missing})
+	}
+	return err
 }
 
 // reserve makes room for an append of n bytes, if the limit has it. endAppend has to follow.

@@ -151,3 +151,39 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 		}
 	})
 }
+
+// A size of zero would hide the spool from cluster show, and let it grow beyond its limit.
+func TestSizeIsReadAgainAfterAnError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isBroken atomic.Bool
+		fs := faultfs.Wrap(vfs.NewMem(), func(op errorfs.Op) error {
+			if isBroken.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsRead {
+				return syscall.EIO
+			}
+			return nil
+		})
+		open := func() *Spool {
+			store, err := msgstore.Open(msgstore.Config{Dir: "s", FS: fs, MinFreeBytes: -1})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return New(Config{Store: store, Max: 100, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)})
+		}
+		s, done := open(), make(chan error, 1)
+		s.Append(1, 1, []byte("frame"), func(err error) { done <- err })
+		if err := errors.Join(<-done, s.Store.Close()); err != nil {
+			t.Fatal(err)
+		}
+		s = open()
+		defer s.Store.Close()
+		isBroken.Store(true)
+		if size := s.Size(1); size != 0 {
+			t.Fatalf("a broken disk has returned the size %d", size)
+		}
+		isBroken.Store(false)
+		time.Sleep(time.Minute)
+		if s.Size(1) == 0 {
+			t.Error("the spool still seems empty")
+		}
+	})
+}
