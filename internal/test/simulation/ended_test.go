@@ -173,8 +173,8 @@ func TestExpiredIsRemoved(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		for _, n := range c.Nodes {
 			var topics []string
-			n.Parts().Meta.View().AllRetained(func(m *message.Message) bool {
-				topics = append(topics, m.Topic)
+			n.Parts().Meta.View().AllRetained(func(m *message.Packed) bool {
+				topics = append(topics, m.Topic())
 				return true
 			})
 			if want := []string{"long", "never"}; !slices.Equal(topics, want) {

@@ -43,8 +43,8 @@ func TestRetainedEverywhere(t *testing.T) {
 		}
 		for _, n := range c.Nodes {
 			left := 0
-			n.Parts().Meta.View().AllRetained(func(m *message.Message) bool {
-				if m.Mountpoint == "" && m.Topic[0] == 'r' {
+			n.Parts().Meta.View().AllRetained(func(m *message.Packed) bool {
+				if m.Mountpoint() == "" && m.Topic()[0] == 'r' {
 					left++
 				}
 				return true

@@ -36,8 +36,8 @@ func TestHalves(t *testing.T) {
 		has := func(n *simulation.Node, want ...string) func() error {
 			return func() error {
 				var got []string
-				n.Parts().Meta.View().AllRetained(func(m *message.Message) bool {
-					got = append(got, m.Topic+" "+string(m.Payload))
+				n.Parts().Meta.View().AllRetained(func(m *message.Packed) bool {
+					got = append(got, m.Topic()+" "+readRetained(n, m.Topic()))
 					return true
 				})
 				if !slices.Equal(got, want) {
