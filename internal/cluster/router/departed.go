@@ -38,8 +38,8 @@ func (r *Router) sendViaFormerOwners(id message.SessionID, d queue.Delivery, don
 		// An index from before the move keeps the former owner from sending the message back.
 		to, f.Applied, f.Repeated = former[0], max(s.Since, 1)-1, false
 	}
-	if r.cfg.Queues.HasReceived(id, d.Message.ID) {
-		done(nil)
+	if has, err := r.cfg.Queues.HasReceived(id, d.Message.ID); has || err != nil {
+		done(err)
 		return true
 	}
 	d.Waker = wake.Waker{} // the answer comes after the end of the round
@@ -63,17 +63,20 @@ func mayAnswerLater(code peer.Code, err error) bool {
 }
 
 // nextFormerOwner returns the former owner that has to check a QoS 2 message after this node. It
-// returns false if this node is the last one or has a record of the delivery.
-func (r *Router) nextFormerOwner(s *state.Session, f *peer.Direct) (message.NodeID, bool) {
+// returns 0 if this node is the last one or has a record of the delivery.
+func (r *Router) nextFormerOwner(s *state.Session, f *peer.Direct) (message.NodeID, error) {
 	if f.Group != "" || f.QoS < 2 || f.Message.QoS < 2 {
-		return 0, false
+		return 0, nil
 	}
 	former := r.listFormerOwners(s)
 	i := slices.Index(former, r.cfg.Self)
-	if i < 0 || i+1 == len(former) || r.cfg.Queues.HasReceived(f.Session, f.Message.ID) {
-		return 0, false
+	if i < 0 || i+1 == len(former) {
+		return 0, nil
 	}
-	return former[i+1], true
+	if has, err := r.cfg.Queues.HasReceived(f.Session, f.Message.ID); has || err != nil {
+		return 0, err
+	}
+	return former[i+1], nil
 }
 
 // marks has the index of the last mark from each node.

@@ -37,15 +37,21 @@ func (r *Router) receiveDirect(ctx context.Context, from peer.Identity, f peer.D
 // storeSpooled handles a frame that the sender has already reported as accepted, so that a refusal would reach
 // nobody. If a member of a shared group refuses the message, this node redispatches it.
 func (r *Router) storeSpooled(from peer.Identity, f peer.Direct, w wake.Waker, done func(peer.Code)) {
-	key := groupKey{f.Group, f.Filter}
-	if f.Group != "" && f.Message.QoS > 1 && r.groupHas(f.Message.Mountpoint, f.Message.ID, key, true) {
-		done(peer.CodeAccepted)
-		return
+	key, retry := groupKey{f.Group, f.Filter}, func() { r.storeSpooled(from, f, wake.Waker{}, done) }
+	if f.Group != "" && f.Message.QoS > 1 {
+		switch has, err := r.groupHas(f.Message.Mountpoint, f.Message.ID, key, true); {
+		case err != nil:
+			r.retryLater(retry)
+			return
+		case has:
+			done(peer.CodeAccepted)
+			return
+		}
 	}
 	r.deliverDirect(from, f, w, func(code peer.Code) {
 		switch {
 		case code == peer.CodeError:
-			r.retryLater(func() { r.storeSpooled(from, f, wake.Waker{}, done) })
+			r.retryLater(retry)
 		case code != peer.CodeAccepted && f.Group != "":
 			r.redispatchUntilStored(undelivered{message: f.Message, key: key}, func(err error) {
 				if err == nil { // otherwise this node stops, and the sender keeps the frame
@@ -77,7 +83,12 @@ func (r *Router) deliverDirect(from peer.Identity, f peer.Direct, w wake.Waker, 
 		r.forwardToOwner(f, remote, done)
 		return
 	default:
-		if next, ok := r.nextFormerOwner(s, &f); ok {
+		next, err := r.nextFormerOwner(s, &f)
+		if err != nil {
+			done(peer.CodeError)
+			return
+		}
+		if next != 0 {
 			f.Spooled, f.Relayed = false, true
 			r.cfg.Links.Send(next, &f, func(code peer.Code, err error) {
 				switch {

@@ -2,11 +2,13 @@ package router
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -152,5 +154,51 @@ func TestRepeatedMessageAfterMoveWithoutQuorum(t *testing.T) {
 	w.Receive(context.Background(), peer.Identity{Node: other}, f, func(peer.Code) {})
 	if len(w.queues.got["d"]) != 1 || len(w.links.sent) != 0 {
 		t.Errorf("%d deliveries here, %d frames sent", len(w.queues.got["d"]), len(w.links.sent))
+	}
+}
+
+// A node that cannot read its records must not pass a repeated message on, because the session may have received it there.
+func TestRepeatedMessageStaysWhileRecordsAreUnreadable(t *testing.T) {
+	const third = 7
+	m := &message.Message{ID: message.ID{Sequence: 1}, Topic: "t", QoS: 2}
+	for name, c := range map[string]struct {
+		session state.Session
+		frame   peer.Frame
+	}{
+		"the owner": {
+			state.Session{Owner: self, Since: 20, Sources: sourcesAt(other)}, &peer.Publish{Applied: 20, Repeated: true, Message: m},
+		},
+		"a former owner": {
+			state.Session{Owner: third, Since: 20, Sources: sourcesAt(self, other)}, &peer.Direct{Applied: 19, Session: clientID("d"), QoS: 2, Message: m},
+		},
+		"a group": {state.Session{Owner: self}, &peer.GroupQuery{ID: m.ID, Topic: "t", Group: "g", Filter: "t"}},
+	} {
+		w := newWorld(t, nil)
+		w.meta.subs[clientID("d")] = []message.Subscription{{Filter: "t", QoS: 2}}
+		w.changeSession(20, c.session)
+		w.queues.readErr = errors.New("input/output error")
+		w.Receive(t.Context(), peer.Identity{Node: third}, c.frame, func(code peer.Code) { // the owner waits instead
+			if code != peer.CodeError {
+				t.Errorf("%s: answered %v", name, code)
+			}
+		})
+		if w.Close(); len(w.links.sent)+len(w.queues.got) > 0 {
+			t.Errorf("%s: sent %d frames and delivered %v", name, len(w.links.sent), w.queues.names())
+		}
+	}
+}
+
+func TestResumedSharedMessageIsRefusedWhileRecordsAreUnreadable(t *testing.T) {
+	for where, readErr := range map[string]error{"here": errors.New("input/output error"), "on the other node": nil} {
+		w := newWorld(t, nil)
+		w.joinGroup(self, true, "here")
+		w.joinGroup(other, true, "there")
+		w.queues.readErr = readErr
+		w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return peer.CodeError, nil }
+		var err error
+		w.Publish(&message.Message{ID: message.ID{Sequence: 7}, Topic: "t", QoS: 2}, session.PublishOptions{Resumed: true}, func(r session.PublishResult) { err = r.Err })
+		if err == nil || len(w.queues.got) > 0 {
+			t.Errorf("%s: the result is %v, and %v got the message", where, err, w.queues.names())
+		}
 	}
 }

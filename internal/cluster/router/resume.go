@@ -14,14 +14,17 @@ import (
 // then no other member may get it. So this node asks all nodes with members first. If a node is
 // unreachable, the message waits in the spool for that node, which has the record.
 func (d *dispatch) start(w wake.Waker) {
-	switch {
-	case !d.mode.isResumed():
+	if !d.mode.isResumed() {
 		d.tryCurrent(w)
-	case d.mode == modeResume && d.router.groupHas(d.message.Mountpoint, d.message.ID, d.key, false):
-		d.pending.finishDestination(nil)
-	default:
-		d.queryNodes(d.listNodesToAsk())
+		return
 	}
+	if d.mode == modeResume {
+		if has, err := d.router.groupHas(d.message.Mountpoint, d.message.ID, d.key, false); has || err != nil {
+			d.pending.finishDestination(err)
+			return
+		}
+	}
+	d.queryNodes(d.listNodesToAsk())
 }
 
 // listNodesToAsk lists the other nodes that own members of the group or are sources of them. It includes the node on
@@ -60,6 +63,10 @@ func (d *dispatch) queryNodes(nodes []message.NodeID) {
 			d.pending.finishDestination(err)
 			return
 		}
+		if err == nil && code == peer.CodeError { // a member there may have the message
+			d.pending.finishDestination(errNotStored)
+			return
+		}
 		if err != nil && !errors.Is(err, peer.ErrUnknownNode) { // a removed node will never answer
 			d.unreachable = append(d.unreachable, nodes[0])
 		}
@@ -94,14 +101,17 @@ func (d *dispatch) findUnreachable(m *member) (message.NodeID, bool) {
 
 // answerGroupQuery returns the answer to another node that asks whether a member here has a message.
 func (r *Router) answerGroupQuery(q *peer.GroupQuery) peer.Code {
-	if r.groupHas(q.Mountpoint, q.ID, groupKey{q.Group, q.Filter}, q.Redispatched) {
+	switch has, err := r.groupHas(q.Mountpoint, q.ID, groupKey{q.Group, q.Filter}, q.Redispatched); {
+	case err != nil:
+		return peer.CodeError
+	case has:
 		return peer.CodeAccepted
 	}
 	return peer.CodeNoSession
 }
 
 // groupHas reports whether a member of the group on this node received a QoS 2 message already.
-func (r *Router) groupHas(mountpoint string, id message.ID, key groupKey, handed bool) bool {
+func (r *Router) groupHas(mountpoint string, id message.ID, key groupKey, handed bool) (bool, error) {
 	var members []message.SessionID // HasGroupReceived also checks the queues of members that have just moved away
 	if g := r.findGroup(mountpoint, key); g != nil {
 		for _, m := range g.listMembers() {

@@ -40,11 +40,11 @@ type Queues interface {
 	// DeliverAt is Deliver without a search for the queue, which at remembers, and without a copy of d.
 	DeliverAt(at *queue.Place, id message.SessionID, d *queue.Delivery, done func(error))
 	// HasReceived reports whether this node has a record that the session received a QoS 2 message.
-	HasReceived(id message.SessionID, msg message.ID) bool
+	HasReceived(id message.SessionID, msg message.ID) (bool, error)
 	// HasGroupReceived reports whether a member of the shared group on this node received the message
 	// before its routing was interrupted. handed ignores deliveries made when the message was
 	// published on this node, because those members have redispatched it since.
-	HasGroupReceived(id message.ID, group, filter string, members []message.SessionID, handed bool) bool
+	HasGroupReceived(id message.ID, group, filter string, members []message.SessionID, handed bool) (bool, error)
 	// RedispatchSessions redispatches, in the background, unsent messages of shared groups from the queues
 	// of these offline sessions to members that are online. done is called once, at the end.
 	RedispatchSessions(ids []message.SessionID, done func())

@@ -33,6 +33,7 @@ func clientID(id string) message.SessionID { return message.SessionID{ClientID: 
 
 // fakeQueues records deliveries and answers them with the result of deliver.
 type fakeQueues struct {
+	readErr          error // of HasReceived and HasGroupReceived
 	deliver          func(id message.SessionID, d queue.Delivery) error
 	tried            func() // not nil: called by Deliver
 	groupHas         func(id message.ID, group, filter string, handed bool) bool
@@ -62,10 +63,12 @@ func (f *fakeQueues) Deliver(id message.SessionID, d queue.Delivery, done func(e
 	done(err)
 }
 
-func (f *fakeQueues) HasReceived(_ message.SessionID, id message.ID) bool { return f.has[id] }
+func (f *fakeQueues) HasReceived(_ message.SessionID, id message.ID) (bool, error) {
+	return f.has[id], f.readErr
+}
 
-func (f *fakeQueues) HasGroupReceived(id message.ID, group, filter string, _ []message.SessionID, handed bool) bool {
-	return f.groupHas != nil && f.groupHas(id, group, filter, handed)
+func (f *fakeQueues) HasGroupReceived(id message.ID, group, filter string, _ []message.SessionID, handed bool) (bool, error) {
+	return f.groupHas != nil && f.groupHas(id, group, filter, handed), f.readErr
 }
 
 func (f *fakeQueues) RedispatchSessions(ids []message.SessionID, done func()) {

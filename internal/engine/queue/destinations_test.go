@@ -6,7 +6,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // receive records a QoS 2 PUBLISH and stores its identifier.
@@ -111,7 +113,7 @@ func TestNotesOfDestinations(t *testing.T) {
 	}
 	r.restart()
 	a, _ = r.attach(unlimited())
-	if !r.m.HasGroupReceived(id, "g", "t", nil, false) || r.m.HasGroupReceived(id, "g", "u", nil, false) {
+	if !r.hasGroupReceived(id, "g", "t", nil, false) || r.hasGroupReceived(id, "g", "u", nil, false) {
 		t.Error("the group's note is wrong")
 	}
 	give(Delivery{MayRepeat: true})
@@ -184,7 +186,7 @@ func TestGroupMessageComesBack(t *testing.T) {
 	id, _ := r.receive(a, 7)
 	r.foreign(id, Delivery{Group: "g", Filter: "t"})
 	r.drain(a, c, 1)
-	if !r.m.HasGroupReceived(id, "g", "t", nil, false) || r.m.HasGroupReceived(id, "g", "t", []message.SessionID{sid}, true) {
+	if !r.hasGroupReceived(id, "g", "t", nil, false) || r.hasGroupReceived(id, "g", "t", []message.SessionID{sid}, true) {
 		t.Error("a node that was given it by a member would be told that the group has it")
 	}
 	for range 2 {
@@ -196,7 +198,7 @@ func TestGroupMessageComesBack(t *testing.T) {
 	if out := a.Pull(nil, 10); len(out) > 0 {
 		t.Errorf("it came back twice: %+v", out)
 	}
-	if !r.m.HasGroupReceived(id, "g", "t", []message.SessionID{sid}, true) {
+	if !r.hasGroupReceived(id, "g", "t", []message.SessionID{sid}, true) {
 		t.Error("the group does not know that it has it again")
 	}
 }
@@ -214,7 +216,7 @@ func TestGroupHasRedispatched(t *testing.T) {
 		Message: &message.Message{ID: id, Topic: "t", QoS: 2}, QoS: 2, Group: "g", Filter: "t", Redispatched: true,
 	}, func(err error) { done <- err })
 	r.must(<-done)
-	has := func(handed bool) bool { return r.m.HasGroupReceived(id, "g", "t", []message.SessionID{sid}, handed) }
+	has := func(handed bool) bool { return r.hasGroupReceived(id, "g", "t", []message.SessionID{sid}, handed) }
 	if !has(false) || !has(true) {
 		t.Error("a member has it, and the group does not know")
 	}
@@ -286,10 +288,45 @@ func TestDestinationsOutliveTheMoveOfThePublisher(t *testing.T) {
 	if !r.m.DeleteDrained(sid, func() bool { return true }) {
 		t.Fatal("the queue of the publisher was not deleted")
 	}
-	if !r.m.HasReceived(cleanID, id) {
+	if !r.hasReceived(cleanID, id) {
 		t.Error("the clean session would get the message again")
 	}
-	if !r.m.HasGroupReceived(id, "g", "t", nil, false) {
+	if !r.hasGroupReceived(id, "g", "t", nil, false) {
 		t.Error("another member of the group would get the message")
+	}
+}
+
+func (r *rig) hasReceived(id message.SessionID, msg message.ID) bool {
+	has, err := r.m.HasReceived(id, msg)
+	r.must(err)
+	return has
+}
+
+func (r *rig) hasGroupReceived(id message.ID, group, filter string, members []message.SessionID, handed bool) bool {
+	has, err := r.m.HasGroupReceived(id, group, filter, members, handed)
+	r.must(err)
+	return has
+}
+
+// unreadableKeys is a Store whose dedup keys cannot be read.
+type unreadableKeys struct{ Store }
+
+func (unreadableKeys) DedupKeys(message.SessionID, func(uint16, transfer.Key) bool) error {
+	return msgstore.ErrUnavailable
+}
+
+// The answer "no" would let another queue accept the message a second time.
+func TestUnreadableRecordsGiveNoAnswer(t *testing.T) {
+	r := newRig(t, true)
+	r.open(unlimited(), false)
+	r.restart()
+	defer r.stop()
+	r.m.cfg.Store = unreadableKeys{r.store}
+	id := r.message(2).ID
+	if _, err := r.m.HasReceived(sid, id); !errors.Is(err, msgstore.ErrUnavailable) {
+		t.Errorf("HasReceived returned %v", err)
+	}
+	if _, err := r.m.HasGroupReceived(id, "g", "t", []message.SessionID{sid}, false); !errors.Is(err, msgstore.ErrUnavailable) {
+		t.Errorf("HasGroupReceived returned %v", err)
 	}
 }

@@ -110,7 +110,7 @@ func (j *journey) repeat(t *rapid.T) {
 		if s.node == j.owner || slices.ContainsFunc(j.sources[i+1:], func(o stay) bool { return o.node == s.node }) {
 			continue
 		}
-		if j.nodes[to].m.HasReceived(sid, m.ID) {
+		if j.nodes[to].hasReceived(sid, m.ID) {
 			return
 		}
 		to = s.node

@@ -56,9 +56,9 @@ func (q queues) Deliver(_ message.SessionID, _ queue.Delivery, done func(error))
 	q.of.got++
 	done(nil)
 }
-func (queues) HasReceived(message.SessionID, message.ID) bool { return false }
-func (queues) HasGroupReceived(message.ID, string, string, []message.SessionID, bool) bool {
-	return false
+func (queues) HasReceived(message.SessionID, message.ID) (bool, error) { return false, nil }
+func (queues) HasGroupReceived(message.ID, string, string, []message.SessionID, bool) (bool, error) {
+	return false, nil
 }
 func (queues) RedispatchSessions(_ []message.SessionID, done func()) { done() }
 
