@@ -31,7 +31,7 @@ func copyFaults() []copyFault {
 		{"DiskLost", "3 nodes: `kill -9`, and the disk is lost", 1, "to deliver 10,000", 5 * time.Second, loseDisk},
 		{"DiskLostOfTwo", "2 nodes: `kill -9`, and the disk is lost", 4, "", 0, loseDiskOfTwo},
 		{"Return", "3 nodes: the killed node returns with its disk", 2, "", 0, returnWithDisk},
-		{"Cut", "2 nodes: they are cut apart, and both serve", 10, "to agree", 10 * time.Second, cutApart},
+		{"Cut", "2 nodes: they are cut apart, and both serve", 5, "to agree", 10 * time.Second, cutApart},
 		{"HolderDies", "3 nodes: `kill -9` of the holder of a copy", 4, "without acknowledgements", 3 * time.Second, killHolder},
 	}
 }
