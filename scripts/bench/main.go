@@ -181,6 +181,16 @@ func measureGrowth(ctx context.Context, s *bench.Suite, dir string, o options, w
 			return rows, nil, err
 		}
 	}
+	if want.MatchString(bench.TablesName) {
+		divisor := 1
+		if o.quick {
+			divisor = 50
+		}
+		more, err := bench.Tables(ctx, s.Launcher.Bin, dir, divisor, out)
+		if rows = append(rows, more...); err != nil {
+			return rows, nil, err
+		}
+	}
 	if want.MatchString(bench.RatiosName) {
 		ratios, err = bench.Ratios(ctx, s.Launcher.Bin, dir, s.Rounds, 1, out)
 	}

@@ -268,3 +268,12 @@ func (f frame) publish(n int, version byte) (frame, int, error) {
 func appendAck(b []byte, kind packet.Type, pid uint16) []byte {
 	return packet.AppendAck(b, packet.V311, kind, pid, packet.Success)
 }
+
+// publishBatch writes encoded PUBLISH packets of QoS 1, and waits for their acknowledgements.
+func (c *connection) publishBatch(packets []byte, count int) error {
+	_, err := c.Write(packets)
+	for ; err == nil && count > 0; count-- {
+		_, err = c.expect(byte(packet.TypePuback))
+	}
+	return err
+}

@@ -206,13 +206,8 @@ func (c *Cluster) queue(ctx context.Context, n *clustertest.Node, topic string) 
 			b = packet.Append(b, packet.V5, &packet.Publish{Topic: topic, QoS: 1, PacketID: uint16(sent%65535 + 1), Payload: payload})
 			sent++
 		}
-		if _, err := conn.Write(b); err != nil {
+		if err := conn.publishBatch(b, some); err != nil {
 			return err
-		}
-		for range some {
-			if _, err := conn.expect(byte(packet.TypePuback)); err != nil {
-				return err
-			}
 		}
 	}
 	return nil

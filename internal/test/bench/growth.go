@@ -35,12 +35,18 @@ var (
 // GrowthRow is one line of the table of growth.
 type GrowthRow struct{ What, Size, Time, Memory string }
 
+func (r GrowthRow) print(out io.Writer) {
+	fmt.Fprintf(out, "%-44s %-40s %-14s %s\n", r.What, r.Size, r.Time, r.Memory)
+}
+
+func formatMiB(bytes int64) string { return fmt.Sprintf("%.0f MiB", float64(bytes)/(1<<20)) }
+
 // Growth measures our broker alone with large numbers of subscriptions, sessions and messages.
 func Growth(ctx context.Context, bin, dir string, s Sizes, out io.Writer) ([]GrowthRow, error) {
 	var rows []GrowthRow
 	add := func(r GrowthRow) {
 		rows = append(rows, r)
-		fmt.Fprintf(out, "%-44s %-36s %-12s %s\n", r.What, r.Size, r.Time, r.Memory)
+		r.print(out)
 	}
 	for _, n := range s.Subscriptions {
 		add(matching(n))
@@ -111,7 +117,7 @@ func restarts(ctx context.Context, bin, dir string, s Sizes, add func(GrowthRow)
 		took := time.Since(begin)
 		rss, err := settledBytes(ctx, n.PID())
 		if err == nil {
-			add(GrowthRow{What: what, Size: size, Time: took.Round(time.Millisecond).String(), Memory: fmt.Sprintf("%.0f MiB", float64(rss)/(1<<20))})
+			add(GrowthRow{What: what, Size: size, Time: took.Round(time.Millisecond).String(), Memory: formatMiB(rss)})
 		}
 		return err
 	}
@@ -127,7 +133,7 @@ func restarts(ctx context.Context, bin, dir string, s Sizes, add func(GrowthRow)
 	if err := n.Stop(growthTime); err != nil {
 		return err
 	}
-	add(GrowthRow{What: "its disk", Size: size, Memory: fmt.Sprintf("%.0f MiB", float64(diskBytes(n.DataDir()))/(1<<20))})
+	add(GrowthRow{What: "its disk", Size: size, Memory: formatMiB(diskBytes(n.DataDir()))})
 	if err := start("start after an orderly stop"); err != nil {
 		return err
 	}

@@ -36,3 +36,17 @@ func TestRatios(t *testing.T) {
 		t.Error("ratios are not compared with the limit")
 	}
 }
+
+func TestTables(t *testing.T) {
+	rows, err := Tables(t.Context(), buildPrograms(t), t.TempDir(), 1000, t.Output())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b strings.Builder
+	MarkdownGrowth(&b, rows)
+	for _, want := range []string{"fill a node | 1000 retained messages of 100 bytes", "restart it | 10 retained messages of 100 KB", "at rest | 20 offline sessions"} {
+		if !strings.Contains(b.String(), want) {
+			t.Errorf("no %q in:\n%s", want, b.String())
+		}
+	}
+}
