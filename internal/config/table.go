@@ -349,7 +349,7 @@ func protocolSettings() []Setting {
 		},
 		{
 			Key: "max_retained_bytes", Type: TypeBytes, Words: []string{infinity}, Default: "1GB", Runtime: true,
-			Doc: "The maximum memory for all retained messages together. " +
+			Doc: "The maximum size of all retained messages together, including large payloads, which are kept on disk. " +
 				"When the limit is reached, the broker stops retaining messages on new topics, and counts these messages in a metric.",
 		},
 		{
