@@ -38,6 +38,7 @@ type Expecter interface {
 	IsExpected(id message.SessionID) bool
 	ListExpected() []message.SessionID
 	HasQueue(id message.SessionID) bool
+	Info(id message.SessionID) (queue.Info, bool)
 	Open(r queue.OpenRequest) (*queue.Queue, error)
 }
 

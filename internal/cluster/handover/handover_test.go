@@ -272,3 +272,21 @@ func TestCancel(t *testing.T) {
 	b.receiver.Cancel(sid)
 	b.await(complete)
 }
+
+// A node that was cut off may find in one step that a session has left it and has returned.
+func TestQueueOfAFormerStayIsNotOpen(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	if s, _ := w.Session(sid); !a.receiver.isOpen(s) {
+		t.Error("the queue of a connected client is not open")
+	}
+	w.register(b)
+	returned := w.register(a).Session
+	if a.receiver.isOpen(&returned) {
+		t.Error("the queue of the former stay counts as open")
+	}
+	if err := a.receiver.openOffline(&returned); err != nil || !a.receiver.isOpen(&returned) {
+		t.Errorf("the queue is not open after it was opened again: %v", err)
+	}
+}

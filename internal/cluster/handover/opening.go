@@ -151,15 +151,27 @@ func (r *Receiver) Expect(id message.SessionID) {
 	}
 }
 
-// ExpectAll prepares for the durable sessions of this node in a replaced view that have no queue.
+// ExpectAll prepares for the durable sessions of this node in a replaced view whose queues are not open.
 // FetchAll has to follow.
 func (r *Receiver) ExpectAll(v *state.View) {
 	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
-		if s.Owner == r.cfg.Self && s.Durable && !r.cfg.Queues.HasQueue(s.ID) {
+		if s.Owner == r.cfg.Self && s.Durable && !r.isOpen(s) {
 			r.cfg.Queues.Expect(s.ID)
 		}
 		return true
 	})
+}
+
+// isOpen reports whether a session of this node has a queue for its present stay. A replaced view does not announce
+// that a session has left and returned. The queue of its former stay must then be opened again, because other nodes may
+// have delivered its messages.
+func (r *Receiver) isOpen(s *state.Session) bool {
+	if !s.HasSource(r.cfg.Self) {
+		return r.cfg.Queues.HasQueue(s.ID)
+	}
+	q, ok := r.cfg.Queues.Info(s.ID)
+	isComparable := q.Epoch.Cluster == s.Epoch.Cluster && q.Epoch.Generation == s.Epoch.Generation
+	return ok && (!isComparable || q.Epoch.Index >= s.Since)
 }
 
 // reopenPause is the pause after the queue of an expected session could not be opened.
