@@ -1,12 +1,12 @@
 package netio
 
 import (
-	"github.com/mqadmin/mqadmin/internal/base/stack"
 	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/base/stack"
 )
 
-// MaxIdleGoroutines limits the goroutines of a Group that wait for work. Further ones are started on
-// demand and end after their task.
+// MaxIdleGoroutines limits the goroutines of a Group that wait for work. Further ones end after their task.
 const MaxIdleGoroutines = 64
 
 // Group has what the connections of a server share: the Poll in which they are idle, and goroutines for
