@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -154,6 +154,7 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 
 // A size of zero would hide the spool from cluster show, and let it grow beyond its limit.
 func TestSizeIsReadAgainAfterAnError(t *testing.T) {
+	const frameBytes = 100_000
 	synctest.Test(t, func(t *testing.T) {
 		var isBroken atomic.Bool
 		fs := faultfs.Wrap(vfs.NewMem(), func(op errorfs.Op) error {
@@ -167,23 +168,21 @@ func TestSizeIsReadAgainAfterAnError(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return New(Config{Store: store, Max: 100, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)})
+			return New(Config{Store: store, Max: frameBytes, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)})
 		}
 		s, done := open(), make(chan error, 1)
-		s.Append(1, 1, []byte("frame"), func(err error) { done <- err })
+		s.Append(1, 1, make([]byte, frameBytes), func(err error) { done <- err })
 		if err := errors.Join(<-done, s.Store.Close()); err != nil {
 			t.Fatal(err)
 		}
 		s = open()
 		defer s.Store.Close()
 		isBroken.Store(true)
-		if size := s.Size(1); size != 0 {
-			t.Fatalf("a broken disk has returned the size %d", size)
-		}
+		s.Size(1)
 		isBroken.Store(false)
 		time.Sleep(time.Minute)
-		if s.Size(1) == 0 {
-			t.Error("the spool still seems empty")
+		if size := s.Size(1); size != frameBytes {
+			t.Errorf("the spool has %d bytes, want %d", size, frameBytes)
 		}
 	})
 }

@@ -42,7 +42,7 @@ func (in *instance) recoverRecords() error {
 	if err := in.db.Write(pb, pebble.Sync); err != nil || format == nil {
 		return err
 	}
-	return in.db.FlushAndWait(context.Background()) // LogSize sees only tables
+	return in.db.FlushAndWait(context.Background()) // the estimate of LogSize sees only tables
 }
 
 // updateFormat runs before each group, and switches redo records on or off.

@@ -55,12 +55,23 @@ func (s *Store) ReadLog(log string, from uint64, limit int) ([]LogRecord, error)
 	return out, err
 }
 
-// LogSize estimates the bytes that a log takes on disk.
+// exactLogBytes is how much of a log LogSize reads.
+const exactLogBytes = 1 << 20
+
+// LogSize returns the bytes in the records of a log. It reads the first records, and estimates the space that the others take
+// on disk. The estimate alone would not do, because Pebble counts a table that it cannot read as empty and reports no error.
 func (s *Store) LogSize(log string) (size int64, err error) {
-	err = s.read("reading the size of a log in the message store", func(writebuf.Reader) error {
-		prefix := appendLogRange(nil, log)
-		n, err := s.in.db.EstimateDiskUsage(prefix, after(prefix))
-		size = int64(n)
+	err = s.read("reading the size of a log in the message store", func(db writebuf.Reader) error {
+		prefix, unread := appendLogRange(nil, log), uint64(0)
+		err := each(db, prefix, after(prefix), func(key, v []byte) (bool, error) {
+			size, unread = size+int64(len(v)), keySeq(key)+1
+			return size < exactLogBytes, nil
+		})
+		if err != nil || size < exactLogBytes {
+			return err
+		}
+		rest, err := s.in.db.EstimateDiskUsage(appendLogKey(nil, log, unread), after(prefix))
+		size += int64(rest)
 		return err
 	})
 	return size, err
