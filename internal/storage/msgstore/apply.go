@@ -3,6 +3,7 @@ package msgstore
 import (
 	"encoding/binary"
 	"errors"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -114,6 +115,8 @@ func (in *instance) writeBatch(pb *pebble.Batch, sync bool) error {
 			in.db.Fail(err)
 		}
 	}
-	in.isSynced = sync
+	if in.isSynced = sync; sync {
+		defer in.recordSyncTime(time.Now())
+	}
 	return in.db.Write(pb, &pebble.WriteOptions{Sync: sync})
 }

@@ -98,9 +98,7 @@ type copying struct {
 	position Position      // of the group that is being written; 0 if the store has never had a Log
 	previous Position      // see Changes.Previous
 	changes  *pebble.Batch // the writes since previous; nil without a Log
-	// awaited is how long the last group waited in Log.Await.
-	awaited time.Duration
-	refuses bool // see Log.Begin
+	refuses  bool          // see Log.Begin
 }
 
 // loadLineage reads the lineage, and chooses a position above all that a replica or a record may have.
@@ -161,11 +159,7 @@ func (in *instance) copyGroup(log Log, copied Position) error {
 		return err
 	}
 	in.s.lineage.Store(&next)
-	began := time.Now()
-	defer func() {
-		in.awaited = time.Since(began)
-		in.s.pending.setStalled(false)
-	}()
+	defer in.s.pending.setStalled(false)
 	return log.Await(next.Position, func() { in.s.pending.setStalled(true) })
 }
 

@@ -122,10 +122,10 @@ func (in *instance) run() {
 			if len(batches) == 0 { // the last group has taken them
 				break
 			}
-			began, urgent := time.Now(), countUrgent(batches)
+			urgent := countUrgent(batches)
 			in.commit(batches)
 			if len(in.purges) == 0 {
-				in.s.pending.gather(urgent, time.Since(began)-in.awaited)
+				in.s.pending.gather(urgent, in.syncTime)
 			}
 		case p := <-in.s.pauses:
 			in.pause(p)
@@ -173,12 +173,15 @@ func (in *instance) commit(group []*Batch) {
 
 // syncLog waits until all applied batches are on the disk.
 func (in *instance) syncLog() error {
+	defer in.recordSyncTime(time.Now())
 	if err := in.db.LogData(nil, pebble.Sync); err != nil {
 		in.db.Fail(err)
 	}
 	in.isSynced = true
 	return in.db.Err()
 }
+
+func (in *instance) recordSyncTime(began time.Time) { in.syncTime = time.Since(began) }
 
 // own notes that group is being committed, unless the instance was given up.
 func (in *instance) own(group []*Batch) bool {

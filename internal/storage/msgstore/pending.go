@@ -104,15 +104,17 @@ func (p *pending) checkGathered() {
 
 // Limits of gather.
 const (
-	minGather = 100 * time.Microsecond // below it a timer costs more than a group
+	// minGather is the resolution of Go's timers in an idle process. A shorter wait would end late, and cost more
+	// than the fsync that it saves.
+	minGather = time.Millisecond
 	maxGather = 2 * time.Millisecond
 )
 
-// gather waits until the writers of the last group have handed in their next batches, for half of
-// the time that the group took at most. Without it they would miss the next group, and two halves
-// would take turns, each with a wait for the disk of its own.
-func (p *pending) gather(answered int, took time.Duration) {
-	limit := min(took/2, maxGather)
+// gather waits until the writers of the last group have committed their next batches, for at most half of the time
+// that the group's fsync took. Without it they would miss the next group, and two halves would take turns, each with an
+// fsync of its own.
+func (p *pending) gather(answered int, syncTime time.Duration) {
+	limit := min(syncTime/2, maxGather)
 	if answered == 0 || limit < minGather {
 		return
 	}

@@ -16,7 +16,7 @@ func TestGather(t *testing.T) {
 		"all come back":  {took: 3 * time.Millisecond, writers: 4, want: 400 * time.Microsecond},
 		"some come back": {took: 3 * time.Millisecond, writers: 3, want: 1500 * time.Microsecond},
 		"slow disk":      {took: time.Second, want: maxGather},
-		"fast disk":      {took: minGather},
+		"fast disk":      {took: time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -28,6 +29,7 @@ type state struct {
 	records   *writebuf.Buffer // other goroutines read through its Committed
 	format    byte             // of the store
 	isSynced  bool             // all writes are on the disk
+	syncTime  time.Duration    // of the last write that waited for the disk
 	nextQueue uint64
 	headers   map[message.SessionID]*cachedHeader
 	shared    map[message.ID]*sharedMessage
