@@ -13,7 +13,7 @@ type values[T any] struct {
 // An empty queue keeps room for a burst, so that the next one needs no memory. Trim leaves room for a
 // trickle.
 const (
-	burstCapacity   = 1024
+	burstCapacity   = 4096
 	trickleCapacity = 8
 )
 
