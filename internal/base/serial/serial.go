@@ -2,7 +2,11 @@
 // their order without blocking their caller.
 package serial
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/base/stack"
+)
 
 // Tasks runs functions in the order of Add. It has a goroutine only while there are any. The zero value
 // keeps them until Start.
@@ -49,6 +53,7 @@ func (t *Tasks) unlock() {
 }
 
 func (t *Tasks) run() {
+	stack.Grow()
 	for fn := t.next(); fn != nil; fn = t.next() {
 		fn()
 	}
