@@ -8,6 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router/copies"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -89,21 +90,27 @@ func (r *Router) deliverDirect(from peer.Identity, f peer.Direct, w wake.Waker, 
 			return
 		}
 		if next != 0 {
-			f.Spooled, f.Relayed = false, true
-			r.cfg.Links.Send(next, &f, func(code peer.Code, err error) {
-				switch {
-				case err == nil && code == peer.CodeAccepted:
-					done(code)
-				case mayAnswerLater(code, err):
-					done(peer.CodeError)
-				default:
-					r.enqueueDirect(f, nil, wake.Waker{}, done)
-				}
-			})
+			r.relayToFormerOwner(next, f, done)
 			return
 		}
 	}
 	r.enqueueDirect(f, remote, w, done)
+}
+
+// relayToFormerOwner sends a frame to a node that may have received its message before. If that node does not take the
+// message, it is delivered here.
+func (r *Router) relayToFormerOwner(node message.NodeID, f peer.Direct, done func(peer.Code)) {
+	f.Spooled, f.Relayed = false, true
+	r.cfg.Links.Send(node, &f, func(code peer.Code, err error) {
+		switch {
+		case err == nil && code == peer.CodeAccepted:
+			done(code)
+		case mayAnswerLater(code, err):
+			done(peer.CodeError)
+		default:
+			r.enqueueDirect(f, nil, wake.Waker{}, done)
+		}
+	})
 }
 
 // deliveryOf converts a frame for one session into a delivery.
@@ -146,9 +153,11 @@ func (r *Router) answerDirect(f peer.Direct, remote *copies.Remote, done func(pe
 		if errors.Is(err, queue.ErrClosed) {
 			return // this node stops: without an answer the sender keeps the frame
 		}
-		if s, ok := r.cfg.Metadata.Session(f.Session); errors.Is(err, queue.ErrNoSession) && ok && s.Durable && s.Owner != r.cfg.Self {
-			r.forwardToOwner(f, remote, done)
-			return
+		if errors.Is(err, queue.ErrNoSession) {
+			if s, ok := r.cfg.Metadata.Session(f.Session); ok && s.Durable && s.Owner != r.cfg.Self {
+				r.forwardToOwner(f, remote, done)
+				return
+			}
 		}
 		if err != nil && remote != nil {
 			remote.Forget()
