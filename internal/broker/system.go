@@ -102,6 +102,7 @@ type Parts struct {
 	Queues   *queue.Manager
 	Sessions *session.Manager
 	Port     *peer.Port
+	Spool    peer.Spool
 	Metrics  *metrics.Registry
 	Losses   *loss.Ledger
 	Bans     *cluster.Bans
@@ -113,6 +114,6 @@ type Parts struct {
 func (b *Broker) Parts() Parts {
 	return Parts{
 		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics,
-		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups, Replica: b.replica,
+		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups, Replica: b.replica, Spool: b.spool,
 	}
 }

@@ -46,12 +46,14 @@ func (c *Cluster) discardStale() {
 	}
 }
 
-// removeExpired removes expired sessions and retained messages while this node is the leader.
+// removeExpired removes expired sessions and retained messages while this node is the leader. On every node it also
+// repeats the cleanup of spools and sessions that an event may have missed.
 func (c *Cluster) removeExpired() {
 	for cadence.Sleep(c.ctx, expiryInterval) {
 		c.discardStale()
 		c.markCopied()
 		c.takeOverUnowned()
+		c.startRerouting()
 		if !c.cfg.Meta.Status().Leads {
 			continue
 		}

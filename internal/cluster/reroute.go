@@ -35,13 +35,24 @@ const (
 
 // rerouteLeftovers empties the spools of all nodes that are not members, in the background.
 func (c *Cluster) rerouteLeftovers() {
+	for !c.startRerouting() {
+		if !cadence.Sleep(c.ctx, reroutePause) {
+			return
+		}
+	}
+}
+
+// startRerouting is one attempt of rerouteLeftovers. It is also called periodically, because a store that waits for its
+// second copy can finish writing a frame long after the frame's node was removed.
+func (c *Cluster) startRerouting() bool {
 	nodes, err := c.cfg.Spool.Nodes()
-	for ; err != nil && cadence.Sleep(c.ctx, reroutePause); nodes, err = c.cfg.Spool.Nodes() {
+	if err != nil {
 		c.log.Warn("could not list the disk buffers (spools) that hold messages for other nodes; trying again", "error", err)
 	}
 	for _, node := range nodes {
 		c.wg.Go(func() { c.rerouteSpool(node) })
 	}
+	return err == nil
 }
 
 // rerouteSpool gives the messages that wait for a node to the present owners of their sessions. It returns when

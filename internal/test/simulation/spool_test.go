@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
@@ -65,6 +67,27 @@ func TestLeaveWaitsForTheSpools(t *testing.T) {
 		}
 		mustResume(c, sub, owner)
 		expectOnly(c, sub, sent...)
+	})
+}
+
+// A store that waits for its second copy can finish writing a frame long after the frame's node was removed.
+func TestLateFrameForARemovedNodeIsDelivered(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		leader, followers := splitRoles(c)
+		removed := followers[0]
+		sub, id := leaveSession(c, "sub", removed), removed.Parts().Node
+		removed.Kill()
+		wipeAndRemove(c, removed, leader)
+		time.Sleep(10 * time.Second)
+		frame := &peer.Direct{Session: message.SessionID{ClientID: sub.ID}, QoS: 1, Message: &message.Message{Topic: "t", Payload: []byte("late"), QoS: 1}}
+		stored := make(chan error, 1)
+		leader.Parts().Spool.Append(id, 1<<50, peer.EncodeSpooled(frame), func(err error) { stored <- err })
+		if err := <-stored; err != nil {
+			c.T.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		mustResume(c, sub, leader)
+		expectOnly(c, sub, "late")
 	})
 }
 
