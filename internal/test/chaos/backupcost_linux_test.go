@@ -2,9 +2,9 @@ package chaos
 
 import (
 	"context"
+	"crypto/rand"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -23,30 +25,39 @@ var backupMiB = flag.Int("backup-mib", 0, "MiB of queued messages with which the
 
 // fillQueues queues incompressible messages of 16 KiB for a new session on each node.
 func (r *ring) fillQueues(ctx context.Context, mib int) {
-	const size, window = 16 << 10, 10
-	payload, random := make([]byte, size), rand.NewChaCha8([32]byte{})
 	r.runs++
+	var filling errgroup.Group
 	for i, n := range r.nodes {
 		s := newSubscriber(fmt.Sprintf("full-%d-%d", r.runs, i), 5, r.h, func() {}, n.MQTT)
 		s.filter = s.id
 		if err := s.subscribe(ctx); err != nil {
 			r.t.Fatal(err)
 		}
-		c, _, err := tryDial(ctx, n.MQTT, "filler", 5)
-		for sent := 0; err == nil && sent < mib<<20/len(r.nodes); sent += window * size {
-			for id := range uint16(window) {
-				_, _ = random.Read(payload)
-				_ = c.send(&packet.Publish{Topic: s.filter, Payload: payload, QoS: 1, PacketID: id + 1}) // recv reports a failure
-			}
-			for i := 0; i < window && err == nil; i++ {
-				_, err = c.recv()
-			}
-		}
-		if err != nil {
-			r.t.Fatal(err)
-		}
-		c.nc.Close()
+		filling.Go(func() error { return publishRandom(ctx, n.MQTT, s.filter, mib<<20/len(r.nodes)) })
 	}
+	if err := filling.Wait(); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func publishRandom(ctx context.Context, address, topic string, total int) error {
+	const size, window = 16 << 10, 20
+	c, _, err := tryDial(ctx, address, "filler-"+topic, 5)
+	if err != nil {
+		return err
+	}
+	defer c.nc.Close()
+	payload := make([]byte, size)
+	for sent := 0; err == nil && sent < total; sent += window * size {
+		for id := range uint16(window) {
+			_, _ = rand.Read(payload)                                                             // never fails
+			_ = c.send(&packet.Publish{Topic: topic, Payload: payload, QoS: 1, PacketID: id + 1}) // recv reports a failure
+		}
+		for i := 0; i < window && err == nil; i++ {
+			_, err = c.recv()
+		}
+	}
+	return err
 }
 
 // measurePeak runs mqadmin, and returns the highest resident memory of it or of a node in MiB.
