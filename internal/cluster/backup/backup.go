@@ -110,8 +110,8 @@ func nodeError(name string, err error) error {
 	return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("node %s failed: %s", name, status.Convert(err).Message()), "node", name)
 }
 
-// chunkBytes is the size of the parts in which files and queues are sent.
-const chunkBytes = 128 << 10
+// chunkBytes is the size of the parts in which files are sent. For a message above 32 KiB, gRPC clears a buffer of 1 MiB.
+const chunkBytes = 30 << 10
 
 // chunkWriter passes data to send in parts of at most chunkBytes. send may keep the slice.
 type chunkWriter struct {

@@ -49,11 +49,15 @@ type snapshotClient struct {
 	name   string
 	stream clusterpb.BackupService_SnapshotClient
 	cancel context.CancelFunc
+	// bytesPerSecond is the rate of the backup. The node has to keep it too, because gRPC's flow control alone would make
+	// it read in long bursts, which delay its clients.
+	bytesPerSecond uint64
 }
 
 // begin asks for a step whose responses the caller reads with receive.
 func (c *snapshotClient) begin(step clusterpb.SnapshotStep) error {
-	if err := c.stream.Send(&clusterpb.SnapshotRequest{Step: step}); err != nil && !errors.Is(err, io.EOF) { // after EOF, Recv has the reason
+	err := c.stream.Send(&clusterpb.SnapshotRequest{Step: step, BytesPerSecond: c.bytesPerSecond})
+	if err != nil && !errors.Is(err, io.EOF) { // after EOF, Recv has the reason
 		return nodeError(c.name, err)
 	}
 	return nil

@@ -20,6 +20,9 @@ import (
 
 // This file is the part of each node in a restore: it creates the sessions that it will own, and fills their queues.
 
+// maxPageBytes is the size from which the messages of a queue continue in another page.
+const maxPageBytes = 128 << 10
+
 // Load creates the sessions of a file, and answers when they are on disk.
 func (n nodeService) Load(stream clusterpb.BackupService_LoadServer) error {
 	if err := n.checkCaller(stream.Context()); err != nil {
@@ -123,7 +126,7 @@ func (l *loader) createSession(ctx context.Context, s backupfile.Session) (resto
 }
 
 func (l *loader) addQueued(ctx context.Context, q backupfile.Queued) error {
-	if q.Session != l.pageOf || l.pageBytes >= chunkBytes {
+	if q.Session != l.pageOf || l.pageBytes >= maxPageBytes {
 		if err := l.writePage(ctx); err != nil {
 			return err
 		}

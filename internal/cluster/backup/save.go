@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
-	"golang.org/x/time/rate"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -24,8 +22,6 @@ import (
 const (
 	// defaultRate is the rate in bytes per second at which a backup reads, so that it leaves CPU and disk to the clients.
 	defaultRate = 8 << 20
-	// recordCost is added to the size of each record for the rate, because a small record takes as long as that many bytes.
-	recordCost = 256
 	// progressInterval is the longest time between two responses while messages are read.
 	progressInterval = time.Second
 	// provisionBytes is the size from which users, rules, bans and keys continue in another record. A restore proposes each
@@ -40,8 +36,11 @@ func (s *Service) Create(ctx context.Context, req *pb.CreateBackupRequest, send 
 		return err
 	}
 	defer c.close()
-	perSecond := min(cmp.Or(req.GetBytesPerSecond(), defaultRate), math.MaxInt64)
-	w := &saver{s: s, cut: c, limiter: rate.NewLimiter(rate.Limit(perSecond), chunkBytes), inTransit: map[deliveryKey]bool{}}
+	perSecond := cmp.Or(req.GetBytesPerSecond(), defaultRate)
+	for _, n := range c.nodes {
+		n.bytesPerSecond = perSecond
+	}
+	w := &saver{s: s, cut: c, pacer: newPacer(perSecond), inTransit: map[deliveryKey]bool{}}
 	w.out.send = func(data []byte) error {
 		w.lastSent = time.Now()
 		return send(&pb.CreateBackupResponse{Data: data, MessagesDone: w.done, MessagesTotal: w.total})
@@ -60,8 +59,7 @@ type saver struct {
 	file *backupfile.Writer
 	out  chunkWriter
 
-	limiter     *rate.Limiter
-	unpaid      int // bytes that the limiter has not been asked for yet
+	pacer       pacer
 	done, total uint64
 	lastSent    time.Time
 
@@ -96,18 +94,12 @@ func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err e
 
 // throttle is called for each record that is read. It keeps the rate, and reports the progress if no data has been sent for a while.
 func (w *saver) throttle(ctx context.Context, size int) error {
-	const step = chunkBytes / 4
-	for w.unpaid += size + recordCost; w.unpaid >= step; w.unpaid -= step {
-		if err := w.limiter.WaitN(ctx, step); err != nil {
-			return cmp.Or(ctx.Err(), context.DeadlineExceeded) // the limiter fails early if the deadline is too near
+	return w.pacer.addRecord(ctx, size, func() error {
+		if time.Since(w.lastSent) < progressInterval {
+			return nil
 		}
-		if time.Since(w.lastSent) >= progressInterval {
-			if err := w.out.flush(); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+		return w.out.flush()
+	})
 }
 
 // saveProvision saves settings, users, ACL rules, bans and API keys.

@@ -41,6 +41,7 @@ func (n nodeService) Snapshot(stream clusterpb.BackupService_SnapshotServer) err
 			return nil
 		}
 		if err == nil {
+			sender.pacer = newPacer(req.GetBytesPerSecond())
 			err = sender.performStep(stream.Context(), req.GetStep())
 		}
 		if err == nil {
@@ -59,7 +60,7 @@ type snapshotSender struct {
 	stream   clusterpb.BackupService_SnapshotServer
 	snapshot *msgstore.Snapshot
 	next     *clusterpb.SnapshotResponse // the response that is being filled
-	size     int                         // of next
+	pacer    pacer
 }
 
 func (d *snapshotSender) closeSnapshot() {
@@ -144,7 +145,7 @@ func (d *snapshotSender) sendQueues(redispatch, onlyHeads bool) error {
 				Sequence: s.Seq, Message: s.Message.AppendBinary(make([]byte, 0, s.Message.Size())), State: uint32(e.State),
 				Qos: uint32(e.QoS), Retain: e.Retain, SubscriptionIds: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter,
 			})
-			return !onlyHeads || sent.add(s.Message.Size()), d.flushIfFull(s.Message.Size())
+			return !onlyHeads || sent.add(s.Message.Size()), d.throttle(s.Message.Size())
 		})
 	})
 }
@@ -157,19 +158,22 @@ func (d *snapshotSender) sendSpools(onlyHeads bool) error {
 			last, sent = node, head{}
 		}
 		d.next.Frames = append(d.next.Frames, &clusterpb.SpooledFrame{Node: uint64(node), Frame: frame})
-		return !onlyHeads || sent.add(len(frame)), d.flushIfFull(len(frame))
+		return !onlyHeads || sent.add(len(frame)), d.throttle(len(frame))
 	})
 }
 
-func (d *snapshotSender) flushIfFull(added int) error {
-	if d.size += added; d.size < chunkBytes {
-		return nil
-	}
-	return d.flush()
+// throttle is called for each message that was added to the response. It sends the response before each pause.
+func (d *snapshotSender) throttle(size int) error {
+	return d.pacer.addRecord(d.stream.Context(), size, func() error {
+		if len(d.next.GetQueues())+len(d.next.GetFrames()) == 0 { // a large message takes several pauses
+			return nil
+		}
+		return d.flush()
+	})
 }
 
 func (d *snapshotSender) flush() error {
 	resp := d.next
-	d.next, d.size = &clusterpb.SnapshotResponse{}, 0
+	d.next = &clusterpb.SnapshotResponse{}
 	return d.stream.Send(resp)
 }

@@ -97,10 +97,12 @@ func (SnapshotStep) EnumDescriptor() ([]byte, []int) {
 }
 
 type SnapshotRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Step          SnapshotStep           `protobuf:"varint,1,opt,name=step,proto3,enum=mqadmin.cluster.v1.SnapshotStep" json:"step,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Step  SnapshotStep           `protobuf:"varint,1,opt,name=step,proto3,enum=mqadmin.cluster.v1.SnapshotStep" json:"step,omitempty"`
+	// The rate at which the node reads messages in this step. 0 means no limit.
+	BytesPerSecond uint64 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SnapshotRequest) Reset() {
@@ -138,6 +140,13 @@ func (x *SnapshotRequest) GetStep() SnapshotStep {
 		return x.Step
 	}
 	return SnapshotStep_SNAPSHOT_STEP_UNSPECIFIED
+}
+
+func (x *SnapshotRequest) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
 }
 
 type SnapshotResponse struct {
@@ -980,9 +989,10 @@ var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
 	"\n" +
-	"\fbackup.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"G\n" +
+	"\fbackup.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"q\n" +
 	"\x0fSnapshotRequest\x124\n" +
-	"\x04step\x18\x01 \x01(\x0e2 .mqadmin.cluster.v1.SnapshotStepR\x04step\"\xe8\x01\n" +
+	"\x04step\x18\x01 \x01(\x0e2 .mqadmin.cluster.v1.SnapshotStepR\x04step\x12(\n" +
+	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\"\xe8\x01\n" +
 	"\x10SnapshotResponse\x12\x10\n" +
 	"\x03end\x18\x01 \x01(\bR\x03end\x12\x18\n" +
 	"\acurrent\x18\x02 \x01(\bR\acurrent\x12\x1b\n" +

@@ -100,7 +100,7 @@ func (sn *Snapshot) read(fn func() error) error {
 }
 
 // snapshotPageBytes limits the records that a snapshot reads at a time, except for the last one.
-const snapshotPageBytes = 256 << 10
+const snapshotPageBytes = 64 << 10
 
 // walk calls fn with the records from the key lower to the end of prefix, until it returns false. decode runs while the
 // database is held open, and returns the memory that its result takes. No lock is held during fn.
