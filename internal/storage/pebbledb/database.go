@@ -153,6 +153,13 @@ func (db *DB) Checkpoint(dir string) (err error) {
 			err = db.Err()
 		}
 	}()
+	// Pebble knows the size of an existing manifest only after a flush, and copies an empty one until then. Opening a
+	// database causes a flush, unless the database has no write-ahead log.
+	if db.Metrics().Flush.Count == 0 {
+		if err := db.FlushAndWait(context.Background()); err != nil {
+			return err
+		}
+	}
 	if err := db.DB.Checkpoint(dir, pebble.WithFlushedWAL()); err != nil {
 		return err
 	}
