@@ -203,7 +203,8 @@ func flowControlSettings() []Setting {
 			Doc: "The number of nodes that a session tracks in order to detect duplicate QoS 2 messages. " +
 				"To detect duplicates, each session remembers which messages it has received from each node. " +
 				"When a node restarts, the session tracks it as a new node. " +
-				"The value should be at least the number of nodes in the cluster.",
+				"The value should be at least the number of nodes in the cluster. " +
+				"A session tracks up to four times as many nodes if that is necessary to remember the messages of the last 30 seconds.",
 		},
 		{
 			Key: "max_remembered_messages", Type: TypeInt, Min: 1, Max: 65535, Default: "256",

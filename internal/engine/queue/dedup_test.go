@@ -65,7 +65,8 @@ func TestDedupRingsAreBounded(t *testing.T) {
 	r := newRig(t, true)
 	defer r.stop()
 	r.open(unlimited(), false)
-	for n := range uint32(defaultDedupNodes + 3) {
+	const limit = 4 * defaultDedupNodes // the keys are recent
+	for n := range uint32(limit + 3) {
 		r.foreign(message.ID{Origin: 7, Incarnation: n + 1, Sequence: 1}, Delivery{})
 	}
 	var got []uint32
@@ -73,7 +74,7 @@ func TestDedupRingsAreBounded(t *testing.T) {
 		got = append(got, g.Incarnation)
 		return true
 	}))
-	if len(got) != defaultDedupNodes || got[0] != 4 {
+	if len(got) != limit || got[0] != 4 {
 		t.Errorf("incarnations %v", got)
 	}
 }

@@ -57,7 +57,7 @@ type Limits struct {
 	// and those that come from former owners while an import lasts.
 	Messages int
 	// Nodes is the number of node incarnations. If it is lower than the number of members, the keys of a
-	// running node may be deleted.
+	// running node may be deleted. While keys are protected, there can be maxRingFactor times as many.
 	Nodes int
 }
 
@@ -127,11 +127,7 @@ func (ks *Keys) put(k Key, protectUntil uint32, env Env) KeyWrite {
 	r := ks.findRing(k)
 	if r == nil {
 		r = &ring{origin: k.Origin, incarnation: k.Incarnation}
-		if len(ks.rings) >= env.Nodes {
-			i := ks.chooseEvicted(k.Origin)
-			w.Evict, w.Evicted = true, ks.rings[i].key(0)
-			ks.rings = slices.Delete(ks.rings, i, i+1)
-		}
+		w.Evicted, w.Evict = ks.makeRoom(k.Origin, env)
 		ks.rings = append(ks.rings, r)
 	}
 	slot := r.findSlot(k.Mark &^ markElsewhere)
@@ -141,6 +137,23 @@ func (ks *Keys) put(k Key, protectUntil uint32, env Env) KeyWrite {
 	r.setSlot(slot, k.Mark, protectUntil)
 	w.Slot = uint16(slot)
 	return w
+}
+
+// maxRingFactor is the multiple of Limits.Nodes from which a ring is evicted even if its keys are protected.
+const maxRingFactor = 4
+
+// makeRoom evicts a ring if the limits require that before origin gets a new one.
+func (ks *Keys) makeRoom(origin message.NodeID, env Env) (evicted Key, ok bool) {
+	if len(ks.rings) < env.Nodes {
+		return Key{}, false
+	}
+	i := ks.chooseEvicted(origin)
+	r := ks.rings[i]
+	if r.isProtected(env.Now) && len(ks.rings)/maxRingFactor < env.Nodes {
+		return Key{}, false
+	}
+	ks.rings = slices.Delete(ks.rings, i, i+1)
+	return r.key(0), true
 }
 
 // chooseEvicted returns the ring that makes room for a new one of origin: that of the process which has been

@@ -59,6 +59,11 @@ func (r *ring) mayHaveForgotten(mark uint64, limit int) bool {
 	return mark < r.highest && len(r.marks) >= limit && mark < slices.Min(r.marks)
 }
 
+// isProtected reports whether any key is still protected.
+func (r *ring) isProtected(now int64) bool {
+	return slices.ContainsFunc(r.protectUntil, func(until uint32) bool { return int64(until) > now })
+}
+
 // chooseSlot returns the slot for a new key: one whose protection has ended, or a new one at the end.
 func (r *ring) chooseSlot(limit int, now int64) int {
 	for len(r.cleared) > 0 {

@@ -310,7 +310,7 @@ func (n *node) checkInvariants(event string) {
 	if withheld != n.state.CountWithheld() {
 		fail("3: %d messages are withheld, but only %d of them are stored", n.state.CountWithheld(), withheld)
 	}
-	if len(n.state.keys.rings) > n.env.Nodes {
+	if len(n.state.keys.rings) > maxRingFactor*n.env.Nodes {
 		fail("5: %d rings", len(n.state.keys.rings))
 	}
 }

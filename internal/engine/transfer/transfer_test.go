@@ -99,3 +99,28 @@ func TestDeliveryDoesNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations per message", n)
 	}
 }
+
+// Several restarts of a cluster create many incarnations while a publisher is still resending its message.
+func TestRecentKeysOutliveTheLimitOfNodes(t *testing.T) {
+	for name, c := range map[string]struct {
+		restarts uint32
+		seconds  int64
+		isKept   bool
+	}{
+		"recent":         {restarts: 31, seconds: 29, isKept: true},
+		"old":            {restarts: 8, seconds: 31},
+		"too many rings": {restarts: 32},
+	} {
+		var keys Keys
+		env := testEnv
+		env.ProtectFor = 30
+		keys.Add(testKey(1), env)
+		env.Now += c.seconds
+		for i := range c.restarts {
+			keys.Add(KeyOf(message.ID{Origin: 7, Incarnation: i + 1, Sequence: 1}, "", ""), env)
+		}
+		if got := keys.Has(testKey(1)); got != c.isKept {
+			t.Errorf("%s: the key is kept: %v, want %v", name, got, c.isKept)
+		}
+	}
+}
