@@ -187,16 +187,38 @@ func (m *Manager) redispatchPage(rq redispatchQueue, page []Stored) error {
 		}
 		d := deliveryOf(s)
 		d.MayRepeat, d.FormerCluster = rq.resumed, rq.cluster
-		d.DeletePrevious = func(b *msgstore.Batch) { b.Dequeue(rq.id, s.Seq) }
+		var mayBeDeleted atomic.Bool
+		d.DeletePrevious = func(b *msgstore.Batch) {
+			mayBeDeleted.Store(true)
+			b.Dequeue(rq.id, s.Seq)
+		}
 		m.redispatchMessage(ended, d, true, func(err error) {
-			if err == nil {
+			switch {
+			case err == nil:
 				deleteMessage(s)
-				return
+			case mayBeDeleted.Load():
+				m.restoreMessage(rq.id, s, func() { answers <- err })
+			default:
+				answers <- err
 			}
-			answers <- err
 		})
 	}
 	return awaitAnswers(answers)
+}
+
+// restoreMessage writes a message back to its redispatch queue, after the batch that moves it to a member has failed.
+// That batch may be on disk nevertheless, and the member deletes its copy. done is called when the message is
+// stored or the node stops.
+func (m *Manager) restoreMessage(id message.SessionID, s Stored, done func()) {
+	b := m.cfg.Store.NewBatch()
+	b.Requeue(id, s)
+	m.cfg.Store.Commit(b, func(err error) {
+		if m.logCommit(err); err == nil || m.closed.Load() {
+			done()
+			return
+		}
+		time.AfterFunc(redispatchRetryPause, func() { m.restoreMessage(id, s, done) })
+	})
 }
 
 // checkRedispatch reports whether another member may get a message of an ended session, and

@@ -6,11 +6,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // otherMembers records the messages that are redispatched to other members.
@@ -250,4 +252,37 @@ func TestRedispatchOnce(t *testing.T) {
 	if diff := cmp.Diff([]string{"1", "3", "2"}, got); diff != "" {
 		t.Errorf("messages (-want +got):\n%s", diff)
 	}
+}
+
+// One batch stores a message for its next member and deletes it from the redispatch queue. The store can write that batch
+// and still report an error, after which the member deletes the message.
+func TestRedispatchSurvivesAFailedBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replica := newCopiedRig(t)
+		r.open(noLimits, false)
+		r.m.cfg.Redispatch = func(_ message.SessionID, d Delivery, _ bool, done func(error)) {
+			r.m.Deliver(sid, d, func(err error) {
+				replica.refuses.Store(err != nil)
+				done(err)
+			})
+		}
+		rq := redispatchQueue{id: r.m.redispatcher.newQueueID(message.SessionID{ClientID: "former"}, offlineSeparator)}
+		b := r.store.NewBatch()
+		r.seq = 1
+		b.Enqueue(rq.id, 1, r.message(2), msgstore.Entry{QoS: 2, Group: "g", Filter: "t"})
+		r.must(r.store.CommitAndWait(t.Context(), b))
+
+		replica.hasFailed.Store(true)
+		r.m.startRedispatch(rq)
+		synctest.Wait()
+		if on, err := r.store.Queue(rq.id); err != nil || on.Messages != 1 {
+			t.Errorf("a crash would leave %d messages in the redispatch queue: %v", on.Messages, err)
+		}
+		replica.hasFailed.Store(false)
+		replica.refuses.Store(false)
+		time.Sleep(2 * redispatchRetryPause)
+		if got := r.handOverPayloads(); !slices.Equal(got, []string{"1"}) {
+			t.Errorf("the member has %v", got)
+		}
+	})
 }

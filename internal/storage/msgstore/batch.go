@@ -105,6 +105,11 @@ func (b *Batch) Enqueue(sid message.SessionID, seq uint64, m *message.Message, e
 	b.add(op{kind: opEnqueue, sid: sid, seq: seq, msg: m, entry: e}, m.Size(), true)
 }
 
+// Requeue undoes a Dequeue whose outcome is unknown. Unlike Enqueue, it is accepted while the store refuses new messages.
+func (b *Batch) Requeue(sid message.SessionID, s Stored) {
+	b.add(op{kind: opEnqueue, sid: sid, seq: s.Seq, msg: s.Message, entry: s.Entry}, s.Message.Size(), false)
+}
+
 // Dequeue removes seq from the session's queue, and the message with its last
 // reference. An absent seq is no error.
 func (b *Batch) Dequeue(sid message.SessionID, seq uint64) {
