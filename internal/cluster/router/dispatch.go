@@ -217,7 +217,7 @@ func (d *dispatch) tryCurrent(w wake.Waker) {
 		t := newDelivery(d.message, &m.sub, m.ids)
 		t.Group, t.Filter, t.RefuseIfOffline = d.key.name, d.key.filter, d.pass == passOnline
 		t.MayRepeat, t.Redispatched = d.mode == modeResume, d.mode.isRedispatched()
-		t.DeletePrevious, t.Waker = d.deletePrevious, w
+		t.Previous, t.Waker = d.previous, w
 		t.Owned = d.isOwned && w.IsBatched() && !m.durable
 		if d.onLocalAnswerFunc == nil {
 			d.onLocalAnswerFunc = d.onLocalAnswer

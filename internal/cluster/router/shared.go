@@ -65,9 +65,9 @@ type undelivered struct {
 	message *message.Message
 	key     groupKey
 	except  *message.SessionID // session that does not get the message; may be nil
-	// deletePrevious is Delivery.DeletePrevious; nil without a previous queue.
-	deletePrevious queue.BatchFunc
-	mode           dispatchMode // modeRedispatch unless set
+	// previous is Delivery.Previous; nil without a previous queue.
+	previous *queue.PreviousPlace
+	mode     dispatchMode // modeRedispatch unless set
 	// isForeign: the message was stored before the metadata was wiped, so the members of its group may still join.
 	isForeign bool
 }
@@ -103,7 +103,7 @@ func (r *Router) Redispatch(except message.SessionID, d queue.Delivery, stored b
 		r.redispatching.leave(phase)
 		done(err)
 	}
-	o := undelivered{message: d.Message, key: groupKey{d.Group, d.Filter}, except: &except, deletePrevious: d.DeletePrevious, mode: modeRedispatch}
+	o := undelivered{message: d.Message, key: groupKey{d.Group, d.Filter}, except: &except, previous: d.Previous, mode: modeRedispatch}
 	o.isForeign = d.FormerCluster != 0 && d.FormerCluster != r.cfg.Metadata.Cluster()
 	if d.MayRepeat && d.Message.QoS > 1 {
 		o.mode = modeRedispatchResume

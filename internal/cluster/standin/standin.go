@@ -91,7 +91,7 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 	in.queues, err = queue.New(queue.Config{
 		Store: in.store, Dedup: cfg.Dedup, Losses: cfg.Losses, Metrics: metrics.New(), Logger: log,
 		Redispatch: func(ended message.SessionID, d queue.Delivery, stored bool, done func(error)) {
-			d.DeletePrevious = nil // it would add to a batch of this node's own store
+			d.Previous = nil // it would add to a batch of this node's own store
 			cfg.Router.Redispatch(ended, d, stored, done)
 		},
 	})

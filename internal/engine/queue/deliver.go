@@ -95,7 +95,7 @@ func (q *Queue) deliverStored(d *Delivery, now int64, done func(error)) {
 			b.Dequeue(q.id, 0) // changes nothing, but done then waits for the first copy, which may not be on disk yet
 			return q.failAfterRefusal(done)
 		}
-		return q.awaitEnqueued(e, done)
+		return q.awaitEnqueued(e, d.Previous, done)
 	})
 	q.reportDelivery(a, qos, err, d)
 	if !onDisk {
@@ -133,8 +133,8 @@ func (q *Queue) receiveMessage(d *Delivery, now int64, b *msgstore.Batch) (e *en
 	}
 	q.placeEntry(e)
 	b.Enqueue(q.id, e.seq, e.msg, e.record())
-	if d.DeletePrevious != nil {
-		d.DeletePrevious(b)
+	if d.Previous != nil {
+		d.Previous.deleteMessage(b)
 	}
 	q.recordDelivery(d, b)
 	if d.MayRepeat && d.QoS == 2 && e.msg.QoS == 2 && d.Group == "" && !e.msg.ID.IsZero() {
@@ -231,14 +231,14 @@ func (q *Queue) placeEntry(e *entry) {
 
 // awaitEnqueued returns the callback for the batch that stores e. If the packet identifier of e is not in
 // the batch, it may be on its way to disk in a later one, which then decides when e may be sent.
-func (q *Queue) awaitEnqueued(e *entry, done func(error)) func(error) {
+func (q *Queue) awaitEnqueued(e *entry, previous *PreviousPlace, done func(error)) func(error) {
 	identified := e.pid != 0
 	return func(err error) {
 		q.mu.Lock()
 		a := q.att
 		switch {
 		case err != nil:
-			q.revertEnqueue(e)
+			q.revertEnqueue(e, previous)
 		case identified && !e.ready:
 			e.ready = true
 		case !q.backlog.hasUnread():
@@ -246,6 +246,10 @@ func (q *Queue) awaitEnqueued(e *entry, done func(error)) func(error) {
 		}
 		q.mu.Unlock()
 		a.wake()
+		if err != nil && previous != nil {
+			go q.returnMessage(previous, func() { done(err) }) // a callback of the store must not wait for the store
+			return
+		}
 		done(err)
 	}
 }
@@ -271,8 +275,9 @@ func (q *Queue) countRefusals() uint32 {
 	return q.refusals
 }
 
-// revertEnqueue removes a message from the queue that the store has refused. q.mu is held.
-func (q *Queue) revertEnqueue(e *entry) {
+// revertEnqueue removes a message from the queue that the store has refused. The refused batch may be on disk
+// nevertheless, so the next batch undoes all of it. q.mu is held.
+func (q *Queue) revertEnqueue(e *entry, previous *PreviousPlace) {
 	q.m.storeErrors.Inc()
 	q.refusals++
 	// A message that is withheld or deleted has already left the backlog and the window.
@@ -280,6 +285,9 @@ func (q *Queue) revertEnqueue(e *entry) {
 		q.removeUnsent(e)
 	}
 	q.deleteStored(e.seq)
+	if previous != nil {
+		q.pending.corrections = append(q.pending.corrections, previous.restoreMessage)
+	}
 	q.revokeDelivery(e)
 	q.hasUnsavedKeys = true
 }

@@ -3,7 +3,6 @@ package queue
 import (
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Delivery is one message for one session. Config.Redispatch passes one to the router, which makes
@@ -32,9 +31,9 @@ type Delivery struct {
 	// Late marks a message that was matched before the session left this node and returned. During the import it is
 	// placed before the messages that other nodes have received in between.
 	Late bool
-	// DeletePrevious, if not nil, adds to the batch that stores the message the operations that
-	// delete it from its previous queue. A message that is not stored is deleted there after done.
-	DeletePrevious BatchFunc
+	// Previous is set for a message from a redispatch queue. The batch that stores the message deletes it there.
+	// A message that is not stored is deleted there after done.
+	Previous *PreviousPlace
 	// FormerCluster is set for a redispatched message that was stored before this process started. It is the cluster to
 	// which the node belonged then.
 	FormerCluster message.ClusterID
@@ -58,9 +57,6 @@ func (d *Delivery) outgoingQoS(upgrade bool) byte {
 	}
 	return min(d.QoS, d.Message.QoS)
 }
-
-// BatchFunc adds operations to a batch of the message store. Only this package makes and calls it.
-type BatchFunc func(*msgstore.Batch)
 
 // Out is one packet for the client: a PUBLISH, or a PUBREL if Pubrel is set.
 type Out struct {

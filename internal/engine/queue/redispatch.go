@@ -187,37 +187,39 @@ func (m *Manager) redispatchPage(rq redispatchQueue, page []Stored) error {
 		}
 		d := deliveryOf(s)
 		d.MayRepeat, d.FormerCluster = rq.resumed, rq.cluster
-		var mayBeDeleted atomic.Bool
-		d.DeletePrevious = func(b *msgstore.Batch) {
-			mayBeDeleted.Store(true)
-			b.Dequeue(rq.id, s.Seq)
-		}
+		d.Previous = &PreviousPlace{queue: rq.id, stored: s}
 		m.redispatchMessage(ended, d, true, func(err error) {
-			switch {
-			case err == nil:
-				deleteMessage(s)
-			case mayBeDeleted.Load():
-				m.restoreMessage(rq.id, s, func() { answers <- err })
-			default:
+			if err != nil {
 				answers <- err
+				return
 			}
+			deleteMessage(s)
 		})
 	}
 	return awaitAnswers(answers)
 }
 
-// restoreMessage writes a message back to its redispatch queue, after the batch that moves it to a member has failed.
-// That batch may be on disk nevertheless, and the member deletes its copy. done is called when the message is
-// stored or the node stops.
-func (m *Manager) restoreMessage(id message.SessionID, s Stored, done func()) {
-	b := m.cfg.Store.NewBatch()
-	b.Requeue(id, s)
-	m.cfg.Store.Commit(b, func(err error) {
-		if m.logCommit(err); err == nil || m.closed.Load() {
-			done()
-			return
+// PreviousPlace is the place of a message in a redispatch queue.
+type PreviousPlace struct {
+	queue  message.SessionID
+	stored Stored
+}
+
+func (p *PreviousPlace) deleteMessage(b *msgstore.Batch)  { b.Dequeue(p.queue, p.stored.Seq) }
+func (p *PreviousPlace) restoreMessage(b *msgstore.Batch) { b.Requeue(p.queue, p.stored) }
+
+// returnMessage follows revertEnqueue. It calls done when the message is back in its redispatch queue, or the node stops.
+// With an earlier answer, the redispatcher could find its queue empty and delete it.
+func (q *Queue) returnMessage(to *PreviousPlace, done func()) {
+	q.commit(func(b *msgstore.Batch) func(error) {
+		to.restoreMessage(b) // again, because a failed correction is not repeated
+		return func(err error) {
+			if q.m.logCommit(err); err == nil || q.m.closed.Load() {
+				done()
+				return
+			}
+			time.AfterFunc(redispatchRetryPause, func() { q.returnMessage(to, done) })
 		}
-		time.AfterFunc(redispatchRetryPause, func() { m.restoreMessage(id, s, done) })
 	})
 }
 

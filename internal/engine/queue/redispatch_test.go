@@ -260,13 +260,20 @@ func TestRedispatchSurvivesAFailedBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, replica := newCopiedRig(t)
 		r.open(noLimits, false)
+		rq := redispatchQueue{id: r.m.redispatcher.newQueueID(message.SessionID{ClientID: "former"}, offlineSeparator)}
 		r.m.cfg.Redispatch = func(_ message.SessionID, d Delivery, _ bool, done func(error)) {
 			r.m.Deliver(sid, d, func(err error) {
 				replica.refuses.Store(err != nil)
-				done(err)
+				go func() {
+					_ = r.m.Get(sid).flush(t.Context()) // fails like the batch, but writes the member's deletion
+					previous, _ := r.store.Queue(rq.id)
+					if member, _ := r.store.Queue(sid); previous.Messages+member.Messages != 1 {
+						t.Errorf("a crash would leave %d messages in the redispatch queue, and %d with the member", previous.Messages, member.Messages)
+					}
+					done(err)
+				}()
 			})
 		}
-		rq := redispatchQueue{id: r.m.redispatcher.newQueueID(message.SessionID{ClientID: "former"}, offlineSeparator)}
 		b := r.store.NewBatch()
 		r.seq = 1
 		b.Enqueue(rq.id, 1, r.message(2), msgstore.Entry{QoS: 2, Group: "g", Filter: "t"})
@@ -275,9 +282,6 @@ func TestRedispatchSurvivesAFailedBatch(t *testing.T) {
 		replica.hasFailed.Store(true)
 		r.m.startRedispatch(rq)
 		synctest.Wait()
-		if on, err := r.store.Queue(rq.id); err != nil || on.Messages != 1 {
-			t.Errorf("a crash would leave %d messages in the redispatch queue: %v", on.Messages, err)
-		}
 		replica.hasFailed.Store(false)
 		replica.refuses.Store(false)
 		time.Sleep(2 * redispatchRetryPause)
