@@ -222,6 +222,9 @@ func (c *Cluster) registerOffline(ctx context.Context, rec *message.SessionRecor
 	if err == nil {
 		_, _, err = c.cfg.Meta.Subscribe(ctx, rec.ID, reg.Epoch, rec.Subscriptions, o)
 	}
+	if err == nil && rec.ResetPending {
+		_, err = c.cfg.Meta.SetHalf(ctx, rec.ID, reg.Epoch, rec.UpperHalf, true)
+	}
 	if err != nil {
 		return reg.Epoch, err
 	}

@@ -72,7 +72,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	}
 	var onResetSeen func()
 	if opened.ReportAsNew {
-		onResetSeen = func() { c.confirmReset(r.ID, reg.Epoch) }
+		onResetSeen = func() { c.confirmReset(r.ID, opened.Queue, reg.Epoch) }
 	}
 	return session.Registration{
 		OnResetSeen: onResetSeen,
@@ -83,8 +83,12 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 }
 
 // confirmReset records in the background that a client has received session present = 0.
-func (c *Cluster) confirmReset(id message.SessionID, epoch message.Epoch) {
-	c.wg.Go(func() { _ = c.cfg.Meta.ConfirmReset(c.ctx, id, epoch) }) // after an error the next CONNACK repeats the reset
+func (c *Cluster) confirmReset(id message.SessionID, q *queue.Queue, epoch message.Epoch) {
+	c.wg.Go(func() {
+		if c.cfg.Meta.ConfirmReset(c.ctx, id, epoch) == nil { // after an error the next CONNACK repeats the reset
+			q.ConfirmReset(epoch)
+		}
+	})
 }
 
 // CheckQuorum replaces Register for a client that shares a connected session: it returns session.ErrNotReady if the

@@ -51,7 +51,7 @@ func (r *Receiver) setHalf(ctx context.Context, q *queue.Queue, epoch message.Ep
 	id := q.ID()
 	_, err := r.cfg.Metadata.SetHalf(ctx, id, epoch, upper, forget)
 	if err == nil && forget {
-		err = q.ResetInFlight()
+		err = q.BeginReset()
 	}
 	if err != nil {
 		return fmt.Errorf("could not change the packet identifiers of session %s: %w", id, err)

@@ -4,8 +4,29 @@ import (
 	"context"
 	"errors"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
+
+// BeginReset is ResetInFlight for a client that does not know of the reset yet. The session record says so until
+// ConfirmReset, because the client must be told even if the metadata is wiped.
+func (q *Queue) BeginReset() error {
+	q.mu.Lock()
+	q.resetPending = true
+	q.mu.Unlock()
+	q.saveRecord()
+	return q.ResetInFlight()
+}
+
+// ConfirmReset records that the client of a registration has discarded its messages in flight.
+func (q *Queue) ConfirmReset(e message.Epoch) {
+	q.mu.Lock()
+	if q.epoch == e {
+		q.resetPending = false
+	}
+	q.mu.Unlock()
+	q.saveRecord()
+}
 
 // ResetInFlight prepares a queue, before a connection attaches, for a client that has lost its
 // session state. Messages that had a packet identifier wait as if they were never sent, and

@@ -19,7 +19,7 @@ func (m *Manager) newQueue(r OpenRequest) *Queue {
 // applyRequest assigns the queue to a registration. q.mu is held.
 func (q *Queue) applyRequest(r OpenRequest) {
 	q.setOptions(r.Options)
-	q.epoch, q.expiry, q.inflight.upperHalf = r.Epoch, r.Expiry, r.UpperHalf
+	q.epoch, q.expiry, q.inflight.upperHalf, q.resetPending = r.Epoch, r.Expiry, r.UpperHalf, r.ResetPending
 	q.transfer.Open(r.Importing)
 	q.absence.hasDefaultExpiry = false
 	if r.Importing {

@@ -82,6 +82,7 @@ type Queue struct {
 	closed       bool                // the session has ended here
 	extentLoaded bool                // transfer has been read from the store
 	windowLoaded bool                // inflight and inbound have been read from the store
+	resetPending bool                // see BeginReset
 	unregistered latch.Latch         // closed once the queue has left the manager's table
 	subs         storedSubscriptions // copy of its subscriptions in the message store
 	groups       groups              // shared subscriptions whose messages other members may get
@@ -160,6 +161,8 @@ type OpenRequest struct {
 	Expiry uint32
 	// UpperHalf draws packet identifiers from 32768…65535.
 	UpperHalf bool
+	// ResetPending continues a reset that has begun earlier; see Queue.BeginReset.
+	ResetPending bool
 	// Subscriptions lists the subscriptions of a durable session. It is called only if the message
 	// store may have others. nil keeps those.
 	Subscriptions func() []message.Subscription

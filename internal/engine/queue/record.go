@@ -26,7 +26,7 @@ func (q *Queue) saveRecord() {
 func (q *Queue) sessionRecord() *message.SessionRecord {
 	r := &message.SessionRecord{
 		ID: q.id, Epoch: q.epoch, Expiry: q.expiry, UpperHalf: q.inflight.upperHalf, InGroups: q.subs.inGroups,
-		HasDefaultExpiry: q.absence.hasDefaultExpiry,
+		HasDefaultExpiry: q.absence.hasDefaultExpiry, ResetPending: q.resetPending,
 	}
 	if !q.absence.since.IsZero() {
 		r.OfflineSince, r.OfflineReason = q.absence.since.UnixMilli(), q.absence.reason
@@ -39,7 +39,7 @@ func (q *Queue) sessionRecord() *message.SessionRecord {
 // newStoredQueue returns the offline queue of a record. It reads its messages when they are needed.
 func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 	q := m.newQueue(OpenRequest{
-		ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, UpperHalf: r.UpperHalf,
+		ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, UpperHalf: r.UpperHalf, ResetPending: r.ResetPending,
 		Options: m.cfg.Defaults(),
 	})
 	q.absence.since, q.absence.reason = time.Now(), brokerEnded

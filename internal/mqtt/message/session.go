@@ -93,6 +93,8 @@ type SessionRecord struct {
 	HasDefaultExpiry bool
 	// UpperHalf says that outgoing packet ids are drawn from 32768…65535.
 	UpperHalf bool
+	// ResetPending says that the client must be told to discard its messages in flight.
+	ResetPending bool
 	// OfflineSince is when the last connection ended, in Unix milliseconds;
 	// 0 while connected.
 	OfflineSince int64
@@ -114,6 +116,7 @@ const (
 	sessionUpperHalf     = 0x01
 	sessionInGroups      = 0x02 // older versions ignore it
 	sessionDefaultExpiry = 0x04 // older versions ignore it
+	sessionResetPending  = 0x08 // older versions ignore it
 )
 
 // AppendBinary appends the record.
@@ -127,6 +130,9 @@ func (s *SessionRecord) AppendBinary(b []byte) []byte {
 	}
 	if s.HasDefaultExpiry {
 		flags |= sessionDefaultExpiry
+	}
+	if s.ResetPending {
+		flags |= sessionResetPending
 	}
 	b = append(b, formatSession, flags)
 	b = appendString(b, s.ID.Mountpoint)
@@ -153,7 +159,11 @@ func DecodeSessionRecord(b []byte) (*SessionRecord, error) {
 	if b[0] == 0 || b[0] > formatSession {
 		return nil, fmt.Errorf("decoding session record: %w", ErrFormat)
 	}
-	s := &SessionRecord{UpperHalf: b[1]&sessionUpperHalf != 0, InGroups: b[1]&sessionInGroups != 0, HasDefaultExpiry: b[1]&sessionDefaultExpiry != 0}
+	flags := b[1]
+	s := &SessionRecord{
+		UpperHalf: flags&sessionUpperHalf != 0, InGroups: flags&sessionInGroups != 0,
+		HasDefaultExpiry: flags&sessionDefaultExpiry != 0, ResetPending: flags&sessionResetPending != 0,
+	}
 	r := reader{b: b[2:]}
 	s.ID = SessionID{Mountpoint: r.string(), ClientID: r.string()}
 	s.Epoch.Cluster = ClusterID(r.uint64())

@@ -178,6 +178,47 @@ func TestResetIsRepeatedUntilTheClientAnswers(t *testing.T) {
 	})
 }
 
+// The session record says whether the client has seen the reset, whichever node brings the session to the new cluster first.
+func TestPendingResetSurvivesAWipe(t *testing.T) {
+	for name, tt := range map[string]struct{ isSeen, ownerJoins bool }{
+		"the owner is first": {},
+		"the owner joins":    {ownerJoins: true},
+		"the reset was seen": {isSeen: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, simulation.Options{Seed: 1, Nodes: 5, Settings: oneCopy}, func(c *simulation.Cluster) {
+				owner, followers := splitRoles(c)
+				sub := leaveSession(c, "sub", followers[0])
+				followers[0].Kill()
+				mustResume(c, sub, followers[1])
+				followers[1].Kill()
+				if present, err := sub.Connect(owner); present || err != nil {
+					c.T.Fatalf("before the wipe: present %v, %v", present, err)
+				}
+				if tt.isSeen {
+					subscribe(c, sub, "u", 0)
+				}
+				time.Sleep(time.Second)
+				for _, n := range []*simulation.Node{owner, followers[2], followers[3]} {
+					n.Stop()
+				}
+				for _, n := range []*simulation.Node{owner, followers[0]} {
+					if err := n.WipeMetadata(); err != nil {
+						c.T.Fatal(err)
+					}
+					mustStart(c, n)
+				}
+				if tt.ownerJoins {
+					mustJoin(c, owner, followers[0])
+				}
+				if present, err := sub.Connect(owner); present != tt.isSeen || err != nil {
+					c.T.Errorf("after the wipe: present %v, %v", present, err)
+				}
+			})
+		})
+	}
+}
+
 // A message is still on its way to a node when its session leaves that node and returns. The next message has been
 // queued on the other node in between.
 func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {

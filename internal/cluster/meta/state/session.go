@@ -268,6 +268,7 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 		}
 		kept := *cur
 		n = &kept
+		n.ResetPending = n.ResetPending || in.ResetPending
 		if n.SubscriptionsRemoved = n.SubscriptionsRemoved || in.SubscriptionsRemoved; n.User == nil || in.User == nil || *n.User != *in.User {
 			n.User = nil // the session now has the subscriptions of both users
 		}
