@@ -47,7 +47,8 @@ type Set[T any] interface {
 	Scan(yield func(T) bool)
 	ScanMut(yield func(T) bool)
 	Ascend(from T, yield func(T) bool)
-	Descend(from T, yield func(T) bool)
+	// Floor returns the greatest item that is not after like, or the zero value.
+	Floor(like T) T
 	Copy() Set[T]
 }
 
@@ -59,3 +60,12 @@ func NewSet[T any](less func(a, b T) bool) Set[T] {
 type treeSet[T any] struct{ *btree.BTreeG[T] }
 
 func (t treeSet[T]) Copy() Set[T] { return treeSet[T]{t.BTreeG.Copy()} }
+
+// Floor exists because a function that is passed through the interface would be allocated for each call.
+func (t treeSet[T]) Floor(like T) (item T) {
+	t.Descend(like, func(found T) bool {
+		item = found
+		return false
+	})
+	return item
+}

@@ -57,10 +57,7 @@ func (s *subTable) copy() subTable {
 
 // find returns the run of a filter, and the position of the filter in it.
 func (s *subTable) find(session, filter string) (r subRun, i int, found bool) {
-	s.runs.Descend(subRun{session: session, from: filter}, func(before subRun) bool {
-		r = before
-		return false
-	})
+	r = s.runs.Floor(subRun{session: session, from: filter})
 	if r.session != session {
 		return subRun{session: session}, 0, false
 	}

@@ -19,10 +19,9 @@ const (
 
 // addTombstone records a deletion.
 func (s *State) addTombstone(kind, key string, st Stamp) {
-	if old, ok := s.tombstones.Get(kind + key); ok && old.stamp.After(st) {
-		st = old.stamp
+	if old, ok := s.tombstones.Set(kind+key, tombstone{stamp: st, index: s.index}); ok && old.stamp.After(st) {
+		s.tombstones.Set(kind+key, tombstone{stamp: old.stamp, index: s.index})
 	}
-	s.tombstones.Set(kind+key, tombstone{stamp: st, index: s.index})
 }
 
 // isDeletedAfter reports whether there is a tombstone later than st.
