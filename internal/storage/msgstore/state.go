@@ -121,6 +121,8 @@ func (in *instance) header(sid message.SessionID, create bool) (*cachedHeader, e
 			h.exists = true
 		case !errors.Is(err, pebble.ErrNotFound):
 			return nil, err
+		case !create:
+			in.records.MarkAbsent(in.key) // a new session reads its header four times before it has one
 		}
 		in.headers[sid] = h
 	}

@@ -112,6 +112,13 @@ func (b *Buffer) set(key, value []byte, isNew bool) {
 	}
 }
 
+// MarkAbsent records that Get has not found a key. Until the next flush, no reader searches Pebble's tables for it again.
+func (b *Buffer) MarkAbsent(key []byte) {
+	if _, ok := b.work.records.Get(string(key)); !ok {
+		b.work.records.Set(string(key), record{isDeleted: true, isNew: true})
+	}
+}
+
 // Delete deletes a record, which need not exist.
 func (b *Buffer) Delete(key []byte) { b.DeleteSized(key, 0) }
 
@@ -196,6 +203,7 @@ func (l layer) appendTo(pb *pebble.Batch) {
 		switch key = append(key[:0], name...); {
 		case !r.isDeleted:
 			_ = pb.Set(key, r.value, nil)
+		case r.isNew: // see MarkAbsent
 		case r.oldSize > 0:
 			_ = pb.DeleteSized(key, r.oldSize, nil)
 		default:

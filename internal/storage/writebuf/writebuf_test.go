@@ -105,6 +105,11 @@ func TestBufferBehavesLikeAMap(t *testing.T) {
 				b.DeleteSized([]byte(k), len(work[k]))
 				delete(work, k)
 			},
+			"mark absent": func(t *rapid.T) {
+				if k := key.Draw(t, "key"); work[k] == "" {
+					b.MarkAbsent([]byte(k))
+				}
+			},
 			"delete range": func(t *rapid.T) {
 				lower := key.Draw(t, "lower")
 				upper := string(lower[0] + 2)
