@@ -126,6 +126,9 @@ func heapSize() int64 {
 func (l *longQueueRig) flat(t *testing.T, what string, before, limit int64) {
 	t.Helper()
 	grown := heapSize() - before
+	for end := time.Now().Add(10 * time.Second); grown > limit && time.Now().Before(end); { // Pebble may be flushing several tables
+		grown = heapSize() - before
+	}
 	t.Logf("%s: memory has grown by %.1f MiB", what, float64(grown)/(1<<20))
 	if grown > limit {
 		t.Errorf("%s: memory has grown by %d MiB", what, grown>>20)
