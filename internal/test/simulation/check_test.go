@@ -148,20 +148,6 @@ func (d delivery) isExpected() bool {
 	})
 }
 
-// listGroup returns the members of a subscriber's shared group, or only the subscriber if it has none.
-func (k *checker) listGroup(s *subscriber) []*subscriber {
-	return slices.DeleteFunc(slices.Clone(k.w.subs), func(o *subscriber) bool { return o != s && (s.group == "" || o.group != s.group) })
-}
-
-// listCopies returns the arrivals of a message at any of the subscribers, in the order of time.
-func (k *checker) listCopies(payload string, to []*subscriber) (copies []simulation.Received) {
-	for _, s := range to {
-		copies = append(copies, k.received[s][payload]...)
-	}
-	slices.SortStableFunc(copies, func(a, b simulation.Received) int { return a.At.Compare(b.At) })
-	return copies
-}
-
 // checkDelivery closes the account of a session or group: each acknowledged message was delivered, or is
 // counted in `losses` under a limit that the plan has set. No message waits, as all clients are connected.
 // Messages of QoS 0 and 2 must not arrive twice.
@@ -173,7 +159,11 @@ func (k *checker) checkDelivery(name string, to ...*subscriber) {
 	var missing []delivery
 	for _, p := range k.w.pubs {
 		for _, m := range p.sent {
-			d := delivery{Sending: m, from: p, to: to, copies: k.listCopies(m.Payload, to)}
+			d := delivery{Sending: m, from: p, to: to}
+			for _, s := range to {
+				d.copies = append(d.copies, k.received[s][m.Payload]...)
+			}
+			slices.SortStableFunc(d.copies, func(a, b simulation.Received) int { return a.At.Compare(b.At) })
 			once := m.QoS == 0 || m.QoS == 2 && to[0].qos == 2
 			switch {
 			case len(d.copies) == 0 && m.Kept && d.isExpected() && !k.excuseLoss(d):
@@ -303,7 +293,7 @@ func (k *checker) checkLeftovers() {
 		return true
 	})
 	for _, s := range k.w.subs {
-		open := slices.DeleteFunc(s.Unreleased(), func(payload string) bool { return k.excuseUnreleased(s, k.listCopies(payload, k.listGroup(s))) })
+		open := slices.DeleteFunc(s.Unreleased(), func(payload string) bool { return k.excuseUnreleased(s, k.received[s][payload]) })
 		if len(open) > 0 && !k.hasLostDisk() {
 			k.report(kindLeftover, open[0], []string{s.ID}, "%s has no PUBREL for %v", s.ID, open)
 		}
