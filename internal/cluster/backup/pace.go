@@ -3,6 +3,8 @@ package backup
 import (
 	"cmp"
 	"context"
+	"math"
+	"time"
 
 	"golang.org/x/time/rate"
 )
@@ -12,8 +14,9 @@ const (
 	recordCost = 256
 	// paceStep is the number of bytes between two pauses.
 	paceStep = 16 << 10
-	// paceBurst makes up for pauses that end late.
-	paceBurst = 16 * paceStep
+	// catchUp is the delay that a pacer makes up for after a pause has ended late. It reads at full speed to do so, which
+	// delays clients.
+	catchUp = 4 * time.Millisecond
 )
 
 // pacer limits the rate at which records are read.
@@ -24,7 +27,8 @@ type pacer struct {
 
 // newPacer returns a pacer for a rate. With 0 it never waits.
 func newPacer(bytesPerSecond uint64) pacer {
-	return pacer{limiter: rate.NewLimiter(cmp.Or(rate.Limit(bytesPerSecond), rate.Inf), paceBurst)}
+	burst := min(max(2*paceStep, float64(bytesPerSecond)*catchUp.Seconds()), math.MaxInt32)
+	return pacer{limiter: rate.NewLimiter(cmp.Or(rate.Limit(bytesPerSecond), rate.Inf), int(burst))}
 }
 
 // addRecord counts a record. For each paceStep bytes it calls beforePause, and then waits as long as the rate requires.

@@ -7,7 +7,7 @@ import (
 )
 
 func TestPacerKeepsTheRate(t *testing.T) {
-	const total = 4<<20 + paceBurst
+	const total = 4<<20 + 2*paceStep // the first two steps do not wait
 	for name, c := range map[string]struct {
 		bytesPerSecond uint64
 		recordSize     int
