@@ -20,8 +20,8 @@ type backlog struct {
 	// whose deletion or change is not on disk yet. A reader has to skip them.
 	unorderedEnd  uint64
 	layoutVersion int // changes when messages are deleted or inserted that a connection may just have read: its page is stale
-	// unsyncedImports counts the imports whose batches wait. A reader would pass their messages, so it waits too.
-	unsyncedImports int
+	// importEnded is nil unless a part is being imported. A reader would pass its messages, so it waits for the store.
+	importEnded chan struct{}
 	// unsyncedDeletes are the messages whose deletion is not on disk yet.
 	unsyncedDeletes map[uint64]struct{}
 	searchFrom      uint64 // sequence number at which findOldest begins; 0 until a lifo queue has dropped a message

@@ -377,6 +377,44 @@ func TestLongerPartIsNotSkipped(t *testing.T) {
 	}
 }
 
+// A client that reconnects starts a second transfer, which gets the same part as the first one.
+func TestPartIsImportedOnce(t *testing.T) {
+	for name, importTwice := range map[string]func(*rig, *slowReplica, func(context.Context) error){
+		"the first import waits for the store": func(r *rig, replica *slowReplica, importPart func(context.Context) error) {
+			resume, results := replica.stall(r.store), make(chan error)
+			for range 2 {
+				go func() { results <- importPart(context.Background()) }()
+				synctest.Wait()
+			}
+			resume()
+			r.must(errors.Join(<-results, <-results))
+		},
+		"the second transfer ends first": func(r *rig, _ *slowReplica, importPart func(context.Context) error) {
+			replaced, cancel := context.WithCancel(context.Background())
+			cancel()
+			r.must(importPart(context.Background()))
+			r.m.DeleteImportProgress(sid, ImportPart{Source: 2})
+			synctest.Wait()
+			_ = importPart(replaced) // only its effect matters
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, replica := newCopiedRig(t)
+				r.open(noLimits, true)
+				r.seq = 1
+				part := Part{Entries: []Stored{{Seq: 1, Message: r.message(1), Entry: msgstore.Entry{QoS: 1}}}, Next: 2}
+				importTwice(r, replica, func(ctx context.Context) error {
+					return r.m.Import(ctx, sid, part, ImportPart{Source: 2, Next: part.Next})
+				})
+				if got := r.handOverPayloads(); len(got) != 1 {
+					t.Errorf("the queue has %v", got)
+				}
+			})
+		})
+	}
+}
+
 // A late message waits for the holder while the queue withholds what it has on disk. The store then refuses the message.
 func TestRefusedMessageIsNotWithheld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

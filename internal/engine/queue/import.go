@@ -30,6 +30,11 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, p
 	if !q.stored {
 		return fmt.Errorf("cannot import messages into session %s, because the session is not durable", id)
 	}
+	end, err := q.beginImport(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
 	switch imported, err := m.readProgress(id, pull); {
 	case err != nil:
 		return err
@@ -39,9 +44,7 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, p
 		return q.flush(ctx) // see ImportProgress
 	}
 	var refused error // by importPart, which has changed nothing then
-	q.countUnsyncedImports(1)
-	defer q.countUnsyncedImports(-1)
-	err := q.commitAndWait(context.WithoutCancel(ctx), func(b *msgstore.Batch) error {
+	err = q.commitAndWait(context.WithoutCancel(ctx), func(b *msgstore.Batch) error {
 		refused = q.importPart(b, part, pull)
 		return refused
 	})
@@ -54,10 +57,30 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, p
 	return err
 }
 
-func (q *Queue) countUnsyncedImports(change int) {
+// beginImport waits until no other part is being imported, because the progress of a batch that waits for the store cannot be
+// read. It refuses a cancelled transfer, whose successor may have finished and deleted the progress.
+func (q *Queue) beginImport(ctx context.Context) (end func(), err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.backlog.unsyncedImports += change
+	for q.backlog.importEnded != nil && ctx.Err() == nil {
+		other := q.backlog.importEnded
+		q.mu.Unlock()
+		select {
+		case <-other:
+		case <-ctx.Done():
+		}
+		q.mu.Lock()
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	q.backlog.importEnded = make(chan struct{})
+	return func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		close(q.backlog.importEnded)
+		q.backlog.importEnded = nil
+	}, nil
 }
 
 // importPart passes a part to q.transfer, and applies the result to b and to memory. If it returns an error,

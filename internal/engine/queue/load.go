@@ -88,7 +88,7 @@ func (q *Queue) loadInFlight() error {
 func (q *Queue) readPage(a *Attachment) bool {
 	q.mu.Lock()
 	order, position, version := q.backlog.order, q.backlog.position, q.backlog.layoutVersion
-	ordered := position >= q.backlog.unorderedEnd && q.backlog.unsyncedImports == 0
+	ordered := position >= q.backlog.unorderedEnd && q.backlog.importEnded == nil
 	var skip map[uint64]*entry // messages in the window; those that left it earlier are deleted on disk after flush
 	if !ordered {
 		skip = q.inflight.entriesBySeq()
