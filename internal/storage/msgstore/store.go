@@ -65,7 +65,8 @@ func Open(c Config) (*Store, error) {
 			return nil, fmt.Errorf("could not replace message store %s with %s: %w", c.Dir, c.Replacement, firstError(err, lock.Close()))
 		}
 	}
-	s := &Store{c: c, log: c.Logger, lock: lock, cache: pebble.NewCache(c.CacheBytes), pauses: make(chan pause)}
+	cache := pebble.NewCache(c.CacheBytes + 2*int64(c.memTable)) // Pebble takes its current and its spare memory table off the cache
+	s := &Store{c: c, log: c.Logger, lock: lock, cache: cache, pauses: make(chan pause)}
 	s.keepsFormat.Store(c.KeepFormat)
 	s.pending.init(c.PendingBytes)
 	s.register(c.Metrics)

@@ -426,6 +426,24 @@ func TestLargeMessagesLeaveTheCache(t *testing.T) {
 	}
 }
 
+// Without any cached block, each lookup reads and decompresses index blocks.
+func TestMemoryTablesLeaveRoomInASmallCache(t *testing.T) {
+	c := testConfig(vfs.NewMem())
+	c.CacheBytes, c.memTable = 1<<20, 1<<20
+	s := open(t, c)
+	defer closeStore(t, s)
+	for i := range uint64(5) { // each memory table is twice as large as the one before
+		commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), i+1, msg(i, 200<<10), Entry{QoS: 1}) })
+		if err := s.in.db.Flush(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	tables := s.in.db.Metrics().MemTable
+	if room := s.cache.MaxSize() - int64(tables.Size+min(tables.ZombieSize, c.memTable)); room < c.CacheBytes {
+		t.Errorf("the cache has room for %d bytes of blocks", room)
+	}
+}
+
 func TestForgetInboundKeepsMessages(t *testing.T) {
 	s := openMem(t)
 	commit(t, s, func(b *Batch) {
