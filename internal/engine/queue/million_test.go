@@ -29,7 +29,9 @@ const (
 	// drainBytes is the same while a long queue is emptied, when tables are
 	// rewritten as well; it shows with queues that are longer than that.
 	drainBytes = 128 << 20
-	longPage   = 64
+	// refCountBytes is the most that the store's cache of reference counts adds to both limits.
+	refCountBytes = 16 << 20
+	longPage      = 64
 )
 
 // countingStore counts the messages read.
@@ -69,7 +71,7 @@ func newLong(t *testing.T) *longQueueRig {
 }
 
 func (l *longQueueRig) start() {
-	s, err := msgstore.Open(msgstore.Config{Dir: l.dir, MinFreeBytes: -1, Sync: msgstore.SyncNever, CacheBytes: 8 << 20})
+	s, err := msgstore.Open(msgstore.Config{Dir: l.dir, MinFreeBytes: -1, Sync: msgstore.SyncNever, CacheBytes: 4 << 20})
 	l.must(err)
 	l.registry = metrics.New()
 	l.store, l.counts = s, &countingStore{Store: s}
@@ -125,6 +127,7 @@ func heapSize() int64 {
 // flat fails the test if memory has grown.
 func (l *longQueueRig) flat(t *testing.T, what string, before, limit int64) {
 	t.Helper()
+	limit += min(int64(*messageCount)*256, refCountBytes)
 	grown := heapSize() - before
 	for end := time.Now().Add(10 * time.Second); grown > limit && time.Now().Before(end); { // Pebble may be flushing several tables
 		grown = heapSize() - before
