@@ -168,3 +168,18 @@ func TestTakenOverSessionSubscribesNoMore(t *testing.T) {
 		t.Errorf("during a join: UNSUBSCRIBE: %v", err)
 	}
 }
+
+// The metadata is closed after the router, and can still make it announce routes.
+func TestAnnouncerDoesNotPauseAfterClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		w.subscribe(t, "c", message.Subscription{Filter: "t"})
+		w.Close()
+		began := time.Now()
+		w.clean.nextTurn = began.Add(maxTurnPause)
+		w.RemoveClean(clientID("c"))
+		if w.wg.Wait(); time.Since(began) > 0 {
+			t.Errorf("an announcer ran for %v after Close", time.Since(began))
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 )
 
@@ -124,7 +125,9 @@ func (c *cleanTable) awaitTurn() {
 	pause := max(time.Until(c.nextTurn), 0)
 	c.nextTurn = time.Now().Add(pause + c.turnPause)
 	c.mu.Unlock()
-	time.Sleep(pause)
+	if pause > 0 {
+		cadence.Pause(c.r.ctx, pause) // after Close the command fails, which answers the waiters
+	}
 }
 
 // takeBatch removes the first route and those with the same batchKey from unannounced. It moves only
