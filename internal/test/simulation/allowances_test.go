@@ -118,6 +118,9 @@ const dedupTime = 30 * time.Second
 const storeBackoff = 16 * time.Second
 
 func (k *checker) hasDiskFault(from, to time.Time) bool {
+	if k.w.plan.isHasty() && k.hasLogged("no other node can keep a second copy", from.Add(-storeBackoff), to) { // the holder's link timed out
+		return true
+	}
 	return k.w.timeline.has(from.Add(-storeBackoff), to, func(s span) bool {
 		return s.is(faultBadDisk, faultDiskFull) || k.w.plan.isSet("message_store.without_copy", "refuse") // which refuses as a full disk does
 	})
