@@ -176,15 +176,18 @@ func TestCopyAndBackupLatency(t *testing.T) {
 	defer f.end(ctx)
 	time.Sleep(10 * time.Second) // compactions of the new data
 	copying := r.measureP99During(ctx, "the new copy", func() error { return r.makeSecondCopies(ctx) })
-	idle, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	atRest := r.measureP99(idle)
+	rest := func() error {
+		time.Sleep(time.Minute)
+		return nil
+	}
+	before := r.measureP99During(ctx, "the rest", rest)
 	saving := r.measureP99During(ctx, "the backup", func() error {
 		if result := r.nodes[0].Admin(ctx, "backup", os.DevNull); result.Code != 0 {
 			return fmt.Errorf("%+v", result)
 		}
 		return nil
 	})
+	atRest := (before + r.measureP99During(ctx, "the rest", rest)) / 2 // on a virtual machine it can double within minutes
 	if max(copying, saving) > 2*atRest {
 		t.Errorf("the p99 is %v at rest, %v during a new copy, and %v during a backup", atRest, copying, saving)
 	}
