@@ -235,8 +235,8 @@ func (db *DB) Abandon() {
 // onBackgroundError is called by Pebble when a flush or compaction failed; a
 // failed write has tripped the fence by then.
 func (db *DB) onBackgroundError(err error) {
+	db.scheduler.pause()
 	if db.Err() == nil {
-		db.scheduler.pause()
 		db.log.Warn("background operation of the database failed", "error", err)
 	}
 }

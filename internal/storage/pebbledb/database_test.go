@@ -3,9 +3,12 @@ package pebbledb_test
 import (
 	"errors"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -72,4 +75,43 @@ func TestOpenOnFailingDisk(t *testing.T) {
 	if failed < 10 {
 		t.Errorf("it failed %d times", failed)
 	}
+}
+
+// Pebble repeats a failed flush or compaction at once. Some of them write to no file but the manifest.
+func TestFailedManifestCausesNoBusyLoop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const tooMany = 1000
+		var isFull atomic.Bool
+		var flushes atomic.Int64
+		fs := faultfs.Wrap(vfs.NewMem(), func(op errorfs.Op) error {
+			if isFull.Load() && op.Kind == errorfs.OpFileWrite && strings.Contains(op.Path, "MANIFEST") {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		spins := make(chan struct{})
+		db, err := pebbledb.Open("db", pebbledb.Options{
+			FS: fs, MemTableBytes: 64 << 10, Logger: slog.New(slog.DiscardHandler),
+			Tune: func(o *pebble.Options) {
+				o.EventListener.FlushBegin = func(pebble.FlushInfo) {
+					if flushes.Add(1) == tooMany {
+						close(spins)
+					}
+				}
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Abandon()
+		isFull.Store(true)
+		if err := db.FlushAndWait(t.Context()); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("the flush returned %v, want ENOSPC", err)
+		}
+		select {
+		case <-spins:
+			t.Errorf("%d flushes within a second", tooMany)
+		case <-time.After(time.Second):
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,11 +22,12 @@ var errFenced = errors.New("writes are disabled after an earlier I/O error")
 // opened again. It could not continue, as an fsync that failed once may succeed later without
 // having written anything.
 //
-// Pebble survives errors of tables and of its manifest, but a failed write or creation of its
-// write-ahead log ends the process (it panics in rotateWAL with a mutex in a state that makes the
-// panic fatal). So a tripped fence accepts writes to the log or a directory with apparent success
-// and drops them; the committer trusts no result without calling err. While a database is being
-// opened every failed write seems to succeed, as Pebble would repeat a failing flush for ever.
+// Pebble survives errors of tables, but a failed write or creation of its write-ahead log ends the
+// process (it panics in rotateWAL with a mutex in a state that makes the panic fatal). After a failed
+// write to its manifest, it repeats flushes and compactions in a busy loop. So a tripped fence accepts
+// writes to the log, the manifest or a directory with apparent success and drops them; the committer
+// trusts no result without calling err. While a database is being opened every failed write seems to
+// succeed, as Pebble would repeat a failing flush for ever.
 //
 // The fence can also postpone each fsync of the current write-ahead log until syncLogs. A full log
 // is synced nevertheless, because Pebble treats a torn one as corruption unless it is the last.
@@ -114,14 +116,18 @@ func (f *fence) change(op func() error) error {
 type fileKind byte
 
 const (
-	kindOther fileKind = iota
-	kindLog            // write-ahead log: seems to succeed
-	kindDir            // directory: seems to succeed
+	kindOther    fileKind = iota
+	kindLog               // write-ahead log: seems to succeed
+	kindManifest          // seems to succeed
+	kindDir               // directory: seems to succeed
 )
 
 func kindOf(name string) fileKind {
-	if strings.HasSuffix(name, ".log") {
+	switch {
+	case strings.HasSuffix(name, ".log"):
 		return kindLog
+	case strings.HasPrefix(filepath.Base(name), "MANIFEST-"):
+		return kindManifest
 	}
 	return kindOther
 }
@@ -256,8 +262,8 @@ type fenceFile struct {
 	size, end int64
 }
 
-// write runs an operation on the file. If it fails, the fence is tripped, and writes to a log or a
-// directory seem to succeed.
+// write runs an operation on the file. If it fails, the fence is tripped, and only a file of kindOther
+// returns the error.
 func (w *fenceFile) write(op func() error) error {
 	err := w.f.write(op)
 	if w.kind != kindOther {
