@@ -22,6 +22,8 @@ const (
 	// probeTime is how long after a failure a probe may be sent. A later one could overtake the failed
 	// message only because the destination has recovered meanwhile.
 	probeTime = time.Second
+	// unstableTime is how long a destination counts as unstable after a failure that no message has caused.
+	unstableTime = 10 * time.Second
 	// lookahead is the number of messages among which a probe is sought.
 	lookahead = 1000
 	// smallMessage is a size that no broker refuses.
@@ -41,6 +43,8 @@ type pacing struct {
 	limit       int
 	streak      int // pauses since the last success
 	pausedUntil time.Time
+	// unstableUntil: until then, good messages can fail too, so no failure counts towards giving a message up.
+	unstableUntil time.Time
 
 	isProbeDue   bool
 	failedProbes int
@@ -173,6 +177,9 @@ func (f *flow) noteSent(t *transfer, now time.Time) {
 // onAccepted records that the destination has accepted t.
 func (f *flow) onAccepted(t *transfer, now time.Time) {
 	f.largest, f.alone = max(f.largest, t.size()), nil
+	if t.failures > 0 {
+		f.unstableUntil = now.Add(unstableTime)
+	}
 	if f.probe == t {
 		f.singleOutSuspect(now)
 	} else if now.Before(f.pausedUntil) { // t was sent before the failure
@@ -219,6 +226,9 @@ func (f *flow) onRefused(t *transfer, p *packet.Ack, now time.Time) {
 // onBroken handles the end of the connection to the destination. isSuspicious: a message may have caused it.
 // The result is true if a message that was sent alone has failed again.
 func (f *flow) onBroken(cause string, isSuspicious bool, now time.Time) (isRetry bool) {
+	if f.unanswered == 0 || !isSuspicious {
+		f.unstableUntil = now.Add(unstableTime)
+	}
 	if f.unanswered == 0 {
 		return false
 	}
@@ -252,13 +262,17 @@ func (f *flow) onFailed(t *transfer, cause string, isOverloaded bool, now time.T
 	f.r.onAttemptFailed(f, t)
 	if !t.isSingledOut || f.streak == 0 { // while all messages fail, a failure says nothing about this one
 		t.failures++
+		if t.isSingledOut && now.Before(f.unstableUntil) {
+			t.excused++
+		}
 	}
 	switch {
 	case t.isSingledOut:
 		if t.retryAt = now.Add(pauseAfter(t.failures)); f.streak > 0 {
 			t.retryAt = now.Add(longestPause)
 		}
-		t.isGivenUp = t.failures >= 2*f.maxAttempts || t.failures >= f.maxAttempts && !isOverloaded
+		counted := t.failures - t.excused
+		t.isGivenUp = counted >= 2*f.maxAttempts || counted >= f.maxAttempts && !isOverloaded
 	case wasProbe:
 		f.failedProbes++
 	case !now.Before(f.pausedUntil): // the other messages of a refused burst do not extend the pause

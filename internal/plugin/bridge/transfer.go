@@ -44,6 +44,7 @@ type attempts struct {
 	wasSent   bool
 	wasPassed bool   // a later packet was answered while this one was not
 	failures  int    // attempts that failed while no other message could have been the cause
+	excused   int    // failures that only lengthen the pause, because the destination was unstable
 	cause     string // of the last failure
 	// isSingledOut: the destination accepts other messages but not this one. Later messages pass it,
 	// and it is sent again at retryAt.

@@ -138,6 +138,30 @@ func TestUndeliverableMessageBlocksNothing(t *testing.T) {
 	}
 }
 
+// TestUnstableLinkDropsNothing: connections break for other reasons, so a message is not to blame for a series of failures.
+func TestUnstableLinkDropsNothing(t *testing.T) {
+	run(t, []string{".topic.1=* out 1", ".mqtt_version=4"}, func(s *site) {
+		failures := 0
+		s.remote.judgePublishes(func(p *packet.Publish) packet.Reason {
+			if p.Topic == "unlucky" && failures < 7 {
+				failures++
+				return hangUp
+			}
+			return accept
+		})
+		s.remote.start()
+		s.expectState(bridge.Connected)
+		s.publish("unlucky", 1, false, "first")
+		s.publish("lucky", 1, false, "second")
+		for range 20 {
+			time.Sleep(3 * time.Second)
+			s.remote.with(s.remote.closeLink)
+		}
+		s.expectCrossed("second", "first")
+		s.expectLost(nil)
+	})
+}
+
 func TestLoneLargeMessageIsDropped(t *testing.T) {
 	run(t, []string{".topic.1=t out 1"}, func(s *site) {
 		s.remote.judgePublishes(func(*packet.Publish) packet.Reason { return hangUp })
