@@ -3,6 +3,7 @@ package bridgesim
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -36,7 +37,7 @@ func TestRandomFaults(t *testing.T) {
 				".topic.1=q1/* out 1", ".topic.2=q2/* out 2", ".topic.3=in/* in 2",
 			}
 			runSite(t, simulation.Options{Seed: uint64(seed), Nodes: nodes}, lines, func(s *site) {
-				w := &workload{site: s, rng: rand.New(rand.NewPCG(uint64(seed), 0)), lost: map[string]bool{}}
+				w := &workload{site: s, rng: rand.New(rand.NewPCG(uint64(seed), 0)), lost: map[string]bool{}, inDoubt: map[string]bool{}}
 				w.run()
 			})
 		})
@@ -52,6 +53,9 @@ type workload struct {
 	lost  map[string]bool // topics in `losses` of any process
 	// mayRepeat: the state of QoS 2 was lost on one side, so a message may arrive twice.
 	mayRepeat bool
+	// inDoubt has the topics that were unfinished when a node crashed or the remote session was lost. Such a message
+	// may be queued twice, and one of the two may expire (docs/guides/bridges.md).
+	inDoubt map[string]bool
 }
 
 // Kinds of messages. The remote broker never accepts the last three.
@@ -123,7 +127,6 @@ func (w *workload) beginFault() (end func()) {
 	case "is silent":
 		r.setJudge(func(packet.Packet) packet.Reason { return ignore })
 	case "closes", "forgets":
-		w.mayRepeat = w.mayRepeat || fault == "forgets"
 		breaks := func(packet.Packet) bool {
 			isBroken := rng.IntN(15) == 0
 			if isBroken && fault == "forgets" && rng.IntN(2) == 0 {
@@ -139,10 +142,26 @@ func (w *workload) beginFault() (end func()) {
 			}
 			return judgeKind(p)
 		})
+		if fault == "forgets" {
+			w.mayRepeat = true
+			return w.beginDoubt()
+		}
 	case "kill":
-		return w.killOwner()
+		endDoubt, restart := w.beginDoubt(), w.killOwner()
+		return func() { restart(); endDoubt() }
 	}
 	return func() {}
+}
+
+// beginDoubt puts the unfinished messages in doubt, and those that are published until end is called.
+func (w *workload) beginDoubt() (end func()) {
+	maps.Copy(w.inDoubt, w.findWaiting())
+	first := max(len(w.sent)-maxBurst, 0) // the last burst may not be in the queue yet
+	return func() {
+		for _, m := range w.sent[first:] {
+			w.inDoubt[m.Topic] = true
+		}
+	}
 }
 
 // killOwner kills the node that has the bridge's session, in the middle of a burst. Its replacement gets time to take over.
@@ -176,8 +195,10 @@ func (w *workload) publishFor(d time.Duration) {
 	}
 }
 
+const maxBurst = 6
+
 func (w *workload) publishBurst() {
-	for range 1 + w.rng.IntN(6) {
+	for range 1 + w.rng.IntN(maxBurst) {
 		switch n := w.rng.IntN(100); {
 		case n < 3:
 			w.publishOne([]string{large, denied, discarded}[n])
@@ -251,7 +272,7 @@ func (w *workload) checkOutgoing() {
 		case !m.Kept:
 		case w.lost[name] && strings.Contains(name, plain):
 			w.failAbout(name, "was dropped, although the remote broker would accept it")
-		case w.lost[name] && delivered[name] > 0:
+		case w.lost[name] && delivered[name] > 0 && !w.inDoubt[name]:
 			w.failAbout(name, "was delivered and counted as lost")
 		case delivered[name] > 1 && m.QoS == 2 && !w.mayRepeat:
 			w.failAbout(name, "was delivered twice")
@@ -289,7 +310,7 @@ func (w *workload) checkIncoming() {
 
 func (w *workload) failAbout(name, problem string) {
 	w.T.Helper()
-	w.T.Fatalf("%s %s\n%s", name, problem, w.History.About(80, name+" ", "fault:", "loses its", "kill", "CONNECT level"))
+	w.T.Fatalf("%s %s\n%s", name, problem, w.History.About(200, name+" ", "fault:", "loses its", "kill"))
 }
 
 func (w *workload) fail(format string, args ...any) {
