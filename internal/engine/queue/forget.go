@@ -11,10 +11,18 @@ import (
 // BeginReset is ResetInFlight for a client that does not know of the reset yet. The session record says so until
 // ConfirmReset, because the client must be told even if the metadata is wiped.
 func (q *Queue) BeginReset() error {
-	q.mu.Lock()
-	q.resetPending = true
-	q.mu.Unlock()
-	q.saveRecord()
+	if !q.stored {
+		return nil
+	}
+	err := q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
+		if q.resetPending = true; !q.closed {
+			q.putRecord(b)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
 	return q.ResetInFlight()
 }
 
