@@ -38,8 +38,7 @@ func (r *Router) sendViaFormerOwners(id message.SessionID, d queue.Delivery, don
 		// An index from before the move keeps the former owner from sending the message back.
 		to, f.Applied, f.Repeated = former[0], max(s.Since, 1)-1, false
 	}
-	if has, err := r.cfg.Queues.HasReceived(id, d.Message.ID); has || err != nil {
-		done(err)
+	if r.cfg.Queues.ConfirmReceived(id, d.Message.ID, done) {
 		return true
 	}
 	d.Waker = wake.Waker{} // the answer comes after the end of the round

@@ -40,12 +40,14 @@ func (r *Router) receiveDirect(ctx context.Context, from peer.Identity, f peer.D
 func (r *Router) storeSpooled(from peer.Identity, f peer.Direct, w wake.Waker, done func(peer.Code)) {
 	key, retry := groupKey{f.Group, f.Filter}, func() { r.storeSpooled(from, f, wake.Waker{}, done) }
 	if f.Group != "" && f.Message.QoS > 1 {
-		switch has, err := r.groupHas(f.Message.Mountpoint, f.Message.ID, key, true); {
-		case err != nil:
-			r.retryLater(retry)
-			return
-		case has:
+		onConfirmed := func(err error) {
+			if err != nil {
+				r.retryLater(retry)
+				return
+			}
 			done(peer.CodeAccepted)
+		}
+		if r.confirmGroupReceived(f.Message.Mountpoint, f.Message.ID, key, true, onConfirmed) {
 			return
 		}
 	}

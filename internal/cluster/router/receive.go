@@ -27,7 +27,7 @@ func (r *Router) Receive(ctx context.Context, from peer.Identity, frame peer.Fra
 		r.receiveNotes(from.Node, f.Data)
 		done(peer.CodeAccepted)
 	case *peer.GroupQuery:
-		done(r.answerGroupQuery(f))
+		r.answerGroupQuery(f, done)
 	case *peer.RetainedQuery:
 		done(r.answerRetainedQuery())
 	default:

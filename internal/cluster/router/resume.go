@@ -18,11 +18,8 @@ func (d *dispatch) start(w wake.Waker) {
 		d.tryCurrent(w)
 		return
 	}
-	if d.mode == modeResume {
-		if has, err := d.router.groupHas(d.message.Mountpoint, d.message.ID, d.key, false); has || err != nil {
-			d.pending.finishDestination(err)
-			return
-		}
+	if d.mode == modeResume && d.router.confirmGroupReceived(d.message.Mountpoint, d.message.ID, d.key, false, d.pending.finishDestination) {
+		return
 	}
 	d.queryNodes(d.listNodesToAsk())
 }
@@ -99,24 +96,27 @@ func (d *dispatch) findUnreachable(m *member) (message.NodeID, bool) {
 	return 0, false
 }
 
-// answerGroupQuery returns the answer to another node that asks whether a member here has a message.
-func (r *Router) answerGroupQuery(q *peer.GroupQuery) peer.Code {
-	switch has, err := r.groupHas(q.Mountpoint, q.ID, groupKey{q.Group, q.Filter}, q.Redispatched); {
-	case err != nil:
-		return peer.CodeError
-	case has:
-		return peer.CodeAccepted
+// answerGroupQuery answers another node that asks whether a member here has a message.
+func (r *Router) answerGroupQuery(q *peer.GroupQuery, done func(peer.Code)) {
+	onConfirmed := func(err error) {
+		if err != nil {
+			done(peer.CodeError)
+			return
+		}
+		done(peer.CodeAccepted)
 	}
-	return peer.CodeNoSession
+	if !r.confirmGroupReceived(q.Mountpoint, q.ID, groupKey{q.Group, q.Filter}, q.Redispatched, onConfirmed) {
+		done(peer.CodeNoSession)
+	}
 }
 
-// groupHas reports whether a member of the group on this node received a QoS 2 message already.
-func (r *Router) groupHas(mountpoint string, id message.ID, key groupKey, handed bool) (bool, error) {
-	var members []message.SessionID // HasGroupReceived also checks the queues of members that have just moved away
+// confirmGroupReceived is Queues.ConfirmGroupReceived for the present members of a group.
+func (r *Router) confirmGroupReceived(mountpoint string, id message.ID, key groupKey, handed bool, done func(error)) bool {
+	var members []message.SessionID // a member that has just moved away may still have a queue here
 	if g := r.findGroup(mountpoint, key); g != nil {
 		for _, m := range g.listMembers() {
 			members = append(members, m.session)
 		}
 	}
-	return r.cfg.Queues.HasGroupReceived(id, key.name, key.filter, members, handed)
+	return r.cfg.Queues.ConfirmGroupReceived(id, key.name, key.filter, members, handed, done)
 }

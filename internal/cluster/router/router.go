@@ -41,10 +41,13 @@ type Queues interface {
 	DeliverAt(at *queue.Place, id message.SessionID, d *queue.Delivery, done func(error))
 	// HasReceived reports whether this node has a record that the session received a QoS 2 message.
 	HasReceived(id message.SessionID, msg message.ID) (bool, error)
-	// HasGroupReceived reports whether a member of the shared group on this node received the message
-	// before its routing was interrupted. handed ignores deliveries made when the message was
-	// published on this node, because those members have redispatched it since.
-	HasGroupReceived(id message.ID, group, filter string, members []message.SessionID, handed bool) (bool, error)
+	// ConfirmReceived returns false, and does not call done, if there is no such record. Otherwise it
+	// calls done when the message is on disk, or with an error if that is not certain.
+	ConfirmReceived(id message.SessionID, msg message.ID, done func(error)) bool
+	// ConfirmGroupReceived is ConfirmReceived for the members of a shared group on this node. handed
+	// ignores deliveries made when the message was published on this node, because those members have
+	// redispatched it since.
+	ConfirmGroupReceived(id message.ID, group, filter string, members []message.SessionID, handed bool, done func(error)) bool
 	// RedispatchSessions redispatches, in the background, unsent messages of shared groups from the queues
 	// of these offline sessions to members that are online. done is called once, at the end.
 	RedispatchSessions(ids []message.SessionID, done func())

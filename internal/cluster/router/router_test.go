@@ -33,7 +33,7 @@ func clientID(id string) message.SessionID { return message.SessionID{ClientID: 
 
 // fakeQueues records deliveries and answers them with the result of deliver.
 type fakeQueues struct {
-	readErr          error // of HasReceived and HasGroupReceived
+	readErr          error // of HasReceived and the Confirm methods
 	deliver          func(id message.SessionID, d queue.Delivery) error
 	tried            func() // not nil: called by Deliver
 	groupHas         func(id message.ID, group, filter string, handed bool) bool
@@ -67,8 +67,20 @@ func (f *fakeQueues) HasReceived(_ message.SessionID, id message.ID) (bool, erro
 	return f.has[id], f.readErr
 }
 
-func (f *fakeQueues) HasGroupReceived(id message.ID, group, filter string, _ []message.SessionID, handed bool) (bool, error) {
-	return f.groupHas != nil && f.groupHas(id, group, filter, handed), f.readErr
+func (f *fakeQueues) ConfirmReceived(_ message.SessionID, id message.ID, done func(error)) bool {
+	return f.confirm(f.has[id], done)
+}
+
+func (f *fakeQueues) ConfirmGroupReceived(id message.ID, group, filter string, _ []message.SessionID, handed bool, done func(error)) bool {
+	return f.confirm(f.groupHas != nil && f.groupHas(id, group, filter, handed), done)
+}
+
+func (f *fakeQueues) confirm(has bool, done func(error)) bool {
+	if !has && f.readErr == nil {
+		return false
+	}
+	done(f.readErr)
+	return true
 }
 
 func (f *fakeQueues) RedispatchSessions(ids []message.SessionID, done func()) {

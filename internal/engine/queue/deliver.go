@@ -255,7 +255,7 @@ func (q *Queue) awaitEnqueued(e *entry, previous *PreviousPlace, done func(error
 }
 
 // errRefusedMeanwhile is the result of a batch that relies on an earlier message, which the store may have refused.
-var errRefusedMeanwhile = fmt.Errorf("%w: it has refused a message of the same queue", msgstore.ErrUnavailable)
+var errRefusedMeanwhile = fmt.Errorf("%w: it has refused an earlier message", msgstore.ErrUnavailable)
 
 // failAfterRefusal returns a callback that passes an error to done if the store refuses a message of the queue from now on.
 // q.mu is held.
@@ -289,6 +289,7 @@ func (q *Queue) revertEnqueue(e *entry, previous *PreviousPlace) {
 		q.pending.corrections = append(q.pending.corrections, previous.restoreMessage)
 	}
 	q.revokeDelivery(e)
+	q.m.refusals.Add(1) // after the record is gone; see confirmRecord
 	q.hasUnsavedKeys = true
 }
 

@@ -212,45 +212,6 @@ func (m *Manager) rememberDelivered(id message.ID) {
 	}
 }
 
-// HasReceived reports whether a session has received a QoS 2 message by its own subscriptions, on
-// this node or on a former owner. It fails if the records cannot be read.
-func (m *Manager) HasReceived(id message.SessionID, msg message.ID) (bool, error) {
-	if _, has := m.destinations.findDestination(msg, destinationSession+id.Key()); has {
-		return true, nil
-	}
-	return m.hasKey(id, transfer.KeyOf(msg, "", ""))
-}
-
-// HasGroupReceived reports whether a member of the shared subscription on this node has received a
-// message whose routing was interrupted. If so, no other member may get it. members are the
-// current members on this node. With handed, the message is redispatched from another node,
-// so deliveries made when it was published here do not count.
-func (m *Manager) HasGroupReceived(id message.ID, group, filter string, members []message.SessionID, handed bool) (bool, error) {
-	if _, has := m.destinations.findDestination(id, groupDestination(group, filter)); !handed && (has || m.redispatcher.hasMessage(id, group, filter)) {
-		return true, nil
-	}
-	for _, sid := range members {
-		if has, err := m.hasKey(sid, transfer.KeyOf(id, group, filter)); has || err != nil {
-			return has, err
-		}
-	}
-	return false, nil
-}
-
-// hasKey reports whether a session has a queue with a dedup key.
-func (m *Manager) hasKey(id message.SessionID, k transfer.Key) (bool, error) {
-	q := m.Get(id)
-	if q == nil {
-		return false, nil
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if err := q.loadExtent(); err != nil {
-		return false, err
-	}
-	return q.transfer.HasReceived(k), nil
-}
-
 // restoreDestinations reads the destination lists from the store. It deletes entries whose
 // list had ended.
 func (m *Manager) restoreDestinations() error {

@@ -203,7 +203,7 @@ func TestGroupMessageComesBack(t *testing.T) {
 	}
 }
 
-// TestGroupHasRedispatched: HasGroupReceived returns true for a QoS 2 message that a member here
+// TestGroupHasRedispatched: hasGroupReceived returns true for a QoS 2 message that a member here
 // had, also while it is redispatched, for the node of a publisher that does not know which
 // member got it.
 func TestGroupHasRedispatched(t *testing.T) {
@@ -303,7 +303,7 @@ func (r *rig) hasReceived(id message.SessionID, msg message.ID) bool {
 }
 
 func (r *rig) hasGroupReceived(id message.ID, group, filter string, members []message.SessionID, handed bool) bool {
-	has, err := r.m.HasGroupReceived(id, group, filter, members, handed)
+	has, err := r.m.hasGroupReceived(id, group, filter, members, handed)
 	r.must(err)
 	return has
 }
@@ -326,7 +326,7 @@ func TestUnreadableRecordsGiveNoAnswer(t *testing.T) {
 	if _, err := r.m.HasReceived(sid, id); !errors.Is(err, msgstore.ErrUnavailable) {
 		t.Errorf("HasReceived returned %v", err)
 	}
-	if _, err := r.m.HasGroupReceived(id, "g", "t", []message.SessionID{sid}, false); !errors.Is(err, msgstore.ErrUnavailable) {
-		t.Errorf("HasGroupReceived returned %v", err)
+	if _, err := r.m.hasGroupReceived(id, "g", "t", []message.SessionID{sid}, false); !errors.Is(err, msgstore.ErrUnavailable) {
+		t.Errorf("hasGroupReceived returned %v", err)
 	}
 }

@@ -98,6 +98,7 @@ type Manager struct {
 	dueWills atomic.Int32 // number of wills that are being published and deleted
 
 	destinations destinationLists
+	refusals     atomic.Uint64 // messages that the store has refused
 	waitingCache waitingCache
 
 	// Shared groups.

@@ -23,7 +23,7 @@ type redispatcher struct {
 	lastName   atomic.Int64 // time in the last queue name, in nanoseconds
 	tasks      serial.Tasks // empties the queues, one after the other
 	mu         sync.Mutex   // guards recent
-	// recent are the QoS 2 messages that members here gave up recently. HasGroupReceived needs them
+	// recent are the QoS 2 messages that members here gave up recently. hasGroupReceived needs them
 	// when the publisher's node does not know which member got a message.
 	recent transfer.Keys
 }

@@ -66,6 +66,12 @@ func (q *Queue) commit(fill func(b *msgstore.Batch) (done func(error))) {
 	}
 }
 
+// awaitCommitCall returns when the store has been given every batch that was filled before.
+func (q *Queue) awaitCommitCall() {
+	q.commitMu.Lock()
+	defer q.commitMu.Unlock()
+}
+
 // flush waits until all earlier batches are on disk.
 func (q *Queue) flush(ctx context.Context) error {
 	return q.commitAndWait(ctx, func(*msgstore.Batch) error { return nil })

@@ -56,9 +56,10 @@ func (q queues) Deliver(_ message.SessionID, _ queue.Delivery, done func(error))
 	q.of.got++
 	done(nil)
 }
-func (queues) HasReceived(message.SessionID, message.ID) (bool, error) { return false, nil }
-func (queues) HasGroupReceived(message.ID, string, string, []message.SessionID, bool) (bool, error) {
-	return false, nil
+func (queues) HasReceived(message.SessionID, message.ID) (bool, error)         { return false, nil }
+func (queues) ConfirmReceived(message.SessionID, message.ID, func(error)) bool { return false }
+func (queues) ConfirmGroupReceived(message.ID, string, string, []message.SessionID, bool, func(error)) bool {
+	return false
 }
 func (queues) RedispatchSessions(_ []message.SessionID, done func()) { done() }
 
