@@ -292,7 +292,9 @@ func (f *flow) finish(t *transfer) {
 // next connection.
 func (f *flow) close() {
 	if f.arrived > 0 {
-		f.carried, f.isRenumbered = nil, false
+		// A probe from behind the window was not repeated. Without its failures it would be chosen again and again.
+		f.carried = slices.DeleteFunc(f.carried, func(t *transfer) bool { return f.streak == 0 || t.failures == 0 })
+		f.isRenumbered = f.isRenumbered && len(f.carried) > 0
 	}
 	for _, t := range f.all {
 		switch {

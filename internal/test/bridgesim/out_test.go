@@ -162,6 +162,23 @@ func TestUnstableLinkDropsNothing(t *testing.T) {
 	})
 }
 
+// TestFailedProbeIsNotChosenForEver: the probe is behind the window, so the next connection does not see it.
+func TestFailedProbeIsNotChosenForEver(t *testing.T) {
+	run(t, []string{".topic.1=* out 1", ".mqtt_version=4", ".max_inflight_messages=2"}, func(s *site) {
+		s.remote.judgePublishes(func(p *packet.Publish) packet.Reason {
+			if p.Topic != "good" {
+				return hangUp
+			}
+			return accept
+		})
+		s.publish("bad", 1, false, numbers(2)...)
+		s.publish("also bad", 1, false, "probe")
+		s.publish("good", 1, false, "x")
+		s.remote.start()
+		expect(s, "good messages", []string{"x"}, s.remote.payloads)
+	})
+}
+
 func TestLoneLargeMessageIsDropped(t *testing.T) {
 	run(t, []string{".topic.1=t out 1"}, func(s *site) {
 		s.remote.judgePublishes(func(*packet.Publish) packet.Reason { return hangUp })
