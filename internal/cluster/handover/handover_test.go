@@ -158,6 +158,37 @@ func TestClientConnectsWhileItsQueueIsOpened(t *testing.T) {
 	})
 }
 
+// A session moves on before its queue is open. The node must store the waiting messages like any source: if it forwarded
+// them, later messages could reach the new owner first.
+func TestSessionMovesOnBeforeItsQueueIsOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
+		a.connect()
+		a.deliver("1")
+		endRegistration := b.receiver.BeginRegistration(sid)
+		w.register(b)
+		b.receiver.Expect(sid)
+		b.queues.Deliver(sid, queue.Delivery{Message: &message.Message{Topic: "t", Payload: []byte("2"), QoS: 2}, QoS: 2}, func(err error) {
+			if err != nil {
+				t.Errorf("the waiting message was not stored: %v", err)
+			}
+		})
+		c.onOpen.Store(new(func() {
+			b.receiver.Cancel(sid)
+			time.AfterFunc(time.Second, endRegistration)
+		}))
+		_, att, client := c.connect()
+		c.deliver("3")
+		if diff := cmp.Diff([]string{"1", "2", "3"}, client.receive(t, att, 3)); diff != "" {
+			t.Error(diff)
+		}
+		if c.await(complete); b.queues.HasQueue(sid) || b.queues.IsExpected(sid) {
+			t.Error("the former owner has kept the session")
+		}
+	})
+}
+
 // Operators see for which node a client has waited.
 func TestWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

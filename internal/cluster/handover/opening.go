@@ -177,7 +177,7 @@ func (r *Receiver) isOpen(s *state.Session) bool {
 // reopenPause is the pause after the queue of an expected session could not be opened.
 const reopenPause = 2 * time.Second
 
-// openExpected opens the queue of an expected session of this node, unless a running registration
+// openExpected opens the queue of an expected session, unless a running registration
 // will do so.
 func (r *Receiver) openExpected(id message.SessionID) {
 	end, ok := r.beginOpening(id)
@@ -189,8 +189,12 @@ func (r *Receiver) openExpected(id message.SessionID) {
 		return
 	}
 	s, ok := r.cfg.Metadata.Session(id)
-	if !ok || s.Owner != r.cfg.Self || !s.Durable {
+	switch {
+	case !ok || !s.Durable || s.Owner != r.cfg.Self && !s.HasSource(r.cfg.Self):
 		r.cfg.Queues.CancelExpect(id)
+		return
+	case s.Owner != r.cfg.Self:
+		r.openAsSource(s)
 		return
 	}
 	if err := r.openOffline(s); err != nil {
@@ -203,6 +207,17 @@ func (r *Receiver) openExpected(id message.SessionID) {
 		return
 	}
 	r.Start(id, s.Epoch)
+}
+
+// openAsSource opens the queue of a session that has moved on before its queue was open. The new owner then fetches the
+// messages that were sent here. If this node forwarded them instead, later messages could overtake them.
+func (r *Receiver) openAsSource(s *state.Session) {
+	stay, former := lastStay(s, r.cfg.Self), *s
+	former.Epoch, former.UpperHalf = stay.Epoch, stay.UpperHalf
+	if err := r.openOffline(&former); err != nil {
+		r.cfg.Logger.Warn("could not open the queue of a session that has left this node; forwarding its messages", "client", s.ID.String(), "error", err)
+		r.cfg.Queues.CancelExpect(s.ID)
+	}
 }
 
 // openOffline opens the queue of a session without a connection.

@@ -120,7 +120,11 @@ func (r *Receiver) Cancel(id message.SessionID) {
 		t.stop()
 	}
 	r.mu.Unlock()
-	if !isHere {
+	switch {
+	case isHere:
+	case ok && s.Durable && s.HasSource(r.cfg.Self):
+		r.openIfExpected(id)
+	default:
 		r.cfg.Queues.CancelExpect(id)
 	}
 }

@@ -118,12 +118,12 @@ func (m *Manager) reloadQueue(id message.SessionID) {
 	m.endReplacement(r, false)
 }
 
-// findForHandOver is Get, but fails with ErrReplacing if the session has messages here that no queue in the table has.
+// findForHandOver is Get, but fails with ErrReplacing if the session may have messages here that no queue in the table has.
 func (m *Manager) findForHandOver(id message.SessionID) (*Queue, error) {
 	s := m.shardOf(id)
 	s.RLock()
 	defer s.RUnlock()
-	if e := s.expected[id]; s.replacing[id] > 0 || e != nil && e.formerQueue != nil {
+	if s.replacing[id] > 0 || s.expected[id] != nil {
 		return nil, ErrReplacing
 	}
 	return s.queues[id], nil
