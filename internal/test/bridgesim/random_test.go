@@ -53,8 +53,8 @@ type workload struct {
 	lost  map[string]bool // topics in `losses` of any process
 	// mayRepeat: the state of QoS 2 was lost on one side, so a message may arrive twice.
 	mayRepeat bool
-	// inDoubt has the topics that were unfinished when a node crashed or the remote session was lost. Such a message
-	// may be queued twice, and one of the two may expire (docs/guides/bridges.md).
+	// inDoubt has the topics that were unfinished when a node crashed or the remote session was lost, or whose
+	// repetition was refused. Such a message may expire although it has arrived once (docs/guides/bridges.md).
 	inDoubt map[string]bool
 }
 
@@ -262,6 +262,7 @@ func (w *workload) checkOutgoing() {
 	}
 	delivered, waiting := map[string]int{}, w.findWaiting()
 	w.remote.with(func() {
+		maps.Copy(w.inDoubt, w.remote.refusedAgain)
 		for _, a := range w.remote.got {
 			delivered[a.Topic]++
 		}

@@ -49,6 +49,8 @@ type remote struct {
 	got      []arrival
 	levels   []byte          // of all CONNECTs
 	taken    map[string]bool // topics of the messages that the bridge has acknowledged
+	// refusedAgain has the topics of the messages whose repetition was refused.
+	refusedAgain map[string]bool
 }
 
 type arrival struct {
@@ -77,7 +79,7 @@ type outgoing struct {
 }
 
 func newRemote(c *simulation.Cluster) *remote {
-	r := &remote{c: c, retained: map[string]string{}, taken: map[string]bool{}}
+	r := &remote{c: c, retained: map[string]string{}, taken: map[string]bool{}, refusedAgain: map[string]bool{}}
 	c.T.Cleanup(func() { r.stop(); r.wg.Wait() })
 	return r
 }
@@ -272,6 +274,9 @@ func (r *remote) onPublish(p *packet.Publish, verdict packet.Reason) {
 	case p.QoS == 2 && isHeld:
 		verdict = accept
 	case verdict != accept:
+		if p.Dup {
+			r.refusedAgain[p.Topic] = true
+		}
 	case p.QoS == 2 && len(s.held) >= remoteWindow:
 		verdict = packet.QuotaExceeded
 	case p.QoS == 2:
