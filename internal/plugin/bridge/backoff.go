@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,6 +27,8 @@ const (
 	unstableTime = 10 * time.Second
 	// lookahead is the number of messages among which a probe is sought.
 	lookahead = 1000
+	// lookaheadTime is how long these messages need to arrive from the session.
+	lookaheadTime = 100 * time.Millisecond
 	// smallMessage is a size that no broker refuses.
 	smallMessage = 4 << 10
 	// rateSlack is how far the sender may catch up after a late timer.
@@ -107,10 +110,29 @@ func (f *flow) chooseNext(now time.Time) *transfer {
 			return t
 		}
 	}
+	// Only messages that are singled out wait. If they fill the window, no other one could ever pass them.
+	if f.isFilledBySingledOut() && f.awaitLookahead(now) {
+		return nil
+	}
 	if last != nil {
 		f.isProbeDue = false
 	}
 	return last
+}
+
+// isFilledBySingledOut reports whether the session's window has no room for a message that is not singled out.
+func (f *flow) isFilledBySingledOut() bool {
+	isOther := func(t *transfer) bool { return t.stage != stageFinished && !t.isSingledOut }
+	return f.unfinished >= f.window && !slices.ContainsFunc(f.all, isOther)
+}
+
+// awaitLookahead asks the session for the messages behind the window, and reports whether they may still be on their way.
+func (f *flow) awaitLookahead(now time.Time) bool {
+	if f.widenedAt.IsZero() {
+		f.widenedAt = now
+		f.r.b.broker.SetWindow(f.r.b.session(), lookahead)
+	}
+	return f.r.isAhead(now, f.widenedAt.Add(lookaheadTime))
 }
 
 // chooseProbe returns a message that tests whether the destination refuses only suspect, or nil. It takes the
@@ -136,11 +158,7 @@ func (f *flow) chooseProbe(suspect *transfer, later []*transfer, now time.Time) 
 			best = t
 		}
 	}
-	if !f.isWide { // the window has no good probe, so look at the messages behind it
-		f.isWide = true
-		f.r.b.broker.SetWindow(f.r.b.session(), lookahead)
-	}
-	if f.r.isAhead(now, f.probeUntil.Add(-probeTime*9/10)) { // they need a moment to arrive
+	if f.awaitLookahead(now) { // the window has no good probe
 		return nil
 	}
 	return best
@@ -189,8 +207,8 @@ func (f *flow) onAccepted(t *transfer, now time.Time) {
 		f.limit = (f.limit + 1) % (f.window + 1)
 	}
 	f.streak, f.failedProbes, f.pausedUntil, f.probe = 0, 0, time.Time{}, nil
-	if f.isWide {
-		f.isWide = false
+	if !f.widenedAt.IsZero() {
+		f.widenedAt = time.Time{}
 		f.r.b.broker.SetWindow(f.r.b.session(), f.window)
 	}
 }

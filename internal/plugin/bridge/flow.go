@@ -31,7 +31,7 @@ type flow struct {
 
 	alone, probe *transfer // the only unanswered transfer, while it has to be; the same if it is a probe
 	probeUntil   time.Time
-	isWide       bool // the session sends more messages than the window, to find a probe
+	widenedAt    time.Time // since when the session sends more messages than the window; zero if it does not
 
 	requests requests
 	routes   routeCache

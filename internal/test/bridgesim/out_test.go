@@ -179,6 +179,33 @@ func TestFailedProbeIsNotChosenForEver(t *testing.T) {
 	})
 }
 
+// TestFailingMessagesDoNotFillTheWindow: messages that are singled out fill the window, and another one fails behind
+// them. Their failures count again only after a success, so the bridge must look for a good message behind the window.
+func TestFailingMessagesDoNotFillTheWindow(t *testing.T) {
+	for _, verdict := range []packet.Reason{hangUp, ignore} {
+		for _, window := range []int{1, 2, 4} {
+			t.Run(fmt.Sprintf("%#x, window %d", byte(verdict), window), func(t *testing.T) {
+				lines := []string{".topic.1=* out 1", ".mqtt_version=4", ".answer_timeout=40", fmt.Sprint(".max_inflight_messages=", window)}
+				run(t, lines, func(s *site) {
+					s.remote.judgePublishes(func(p *packet.Publish) packet.Reason {
+						if p.Topic == "bad" {
+							return verdict
+						}
+						return accept
+					})
+					for _, n := range numbers(6) {
+						s.publish("bad", 1, false, n)
+						s.publish("good", 1, false, n)
+					}
+					s.remote.start()
+					time.Sleep(30 * time.Minute)
+					expect(s, "good messages", numbers(6), func() []string { return slices.Compact(s.remote.payloads()) })
+				})
+			})
+		}
+	}
+}
+
 func TestLoneLargeMessageIsDropped(t *testing.T) {
 	run(t, []string{".topic.1=t out 1"}, func(s *site) {
 		s.remote.judgePublishes(func(*packet.Publish) packet.Reason { return hangUp })
