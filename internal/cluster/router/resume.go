@@ -98,13 +98,7 @@ func (d *dispatch) findUnreachable(m *member) (message.NodeID, bool) {
 
 // answerGroupQuery answers another node that asks whether a member here has a message.
 func (r *Router) answerGroupQuery(q *peer.GroupQuery, done func(peer.Code)) {
-	onConfirmed := func(err error) {
-		if err != nil {
-			done(peer.CodeError)
-			return
-		}
-		done(peer.CodeAccepted)
-	}
+	onConfirmed := func(err error) { done(codeOf(err)) }
 	if !r.confirmGroupReceived(q.Mountpoint, q.ID, groupKey{q.Group, q.Filter}, q.Redispatched, onConfirmed) {
 		done(peer.CodeNoSession)
 	}
