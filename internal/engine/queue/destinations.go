@@ -77,6 +77,12 @@ func (l *destinationLists) findDestination(id message.ID, destination string) (o
 	return open, has
 }
 
+// isRevoked reports whether a destination that listDestinations has returned was removed from the list since.
+func (l *destinationLists) isRevoked(id message.ID, destination string) bool {
+	open, has := l.findDestination(id, destination)
+	return open && !has
+}
+
 // messagesOf returns the messages whose list has the destination.
 func (l *destinationLists) messagesOf(destination string) (ids []message.ID) {
 	if l.openCount.Load() == 0 {
@@ -180,7 +186,11 @@ func (q *Queue) revokeDelivery(e *entry) {
 		q.m.destinations.removeDestination(id, to)
 		q.pending.corrections = append(q.pending.corrections, func(b *msgstore.Batch) { b.DeleteDestination(id, to) })
 	}
-	q.writeKeyLater(q.transfer.Revoke(transfer.KeyOf(id, e.group, e.filter)))
+	key := transfer.KeyOf(id, e.group, e.filter)
+	q.writeKeyLater(q.transfer.Revoke(key))
+	if e.group != "" {
+		q.m.redispatcher.revokeRouted(key)
+	}
 }
 
 // rememberDelivered adds dedup keys for a message to the sessions in its destination list.
@@ -190,7 +200,7 @@ func (q *Queue) revokeDelivery(e *entry) {
 func (m *Manager) rememberDelivered(id message.ID) {
 	sessions, groups := m.destinations.listDestinations(id)
 	for _, g := range groups { // the list does not say which member got the message
-		m.recordRedispatch(id, g.group, g.filter)
+		m.recordRouted(id, g)
 	}
 	for _, sid := range sessions {
 		q := m.findQueue(sid)
@@ -204,7 +214,7 @@ func (m *Manager) rememberDelivered(id message.ID) {
 			continue
 		}
 		q.commit(func(b *msgstore.Batch) func(error) {
-			if err := q.loadExtent(); err == nil && !q.closed {
+			if err := q.loadExtent(); err == nil && !q.closed && !m.destinations.isRevoked(id, q.destinationOf("", "")) {
 				q.writeKey(b, q.transfer.RecordRouted(transfer.KeyOf(id, "", ""), m.transferEnv()))
 			}
 			return nil

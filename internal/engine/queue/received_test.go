@@ -42,3 +42,33 @@ func TestReceiptIsConfirmedOnlyOnDisk(t *testing.T) {
 		}
 	}
 }
+
+// The publisher's session moves while its message waits for the disk, so the destination list is copied and closed.
+func TestRefusalRevokesTheCopyOfADestinationList(t *testing.T) {
+	for _, group := range []string{"", "g"} {
+		for _, isRefused := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				r, replica := newCopiedRig(t)
+				r.open(noLimits, false)
+				r.seq++ // brokers number their messages from 1
+				m := r.message(2)
+				r.m.destinations.openList(m.ID)
+				resume := replica.stall(r.store)
+				r.m.Deliver(sid, Delivery{Message: m, QoS: 2, Group: group, Filter: group}, func(error) {})
+				r.m.rememberDelivered(m.ID)
+				r.m.destinations.closeList(m.ID, nil)
+				synctest.Wait()
+				replica.refuses.Store(isRefused)
+				resume()
+				synctest.Wait()
+				isKnown, err := r.m.HasReceived(sid, m.ID)
+				if group != "" {
+					isKnown, err = r.m.hasGroupReceived(m.ID, group, group, []message.SessionID{sid}, false)
+				}
+				if err != nil || isKnown == isRefused {
+					t.Errorf("group %q, refused %v: received = %v, %v", group, isRefused, isKnown, err)
+				}
+			})
+		}
+	}
+}

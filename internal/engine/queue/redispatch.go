@@ -22,10 +22,13 @@ type redispatcher struct {
 	unfinished atomic.Int32 // redispatch queues that are not empty, and running calls of spawnRedispatch
 	lastName   atomic.Int64 // time in the last queue name, in nanoseconds
 	tasks      serial.Tasks // empties the queues, one after the other
-	mu         sync.Mutex   // guards recent
+	mu         sync.Mutex   // guards recent and routed
 	// recent are the QoS 2 messages that members here gave up recently. hasGroupReceived needs them
 	// when the publisher's node does not know which member got a message.
 	recent transfer.Keys
+	// routed are the QoS 2 messages that members here received from a publisher whose destination list may have
+	// ended; see rememberDelivered. Unlike those in recent, the store may still refuse them.
+	routed transfer.Keys
 }
 
 // recordRedispatch records that a QoS 2 message is redispatched.
@@ -35,11 +38,28 @@ func (m *Manager) recordRedispatch(id message.ID, group, filter string) {
 	m.redispatcher.recent.Add(transfer.KeyOf(id, group, filter), m.transferEnv())
 }
 
-// hasMessage reports whether a message was redispatched recently.
+// recordRouted copies the entry of a shared group from a destination list, unless it was revoked meanwhile.
+func (m *Manager) recordRouted(id message.ID, g groupKey) {
+	m.redispatcher.mu.Lock()
+	defer m.redispatcher.mu.Unlock()
+	if !m.destinations.isRevoked(id, groupDestination(g.group, g.filter)) {
+		m.redispatcher.routed.Add(transfer.KeyOf(id, g.group, g.filter), m.transferEnv())
+	}
+}
+
+// revokeRouted reverts recordRouted. The caller has already removed the entry from the destination list.
+func (r *redispatcher) revokeRouted(k transfer.Key) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.routed.Remove(k)
+}
+
+// hasMessage reports whether a message was redispatched or recorded as routed recently.
 func (r *redispatcher) hasMessage(id message.ID, group, filter string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.recent.Has(transfer.KeyOf(id, group, filter))
+	k := transfer.KeyOf(id, group, filter)
+	return r.recent.Has(k) || r.routed.Has(k)
 }
 
 // redispatchMessage sends a message of a shared group to another member.

@@ -88,6 +88,9 @@ func (ks *Keys) Has(k Key) bool { return ks.locate(k) != unknown }
 // Add adds k and protects it for env.ProtectFor.
 func (ks *Keys) Add(k Key, env Env) KeyWrite { return ks.put(k, env.protectUntil(), env) }
 
+// Remove removes k.
+func (ks *Keys) Remove(k Key) { ks.remove(k) }
+
 // location says where the message of a key is.
 type location byte
 
