@@ -37,7 +37,10 @@ func TestRandomFaults(t *testing.T) {
 				".topic.1=q1/* out 1", ".topic.2=q2/* out 2", ".topic.3=in/* in 2",
 			}
 			runSite(t, simulation.Options{Seed: uint64(seed), Nodes: nodes}, lines, func(s *site) {
-				w := &workload{site: s, rng: rand.New(rand.NewPCG(uint64(seed), 0)), lost: map[string]bool{}, inDoubt: map[string]bool{}}
+				w := &workload{
+					site: s, rng: rand.New(rand.NewPCG(uint64(seed), 0)),
+					lost: map[string]bool{}, expired: map[string]bool{}, inDoubt: map[string]bool{},
+				}
 				w.run()
 			})
 		})
@@ -50,7 +53,8 @@ type workload struct {
 	rng   *rand.Rand
 	sent  []*simulation.Sending
 	count int
-	lost  map[string]bool // topics in `losses` of any process
+	// lost has the topics in `losses` of any process, and expired those that are there for no other reason than their expiry.
+	lost, expired map[string]bool
 	// mayRepeat: the state of QoS 2 was lost on one side, so a message may arrive twice.
 	mayRepeat bool
 	// inDoubt has the topics that were unfinished when a node crashed or the remote session was lost, or whose
@@ -230,17 +234,26 @@ func (w *workload) publishOne(kind string) {
 // collectLosses adds the losses of a node, and checks that `bridge show` reports as many as `losses`.
 func (w *workload) collectLosses(n *simulation.Node) {
 	var inLedger, shown uint64
+	byReason, ofBridge := map[loss.Reason]uint64{}, n.Parts().Bridges().List()[0].Lost
 	for _, row := range n.Parts().Losses.Topics(loss.MaxSince).Rows {
-		if strings.HasPrefix(row.Name, "q") {
-			w.lost[row.Name] = true
-			inLedger += row.Sum()
+		row.Counts[loss.PublishFailed] = 0 // these were not acknowledged, and have not reached the bridge
+		if !strings.HasPrefix(row.Name, "q") || row.Sum() == 0 {
+			continue
+		}
+		w.lost[row.Name] = true
+		inLedger += row.Sum()
+		for reason, count := range row.Counts {
+			byReason[loss.Reason(reason)] += count
+		}
+		if row.Sum() == row.Counts[loss.Expired] {
+			w.expired[row.Name] = true
 		}
 	}
-	for _, count := range n.Parts().Bridges().List()[0].Lost {
+	for _, count := range ofBridge {
 		shown += count
 	}
 	if shown != inLedger {
-		w.fail("%s: bridge show reports %d lost messages, and losses %d", n.Name, shown, inLedger)
+		w.fail("%s: bridge show reports the losses %v, and losses show reports %v", n.Name, ofBridge, byReason)
 	}
 }
 
@@ -273,7 +286,7 @@ func (w *workload) checkOutgoing() {
 		case !m.Kept:
 		case w.lost[name] && strings.Contains(name, plain):
 			w.failAbout(name, "was dropped, although the remote broker would accept it")
-		case w.lost[name] && delivered[name] > 0 && !w.inDoubt[name]:
+		case w.lost[name] && delivered[name] > 0 && !(w.inDoubt[name] && w.expired[name]):
 			w.failAbout(name, "was delivered and counted as lost")
 		case delivered[name] > 1 && m.QoS == 2 && !w.mayRepeat:
 			w.failAbout(name, "was delivered twice")
