@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"time"
@@ -165,9 +166,7 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 		return
 	}
 	if state == queue.InboundResumed {
-		c.m.count.inboundInterrupted.Inc()
-		o.Resumed = true
-		c.m.cfg.Router.Publish(m, o, slot.routedFn)
+		c.resumeRouting(m, o, slot)
 		return
 	}
 	if slot.repeated && c.previousIncomplete { // the former owner may have routed it, so it may arrive twice
@@ -178,6 +177,19 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 		return
 	}
 	c.storeAndRoute(m, o, slot)
+}
+
+// resumeRouting routes a message again whose routing was interrupted. Such a message takes a longer way, because the router
+// looks for its first copy. New QoS 2 messages of a durable session wait for the result, so that they cannot overtake it.
+func (c *conn) resumeRouting(m *message.Message, o PublishOptions, slot *ackSlot) {
+	c.m.count.inboundInterrupted.Inc()
+	o.Resumed = true
+	waiting, stopWaiting := context.WithCancel(c.ctx)
+	c.queue.RouteInOrder(func() { <-waiting.Done() })
+	c.m.cfg.Router.Publish(m, o, func(res PublishResult) {
+		slot.routedFn(res)
+		stopWaiting()
+	})
 }
 
 // storeAndRoute routes a message when its packet identifier is on disk.
