@@ -210,7 +210,7 @@ type Cluster struct {
 func New(cfg Config) *Cluster {
 	c := &Cluster{
 		cfg: cfg, log: cfg.Logger, started: time.Now(), reconciled: make(chan struct{}), reconciling: semaphore.NewWeighted(1),
-		links:     links{states: map[message.NodeID]linkState{}},
+		links:     links{states: map[message.NodeID]linkState{}, settling: map[message.NodeID]bool{}},
 		separated: separatedState{nodes: map[message.NodeID]separatedNode{}, dueAt: map[message.NodeID]time.Time{}, answeredAt: map[message.NodeID]time.Time{}},
 	}
 	c.seeking.Store(cfg.Seeking)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,47 +17,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 )
-
-// links holds the state of the link to each member, and since when.
-type links struct {
-	mu     sync.Mutex
-	states map[message.NodeID]linkState
-}
-
-type linkState struct {
-	up    bool
-	since time.Time
-}
-
-// OnLink is called when a link goes up or down; see peer.Config.OnLink.
-func (c *Cluster) OnLink(node message.NodeID, up bool) {
-	c.links.mu.Lock()
-	c.links.states[node] = linkState{up: up, since: time.Now()}
-	c.links.mu.Unlock()
-	c.cfg.Meta.OnLinkChange(node, up)
-	c.cfg.Replicas.Wake()
-	if _, hasReplica := c.cfg.Meta.Replica(node); up || hasReplica {
-		c.receiver.Retry()
-	}
-	if up {
-		select {
-		case <-c.reconciled:
-			c.cfg.Queues.RedispatchOffline()
-		default: // announceStart will call RedispatchOffline
-		}
-		c.log.Info("link is up", "node", c.nameOf(node))
-		c.cfg.Events.Add(event.Event{Type: event.MemberReached, Member: c.nameOf(node)})
-	} else {
-		c.cfg.Events.Add(event.Event{Type: event.MemberLost, Member: c.nameOf(node), Reason: "the link is down"})
-		c.log.Warn("link is down", "node", c.nameOf(node))
-	}
-}
-
-func (c *Cluster) linkTo(node message.NodeID) linkState {
-	c.links.mu.Lock()
-	defer c.links.mu.Unlock()
-	return c.links.states[node]
-}
 
 func (c *Cluster) nameOf(node message.NodeID) string {
 	if m, ok := c.cfg.Meta.Member(node); ok {

@@ -3,6 +3,7 @@ package simulation_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,6 +48,24 @@ func TestServedDuringAJoin(t *testing.T) {
 				if s.Kept && !slices.Contains(got, s.Payload) {
 					c.T.Errorf("allow %s: %s of %d was taken and never came", allow, s.Payload, len(sent))
 				}
+			}
+		})
+	}
+}
+
+// TestJoinReportsNoLostLink: a node reconnects its links while it joins. That is not an outage, but a later one is reported.
+func TestJoinReportsNoLostLink(t *testing.T) {
+	for _, uptime := range []time.Duration{0, time.Minute} {
+		bubble(t, simulation.Options{Seed: 8, Nodes: 3}, func(c *simulation.Cluster) {
+			const warning = "WARN: link is down"
+			time.Sleep(uptime)
+			if log := c.History.About(10, warning); strings.Contains(log, warning) {
+				c.T.Errorf("the joins were reported as outages:\n%s", log)
+			}
+			c.Nodes[2].Kill()
+			time.Sleep(5 * time.Second)
+			if log := c.History.About(10, warning); strings.Count(log, "node=n3") != 2 {
+				c.T.Errorf("after %v, both other nodes should report the killed one:\n%s", uptime, log)
 			}
 		})
 	}
