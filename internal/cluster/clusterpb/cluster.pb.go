@@ -1259,7 +1259,10 @@ type PullRequest struct {
 	Limit     uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// For each message store, the position up to which the messages were fetched from its replica. The called node
 	// deletes these messages instead of returning them.
-	Copied        map[uint64]uint64 `protobuf:"bytes,5,rep,name=copied,proto3" json:"copied,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Copied map[uint64]uint64 `protobuf:"bytes,5,rep,name=copied,proto3" json:"copied,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The epochs of the session's stays on the called node, as far as the caller knows them. The called node refuses the
+	// request if it knows another stay, because confirmed does not apply to the messages of that stay.
+	Stays         []uint64 `protobuf:"varint,6,rep,packed,name=stays,proto3" json:"stays,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1325,6 +1328,13 @@ func (x *PullRequest) GetLimit() uint32 {
 func (x *PullRequest) GetCopied() map[uint64]uint64 {
 	if x != nil {
 		return x.Copied
+	}
+	return nil
+}
+
+func (x *PullRequest) GetStays() []uint64 {
+	if x != nil {
+		return x.Stays
 	}
 	return nil
 }
@@ -1868,13 +1878,14 @@ const file_cluster_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\asession\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\"+\n" +
 	"\rAdoptResponse\x12\x1a\n" +
-	"\bmessages\x18\x01 \x01(\x04R\bmessages\"\x90\x02\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\"\xa6\x02\n" +
 	"\vPullRequest\x127\n" +
 	"\asession\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1c\n" +
 	"\tconfirmed\x18\x03 \x01(\x04R\tconfirmed\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12C\n" +
-	"\x06copied\x18\x05 \x03(\v2+.mqadmin.cluster.v1.PullRequest.CopiedEntryR\x06copied\x1a9\n" +
+	"\x06copied\x18\x05 \x03(\v2+.mqadmin.cluster.v1.PullRequest.CopiedEntryR\x06copied\x12\x14\n" +
+	"\x05stays\x18\x06 \x03(\x04R\x05stays\x1a9\n" +
 	"\vCopiedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xbe\x03\n" +

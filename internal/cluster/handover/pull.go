@@ -62,7 +62,7 @@ func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.So
 func (r *Receiver) describePull(s *state.Session, node message.NodeID) (state.Source, queue.ImportPart) {
 	stay := lastStay(s, node)
 	return stay, queue.ImportPart{
-		Source: stay.Node, Epoch: stay.Epoch, Since: s.Since, SeveralSources: len(s.Sources) > 1,
+		Source: stay.Node, Epoch: stay.Epoch, FirstStay: firstOfSeveralStays(s, node), Since: s.Since, SeveralSources: len(s.Sources) > 1,
 		Inbound: stay == s.Sources[len(s.Sources)-1] && stay.Node == s.Previous && !stay.Copied,
 		Earlier: slices.Index(s.Sources, stay) < slices.Index(s.Sources, lastStay(s, r.cfg.Self)),
 	}
@@ -110,6 +110,7 @@ func (r *Receiver) requestPart(ctx context.Context, s *state.Session, node messa
 		return answer{state: result, absent: absent}, ctx.Err()
 	}
 	req := r.newRequest(s, confirmed)
+	req.Stays = listStays(s, node)
 	resp, err := r.cfg.Client(node).Pull(ctx, req)
 	if status.Code(err) == codes.Unavailable && r.cfg.isReachable(node) {
 		resp, err = r.cfg.Client(node).Pull(ctx, req)
@@ -120,18 +121,6 @@ func (r *Receiver) requestPart(ctx context.Context, s *state.Session, node messa
 	return decodeAnswer(resp)
 }
 
-// lastStay returns the last source entry of a node. A node that owned the session several times has one
-// queue but several entries. The import progress belongs to the last one, because messages that the node
-// fetched later may have lower sequences than those pulled for an earlier entry.
-func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
-	for _, src := range s.Sources {
-		if src.Node == node {
-			last = src
-		}
-	}
-	return last
-}
-
 // removeSource removes a source that has deleted its queue from the session. It is no error if the session has ended
 // or has another registration.
 func (r *Receiver) removeSource(ctx context.Context, s *state.Session, src state.Source) error {
@@ -139,6 +128,6 @@ func (r *Receiver) removeSource(ctx context.Context, s *state.Session, src state
 	if err != nil && !errors.Is(err, state.ErrStaleEpoch) && !errors.Is(err, state.ErrNoSession) && !errors.Is(err, state.ErrSuperseded) {
 		return fmt.Errorf("could not record in the metadata that a queue has finished moving: %w", err)
 	}
-	r.cfg.Queues.DeleteImportProgress(s.ID, queue.ImportPart{Source: src.Node, Epoch: src.Epoch, Since: s.Since})
+	r.cfg.Queues.DeleteImportProgress(s.ID, queue.ImportPart{Source: src.Node, Epoch: src.Epoch, FirstStay: firstOfSeveralStays(s, src.Node), Since: s.Since})
 	return nil
 }

@@ -41,6 +41,9 @@ func (s *Sender) HandOver(ctx context.Context, owner message.NodeID, req *cluste
 	if err != nil {
 		return nil, err
 	}
+	if !knowsAllStays(req, session, s.cfg.Self) {
+		return nil, status.Errorf(codes.FailedPrecondition, "node %s has not yet learned of the session's latest moves", s.cfg.NameOf(owner))
+	}
 	if err := s.cfg.Ending.Await(ctx, id); err != nil {
 		return nil, err
 	}

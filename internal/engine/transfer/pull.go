@@ -16,6 +16,9 @@ type Pull struct {
 	// Source and Epoch identify the former owner and its ownership of the session.
 	Source message.NodeID
 	Epoch  message.Epoch
+	// FirstStay is the epoch of the source's first ownership, if it has had several. It changes when the source turns out
+	// to have served the session during a netsplit, which makes the earlier progress invalid.
+	FirstStay uint64
 	// Since is the index at which this node became the owner. Messages that were pulled during an earlier
 	// ownership have moved on with the session, so the progress of such a pull is ignored.
 	Since uint64
@@ -60,6 +63,9 @@ func (p Pull) DecodeProgress(value []byte) uint64 {
 
 func (p Pull) progressPrefix() []byte {
 	prefix := fmt.Appendf(nil, "%s.%d.%d/%d/", p.Epoch.Cluster, p.Epoch.Generation, p.Epoch.Index, p.Since)
+	if p.FirstStay != 0 {
+		prefix = fmt.Appendf(prefix, "first %x/", p.FirstStay)
+	}
 	if p.Copy != 0 {
 		return fmt.Appendf(prefix, "copy %x/", p.Copy)
 	}
