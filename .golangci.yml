@@ -1,6 +1,6 @@
 version: "2"
 run:
-  timeout: 25m # in CI it runs beside the tests
+  timeout: 0 # in CI the linter gets only the CPU time that the tests leave, so elapsed time says nothing
 linters:
   default: none
   enable:
