@@ -4,10 +4,12 @@ GO      ?= go
 PREFIX  ?= /usr/local
 VERSION ?= $(shell scripts/version.sh)
 LDFLAGS := -s -w -X github.com/mqadmin/mqadmin/internal/base/version.Version=$(VERSION)
-BUILD   := CGO_ENABLED=0 $(GO) build -trimpath -tags grpcnotrace -ldflags '$(LDFLAGS)'
+BUILD   := $(GO) build -trimpath -tags grpcnotrace -ldflags '$(LDFLAGS)'
 # Tools with large dependencies are modules of their own, which "go install" and "go get" do not see.
 MODULES := . scripts/browser scripts/image scripts/shape
 LINT    := $$($(GO) tool -n -modfile=scripts/tools/lint.mod golangci-lint)
+# The released programs use no cgo. With the same setting, the tests, the linter and the generators share compiled packages.
+export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 .PHONY: help build demo test test-short race lint fmt proto generated released man cross fuzz nightly bench microbench chaos soak check clean packages image release install
@@ -25,13 +27,13 @@ bin/ferretdb: scripts/ferretdb/build.sh scripts/ferretdb/go.mod # replaces Mongo
 demo: build ## Start a three-node cluster, check that no message is lost, and keep it running until Ctrl-C
 	@if [ -t 0 ] && [ -t 1 ]; then set -m; fi; $(GO) run ./scripts/demo -bin bin; exit $$?
 
-test: ## Run all tests of all modules, without cgo like the released programs
-	status=0; for m in $(MODULES); do CGO_ENABLED=0 $(GO) -C $$m test ./... || status=1; done; exit $$status
+test: ## Run all tests of all modules
+	status=0; for m in $(MODULES); do $(GO) -C $$m test ./... || status=1; done; exit $$status
 
 # The system tests in internal/test and scripts start broker processes or need other programs.
 test-short: ## Run the unit tests and a few simulation seeds; needs no root and no servers
-	CGO_ENABLED=0 $(GO) test -short -vet=off -ldflags=-w $$($(GO) list ./internal/... | grep -v /internal/test/) ./internal/test/manual
-	CGO_ENABLED=0 $(GO) test -short -vet=off -ldflags=-w ./internal/test/simulation -run '^TestBasicWorkload$$' -basic-seeds 3
+	$(GO) test -short -vet=off -ldflags=-w $$($(GO) list ./internal/... | grep -v /internal/test/) ./internal/test/manual
+	$(GO) test -short -vet=off -ldflags=-w ./internal/test/simulation -run '^TestBasicWorkload$$' -basic-seeds 3
 
 race: ## Run the tests with the race detector; RACE=./internal/engine/queue selects packages
 	CGO_ENABLED=1 $(GO) test -race -tags pebblegozstd -vet=off $(RACE_FLAGS) $(or $(RACE),./...)
@@ -75,8 +77,8 @@ install: build man ## Install the programs, man pages and completions under DEST
 cross: ## Compile for the other supported systems; CROSS=windows/amd64 selects one
 	@for t in $(or $(CROSS),linux/arm64 darwin/arm64 windows/amd64); do \
 		echo "build $$t"; \
-		GOOS=$${t%/*} GOARCH=$${t#*/} CGO_ENABLED=0 $(GO) build -o /dev/null ./cmd/broker && \
-		GOOS=$${t%/*} GOARCH=$${t#*/} CGO_ENABLED=0 $(GO) build -o /dev/null ./cmd/mqadmin || exit 1; \
+		GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/broker && \
+		GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/mqadmin || exit 1; \
 	done
 
 fuzz: ## Run every fuzz target for FUZZTIME (5s), two at a time
