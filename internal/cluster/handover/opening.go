@@ -190,7 +190,7 @@ func (r *Receiver) openExpected(id message.SessionID) {
 	}
 	s, ok := r.cfg.Metadata.Session(id)
 	switch {
-	case !ok || !s.Durable || s.Owner != r.cfg.Self && !s.HasSource(r.cfg.Self):
+	case !ok || !r.needsQueue(s):
 		r.cfg.Queues.CancelExpect(id)
 		return
 	case s.Owner != r.cfg.Self:

@@ -128,6 +128,8 @@ func (r *Receiver) removeSource(ctx context.Context, s *state.Session, src state
 	if err != nil && !errors.Is(err, state.ErrStaleEpoch) && !errors.Is(err, state.ErrNoSession) && !errors.Is(err, state.ErrSuperseded) {
 		return fmt.Errorf("could not record in the metadata that a queue has finished moving: %w", err)
 	}
-	r.cfg.Queues.DeleteImportProgress(s.ID, queue.ImportPart{Source: src.Node, Epoch: src.Epoch, FirstStay: firstOfSeveralStays(s, src.Node), Since: s.Since})
+	if stay, pull := r.describePull(s, src.Node); stay == src { // the progress is stored for the last stay
+		r.cfg.Queues.DeleteImportProgress(s.ID, pull)
+	}
 	return nil
 }

@@ -122,11 +122,16 @@ func (r *Receiver) Cancel(id message.SessionID) {
 	r.mu.Unlock()
 	switch {
 	case isHere:
-	case ok && s.Durable && s.HasSource(r.cfg.Self):
+	case ok && r.needsQueue(s):
 		r.openIfExpected(id)
 	default:
 		r.cfg.Queues.CancelExpect(id)
 	}
+}
+
+// needsQueue reports whether a session needs a stored queue on this node, as its owner or as one of its sources.
+func (r *Receiver) needsQueue(s *state.Session) bool {
+	return s.Durable && (s.Owner == r.cfg.Self || s.HasSource(r.cfg.Self))
 }
 
 // CancelMoved calls Cancel for all expected sessions. A replaced view does not announce the sessions that have left this

@@ -12,8 +12,8 @@ import (
 // that were confirmed before it, so a confirmation is valid only if both nodes know the same stays.
 
 // lastStay returns the last source entry of a node. A node that owned the session several times has one
-// queue but several entries. The import progress belongs to the last one, because messages that the node
-// fetched later may have lower sequences than those pulled for an earlier entry.
+// queue but several entries. The import progress names the last one and the first one, so a new entry at either end
+// makes it invalid.
 func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
 	for _, src := range s.Sources {
 		if src.Node == node {

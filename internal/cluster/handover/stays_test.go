@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -32,8 +34,8 @@ func TestOutdatedOwnerConfirmsNothing(t *testing.T) {
 	a.connect()
 	a.deliver("3")
 	w.register(b)
-	if _, err := b.receiver.pullQueue(t.Context(), outdated, outdated.Sources[0], func(bool) {}); err == nil {
-		t.Error("the source has answered")
+	if _, err := b.receiver.pullQueue(t.Context(), outdated, outdated.Sources[0], func(bool) {}); status.Code(err) != codes.FailedPrecondition {
+		t.Errorf("the source has not refused the request: %v", err)
 	}
 	if info, _ := a.queues.Info(sid); info.Pending+info.Inflight != 3 {
 		t.Errorf("%d of 3 messages are left", info.Pending+info.Inflight)
