@@ -134,6 +134,7 @@ func (s *Store) publishIndex(n *node, awaited bool) {
 	s.mu.RUnlock()
 	if current {
 		s.indexes.applied.raise(index)
+		s.isRejoining.Store(false)
 	}
 	s.indexes.raftApplied.raise(index)
 	if awaited {

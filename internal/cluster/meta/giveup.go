@@ -26,11 +26,16 @@ func (s *Store) GiveUp() error {
 // IsGivenUp reports whether GiveUp was called and the node has not joined a cluster since.
 func (s *Store) IsGivenUp() bool { return s.givenUp.Load() }
 
+// HasGivenUpView reports whether reads return the metadata with which this node was given up. That lasts a little
+// longer than IsGivenUp: until the metadata of the joined cluster has replaced it.
+func (s *Store) HasGivenUpView() bool { return s.givenUp.Load() || s.isRejoining.Load() }
+
 // clearGivenUp deletes the record of GiveUp, because the node has joined a cluster.
 func (s *Store) clearGivenUp() error {
 	if err := s.removeFile(givenUpFile); err != nil {
 		return err
 	}
+	s.isRejoining.Store(s.HasGivenUpView()) // first, so that HasGivenUpView stays true
 	s.givenUp.Store(false)
 	return nil
 }

@@ -68,6 +68,8 @@ type Store struct {
 	leading  atomic.Pointer[leadership] // nil while another member leads
 	links    linkTable
 	givenUp  atomic.Bool // see GiveUp
+	// isRejoining says that this node was given up and has joined again, but still reads its former view.
+	isRejoining atomic.Bool
 	// formerContactAt is the last contact with the leader of a former term, on the clock of monotonic; 0
 	// if unknown.
 	formerContactAt atomic.Int64

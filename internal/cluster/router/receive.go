@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -17,9 +18,13 @@ import (
 func (r *Router) Receive(ctx context.Context, from peer.Identity, frame peer.Frame, done func(peer.Code)) {
 	switch f := frame.(type) {
 	case *peer.Publish:
-		r.receivePublish(ctx, from.Name, f, done)
+		if r.awaitRejoined(ctx, f.Waker) {
+			r.receivePublish(ctx, from.Name, f, done)
+		}
 	case *peer.Direct:
-		r.receiveDirect(ctx, from, *f, done)
+		if r.awaitRejoined(ctx, f.Waker) {
+			r.receiveDirect(ctx, from, *f, done)
+		}
 	case *peer.Mark:
 		r.marks.recordMark(from.Node, f.Index)
 		done(peer.CodeAccepted)
@@ -143,6 +148,20 @@ func codeOf(err error) peer.Code {
 		return peer.CodeFull
 	}
 	return peer.CodeError
+}
+
+// rejoinPause is the time between two checks of awaitRejoined.
+const rejoinPause = 50 * time.Millisecond
+
+// awaitRejoined blocks the link while this node reads the metadata with which it was given up. That metadata names this
+// node as the owner of sessions whose queues it has handed over, so their messages would be counted as lost. It returns
+// false if ctx ends.
+func (r *Router) awaitRejoined(ctx context.Context, w wake.Waker) bool {
+	if !r.cfg.Metadata.HasGivenUpView() {
+		return true
+	}
+	w.BeforeWait()
+	return cadence.Await(ctx, rejoinPause, func() bool { return !r.cfg.Metadata.HasGivenUpView() })
 }
 
 // The times for which awaitMetadata waits for an index before it asks the leader: first, and after each failure.

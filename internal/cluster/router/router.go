@@ -72,6 +72,8 @@ type Metadata interface {
 	// Sync returns when this node has applied every command that was committed before the call.
 	Sync(ctx context.Context) error
 	WaitVisible(ctx context.Context, index uint64) error
+	// HasGivenUpView reports whether the metadata is from before a forced recovery that removed this node.
+	HasGivenUpView() bool
 	Cluster() message.ClusterID
 	Session(id message.SessionID) (*state.Session, bool)
 }

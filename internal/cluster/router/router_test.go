@@ -191,6 +191,8 @@ func (f *fakeMeta) WaitApplied(ctx context.Context, index uint64) error {
 	return ctx.Err()
 }
 
+func (*fakeMeta) HasGivenUpView() bool { return false }
+
 func (f *fakeMeta) Sync(context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -79,16 +79,44 @@ func TestLateFrameForARemovedNodeIsDelivered(t *testing.T) {
 		removed.Kill()
 		wipeAndRemove(c, removed, leader)
 		time.Sleep(10 * time.Second)
-		frame := &peer.Direct{Session: message.SessionID{ClientID: sub.ID}, QoS: 1, Message: &message.Message{Topic: "t", Payload: []byte("late"), QoS: 1}}
-		stored := make(chan error, 1)
-		leader.Parts().Spool.Append(id, 1<<50, peer.EncodeSpooled(frame), func(err error) { stored <- err })
-		if err := <-stored; err != nil {
-			c.T.Fatal(err)
-		}
+		spoolLate(c, leader, id, sub)
 		time.Sleep(time.Minute)
 		mustResume(c, sub, leader)
 		expectOnly(c, sub, "late")
 	})
+}
+
+// A node that was given up joins again under its old ID, so it gets the frames that are still spooled for it. Its old
+// metadata says that it owns their sessions, although it has handed their queues over.
+func TestRejoiningNodeForwardsItsSpooledFrames(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 1, Nodes: 2, Settings: oneCopy}, func(c *simulation.Cluster) {
+		survivor, givenUp := c.Nodes[0], c.Nodes[1]
+		sub, id := leaveSession(c, "sub", givenUp), givenUp.Parts().Node
+		givenUp.Kill()
+		c.Await("the forced recovery", func() error { return survivor.GiveUp(givenUp.FullName()) })
+		mustStart(c, givenUp)
+		mustResume(c, sub, survivor)
+		awaitStored(c, givenUp, 0, 0)
+		time.Sleep(5 * time.Second) // the survivor has stopped rerouting
+		spoolLate(c, survivor, id, sub)
+		c.Net.SetDelay(50 * time.Millisecond) // the link needs fewer round trips than the join
+		if err := givenUp.Join(survivor); err != nil {
+			t.Fatal(err)
+		}
+		c.AwaitSettled()
+		expectOnly(c, sub, "late")
+	})
+}
+
+// spoolLate writes the message "late" for a subscriber into a node's spool for a former member.
+func spoolLate(c *simulation.Cluster, n *simulation.Node, former message.NodeID, sub *simulation.Client) {
+	c.T.Helper()
+	frame := &peer.Direct{Session: message.SessionID{ClientID: sub.ID}, QoS: 1, Message: &message.Message{Topic: "t", Payload: []byte("late"), QoS: 1}}
+	stored := make(chan error, 1)
+	n.Parts().Spool.Append(former, 1<<50, peer.EncodeSpooled(frame), func(err error) { stored <- err })
+	if err := <-stored; err != nil {
+		c.T.Fatal(err)
+	}
 }
 
 // A node delivers a message and fails before it has answered. The frame comes again, but not to a new clean session.
