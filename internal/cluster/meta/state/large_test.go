@@ -37,6 +37,7 @@ type metadata struct {
 
 func (m metadata) Applied() uint64                           { return m.of.Index() }
 func (m metadata) WaitApplied(context.Context, uint64) error { return nil }
+func (metadata) HasGivenUpView() bool                        { return false }
 func (m metadata) Session(id message.SessionID) (*state.Session, bool) {
 	return m.of.View().Session(id)
 }
