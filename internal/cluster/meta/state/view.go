@@ -7,6 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // View is the metadata at one moment. One that was taken from a copied state does not change, and
@@ -159,8 +160,11 @@ func (v *View) RoutesFrom(mountpoint, filter string, fn func(Route) bool) {
 // false.
 func (v *View) SharedMembers(fn func(*SharedMember) bool) {
 	for e := range v.subs.scan {
+		if _, _, isShared := topic.SplitShare(e.sub.Filter); !isShared {
+			continue // before m is allocated, because most subscriptions are not shared
+		}
 		id, _ := message.ParseKey(e.session)
-		if m, ok := newSharedMember(id, 0, e.sub); ok && !fn(&m) {
+		if m, _ := newSharedMember(id, 0, e.sub); !fn(&m) {
 			return
 		}
 	}
