@@ -118,6 +118,7 @@ type Broker struct {
 	gate          gate
 	settingsSync  settingsSync
 
+	isLoaded     atomic.Bool // Run has begun, so other nodes can be reached
 	isOpen       atomic.Bool // the MQTT listeners were started
 	clusterPorts []net.Listener
 	closers      []func()

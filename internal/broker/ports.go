@@ -148,6 +148,7 @@ func (b *Broker) openMetadata() error {
 		Observer: &b.gate, HasCommittedRetained: b.gate.hasCommittedRetained, Logger: b.log.With("part", "meta"), Metrics: b.metrics,
 		NetsplitGrace: b.cfg.Duration("netsplit_grace"), LeaderTimeout: b.cfg.Duration("metadata.leader_timeout"), MayContinueAlone: b.servesAlone,
 		IsHeard:     func(node message.NodeID) bool { return b.port.IsHeard(node) },
+		IsLoading:   func() bool { return !b.isLoaded.Load() },
 		JoinTimeout: b.cfg.Duration("max_joining_time"), MaxPending: b.cfg.Int("metadata.max_pending_commands"),
 		SnapshotBytes: b.cfg.Bytes("metadata.snapshot_min_bytes"), MaxOverlay: b.cfg.Int("metadata.max_overlay_commands"),
 		MaxTombstones: b.cfg.Int("metadata.max_tombstones"),

@@ -22,6 +22,7 @@ const shutdownReason packet.Reason = 0x8B
 // search for the cluster takes long.
 func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	defer b.close()
+	b.isLoaded.Store(true)
 	// Connections are still needed after the end of ctx, until they have ended: their ends are
 	// registered in the cluster, and their wills published.
 	serve, stop := context.WithCancel(context.WithoutCancel(ctx))

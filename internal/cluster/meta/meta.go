@@ -81,6 +81,9 @@ type Config struct {
 	MayContinueAlone func() bool
 	// IsHeard reports whether data of a member arrives although the link to it is down. It may be nil.
 	IsHeard func(message.NodeID) bool
+	// IsLoading reports whether the node still reads its disk, and so cannot reach other members. That time does not
+	// count towards NetsplitGrace. Nil stands for false.
+	IsLoading func() bool
 
 	// The fields up to SnapshotBytes have defaults.
 

@@ -117,6 +117,9 @@ func (s *Store) runStep(now time.Time) {
 		s.replaceFenced()
 	}
 	s.noteHealth()
+	if s.mode == searching && s.cfg.IsLoading != nil && s.cfg.IsLoading() {
+		s.setMode(searching) // the wait for a leader begins again
+	}
 	waited := now.Sub(s.modeSince)
 	if s.mode == searching && (waited > s.cfg.NetsplitGrace || s.isSurvivor(s.node.voters())) {
 		s.enterNetsplit()

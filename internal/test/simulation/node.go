@@ -29,6 +29,8 @@ type Node struct {
 	HasSeeds bool
 	// Settings override those of the cluster from the next start on.
 	Settings map[string]string
+	// LoadTime is how long the node's next starts take to read the disk, in which it does not talk to other nodes.
+	LoadTime time.Duration
 
 	c       *Cluster
 	number  int
@@ -184,6 +186,7 @@ func (n *Node) open(o broker.Options) (*broker.Broker, error) {
 	done := make(chan opened, 1)
 	n.c.wg.Go(func() {
 		b, err := broker.New(o)
+		time.Sleep(n.LoadTime)
 		done <- opened{b, err}
 	})
 	select {

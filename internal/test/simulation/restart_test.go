@@ -116,3 +116,18 @@ func TestRestartOfOneOfTwo(t *testing.T) {
 		}
 	}
 }
+
+// A node with many sessions needs longer than netsplit_grace to read its disk. It has not looked for a leader in that time.
+func TestSlowStartIsNoNetsplit(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		_, followers := splitRoles(c)
+		slow := followers[0]
+		slow.Stop()
+		slow.LoadTime = 10 * time.Second
+		mustStart(c, slow)
+		c.AwaitSettled()
+		if n := metric(c, "netsplit_detected"); n != 0 {
+			t.Errorf("%d netsplits were detected", n)
+		}
+	})
+}
