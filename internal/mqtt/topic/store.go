@@ -73,6 +73,9 @@ func (s *Store[V]) MatchFilter(filter string, fn func(name string, v V) bool) {
 		}
 		return
 	}
+	if s.Len() == 0 { // many brokers have no retained messages, and a snapshot allocates
+		return
+	}
 	names, prefix := s.snapshot(), filter[:wildcard]
 	if parent, ok := strings.CutSuffix(prefix, "/"); ok && filter[wildcard] == '#' { // "#" includes the parent level [MQTT-4.7.1-2]
 		if v, ok := names.Get(parent); ok && !fn(parent, v) {
