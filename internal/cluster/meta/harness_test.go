@@ -33,7 +33,14 @@ type recorder struct {
 	events []state.Event
 	most   int // highest number of events in one call
 	quorum []bool
-	routes map[string]bool
+	routes map[string]bool // of clean sessions
+	owners map[message.SessionID]message.NodeID
+	subs   map[durableSub]bool
+}
+
+type durableSub struct {
+	session message.SessionID
+	filter  string
 }
 
 func routeName(mp, f string, n message.NodeID) string { return fmt.Sprint(mp, "|", f, "|", n) }
@@ -43,13 +50,25 @@ func (r *recorder) Apply(_ uint64, events []state.Event) {
 	defer r.mu.Unlock()
 	r.events, r.most = append(r.events, events...), max(r.most, len(events))
 	for _, e := range events {
-		if c, ok := e.(state.RouteChanged); ok {
-			if k := routeName(c.Mountpoint, c.Filter, c.Node); c.Present {
-				r.routes[k] = true
-			} else {
-				delete(r.routes, k)
+		switch e := e.(type) {
+		case state.RouteChanged:
+			r.routes[routeName(e.Mountpoint, e.Filter, e.Node)] = e.Present
+		case state.SessionChanged:
+			if e.New != nil {
+				r.owners[e.New.ID] = e.New.Owner
 			}
+		case state.SubscriptionsChanged:
+			for _, filter := range e.Removed {
+				delete(r.subs, durableSub{e.Session, filter})
+			}
+			r.addSubs(e.Session, e.Added)
 		}
+	}
+}
+
+func (r *recorder) addSubs(id message.SessionID, subs []message.Subscription) {
+	for _, s := range subs {
+		r.subs[durableSub{id, s.Filter}] = true
 	}
 }
 
@@ -57,11 +76,19 @@ func (r *recorder) Reset(_ uint64, v *state.View) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.resets++
-	r.routes = map[string]bool{}
-	v.Routes(func(c state.Route) bool {
+	r.forget()
+	for c := range v.CleanRoutes {
 		r.routes[routeName(c.Mountpoint, c.Filter, c.Node)] = true
+	}
+	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
+		r.owners[s.ID] = s.Owner
+		r.addSubs(s.ID, v.Subscriptions(s.ID))
 		return true
 	})
+}
+
+func (r *recorder) forget() {
+	r.routes, r.owners, r.subs = map[string]bool{}, map[message.SessionID]message.NodeID{}, map[durableSub]bool{}
 }
 
 func (r *recorder) Quorum(ok bool) {
@@ -73,6 +100,11 @@ func (r *recorder) Quorum(ok bool) {
 func (r *recorder) hasRoute(f string, n message.NodeID) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for s := range r.subs {
+		if s.filter == f && r.owners[s.session] == n {
+			return true
+		}
+	}
 	return r.routes[routeName("", f, n)]
 }
 
@@ -124,7 +156,8 @@ func (tn *testNode) address() string {
 func (tn *testNode) start(tune ...func(*Config)) *testNode {
 	tn.net.t.Helper()
 	tn.incarnation += 10
-	tn.rec = &recorder{routes: map[string]bool{}}
+	tn.rec = &recorder{}
+	tn.rec.forget()
 	tn.removed, tn.fatal = make(chan struct{}, 1), make(chan error, 1)
 	_, tn.trans = raft.NewInmemTransportWithTimeout(raft.ServerAddress(tn.address()), 500*time.Millisecond)
 	cfg := Config{

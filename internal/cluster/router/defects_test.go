@@ -47,7 +47,7 @@ type noView struct{}
 func (noView) Sessions(message.SessionID, func(*state.Session) bool)  {}
 func (noView) Session(message.SessionID) (*state.Session, bool)       { return nil, false }
 func (noView) Subscriptions(message.SessionID) []message.Subscription { return nil }
-func (noView) Routes(func(state.Route) bool)                          {}
+func (noView) CleanRoutes(func(state.Route) bool)                     {}
 func (noView) SharedMembers(func(*state.SharedMember) bool)           {}
 func (noView) AllRetained(func(*message.Packed) bool)                 {}
 

@@ -105,7 +105,7 @@ func (v viewOf) Session(id message.SessionID) (*state.Session, bool) { return v.
 func (v viewOf) Subscriptions(id message.SessionID) []message.Subscription {
 	return v.f.Subscriptions(id)
 }
-func (viewOf) Routes(func(state.Route) bool)                {}
+func (viewOf) CleanRoutes(func(state.Route) bool)           {}
 func (viewOf) SharedMembers(func(*state.SharedMember) bool) {}
 func (viewOf) AllRetained(func(*message.Packed) bool)       {}
 

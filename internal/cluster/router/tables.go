@@ -158,8 +158,7 @@ func (r *Router) onSubscriptionsChanged(e state.SubscriptionsChanged) {
 	}
 }
 
-// setRoute adds or removes a route to another node. The index of the sessions has the subscriptions of this
-// one.
+// setRoute adds or removes a route to the clean sessions of another node. Those of this node are in table.clean.
 func (t *tables) setRoute(mountpoint, filter string, node message.NodeID, present bool) {
 	remote := t.getOrCreate(mountpoint).remote
 	if !present {
@@ -185,7 +184,7 @@ type view interface {
 	Sessions(from message.SessionID, fn func(*state.Session) bool)
 	Session(id message.SessionID) (*state.Session, bool)
 	Subscriptions(id message.SessionID) []message.Subscription
-	Routes(fn func(state.Route) bool)
+	CleanRoutes(fn func(state.Route) bool)
 	SharedMembers(fn func(*state.SharedMember) bool)
 	AllRetained(fn func(*message.Packed) bool)
 }
@@ -193,12 +192,9 @@ type view interface {
 func (r *Router) rebuildTables(index uint64, v view) {
 	fresh := &tables{}
 	fresh.init(r.cfg.Self)
-	var wg sync.WaitGroup
-	wg.Go(func() { // beside the loops below, which use other indexes
-		v.Routes(func(rt state.Route) bool {
-			fresh.setRoute(rt.Mountpoint, rt.Filter, rt.Node, true)
-			return true
-		})
+	v.CleanRoutes(func(rt state.Route) bool {
+		fresh.setRoute(rt.Mountpoint, rt.Filter, rt.Node, true)
+		return true
 	})
 	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
 		fresh.addSubscriptions(s, v.Subscriptions(s.ID))
@@ -213,7 +209,6 @@ func (r *Router) rebuildTables(index uint64, v view) {
 		fresh.setRetained(m.Mountpoint(), m.Topic(), m)
 		return true
 	})
-	wg.Wait()
 	r.clean.mu.Lock() // until the new tables are in place, so that no subscription of a clean session is lost
 	for id, cs := range r.clean.sessions {
 		cs.subs.Each(func(_ string, sub message.Subscription) { fresh.setSubscription(id, sub, nil) })

@@ -217,3 +217,14 @@ func TestQueueIsOpenedWhenTheStoreRecovers(t *testing.T) {
 		})
 	})
 }
+
+// Each node finds a durable session through its subscription. A route to the session's node would be a second entry.
+func TestDurableSubscriptionIsIndexedOnce(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		leaveSession(c, "sub", c.Nodes[0])
+		c.AwaitSettled()
+		if n := metric(c, "router_subscriptions"); n != 3 {
+			t.Errorf("three nodes have %d entries", n)
+		}
+	})
+}

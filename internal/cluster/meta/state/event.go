@@ -15,7 +15,7 @@ type SubscriptionsChanged struct {
 	Removed []string
 }
 
-// RouteChanged reports that a node got its first or lost its last subscriber of a filter. Large sessions do not
+// RouteChanged reports that a node got its first or lost its last clean session with a filter. Durable sessions do not
 // count: observers find their node by SessionChanged and their filters by SubscriptionsChanged.
 type RouteChanged struct {
 	Mountpoint, Filter string

@@ -32,7 +32,7 @@ func (n routeNode) compare(o routeNode) int { return cmp.Compare(n.node, o.node)
 func routeKey(mountpoint, filter string) string { return mountpoint + "\x00" + filter }
 
 // editRoute changes the entry of a node in a route, and emits an event for its first and last
-// subscriber. It returns the filter as the route stores it, so that subscriptions can share the
+// clean session. It returns the filter as the route stores it, so that subscriptions can share the
 // string.
 func (s *State) editRoute(mountpoint, filter string, node message.NodeID, edit func(*routeNode)) string {
 	key := routeKey(mountpoint, filter)
@@ -45,7 +45,7 @@ func (s *State) editRoute(mountpoint, filter string, node message.NodeID, edit f
 	if found {
 		n = r.nodes[i]
 	}
-	was := n.clean || n.durable > 0
+	was, wasClean := n.clean || n.durable > 0, n.clean
 	edit(&n)
 	is := n.clean || n.durable > 0
 	switch {
@@ -65,8 +65,8 @@ func (s *State) editRoute(mountpoint, filter string, node message.NodeID, edit f
 	} else {
 		s.routes.Set(r.key, r)
 	}
-	if was != is && node != noNode { // large sessions have SubscriptionsChanged instead
-		s.emit(RouteChanged{Mountpoint: mountpoint, Filter: r.filter(), Node: node, Present: is})
+	if n.clean != wasClean {
+		s.emit(RouteChanged{Mountpoint: mountpoint, Filter: r.filter(), Node: node, Present: n.clean})
 	}
 	return r.filter()
 }

@@ -136,14 +136,19 @@ func (v *View) Subscription(id message.SessionID, filter string) (message.Subscr
 	return e.sub, ok
 }
 
-// Routes calls fn for each filter and node until it returns false. It omits nodes that have only
-// large sessions for a filter.
-func (v *View) Routes(fn func(Route) bool) {
-	v.RoutesFrom("", "", func(r Route) bool { return r.Node == noNode || fn(r) })
+// CleanRoutes calls fn for each filter and each node that has clean sessions with it, until fn returns false.
+func (v *View) CleanRoutes(fn func(Route) bool) {
+	for _, r := range v.routes.Scan {
+		for _, n := range r.nodes {
+			if n.clean && !fn(Route{Mountpoint: r.mountpoint(), Filter: r.filter(), Node: n.node}) {
+				return
+			}
+		}
+	}
 }
 
-// RoutesFrom is like Routes, from that mountpoint and filter on, in order. A filter that large sessions
-// have is included with node 0.
+// RoutesFrom calls fn for each filter and each node with subscribers of it, from that mountpoint and filter on, in
+// order, until fn returns false. A filter that large sessions have is included with node 0.
 func (v *View) RoutesFrom(mountpoint, filter string, fn func(Route) bool) {
 	v.routes.Ascend(routeKey(mountpoint, filter), func(_ string, r route) bool {
 		found := Route{Mountpoint: r.mountpoint(), Filter: r.filter()}
