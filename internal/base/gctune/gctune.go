@@ -29,7 +29,7 @@ func Start() (run func(ctx context.Context, messages func() uint64)) {
 const headroom = 64 << 20
 
 // plenty is the garbage that a broker of any size may have before the collector runs, beside a
-// third of the heap that it scans. A heap is large because of sessions and subscriptions. They stay, so their
+// third of the heap that is costly to collect. A heap is large because of sessions and subscriptions. They stay, so their
 // memory is not needed twice.
 const plenty = 96 << 20
 
@@ -86,9 +86,11 @@ func (h heap) isQuiet(before heap) bool { return h.allocated-before.allocated < 
 func (h heap) isWorthTrimming() bool { return h.objects+h.free > h.live+max(trimBytes, h.live/8) }
 
 // percent is the GOGC that leaves headroom. The allowance grows with the part of the heap that has pointers, because
-// that is what a collection spends its time on. Payloads and the buffers of the stores cost it nearly nothing.
+// that is what a collection spends its time on. Payloads and the buffers of the stores cost it nearly nothing. The
+// strings of sessions and subscriptions have no pointers either, but each has to be marked, so the part counts twice.
 func (h heap) percent() int {
-	garbage := max(headroom, min(h.scanned, plenty+h.scanned/3), h.live/8)
+	costly := min(2*h.scanned, h.live)
+	garbage := max(headroom, min(costly, plenty+costly/3), h.live/8)
 	return int(garbage * 100 / max(h.live, headroom/10))
 }
 

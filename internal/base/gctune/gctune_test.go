@@ -132,3 +132,10 @@ func TestPayloadsAddLittleHeadroom(t *testing.T) {
 		}
 	}
 }
+
+func TestSessionsGetFullHeadroomDespiteTheirStrings(t *testing.T) {
+	sessions, onlyPointers := heap{live: 300 * mib, scanned: 200 * mib}, heap{live: 300 * mib, scanned: 300 * mib}
+	if got, want := sessions.percent(), onlyPointers.percent(); got != want {
+		t.Errorf("GOGC is %d, want %d", got, want)
+	}
+}
