@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -77,5 +78,40 @@ func testForget(t *testing.T, elsewhere, lifo bool) {
 		if s := inboundState(a, pid); s != InboundNew {
 			t.Errorf("the client's message %d is not new: %v", pid, s)
 		}
+	}
+}
+
+func TestResetIsStoredUntilItsClientConfirmsIt(t *testing.T) {
+	r, _ := newCopiedRig(t)
+	q := r.open(noLimits, false)
+	isPending := func() bool {
+		r.must(q.flush(t.Context()))
+		record, err := r.store.Session(sid)
+		r.must(err)
+		return record.ResetPending
+	}
+	r.must(q.BeginReset())
+	q.ConfirmReset(message.Epoch{Cluster: 1, Index: r.index - 1})
+	if !isPending() {
+		t.Error("the confirmation of an earlier connection has ended the reset")
+	}
+	q.ConfirmReset(message.Epoch{Cluster: 1, Index: r.index})
+	if isPending() {
+		t.Error("the reset is pending after its confirmation")
+	}
+}
+
+// stoppedReplica fails every batch, also one that adds no message.
+type stoppedReplica struct{ slowReplica }
+
+func (*stoppedReplica) Await(msgstore.Position, func()) error { return msgstore.ErrUnavailable }
+
+func TestResetFailsIfItCannotBeStored(t *testing.T) {
+	r, _ := newCopiedRig(t)
+	q := r.open(noLimits, false)
+	r.must(q.flush(t.Context()))
+	r.store.SetLog(&stoppedReplica{})
+	if err := q.BeginReset(); !errors.Is(err, msgstore.ErrUnavailable) {
+		t.Errorf("got %v, want %v", err, msgstore.ErrUnavailable)
 	}
 }
