@@ -222,8 +222,8 @@ func (c *Cluster) registerOffline(ctx context.Context, rec *message.SessionRecor
 	if err == nil {
 		_, _, err = c.cfg.Meta.Subscribe(ctx, rec.ID, reg.Epoch, rec.Subscriptions, o)
 	}
-	if err == nil && rec.ResetPending {
-		_, err = c.cfg.Meta.SetHalf(ctx, rec.ID, reg.Epoch, rec.UpperHalf, true)
+	if err == nil && (rec.UpperHalf || rec.ResetPending) { // the client may still hold packet identifiers of another node
+		_, err = c.cfg.Meta.SetHalf(ctx, rec.ID, reg.Epoch, rec.UpperHalf, rec.ResetPending)
 	}
 	if err != nil {
 		return reg.Epoch, err

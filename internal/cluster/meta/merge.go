@@ -108,7 +108,10 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 // ImportStored adds a session of a former cluster that Merge did not have, because its record could not be read in time.
 // The cluster has the session already, so this node becomes one of its sources.
 func (s *Store) ImportStored(ctx context.Context, r *message.SessionRecord) error {
-	e := &state.Session{ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, OfflineSince: max(r.OfflineSince, 1), ResetPending: r.ResetPending}
+	e := &state.Session{
+		ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, OfflineSince: max(r.OfflineSince, 1),
+		UpperHalf: r.UpperHalf, ResetPending: r.ResetPending,
+	}
 	if _, err := s.importSession(ctx, e, r.Subscriptions, nil); !errors.Is(err, state.ErrSuperseded) {
 		return err
 	}

@@ -219,6 +219,37 @@ func TestPendingResetSurvivesAWipe(t *testing.T) {
 	}
 }
 
+// The client may still hold packet identifiers of the lower half, which a missing node has assigned. It would take a new
+// QoS 2 message with one of them for a repetition.
+func TestHalfOfThePacketIDsSurvivesAWipe(t *testing.T) {
+	for name, ownerJoins := range map[string]bool{"the owner is first": false, "the owner joins": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
+				owner, followers := splitRoles(c)
+				missing, other := followers[0], followers[1]
+				sub := leaveSession(c, "sub", missing)
+				missing.Kill()
+				mustResume(c, sub, owner)
+				owner.Stop()
+				other.Stop()
+				for _, n := range []*simulation.Node{owner, other} {
+					if err := n.WipeMetadata(); err != nil {
+						c.T.Fatal(err)
+					}
+					mustStart(c, n)
+				}
+				if ownerJoins {
+					mustJoin(c, owner, other)
+				}
+				mustResume(c, sub, owner)
+				if s, ok := owner.Parts().Meta.Session(message.SessionID{ClientID: sub.ID}); !ok || !s.UpperHalf {
+					c.T.Errorf("the session is back in the lower half: %+v", s)
+				}
+			})
+		})
+	}
+}
+
 // A message is still on its way to a node when its session leaves that node and returns. The next message has been
 // queued on the other node in between.
 func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {
