@@ -204,14 +204,26 @@ func (k *checker) excuseDuplicate(d delivery) bool {
 		k.allow(allowForgotten, first.Resets != last.Resets || len(d.to) > 1 && k.hasAnnouncedReset()))
 }
 
-// excuseUnreleased is asked about the copies of a message for which the subscriber has no PUBREL.
-func (k *checker) excuseUnreleased(s *subscriber, copies []simulation.Received) bool {
+// excuseUnreleased is asked about a message for which the subscriber has no PUBREL.
+func (k *checker) excuseUnreleased(s *subscriber, payload string) bool {
+	copies := k.received[s][payload]
 	if len(copies) < 2 {
-		return false
+		second, ok := k.findCopyInGroup(s, payload)
+		return ok && len(copies) == 1 && k.allow(allowBothSides, k.hasChangedSides(s, copies[0], second))
 	}
 	first, last := copies[0], copies[len(copies)-1]
 	return k.allow(allowRerouted, k.wasInFlightAtRemoval(first.At, last.At)) || k.allow(allowBothSides, k.hasChangedSides(s, first, last)) ||
 		k.allow(allowCopyOutdated, k.mayBeFromOutdatedCopy(first.At, last.At))
+}
+
+// findCopyInGroup returns a copy of a message that another member of the subscriber's shared group has received.
+func (k *checker) findCopyInGroup(s *subscriber, payload string) (simulation.Received, bool) {
+	for _, other := range k.w.subs {
+		if copies := k.received[other][payload]; other != s && s.group != "" && other.group == s.group && len(copies) > 0 {
+			return copies[0], true
+		}
+	}
+	return simulation.Received{}, false
 }
 
 // excuseResets is asked about a client that found no session. The brokers leave repeated lines out of their logs, so

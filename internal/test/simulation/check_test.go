@@ -293,7 +293,7 @@ func (k *checker) checkLeftovers() {
 		return true
 	})
 	for _, s := range k.w.subs {
-		open := slices.DeleteFunc(s.Unreleased(), func(payload string) bool { return k.excuseUnreleased(s, k.received[s][payload]) })
+		open := slices.DeleteFunc(s.Unreleased(), func(payload string) bool { return k.excuseUnreleased(s, payload) })
 		if len(open) > 0 && !k.hasLostDisk() {
 			k.report(kindLeftover, open[0], []string{s.ID}, "%s has no PUBREL for %v", s.ID, open)
 		}
