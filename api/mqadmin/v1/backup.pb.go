@@ -28,7 +28,7 @@ type CreateBackupRequest struct {
 	// Make the backup even if nodes are missing or there is no quorum. The file then lacks the messages
 	// that are stored on the missing nodes.
 	Partial bool `protobuf:"varint,1,opt,name=partial,proto3" json:"partial,omitempty"`
-	// The highest rate at which queued messages are read. The value 0 selects the default of 5 MiB
+	// The highest rate at which queued messages are read. The value 0 selects the default of 8 MiB
 	// per second.
 	BytesPerSecond uint64 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	unknownFields  protoimpl.UnknownFields

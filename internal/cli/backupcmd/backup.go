@@ -56,7 +56,7 @@ func newBackup(f *command.Factory) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&partial, "partial", false, "make the backup even if nodes are down; it then lacks the messages on those nodes")
-	cmd.Flags().Uint32Var(&rate, "rate", 5, "read at most this many MiB of messages per second")
+	cmd.Flags().Uint32Var(&rate, "rate", 8, "read at most this many MiB of messages per second")
 	cmd.AddCommand(newVerify(f))
 	return cmd
 }

@@ -21,7 +21,7 @@ import (
 
 const (
 	// defaultRate is the rate in bytes per second at which a backup reads, so that it leaves CPU and disk to the clients.
-	defaultRate = 5 << 20
+	defaultRate = 8 << 20
 	// progressInterval is the longest time between two responses while messages are read.
 	progressInterval = time.Second
 	// provisionBytes is the size from which users, rules, bans and keys continue in another record. A restore proposes each
