@@ -85,9 +85,9 @@ func (h heap) isQuiet(before heap) bool { return h.allocated-before.allocated < 
 // the system.
 func (h heap) isWorthTrimming() bool { return h.objects+h.free > h.live+max(trimBytes, h.live/8) }
 
-// percent is the GOGC that leaves headroom. The allowance grows with the part of the heap that has pointers, because
-// that is what a collection spends its time on. Payloads and the buffers of the stores cost it nearly nothing. The
-// strings of sessions and subscriptions have no pointers either, but each has to be marked, so the part counts twice.
+// percent returns the GOGC for this heap. The more work a collection is, the more garbage is allowed between two
+// collections. The collector scans objects with pointers and marks the many small strings that they refer to, so the
+// scanned bytes count twice. Payloads and the buffers of the stores cause nearly no work.
 func (h heap) percent() int {
 	costly := min(2*h.scanned, h.live)
 	garbage := max(headroom, min(costly, plenty+costly/3), h.live/8)
