@@ -135,8 +135,7 @@ func (l *leadership) handleControl(ctx context.Context, r *metapb.ControlRequest
 	return nil, fmt.Errorf("membership change: %w", state.ErrUnknownCommand)
 }
 
-func (l *leadership) controlResponse(member bool) *metapb.ControlResponse {
-	st := l.store.committed()
+func (l *leadership) controlResponse(st *state.View, member bool) *metapb.ControlResponse {
 	cluster, generation := st.Cluster()
 	return &metapb.ControlResponse{
 		Cluster: uint64(cluster), Generation: generation.Number, GenerationId: generation.Random,
@@ -176,7 +175,7 @@ func (l *leadership) addMember(ctx context.Context, m *state.Member) (*metapb.Co
 	if _, err := s.propose(ctx, &metapb.PutMember{Member: state.MemberToPB(m)}, Options{}); err != nil {
 		return nil, err
 	}
-	return l.controlResponse(true), nil
+	return l.controlResponse(s.committed(), true), nil
 }
 
 // removeMember removes a node from Raft and then from the members. The leader cannot remove itself
@@ -208,5 +207,5 @@ func (l *leadership) removeMember(ctx context.Context, id message.NodeID) (*meta
 	if _, err := s.propose(ctx, &metapb.DropMember{Id: uint64(id)}, Options{}); err != nil && !errors.Is(err, state.ErrNoMember) {
 		return nil, err
 	}
-	return l.controlResponse(false), nil
+	return l.controlResponse(s.committed(), false), nil
 }

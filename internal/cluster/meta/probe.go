@@ -46,7 +46,9 @@ func (s *Store) probeMember(id message.NodeID, hello *metapb.Hello) {
 	if message.NodeID(r.GetLeader()) == id { // a restart would not help if only the way to the leader is cut
 		s.stall.otherLeaderAt.Store(s.monotonic())
 	}
-	if !r.GetMember() {
+	// An answer that is older than this node's own state proves nothing: the node may have joined
+	// since, or a deposed leader may have missed the join.
+	if !r.GetMember() && r.GetCommit() >= s.committed().Index() {
 		s.reportRemoved()
 	}
 }
@@ -54,11 +56,12 @@ func (s *Store) probeMember(id message.NodeID, hello *metapb.Hello) {
 // answerProbe reports to a node without a leader whether it is a member, and corrects its address.
 func (l *leadership) answerProbe(ctx context.Context, h *metapb.Hello) (*metapb.ControlResponse, error) {
 	id := message.NodeID(h.GetNode())
+	st := l.store.committed() // first, so that the answer never claims to be newer than it is
 	_, server := l.node.server(id)
-	if m, ok := l.store.committed().Member(id); ok && server && h.GetAddress() != "" && m.Address != h.GetAddress() {
+	if m, ok := st.Member(id); ok && server && h.GetAddress() != "" && m.Address != h.GetAddress() {
 		n := *m
 		n.Address = h.GetAddress()
 		return l.addMember(ctx, &n)
 	}
-	return l.controlResponse(server), nil
+	return l.controlResponse(st, server), nil
 }
