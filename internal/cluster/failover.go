@@ -103,10 +103,7 @@ func (c *Cluster) adoptFrom(m *state.Member, o *outage) {
 	o.hasMovedGroups, o.hasMovedAll = true, isDue
 }
 
-func isShared(s message.Subscription) bool {
-	_, _, ok := topic.SplitShare(s.Filter)
-	return ok
-}
+func isShared(s message.Subscription) bool { return topic.IsShared(s.Filter) }
 
 // hasReplica reports whether the messages of a node can be fetched from a replica at present.
 func (c *Cluster) hasReplica(node message.NodeID) bool {

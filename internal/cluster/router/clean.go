@@ -48,12 +48,6 @@ type cleanSession struct {
 // subscriptionMap has subscriptions by filter.
 type subscriptionMap = smallmap.Map[string, message.Subscription]
 
-// isShared reports whether the filter belongs to a shared group.
-func isShared(filter string) bool {
-	_, _, shared := topic.SplitShare(filter)
-	return shared
-}
-
 func (c *cleanTable) listSubscriptions(id message.SessionID) (subs []message.Subscription) {
 	c.readSession(id, func(s *subscriptionMap) {
 		s.Each(func(_ string, sub message.Subscription) { subs = append(subs, sub) })
@@ -130,7 +124,7 @@ func (c *cleanTable) addSubscription(s session.Subject, sub message.Subscription
 	}
 	cs.epoch = s.Epoch
 	existed = cs.subs.Set(sub.Filter, sub)
-	if isShared(sub.Filter) {
+	if topic.IsShared(sub.Filter) {
 		return existed, c.awaitCommand(func(ctx context.Context) (uint64, error) {
 			return c.r.cfg.Routes.JoinShared(ctx, s.ID, s.Epoch, sub, meta.Options{WithoutQuorum: s.AllowNetsplit})
 		})
@@ -176,7 +170,7 @@ func (c *cleanTable) removeSubscription(s session.Subject, filter string) (exist
 	if cs.subs.Len() == 0 {
 		delete(c.sessions, s.ID)
 	}
-	if isShared(filter) {
+	if topic.IsShared(filter) {
 		return true, c.awaitCommand(func(ctx context.Context) (uint64, error) {
 			return c.r.cfg.Routes.LeaveShared(ctx, s.ID, filter, meta.Options{WithoutQuorum: s.AllowNetsplit})
 		})
@@ -213,7 +207,7 @@ func (r *Router) AnnounceAgain() {
 	for id, cs := range c.sessions {
 		epoch := cs.epoch
 		for _, sub := range cs.subs.All() {
-			if isShared(sub.Filter) {
+			if topic.IsShared(sub.Filter) {
 				r.wg.Go(func() {
 					if _, err := r.cfg.Routes.JoinShared(r.ctx, id, epoch, sub, meta.Options{WithoutQuorum: true}); err != nil && r.ctx.Err() == nil {
 						r.cfg.Logger.Warn("a session could not rejoin its shared subscription", "client", id.String(), "filter", sub.Filter, "error", err)

@@ -91,7 +91,7 @@ func (r *Router) matchSession(id message.SessionID, m *message.Message) []hit {
 func matchSubscriptions(id message.SessionID, subs []message.Subscription, m *message.Message) []hit {
 	var s scratch
 	for _, sub := range subs {
-		if !isShared(sub.Filter) && topic.Match(sub.Filter, m.Topic) {
+		if !topic.IsShared(sub.Filter) && topic.Match(sub.Filter, m.Topic) {
 			s.addUnlessOwn(m, id, subOptionsOf(sub, nil))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // subOptions are the options of one subscription that matching needs.
@@ -61,7 +62,7 @@ func (t *tables) addSubscriptions(s *state.Session, subs []message.Subscription)
 
 // setSubscription adds a subscription, unless it belongs to a shared group. reg is nil for a clean session.
 func (t *tables) setSubscription(id message.SessionID, s message.Subscription, reg *registration) {
-	if isShared(s.Filter) {
+	if topic.IsShared(s.Filter) {
 		return
 	}
 	tb := t.getOrCreate(id.Mountpoint)

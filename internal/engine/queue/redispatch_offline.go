@@ -75,10 +75,7 @@ func (g *groups) addWaiting(group, filter string) {
 }
 
 // isInGroup reports whether a subscription is shared.
-func isInGroup(s message.Subscription) bool {
-	_, _, shared := topic.SplitShare(s.Filter)
-	return shared
-}
+func isInGroup(s message.Subscription) bool { return topic.IsShared(s.Filter) }
 
 // RedispatchOffline redispatches for all offline members of shared groups: the previous process may
 // have ended without doing it. Call it once the groups are known, and when more members

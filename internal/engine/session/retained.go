@@ -15,8 +15,7 @@ import (
 // wantsRetained reports whether a new subscription gets retained messages, which depends on its
 // retain handling [MQTT-3.3.1-9]. Shared subscriptions get none.
 func wantsRetained(sub message.Subscription, existed bool) bool {
-	_, _, shared := topic.SplitShare(sub.Filter)
-	return !shared && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !existed)
+	return !topic.IsShared(sub.Filter) && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !existed)
 }
 
 // maxRetainedTasks limits the subscriptions whose retained messages wait for room in the queue.

@@ -72,7 +72,7 @@ func (d *Decoder) options(r *reader, s *message.Subscription) {
 	if s.QoS == 3 { // [MQTT-3.8.3-4] of 3.1.1
 		r.fail(ProtocolError, "subscription QoS is 3")
 	}
-	_, _, shared := topic.SplitShare(s.Filter)
+	shared := topic.IsShared(s.Filter)
 	if d.Version != V5 {
 		if o&^optQoS != 0 {
 			r.malformed("reserved bits of the requested QoS are set")

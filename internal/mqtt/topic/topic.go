@@ -109,6 +109,12 @@ func SplitShare(filter string) (group, inner string, shared bool) {
 	return group, inner, true
 }
 
+// IsShared reports whether a filter is that of a shared subscription.
+func IsShared(filter string) bool {
+	_, _, shared := SplitShare(filter)
+	return shared
+}
+
 // HasWildcard reports whether a valid filter matches more than one name.
 func HasWildcard(filter string) bool { return strings.ContainsAny(filter, "+#") }
 

@@ -98,6 +98,9 @@ func TestSplitShare(t *testing.T) {
 		if g != tt.group || in != tt.inner || ok != tt.shared {
 			t.Errorf("SplitShare(%q) = %q, %q, %v", tt.filter, g, in, ok)
 		}
+		if got := IsShared(tt.filter); got != tt.shared {
+			t.Errorf("IsShared(%q) = %v", tt.filter, got)
+		}
 	}
 }
 

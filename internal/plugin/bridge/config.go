@@ -200,7 +200,7 @@ func (c *Config) subscriptions(filter func(*Rule) string, ok func(*Rule) bool) (
 		if !ok(r) {
 			continue
 		}
-		_, _, shared := topic.SplitShare(r.Pattern)
+		shared := topic.IsShared(r.Pattern)
 		s := message.Subscription{Filter: filter(r), QoS: r.QoS, NoLocal: !shared, RetainAsPublished: true, RetainHandling: 1}
 		if at := slices.IndexFunc(out, func(o message.Subscription) bool { return o.Filter == s.Filter }); at >= 0 {
 			out[at].QoS = max(out[at].QoS, s.QoS)

@@ -68,7 +68,7 @@ func prefix(s string) string {
 }
 
 func (r *Rule) check() error {
-	_, _, shared := topic.SplitShare(r.Pattern)
+	shared := topic.IsShared(r.Pattern)
 	switch {
 	case topic.HasWildcard(r.Local + r.Remote):
 		return errors.New("a prefix must not contain a wildcard")

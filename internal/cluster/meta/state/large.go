@@ -38,7 +38,7 @@ func (s *State) moveRoutes(from, to *Session) {
 		return
 	}
 	for e := range s.subsOf(from.ID) {
-		if _, _, shared := topic.SplitShare(e.sub.Filter); !shared {
+		if !topic.IsShared(e.sub.Filter) {
 			s.countDurable(from.ID.Mountpoint, e.sub.Filter, is, 1) // first, so that the route is not deleted and created again
 			s.countDurable(from.ID.Mountpoint, e.sub.Filter, was, -1)
 		}

@@ -98,7 +98,7 @@ func (l *loader) loadSubscription(p *metapb.SubscriptionRecord) error {
 		l.sharing = append(l.sharing, keyedSession{id.Key(), owner})
 	}
 	owner, sub := l.sharing[len(l.sharing)-1], subFromPB(p.GetSubscription())
-	if _, _, shared := topic.SplitShare(sub.Filter); !shared {
+	if !topic.IsShared(sub.Filter) {
 		return fmt.Errorf("a subscription of session %s has no entry in the routing table: %w", id, errSnapshot)
 	}
 	if _, twice := l.subs.set(owner.key, stampedSub{sub, Stamp{Time: p.GetStamp(), Node: message.NodeID(p.GetStampNode())}}); twice {

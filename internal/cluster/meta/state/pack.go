@@ -24,7 +24,7 @@ const (
 func (v *View) writeSubscriptions(w *recordWriter) {
 	v.packSubscriptions(w, v.packRoutes(w))
 	for e := range v.subs.scan {
-		if _, _, shared := topic.SplitShare(e.sub.Filter); shared && !w.put(subRecord(e)) {
+		if topic.IsShared(e.sub.Filter) && !w.put(subRecord(e)) {
 			return
 		}
 	}
@@ -65,7 +65,7 @@ func (v *View) packSubscriptions(w *recordWriter, numbers map[string]uint32) {
 		before := len(p.Routes)
 		for run := range v.subs.runsOf(session) {
 			for _, h := range run {
-				if _, _, shared := topic.SplitShare(h.sub.Filter); shared {
+				if topic.IsShared(h.sub.Filter) {
 					continue
 				}
 				key = append(append(append(key[:0], owner.ID.Mountpoint...), 0), h.sub.Filter...)

@@ -165,7 +165,7 @@ func (v *View) RoutesFrom(mountpoint, filter string, fn func(Route) bool) {
 // false.
 func (v *View) SharedMembers(fn func(*SharedMember) bool) {
 	for e := range v.subs.scan {
-		if _, _, isShared := topic.SplitShare(e.sub.Filter); !isShared {
+		if !topic.IsShared(e.sub.Filter) {
 			continue // before m is allocated, because most subscriptions are not shared
 		}
 		id, _ := message.ParseKey(e.session)
