@@ -94,7 +94,11 @@ func (d *handshakeLimiter) reportRefusal(reason string, remote net.Addr, err err
 	if suppressed > 0 {
 		args = append(args, slog.Int("suppressed", suppressed))
 	}
-	d.log.Warn("cluster port refused a connection", args...)
+	level := slog.LevelWarn
+	if reason == refusalLabels[statusMember] { // normal during a join; otherwise the refused node logs a warning itself
+		level = slog.LevelInfo
+	}
+	d.log.Log(context.Background(), level, "cluster port refused a connection", args...)
 }
 
 // refusalReason returns the metric label for a failed handshake. inTLS reports that TLS was not

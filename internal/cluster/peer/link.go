@@ -41,6 +41,9 @@ const (
 	minWindow = 1 << 20
 	// spoolPage is the number of frames in one read of the spool.
 	spoolPage = 64
+	// quietStart is how long the failures of a new link are not logged. A node that joins is refused until the others have
+	// learned of it, and then reconnects with a new incarnation.
+	quietStart = 2 * time.Second
 )
 
 // link transfers frames to one member. Its buffer outlives connections.
@@ -222,7 +225,7 @@ func (l *link) hasRoom(e *queuedFrame) bool {
 // run keeps the link connected until the member is removed or the port closed.
 func (l *link) run() {
 	defer l.failAll()
-	pause, lastError, lost := minBackoff, "", false
+	pause, lastError, lost, created := minBackoff, "", false, time.Now()
 	for l.ctx.Err() == nil {
 		began := time.Now()
 		s, err := l.connect()
@@ -248,7 +251,7 @@ func (l *link) run() {
 		if l.ctx.Err() != nil {
 			return
 		}
-		if text := err.Error(); text != lastError { // once per cause, not per attempt
+		if text := err.Error(); text != lastError && time.Since(created) >= quietStart { // once per cause, not per attempt
 			lastError = text
 			l.p.log.Warn("the link to a node is down", slog.String("node", l.name()), slog.String("error", text))
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -23,6 +24,9 @@ type sink struct{ log *slog.Logger }
 // Accept forwards one record.
 func (s *sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	ctx, to := context.Background(), slogLevel(level)
+	if isRoutine(msg, args) {
+		to = slog.LevelDebug
+	}
 	if !s.log.Enabled(ctx, to) {
 		return
 	}
@@ -38,6 +42,17 @@ func (s *sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 		attrs = append(attrs, slog.Any(fmt.Sprint(args[i]), plain(args[i+1])))
 	}
 	s.log.LogAttrs(ctx, to, msg, attrs...)
+}
+
+// isRoutine reports whether a record is one of the warnings that hashicorp/raft writes whenever a node joins or catches up.
+func isRoutine(msg string, args []any) bool {
+	switch msg {
+	case "appendEntries rejected, sending older logs", "unable to get address for server, using fallback address":
+		return true
+	case "failed to get previous log": // with another error, the disk is failing
+		return slices.ContainsFunc(args, func(arg any) bool { return fmt.Sprint(arg) == "log not found" })
+	}
+	return false
 }
 
 // plain turns hclog's own kinds of values into text.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 )
 
@@ -267,6 +268,16 @@ func TestHCLog(t *testing.T) {
 	l.Debug("hidden")
 	got := b.String()
 	if !strings.Contains(got, `level=WARN msg="lost leader" component=raft id=7 error=gone n=1/2`) || strings.Contains(got, "hidden") {
+		t.Error(got)
+	}
+}
+
+func TestRaftWarnsOnlyAboutAnUnreadableLog(t *testing.T) {
+	var b bytes.Buffer
+	l := HCLog(slog.New(slog.NewTextHandler(&b, nil)))
+	l.Warn("failed to get previous log", "error", raft.ErrLogNotFound)
+	l.Warn("failed to get previous log", "error", errors.New("input/output error"))
+	if got := b.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "input/output error") {
 		t.Error(got)
 	}
 }

@@ -53,19 +53,24 @@ func TestServedDuringAJoin(t *testing.T) {
 	}
 }
 
-// TestJoinReportsNoLostLink: a node reconnects its links while it joins. That is not an outage, but a later one is reported.
-func TestJoinReportsNoLostLink(t *testing.T) {
+// TestJoinLogsNoWarning: a joining node is refused at first, reconnects its links, and lacks the Raft log. None of that is
+// a fault, but a later outage is reported with its cause.
+func TestJoinLogsNoWarning(t *testing.T) {
 	for _, uptime := range []time.Duration{0, time.Minute} {
 		bubble(t, simulation.Options{Seed: 8, Nodes: 3}, func(c *simulation.Cluster) {
-			const warning = "WARN: link is down"
 			time.Sleep(uptime)
-			if log := c.History.About(10, warning); strings.Contains(log, warning) {
-				c.T.Errorf("the joins were reported as outages:\n%s", log)
+			for line := range strings.Lines(c.History.About(100, "WARN", "ERROR")) {
+				if !strings.Contains(line, "distributed_cookie is short") { // a simulated cluster has no cookie
+					c.T.Errorf("a join was reported as a fault: %s", line)
+				}
 			}
 			c.Nodes[2].Kill()
-			time.Sleep(5 * time.Second)
-			if log := c.History.About(10, warning); strings.Count(log, "node=n3") != 2 {
+			time.Sleep(10 * time.Second)
+			if log := c.History.About(10, "WARN: link is down"); strings.Count(log, "node=n3") != 2 {
 				c.T.Errorf("after %v, both other nodes should report the killed one:\n%s", uptime, log)
+			}
+			if log := c.History.About(10, "WARN: the link to a node is down"); !strings.Contains(log, "connection refused") {
+				c.T.Errorf("after %v, the log lacks the cause of the outage:\n%s", uptime, log)
 			}
 		})
 	}
