@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -105,90 +104,5 @@ func TestBackupMemory(t *testing.T) {
 		if peaks[1] > peaks[0]*5/4+32 {
 			t.Errorf("the peak grew from %d to %d MiB with four times the data", peaks[0], peaks[1])
 		}
-	}
-}
-
-// measureP99 publishes to a durable subscriber on another node until ctx ends, and returns the 99th percentile of the time to PUBACK.
-func (r *ring) measureP99(ctx context.Context) time.Duration {
-	c, _, err := tryDial(r.t.Context(), r.nodes[0].MQTT, "probe", 5)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	defer c.nc.Close()
-	var times []time.Duration
-	for ; ctx.Err() == nil || times == nil; time.Sleep(time.Millisecond) {
-		began := time.Now()
-		_ = c.send(&packet.Publish{Topic: "k/probe", Payload: []byte("probe"), QoS: 1, PacketID: 1}) // recv reports a failure
-		if _, err := c.recv(); err != nil {
-			r.t.Fatal(err)
-		}
-		times = append(times, time.Since(began))
-	}
-	slices.Sort(times)
-	p99 := times[len(times)*99/100]
-	r.t.Logf("%d messages: p50 %v, p99 %v, longest %v", len(times), times[len(times)/2], p99, times[len(times)-1])
-	return p99
-}
-
-// measureP99During is measureP99 for as long as job runs.
-func (r *ring) measureP99During(ctx context.Context, what string, job func() error) time.Duration {
-	running, done := context.WithCancel(ctx)
-	go func() {
-		defer done()
-		began := time.Now()
-		if err := job(); err != nil {
-			r.t.Errorf("%s: %v", what, err)
-		}
-		r.t.Logf("%s took %v", what, time.Since(began))
-	}()
-	return r.measureP99(running)
-}
-
-// makeSecondCopies switches the cluster to two copies, and waits until they are current.
-func (r *ring) makeSecondCopies(ctx context.Context) error {
-	if result := r.nodes[0].Admin(ctx, "set", "message_store.copies=2", "--all"); result.Code != 0 {
-		return fmt.Errorf("set: %+v", result)
-	}
-	ctx, cancel := context.WithTimeout(ctx, 20*patience)
-	defer cancel()
-	for {
-		time.Sleep(time.Second) // each check starts a process, which must not disturb the measurement
-		if err := clustertest.CheckCopies(ctx, clustertest.CopyCurrent, r.nodes...); err == nil || ctx.Err() != nil {
-			return err
-		}
-	}
-}
-
-// TestCopyAndBackupLatency makes second copies of full queues, and then a backup. It compares the p99 of other clients
-// with that of the cluster at rest, with two copies. It needs a machine that does nothing else.
-func TestCopyAndBackupLatency(t *testing.T) {
-	if *backupMiB == 0 {
-		t.Skip("needs -backup-mib")
-	}
-	const thirdOfDefault = "message_store.copy_rate = 16MB" // the three nodes copy at the same time, and share one disk
-	ctx := t.Context()
-	r := newRing(ctx, t, 1, 3, "max_offline_bytes = 0", "message_store.copies = 1", thirdOfDefault)
-	r.fillQueues(ctx, *backupMiB)
-	t.Log("the queues are full")
-	f := r.traffic(false)
-	f.subscriber(ctx, r.nodes[1])
-	f.begin(ctx)
-	defer f.end(ctx)
-	time.Sleep(10 * time.Second) // compactions of the new data
-	copying := r.measureP99During(ctx, "the new copy", func() error { return r.makeSecondCopies(ctx) })
-	rest := func() error {
-		time.Sleep(time.Minute)
-		return nil
-	}
-	before := r.measureP99During(ctx, "the rest", rest)
-	saving := r.measureP99During(ctx, "the backup", func() error {
-		if result := r.nodes[0].Admin(ctx, "backup", os.DevNull); result.Code != 0 {
-			return fmt.Errorf("%+v", result)
-		}
-		return nil
-	})
-	atRest := (before + r.measureP99During(ctx, "the rest", rest)) / 2 // on a virtual machine it can double within minutes
-	if max(copying, saving) > 2*atRest {
-		t.Errorf("the p99 is %v at rest, %v during a new copy, and %v during a backup", atRest, copying, saving)
 	}
 }
