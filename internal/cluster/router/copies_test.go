@@ -199,6 +199,25 @@ func TestPassedOnByANodeTakenForDead(t *testing.T) {
 	}
 }
 
+// TestDenialOutlivesTheMemberThatAsked: a member ends while it waits for permission, and the next one asks again.
+func TestDenialOutlivesTheMemberThatAsked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNeighbours(t)
+		n.publish(t, 1, 2)
+		n.addMember("here", self)
+		n.setSecondState(false, 2)
+		var answers []bool
+		for range 2 {
+			synctest.Wait()
+			n.two.queues.got["there"][0].Copy.Ask(func(ok bool) { answers = append(answers, ok) })
+		}
+		synctest.Wait()
+		if !slices.Equal(answers, []bool{false, false}) {
+			t.Errorf("the answers are %v, want two denials", answers)
+		}
+	})
+}
+
 // When the node with the copies fails, the member's node needs no permission any more, and the next
 // process of the failed node does not deny it.
 func TestCopiesEndWithTheirNode(t *testing.T) {

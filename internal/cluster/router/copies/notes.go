@@ -46,6 +46,9 @@ func (t *Table) OnNote(from message.NodeID, n Note) {
 	if kept != nil && n.Kind == AskToSend {
 		kept.mayBeSent = true
 	}
+	if remote != nil && n.Kind == Deny {
+		remote.denied = true // for the next member here, if this one has ended since it asked
+	}
 	t.mu.Unlock()
 	switch {
 	case n.Kind == AskToSend:

@@ -13,6 +13,7 @@ type Remote struct {
 	// Guarded by Table.mu.
 	onAnswer func(bool) // callback of Ask, until the answer
 	gone     bool       // the node has failed, and the copy with it
+	denied   bool       // the node has given the message to another member
 }
 
 type remoteKey struct {
@@ -50,10 +51,10 @@ func (r *Remote) Delete() {
 func (r *Remote) Ask(onAnswer func(bool)) {
 	r.table.mu.Lock()
 	r.onAnswer = onAnswer
-	gone := r.gone
+	gone, denied := r.gone, r.denied
 	r.table.mu.Unlock()
-	if gone {
-		r.answer(true)
+	if gone || denied {
+		r.answer(!denied)
 		return
 	}
 	r.table.cfg.SendNote(r.node, Note{AskToSend, r.Key, r.incarnation})
