@@ -213,19 +213,26 @@ func (d *dispatch) tryCurrent(w wake.Waker) {
 		d.skipCurrent()
 		return
 	}
-	if m.owner() == d.router.cfg.Self {
+	owner := m.owner()
+	if d.inherited != nil && !d.prepareCopy(owner == d.router.cfg.Self) {
+		return
+	}
+	if owner == d.router.cfg.Self {
 		t := newDelivery(d.message, &m.sub, m.ids)
 		t.Group, t.Filter, t.RefuseIfOffline = d.key.name, d.key.filter, d.pass == passOnline
 		t.MayRepeat, t.Redispatched = d.mode == modeResume, d.mode.isRedispatched()
 		t.Previous, t.Waker = d.previous, w
 		t.Owned = d.isOwned && w.IsBatched() && !m.durable
+		if d.inherited != nil && d.inherited.isTakenOver {
+			t.Copy = d.inherited.Copy
+		}
 		if d.onLocalAnswerFunc == nil {
 			d.onLocalAnswerFunc = d.onLocalAnswer
 		}
 		d.router.cfg.Queues.Deliver(m.session, t, d.onLocalAnswerFunc)
 		return
 	}
-	d.sendToNode(m.owner(), w)
+	d.sendToNode(owner, w)
 }
 
 // sendToNode sends the message for the current member to another node.
@@ -298,6 +305,9 @@ func (d *dispatch) skipRefusing(isFull bool) {
 // onLocalAnswer handles the answer of a queue on this node. If the queue is full, offline or
 // deleted, the next member is tried.
 func (d *dispatch) onLocalAnswer(err error) {
+	if err != nil && d.inherited != nil {
+		d.inherited.isTakenOver = false
+	}
 	switch code := codeOf(err); {
 	case code == peer.CodeNoSession && d.pass != passOnline && d.followMember():
 	case code == peer.CodeAccepted, code == peer.CodeError:

@@ -66,8 +66,9 @@ type undelivered struct {
 	key     groupKey
 	except  *message.SessionID // session that does not get the message; may be nil
 	// previous is Delivery.Previous; nil without a previous queue.
-	previous *queue.PreviousPlace
-	mode     dispatchMode // modeRedispatch unless set
+	previous  *queue.PreviousPlace
+	inherited *inheritedCopy // nil unless another node keeps a copy
+	mode      dispatchMode   // modeRedispatch unless set
 	// isForeign: the message was stored before the metadata was wiped, so the members of its group may still join.
 	isForeign bool
 }
@@ -96,32 +97,20 @@ func (r *Router) Redispatch(except message.SessionID, d queue.Delivery, stored b
 	if stored {
 		try = r.redispatchOnce
 	}
+	inherited := inheritCopy(&d)
 	onEnd := func(err error) {
-		if err == nil && d.Copy != nil {
-			d.Copy.Delete()
+		if err == nil {
+			inherited.release()
 		}
 		r.redispatching.leave(phase)
 		done(err)
 	}
-	o := undelivered{message: d.Message, key: groupKey{d.Group, d.Filter}, except: &except, previous: d.Previous, mode: modeRedispatch}
+	o := undelivered{message: d.Message, key: groupKey{d.Group, d.Filter}, except: &except, previous: d.Previous, inherited: inherited}
 	o.isForeign = d.FormerCluster != 0 && d.FormerCluster != r.cfg.Metadata.Cluster()
 	if d.MayRepeat && d.Message.QoS > 1 {
 		o.mode = modeRedispatchResume
 	}
-	started := r.startTask(func() { // the caller may hold locks of the queue
-		if d.Copy == nil || min(d.QoS, d.Message.QoS) < 2 {
-			try(o, onEnd)
-			return
-		}
-		d.Copy.Ask(func(ours bool) { // a node that declared this one down has redispatched its copy
-			if ours {
-				try(o, onEnd)
-			} else {
-				onEnd(nil)
-			}
-		})
-	})
-	if !started {
+	if !r.startTask(func() { try(o, onEnd) }) { // the caller may hold locks of the queue
 		onEnd(r.ctx.Err())
 	}
 }

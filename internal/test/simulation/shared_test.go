@@ -22,6 +22,7 @@ func TestShared(t *testing.T) {
 		{"equal_shares_whatever_the_members_per_node", random, sharedFair},
 		{"clean_member_ends_with_its_node", random, func(c *simulation.Cluster) { sharedNodeEnds(c, (*simulation.Node).Kill) }},
 		{"clean_member_and_its_node_stops", random, func(c *simulation.Cluster) { sharedNodeEnds(c, (*simulation.Node).Stop) }},
+		{"clean_member_passes_on_and_its_node_dies", random, sharedPassedOnThenNodeDies},
 		{"session_ends_with_a_queue", random, func(c *simulation.Cluster) { sharedSessionEnds(c, false) }},
 		{"session_begins_anew_elsewhere", random, sharedSessionBeginsAnew},
 		{"session_ends_with_a_queue_and_its_node_dies", random, func(c *simulation.Cluster) { sharedSessionEnds(c, true) }},
@@ -194,6 +195,45 @@ func sharedNodeEnds(c *simulation.Cluster, end func(*simulation.Node)) {
 		if err := c.Nodes[1].Start(); err != nil {
 			c.T.Fatal(err)
 		}
+		c.AwaitSettled()
+	}
+}
+
+// sharedPassedOnThenNodeDies: a clean member ends, and another one on the same node gets its messages. That node then
+// dies, so the publisher's node must still have its copies.
+func sharedPassedOnThenNodeDies(c *simulation.Cluster) {
+	for qos := byte(1); qos <= 2; qos++ {
+		connectStalled := func(id string) *simulation.Client {
+			cl := c.Client(fmt.Sprint(id, qos), 5, false)
+			cl.AckOnly = -1
+			if _, err := cl.Connect(c.Nodes[1]); err != nil {
+				c.T.Fatal(err)
+			}
+			subscribe(c, cl, groupFilter, 2)
+			return cl
+		}
+		first := connectStalled("first")
+		want := work(c, connect(c, fmt.Sprint("pub", qos), 5, false, c.Nodes[0]), "m", 100, qos)
+		second := connectStalled("second")
+		first.Drop()
+		time.Sleep(time.Second)
+		other := connect(c, fmt.Sprint("other", qos), 5, false, c.Nodes[2])
+		subscribe(c, other, groupFilter, 2)
+		c.Nodes[1].Kill()
+		if err := c.Nodes[1].Start(); err != nil {
+			c.T.Fatal(err)
+		}
+		expectShared(c, []*simulation.Client{first, second, other}, want, qos)
+		if lost, sent := metric(c, "router_shared_lost"), len(second.Got()); lost > int64(sent) {
+			c.T.Errorf("QoS %d: %d messages are counted as lost, but only %d were sent to the member that died", qos, lost, sent)
+		}
+		c.Await("no copy is left", func() error {
+			if n := metric(c, "router_shared_copies"); n != 0 {
+				return fmt.Errorf("%d copies", n)
+			}
+			return nil
+		})
+		other.Disconnect()
 		c.AwaitSettled()
 	}
 }
