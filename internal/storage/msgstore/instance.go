@@ -55,6 +55,10 @@ func (s *Store) openInstance() (*instance, error) {
 }
 
 func tunePebble(o *pebble.Options) {
+	// Each flush has keys of all kinds, so each compaction rewrites the long-lived records of a small store. With lower
+	// thresholds, that happens after every flush, and takes a third of the CPU time of QoS 2 between nodes.
+	o.L0CompactionThreshold = 16 // Pebble counts each flush twice
+	o.Experimental.TombstoneDenseCompactionThreshold = 0.5
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		o.Levels[i].BlockSizeThreshold = 1 // a large message gets its own block, so reading a neighbour does not load it
