@@ -21,7 +21,7 @@ func (a *Attachment) Pubrec(pid uint16, failed bool) error {
 // or records its PUBREC. It does not wait for the disk: the next Pull commits the change.
 func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, complete bool) (err error) {
 	q := a.q
-	q.mu.Lock()
+	q.lock()
 	switch e := q.inflight.byID.find(pid); {
 	case q.att != a:
 		err = ErrDetached

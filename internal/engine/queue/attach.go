@@ -45,7 +45,7 @@ func (q *Queue) ID() message.SessionID { return q.id }
 // import. Messages in flight are sent again first, in order.
 func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	a := &Attachment{q: q, consumer: c}
-	q.mu.Lock()
+	q.lock()
 	if q.closed {
 		q.mu.Unlock()
 		return nil, ErrClosed
@@ -81,7 +81,9 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 func (a *Attachment) Trim() {
 	a.q.mu.Lock()
 	defer a.q.mu.Unlock()
-	a.q.trim()
+	if a.q.att == a {
+		a.q.trim()
+	}
 }
 
 // trim implements Trim. q.mu is held.
@@ -111,11 +113,7 @@ func (q *Queue) setOptions(o Options) {
 	}
 	q.opts = q.m.shareOptions(o)
 	q.inflight.setLimits(o, q.stored)
-	var order order = oldestFirst{}
-	if o.LIFO {
-		order = newestFirst{}
-	}
-	if order != q.backlog.order {
+	if order := orderOf(o); order != q.backlog.order {
 		q.backlog.order = order
 		q.backlog.rewind(q.transfer.NextSeq())
 	}

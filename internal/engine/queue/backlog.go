@@ -47,6 +47,18 @@ type order interface {
 	dropOldest(q *Queue) bool
 }
 
+func orderOf(o Options) order {
+	if o.LIFO {
+		return newestFirst{}
+	}
+	return oldestFirst{}
+}
+
+// isOnDiskOnly reports whether the counts and positions are the whole state.
+func (b *backlog) isOnDiskOnly() bool {
+	return b.memory.Len() == 0 && b.importEnded == nil && len(b.unsyncedDeletes) == 0 && b.searchFrom == 0 && b.surplus.count == 0
+}
+
 // len returns the number of waiting messages.
 func (b *backlog) len() int { return b.memory.Len() + b.onDisk }
 

@@ -41,7 +41,7 @@ func (q *Queue) deleteCopied(ctx context.Context, upTo msgstore.Position, isThei
 		err = q.commitAndWait(ctx, func(b *msgstore.Batch) error { return q.withholdUncopied(b, isTheirs) })
 	}
 	if err != nil {
-		q.mu.Lock()
+		q.lock()
 		q.hasUnsavedKeys = true
 		q.mu.Unlock()
 		return fmt.Errorf("could not delete the messages of session %s that were fetched from the second copy: %w", q.id, err)

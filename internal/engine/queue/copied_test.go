@@ -428,7 +428,7 @@ func TestRefusedMessageIsNotWithheld(t *testing.T) {
 		r.seq++
 		r.m.Deliver(sid, Delivery{Message: r.message(2), QoS: 2}, func(err error) { result <- err })
 		synctest.Wait()
-		q.mu.Lock()
+		q.lock()
 		err := q.withholdUncopied(r.store.NewBatch(), alwaysTheirs)
 		withheld := q.transfer.CountWithheld()
 		q.mu.Unlock()
@@ -436,7 +436,7 @@ func TestRefusedMessageIsNotWithheld(t *testing.T) {
 		if r.must(err); <-result == nil || withheld != 2 {
 			t.Fatalf("%d messages were withheld, or the store has accepted the second one", withheld)
 		}
-		q.mu.Lock()
+		q.lock()
 		defer q.mu.Unlock()
 		if withheld, all := q.transfer.CountWithheld(), q.countMessages(); withheld != 1 || all != 1 {
 			t.Errorf("the queue has %d messages and withholds %d, want 1 and 1", all, withheld)

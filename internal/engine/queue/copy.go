@@ -26,14 +26,14 @@ func (e *entry) deleteCopy() {
 // messages wait for the answers.
 func (q *Queue) confirmCopies(entries []*entry) {
 	for _, e := range entries {
-		q.mu.Lock()
+		q.lock()
 		c := e.copy
 		q.mu.Unlock()
 		if c == nil { // the session has ended
 			continue
 		}
 		c.Ask(func(ok bool) {
-			q.mu.Lock()
+			q.lock()
 			if ok {
 				e.ready = true
 			} else if e.state != entryRemoved {

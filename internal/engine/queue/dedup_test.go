@@ -138,7 +138,7 @@ func TestDedupKeepsRecentMessages(t *testing.T) {
 		}
 		time.Sleep(defaultDedupTime + time.Second)
 		send(n+1, n)
-		if keys := r.m.Get(sid).transfer.ExportKeys(nil); len(keys) != n {
+		if keys := new(r.copyContents().transfer).ExportKeys(nil); len(keys) != n {
 			t.Errorf("%d are remembered, want %d", len(keys), n)
 		}
 		r.certain()

@@ -126,7 +126,7 @@ func TestExpiryLosesAgainstAConnection(t *testing.T) {
 	a, _ := r.attach(o)
 	q := a.q
 	a.Detach(DetachOptions{Expiry: 100})
-	q.mu.Lock()
+	q.lock()
 	timer := q.absence.expiryTimer
 	q.mu.Unlock()
 	c := newConsumer()
@@ -160,7 +160,7 @@ func TestUpgradeBeginsDuringADelivery(t *testing.T) {
 		wg.Go(func() {
 			for range 20000 {
 				q.Deliver(Delivery{Message: r.message(0), QoS: 1}, func(error) {})
-				q.mu.Lock()
+				q.lock()
 				o := *q.opts
 				o.UpgradeQoS = !o.UpgradeQoS
 				q.opts = &o

@@ -62,7 +62,7 @@ func (q *Queue) deliver(d *Delivery, done func(error)) {
 		q.deliverStored(d, now, done)
 		return
 	}
-	q.mu.Lock()
+	q.lock()
 	e, _, err := q.receiveMessage(d, now, nil)
 	a, qos := q.att, e.acceptedQoS()
 	q.mu.Unlock()
@@ -71,7 +71,7 @@ func (q *Queue) deliver(d *Delivery, done func(error)) {
 }
 
 func (q *Queue) upgradesQoS() bool {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	return q.opts.UpgradeQoS
 }
@@ -234,7 +234,7 @@ func (q *Queue) placeEntry(e *entry) {
 func (q *Queue) awaitEnqueued(e *entry, previous *PreviousPlace, done func(error)) func(error) {
 	identified := e.pid != 0
 	return func(err error) {
-		q.mu.Lock()
+		q.lock()
 		a := q.att
 		switch {
 		case err != nil:
@@ -243,6 +243,9 @@ func (q *Queue) awaitEnqueued(e *entry, previous *PreviousPlace, done func(error
 			e.ready = true
 		case !q.backlog.hasUnread():
 			a = nil // the connection did not have to wait for this batch
+		}
+		if e.seq+1 == q.transfer.NextSeq() { // otherwise the callback of a later message follows
+			q.packIfIdle()
 		}
 		q.mu.Unlock()
 		a.wake()
@@ -270,7 +273,7 @@ func (q *Queue) failAfterRefusal(done func(error)) func(error) {
 }
 
 func (q *Queue) countRefusals() uint32 {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	return q.refusals
 }
@@ -317,5 +320,5 @@ func (q *Queue) removeUnsent(e *entry) {
 func (q *Queue) Waiting() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.countWaiting()
+	return q.readLengths().waiting
 }

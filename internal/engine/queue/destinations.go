@@ -208,7 +208,7 @@ func (m *Manager) rememberDelivered(id message.ID) {
 			continue
 		}
 		if !q.stored {
-			q.mu.Lock()
+			q.lock()
 			q.writeKey(nil, q.transfer.Receive(transfer.KeyOf(id, "", ""), m.transferEnv()))
 			q.mu.Unlock()
 			continue

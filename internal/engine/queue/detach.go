@@ -41,7 +41,7 @@ type DetachOptions struct {
 // belonged to another connection or had ended; then only the will is published.
 func (a *Attachment) Detach(o DetachOptions) bool {
 	q := a.q
-	q.mu.Lock()
+	q.lock()
 	switch {
 	case q.shared.Load() != nil:
 		q.mu.Unlock()
@@ -178,7 +178,7 @@ func (q *Queue) startExpiryTimer() {
 			q.onExpiry(&timer)
 			return
 		}
-		q.mu.Lock()
+		q.lock()
 		defer q.mu.Unlock()
 		if q.absence.expiryTimer == timer {
 			timer.Reset(expiryRetry)

@@ -53,7 +53,7 @@ func (m *Manager) HandOverPart(ctx context.Context, id message.SessionID, confir
 	if err := q.beginDrain(isTheirs); err != nil {
 		return Part{}, err
 	}
-	q.mu.Lock()
+	q.lock()
 	next := q.transfer.NextSeq()
 	q.mu.Unlock()
 	keys, handedOver, err := q.deleteConfirmed(ctx, confirmed, isTheirs)
@@ -85,7 +85,7 @@ func (q *Queue) beginDrain(isTheirs func() bool) error {
 			return err
 		}
 	}
-	q.mu.Lock()
+	q.lock()
 	if q.closed || !isTheirs() {
 		q.mu.Unlock()
 		return ErrNotOwner
@@ -101,7 +101,7 @@ func (q *Queue) beginDrain(isTheirs func() bool) error {
 // forgetUnstored empties the memory of a draining queue whose disk is empty, unless a message has arrived since next
 // was its next sequence number. What is left there was refused by the store, and would keep the queue from being deleted.
 func (q *Queue) forgetUnstored(next uint64) {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	if q.transfer.Stage() != transfer.Draining || q.transfer.NextSeq() != next {
 		return
@@ -130,7 +130,7 @@ func (q *Queue) readPart(from uint64, limit int) (h Part, err error) {
 		h.Next = s.Seq + 1
 		return true
 	})
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	h.History = q.history()
 	for pid, stored := range h.Inbound {
@@ -181,7 +181,7 @@ func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func(
 		err = errRefusedMeanwhile
 	}
 	if err != nil {
-		q.mu.Lock()
+		q.lock()
 		q.hasUnsavedKeys = true
 		q.mu.Unlock()
 	}
@@ -189,7 +189,7 @@ func (q *Queue) deleteConfirmed(ctx context.Context, upTo uint64, isTheirs func(
 }
 
 func (q *Queue) countHandedOver() uint32 {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	return q.handedOver
 }
@@ -253,7 +253,7 @@ func (m *Manager) DeleteDrained(id message.SessionID, isTheirs func() bool) bool
 
 // wakeConsumer wakes the connection of the queue, if there is one.
 func (q *Queue) wakeConsumer() {
-	q.mu.Lock()
+	q.lock()
 	a := q.att
 	q.mu.Unlock()
 	a.wake()

@@ -26,7 +26,7 @@ func (q *Queue) endSession(reason packet.Reason, cause int) bool {
 // endSessionIf is endSession if due, called under q.mu, returns true. As both happen under
 // one lock, no connection can resume the session in between.
 func (q *Queue) endSessionIf(due func() bool, reason packet.Reason, cause int) bool {
-	q.mu.Lock()
+	q.lock()
 	if q.closed || due != nil && !due() {
 		q.mu.Unlock()
 		return false

@@ -13,7 +13,7 @@ func TestEntryFitsCacheLine(t *testing.T) {
 
 // A list from the pool must not hand out an entry twice, or one with the fields of its previous message.
 func TestReusedEntriesAreEmptyAndDistinct(t *testing.T) {
-	q := &Queue{}
+	q := &Queue{contents: &contents{}}
 	for _, burst := range []int{10, 3, 20, 1, 20} {
 		used := map[*entry]bool{}
 		for range burst {
@@ -33,7 +33,7 @@ func TestReusedEntriesAreEmptyAndDistinct(t *testing.T) {
 }
 
 func TestOriginFollowsDelivery(t *testing.T) {
-	q := &Queue{}
+	q := &Queue{contents: &contents{}}
 	for _, d := range []Delivery{
 		{Group: "a", Filter: "t"},
 		{Group: "a", Filter: "t", SubscriptionIDs: []uint32{1}},

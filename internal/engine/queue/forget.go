@@ -28,7 +28,7 @@ func (q *Queue) BeginReset() error {
 
 // ConfirmReset records that the client of a registration has discarded its messages in flight.
 func (q *Queue) ConfirmReset(e message.Epoch) {
-	q.mu.Lock()
+	q.lock()
 	if q.epoch == e {
 		q.resetPending = false
 	}
@@ -43,7 +43,7 @@ func (q *Queue) ResetInFlight() error {
 	if !q.stored {
 		return nil
 	}
-	q.mu.Lock()
+	q.lock()
 	q.unloadWindow()
 	q.mu.Unlock()
 	_, err := q.deleteInbound()
@@ -61,7 +61,7 @@ func (q *Queue) ResetInFlight() error {
 
 // SetUpperHalf selects the half of the packet identifiers for new messages, before a connection attaches.
 func (q *Queue) SetUpperHalf(upper bool) {
-	q.mu.Lock()
+	q.lock()
 	q.inflight.upperHalf = upper
 	q.mu.Unlock()
 	q.saveRecord()

@@ -5,8 +5,8 @@ package queue
 // the time that a map needs. The zero value is ready to use.
 type idTable[T any] struct {
 	slots     []idSlot[T] // their number is a power of two; at most half of them are used
-	count     int
-	displaced int // number of messages that are not in their first slot
+	count     int32
+	displaced int32 // number of messages that are not in their first slot
 }
 
 // idSlot is empty without a message.
@@ -21,7 +21,7 @@ const minSlots = 4
 // burstSlots is the number of slots that a table keeps when it becomes empty.
 const burstSlots = 256
 
-func (t *idTable[T]) len() int { return t.count }
+func (t *idTable[T]) len() int { return int(t.count) }
 
 // find returns the message with a packet identifier, or nil.
 func (t *idTable[T]) find(pid uint16) *T {
@@ -45,7 +45,7 @@ func (t *idTable[T]) slotOf(pid uint16) int {
 
 // set adds a message, and replaces one with the same packet identifier.
 func (t *idTable[T]) set(pid uint16, message *T) {
-	if 2*t.count >= len(t.slots) {
+	if 2*t.len() >= len(t.slots) {
 		old := t.slots
 		*t = idTable[T]{slots: make([]idSlot[T], max(minSlots, 2*len(old)))}
 		for _, s := range old {

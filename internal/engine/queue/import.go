@@ -60,7 +60,7 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, part Part, p
 // beginImport waits until no other part is being imported, because the progress of a batch that waits for the store cannot be
 // read. It refuses a cancelled transfer, whose successor may have finished and deleted the progress.
 func (q *Queue) beginImport(ctx context.Context) (end func(), err error) {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	for q.backlog.importEnded != nil && ctx.Err() == nil {
 		other := q.backlog.importEnded
@@ -69,14 +69,14 @@ func (q *Queue) beginImport(ctx context.Context) (end func(), err error) {
 		case <-other:
 		case <-ctx.Done():
 		}
-		q.mu.Lock()
+		q.lock()
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	q.backlog.importEnded = make(chan struct{})
 	return func() {
-		q.mu.Lock()
+		q.lock()
 		defer q.mu.Unlock()
 		close(q.backlog.importEnded)
 		q.backlog.importEnded = nil
@@ -169,10 +169,11 @@ func (q *Queue) adoptInbound(b *msgstore.Batch, ids map[uint16]msgstore.Inbound)
 
 // prepareReturn prepares the import for a session that has messages from its previous stay on this node.
 func (q *Queue) prepareReturn() error {
+	q.lock()
 	if q.transfer.Stage() != transfer.Importing || !q.stored {
+		q.mu.Unlock()
 		return nil
 	}
-	q.mu.Lock()
 	err := q.loadExtent()
 	hasMessages := q.backlog.onDisk+q.transfer.CountWithheld() > 0
 	if err == nil && hasMessages {
@@ -238,7 +239,7 @@ func (m *Manager) EndImport(id message.SessionID) {
 	if q == nil {
 		return
 	}
-	q.mu.Lock()
+	q.lock()
 	q.transfer.EndImport()
 	q.mu.Unlock()
 	q.redispatchOffline()

@@ -15,11 +15,12 @@ import (
 type inflight struct {
 	byID idTable[entry]
 	// toSend has the packets that are sent before any QoS 1 or 2 message of the backlog.
-	toSend    fifo.Queue[packetOut]
-	lastOrder uint64 // the highest entry.order
-	lastID    uint16 // last assigned packet identifier
-	idOffset  uint16 // offset of the first identifier in its half
-	upperHalf bool   // identifiers are drawn from 32768…65535
+	toSend     fifo.Queue[packetOut]
+	lastOrder  uint64 // the highest entry.order
+	lastID     uint16 // last assigned packet identifier
+	idOffset   uint16 // offset of the first identifier in its half
+	timesHeavy uint16 // how often bytes has reached maxBytes, until the metrics have it
+	upperHalf  bool   // identifiers are drawn from 32768…65535
 	// reservedIDs are the identifiers of messages on disk that are not loaded. The client
 	// may have them in flight, and would take a new message with such an identifier for a
 	// repetition.
@@ -27,7 +28,6 @@ type inflight struct {
 	bytes       int   // size of all messages
 	sentHere    tally // of the messages that count against the receive maximum of this connection
 	preassigned tally // of the messages that count as waiting
-	timesHeavy  int   // how often bytes has reached maxBytes, until the metrics have it
 
 	maxMessages    int   // Options.MaxInflight; 0 means no limit
 	maxPreassigned int   // bounds preassigned
@@ -103,6 +103,11 @@ func (w *inflight) setLimits(o Options, stored bool) {
 }
 
 func (w *inflight) len() int { return w.byID.len() }
+
+// isUnused reports whether the last packet identifier is the whole state.
+func (w *inflight) isUnused() bool {
+	return w.len() == 0 && w.toSend.Len() == 0 && len(w.reservedIDs) == 0 && w.timesHeavy == 0
+}
 
 // hasRoom reports whether one more message may be in flight. exceedsWindow decides what the present connection
 // may be sent.

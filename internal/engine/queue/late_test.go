@@ -149,7 +149,7 @@ func TestOrderAfterEarlyIdentifiers(t *testing.T) {
 	if diff := cmp.Diff(numberRange(3, 5), r.drain(a, c, 3)); diff != "" {
 		t.Error(diff)
 	}
-	if q := r.m.Get(sid); q.backlog.position < q.backlog.unorderedEnd {
+	if q := r.copyContents(); q.backlog.position < q.backlog.unorderedEnd {
 		t.Error("what follows is read with a wait for the disk before each page")
 	}
 }

@@ -90,7 +90,7 @@ func (m *Manager) reportByteLimit(id message.SessionID, setting string) {
 // HasRoom reports whether the queue of an online client accepts all messages of list without
 // dropping any. It is for callers that can wait with them; admitMessage decides when they come.
 func (q *Queue) HasRoom(list ...*message.Packed) bool {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	if limit := q.opts.MaxOnline; limit >= 0 && q.countWaiting()+len(list) > limit {
 		return false
@@ -107,7 +107,7 @@ func (q *Queue) HasRoom(list ...*message.Packed) bool {
 
 // isOnlineWithRoom reports whether the queue has a connection, and admits d without dropping a message.
 func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	waitsOnDisk := q.stored && d.outgoingQoS(q.opts.UpgradeQoS) > 0
 	return q.att != nil && (q.opts.MaxOnline < 0 || q.countWaiting() < q.opts.MaxOnline) && (waitsOnDisk || !q.isMemoryFull())

@@ -38,7 +38,7 @@ func (r *rig) drainLarge(a *Attachment, c *consumer, want int) []string {
 
 // heldBytes returns the size of the messages in memory.
 func (q *Queue) heldBytes() int {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	return q.backlog.memory.bytes + q.inflight.bytes
 }

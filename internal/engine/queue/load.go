@@ -86,7 +86,7 @@ func (q *Queue) loadInFlight() error {
 // readPage reads the next messages from disk for a, and reports whether there were any. Only
 // the goroutine that calls Pull may call it.
 func (q *Queue) readPage(a *Attachment) bool {
-	q.mu.Lock()
+	q.lock()
 	order, position, version := q.backlog.order, q.backlog.position, q.backlog.layoutVersion
 	ordered := position >= q.backlog.unorderedEnd && q.backlog.importEnded == nil
 	var skip map[uint64]*entry // messages in the window; those that left it earlier are deleted on disk after flush
@@ -108,7 +108,7 @@ func (q *Queue) readPage(a *Attachment) bool {
 		time.AfterFunc(saveRetryPause, a.wake) // nothing else may wake the connection
 		return false
 	}
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	switch {
 	case q.att != a || q.backlog.memory.Len() > 0:

@@ -152,7 +152,9 @@ func (m *Manager) restore() error {
 			branches = append(branches, r.ID)
 			return true
 		}
-		m.shardOf(r.ID).queues[r.ID] = m.newStoredQueue(r)
+		q := m.newStoredQueue(r)
+		q.packIfIdle()
+		m.shardOf(r.ID).queues[r.ID] = q
 		m.setup.Inc()
 		m.initialized.Inc()
 		return true
@@ -161,8 +163,11 @@ func (m *Manager) restore() error {
 		return fmt.Errorf("could not read the sessions of this node: %w", err)
 	}
 	err = m.cfg.Store.Queues(func(id message.SessionID, on msgstore.QueueInfo) bool {
-		if q := m.Get(id); q != nil {
+		if q := m.Get(id); q != nil && on.Messages > 0 {
+			q.lock()
 			q.backlog.onDisk = on.Messages
+			q.packIfIdle()
+			q.mu.Unlock()
 		}
 		return true
 	})

@@ -158,7 +158,7 @@ func (l *longQueueRig) roundTrips(q *Queue, n int) time.Duration {
 
 // countInMemory is the number of messages that a queue holds in memory.
 func countInMemory(q *Queue) int {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	return q.backlog.memory.Len() + q.inflight.len()
 }

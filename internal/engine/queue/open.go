@@ -11,7 +11,7 @@ import (
 )
 
 func (m *Manager) newQueue(r OpenRequest) *Queue {
-	q := &Queue{m: m, id: r.ID, stored: r.Durable && m.cfg.Store != nil, startedAt: time.Now().UnixNano()}
+	q := &Queue{m: m, contents: &contents{}, id: r.ID, stored: r.Durable && m.cfg.Store != nil, startedAt: time.Now().UnixNano()}
 	q.applyRequest(r)
 	return q
 }
@@ -116,7 +116,7 @@ func (q *Queue) createRecord(listSubscriptions func() []message.Subscription) er
 // reopen assigns the queue to a new registration on this node. A session that returns from another node gets a
 // new queue, see closeFormerQueue.
 func (q *Queue) reopen(r OpenRequest) error {
-	q.mu.Lock()
+	q.lock()
 	if q.closed {
 		q.mu.Unlock()
 		return ErrClosed
@@ -144,7 +144,7 @@ func (m *Manager) SetEpoch(id message.SessionID, e message.Epoch) {
 		return
 	}
 	for _, q := range q.queues() {
-		q.mu.Lock()
+		q.lock()
 		q.epoch = e
 		if q.att != nil {
 			q.att.epoch = e
@@ -158,7 +158,7 @@ func (m *Manager) SetEpoch(id message.SessionID, e message.Epoch) {
 // its expiry. It is for queues to which no connection attaches after Open.
 func (q *Queue) SetOfflineSince(since time.Time) {
 	isAlone := len(q.queues()) == 1
-	q.mu.Lock()
+	q.lock()
 	idle := q.att == nil && !q.closed && isAlone
 	if idle {
 		q.stopTimers()

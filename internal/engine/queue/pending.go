@@ -33,7 +33,7 @@ func (q *Queue) deleteStored(seq uint64) {
 func (q *Queue) commitPending() {
 	q.commitMu.Lock()
 	defer q.commitMu.Unlock()
-	q.mu.Lock()
+	q.lock()
 	b, done := q.takePending()
 	q.mu.Unlock()
 	if b != nil {
@@ -102,7 +102,7 @@ const saveRetryPause = time.Second
 // onChangesSaved handles the store's answer. The next packets of the entries may be sent, or they are written again
 // after a pause. A failed deletion is not repeated: at worst the message is delivered again.
 func (q *Queue) onChangesSaved(changes pendingChanges, err error) {
-	q.mu.Lock()
+	q.lock()
 	for _, seq := range changes.deletes {
 		delete(q.backlog.unsyncedDeletes, seq)
 	}
@@ -117,7 +117,7 @@ func (q *Queue) onChangesSaved(changes pendingChanges, err error) {
 		a.wake()
 	default:
 		time.AfterFunc(saveRetryPause, func() { // even without a connection, because the next one needs the entries too
-			q.mu.Lock()
+			q.lock()
 			q.pending.entries = append(q.pending.entries, changes.entries...)
 			q.mu.Unlock()
 			q.commitPending()
@@ -129,7 +129,7 @@ func (q *Queue) onChangesSaved(changes pendingChanges, err error) {
 // a dropped message would be back after a restart.
 func (q *Queue) saveChanges() {
 	q.mu.Lock()
-	unsaved := !q.pending.isEmpty() || q.drops.total() != q.drops.saved
+	unsaved := q.contents != nil && !q.pending.isEmpty() || q.drops.total() != q.drops.saved
 	q.mu.Unlock()
 	if unsaved {
 		q.saveRecord()

@@ -14,7 +14,7 @@ import (
 // wait is called once, and only with InboundRouting.
 func (a *Attachment) ReceivePublish(pid uint16, newID func() message.ID, wait func(error)) (message.ID, InboundState) {
 	q := a.q
-	q.mu.Lock()
+	q.lock()
 	id, state := q.inbound.receivePublish(pid, newID, q.stored, wait)
 	if state == InboundNew && q.stored && !q.closed { // a closed queue has closed its destination lists
 		q.m.destinations.openList(id)
@@ -42,7 +42,7 @@ func (q *Queue) StoreInbound(pid uint16, id message.ID, done func(error)) {
 		}
 		b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, HasDestinationList: true})
 		return func(err error) {
-			q.mu.Lock()
+			q.lock()
 			if m := q.inbound.findMessage(pid, id); m != nil && err == nil {
 				m.stored = true
 			}
@@ -61,7 +61,7 @@ func (q *Queue) StoreInbound(pid uint16, id message.ID, done func(error)) {
 // RouteInOrder runs route on another goroutine, after those of earlier calls. The order spans connections, because the
 // client may reconnect and publish again while StoreInbound is still waiting for an earlier message.
 func (q *Queue) RouteInOrder(route func()) {
-	q.mu.Lock()
+	q.lock()
 	if q.routing == nil {
 		q.routing = &serial.Tasks{}
 		q.routing.Start(func(run func()) { go run() })
@@ -88,7 +88,7 @@ type RoutingResult struct {
 
 // FinishRouting reports the result of routing a QoS 2 message.
 func (q *Queue) FinishRouting(pid uint16, id message.ID, r RoutingResult) {
-	q.mu.Lock()
+	q.lock()
 	waiters, found := q.inbound.finishRouting(pid, id, r)
 	q.mu.Unlock()
 	switch {
@@ -133,7 +133,7 @@ func (q *Queue) deleteRefusedInbound(pid uint16, id message.ID) {
 func (a *Attachment) Pubrel(pid uint16, done func(known bool, err error)) {
 	q := a.q
 	if !q.stored {
-		q.mu.Lock()
+		q.lock()
 		_, known := q.inbound.removeID(pid)
 		q.mu.Unlock()
 		done(known, nil)
@@ -159,7 +159,7 @@ func (a *Attachment) Pubrel(pid uint16, done func(known bool, err error)) {
 
 // CountInbound returns the number of QoS 2 messages for which the client has not sent PUBREL.
 func (q *Queue) CountInbound() int {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	return q.inbound.len()
 }
@@ -183,7 +183,7 @@ func (q *Queue) allInbound() (all map[uint16]msgstore.Inbound, err error) {
 // deleteInbound deletes all inbound packet identifiers and returns their number: the next client
 // has published elsewhere since, has lost its state, or is another one.
 func (q *Queue) deleteInbound() (n int, err error) {
-	q.mu.Lock()
+	q.lock()
 	all, err := q.allInbound()
 	q.mu.Unlock()
 	if len(all) == 0 {

@@ -41,7 +41,7 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 			p.publishes = 0
 		}
 		if q.inflight.timesHeavy > 0 {
-			q.m.heavyWindows.Add(q.inflight.timesHeavy)
+			q.m.heavyWindows.Add(int(q.inflight.timesHeavy))
 			q.inflight.timesHeavy = 0
 		}
 		q.startRetryTimer()
@@ -113,7 +113,7 @@ func (q *Queue) startRetryTimer() {
 
 // resendUnacknowledged sends packets again that were not acknowledged within RetryInterval.
 func (q *Queue) resendUnacknowledged(a *Attachment) {
-	q.mu.Lock()
+	q.lock()
 	q.retryTimer = nil
 	if q.att != a || q.closed {
 		q.mu.Unlock()

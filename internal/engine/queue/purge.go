@@ -41,7 +41,7 @@ func (q *Queue) purgeMessages(ctx context.Context) (int, error) {
 		q.m.purged.Inc()
 		q.reportDrop(loss.Purged, m)
 	}
-	q.mu.Lock()
+	q.lock()
 	q.removeUnstored(report)
 	q.backlog.onDisk += q.backlog.surplus.count // surplus messages are purged with all others
 	q.backlog.surplus = surplus{}
@@ -153,7 +153,7 @@ func (q *Queue) onTaken(taken []Stored, err error) {
 		return
 	}
 	q.m.logCommit(err)
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	for _, s := range taken {
 		q.backlog.addStored(s.Seq)
@@ -183,7 +183,7 @@ func (m *Manager) Messages(id message.SessionID, from uint64, how msgstore.Inspe
 	}
 	more := true
 	if q.stored {
-		q.mu.Lock()
+		q.lock()
 		window := q.inflight.entriesBySeq()
 		q.mu.Unlock()
 		err := m.cfg.Store.InspectQueue(id, from, how, func(s msgstore.Inspected) bool {
@@ -219,7 +219,7 @@ func (q *Queue) eachInMemory(from uint64, fn func(WaitingMessage) bool) {
 			})
 		}
 	}
-	q.mu.Lock()
+	q.lock()
 	for _, e := range q.inflight.entries() {
 		add(e, true)
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
-	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -66,15 +65,9 @@ type Queue struct {
 	mu              sync.Mutex // guards the fields below
 
 	// Messages.
-	backlog  backlog
-	inflight inflight
-	inbound  inbound
-	routing  *serial.Tasks  // see RouteInOrder; nil before its first call
-	transfer transfer.State // sequence numbers, QoS 2 duplicates, and moves between nodes
-
-	// Memory that is used again.
-	spare       spareEntries
-	groupOrigin *entryOrigin // see originFor
+	*contents // nil while they are packed; see lock
+	packed    packedContents
+	routing   *serial.Tasks // see RouteInOrder; nil before its first call
 
 	// The session.
 	epoch        message.Epoch       // of its registration
@@ -85,7 +78,6 @@ type Queue struct {
 	resetPending bool                // see BeginReset
 	unregistered latch.Latch         // closed once the queue has left the manager's table
 	subs         storedSubscriptions // copy of its subscriptions in the message store
-	groups       groups              // shared subscriptions whose messages other members may get
 	startedAt    int64               // Unix nanoseconds
 	drops        dropCounter
 
@@ -96,7 +88,6 @@ type Queue struct {
 	retryTimer *time.Timer // sends unacknowledged packets again
 
 	// The store.
-	pending pendingChanges
 	// hasUnsavedKeys says that the store has refused a batch with dedup keys.
 	hasUnsavedKeys bool
 	// refusals counts the messages that the store has refused. A store without space accepts later batches that add

@@ -73,7 +73,7 @@ func (m *Manager) hasKey(id message.SessionID, k transfer.Key) (bool, error) {
 	if q == nil {
 		return false, nil
 	}
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	if err := q.loadExtent(); err != nil {
 		return false, err

@@ -18,8 +18,16 @@ func (q *Queue) saveRecord() {
 		if !q.closed {
 			q.putRecord(b)
 		}
-		return nil
+		return q.onRecordSaved
 	})
+}
+
+// onRecordSaved packs the queue, because a saved record is the last step of going offline.
+func (q *Queue) onRecordSaved(err error) {
+	q.m.logCommit(err)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.packIfIdle()
 }
 
 // sessionRecord returns the record of the session without its messages. q.mu is held.
@@ -49,7 +57,7 @@ func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 	}
 	q.absence.hasDefaultExpiry = r.HasDefaultExpiry
 	q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
-	q.subs.inGroups, q.subs.inRecord = r.InGroups || slices.ContainsFunc(r.Subscriptions, isInGroup), r.Subscriptions
+	q.subs.inGroups, q.oldSubscriptions = r.InGroups || slices.ContainsFunc(r.Subscriptions, isInGroup), r.Subscriptions
 	q.groups.unread = q.subs.inGroups
 	return q
 }

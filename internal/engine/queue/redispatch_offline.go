@@ -40,7 +40,12 @@ func (q *Queue) hasOnlineReceiver() bool {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.att != nil || q.closed || q.countMessages() == 0 {
+	switch {
+	case q.att != nil || q.closed:
+		return false
+	case q.contents == nil:
+		return q.packed.groupsUnread && q.packed.onDisk > 0
+	case q.countMessages() == 0:
 		return false
 	}
 	return q.groups.unread || slices.ContainsFunc(q.groups.waiting, func(g groupKey) bool {
@@ -128,7 +133,7 @@ func (m *Manager) renewID(old *message.Message) *message.Message {
 func (q *Queue) moveGroupMessages() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	q.mu.Lock()
+	q.lock()
 	if q.att != nil || q.backlog.surplus.count > 0 { // surplus messages are about to be dropped
 		q.mu.Unlock()
 		return
@@ -170,7 +175,7 @@ func (q *Queue) moveGroupMessages() {
 		err = errors.Join(err, q.flush(context.Background()))
 		q.m.startRedispatch(redispatchQueue{id: target})
 	}
-	q.mu.Lock()
+	q.lock()
 	stopped := ctx.Err() != nil
 	if !stopped {
 		q.groups.unread, q.groups.stopRedispatch = err != nil, nil

@@ -56,7 +56,7 @@ func (m *Manager) closeFormerQueue(id message.SessionID, copied msgstore.Positio
 	// next queue reads where to continue.
 	if q.stored {
 		err = errors.Join(err, q.flush(context.Background()))
-		q.mu.Lock()
+		q.lock()
 		r.messages, r.dropped = q.countMessages(), q.drops.total()
 		q.mu.Unlock()
 	}
@@ -89,7 +89,7 @@ func (m *Manager) endReplacement(r replacement, hasSuccessor bool) {
 	}
 	var q *Queue
 	if !hasSuccessor && r.former.stored {
-		r.former.mu.Lock()
+		r.former.lock()
 		q = m.newStoredQueue(r.former.sessionRecord())
 		r.former.mu.Unlock()
 		q.backlog.onDisk = r.messages

@@ -87,7 +87,7 @@ func (q *Queue) sessionID() message.SessionID { return q.sessionQueue().id }
 // own if the other connections have ended meanwhile.
 func (q *Queue) Join(expiry uint32, o Options) (*Queue, error) {
 	own := q.sessionQueue()
-	own.mu.Lock()
+	own.lock()
 	r := OpenRequest{ID: own.id, Epoch: own.epoch, Durable: true, Expiry: expiry, UpperHalf: own.inflight.upperHalf, Options: o}
 	own.mu.Unlock()
 	return q.m.Open(r)
@@ -112,7 +112,7 @@ func (m *Manager) joinSession(q *Queue, r OpenRequest) (*Queue, error) {
 // openConnQueue opens a queue for a further connection of a session. It returns nil if the
 // session's own queue is free.
 func (m *Manager) openConnQueue(q *Queue, r OpenRequest) (*Queue, error) {
-	q.mu.Lock()
+	q.lock()
 	shared := q.shared.Load()
 	if shared == nil && q.att != nil {
 		shared = &sharedSession{sessionQueue: q, mode: r.Options.Mode, queues: []*Queue{q}, sharedFrom: map[*Queue]map[*Queue]uint64{}}
@@ -150,7 +150,7 @@ func (ss *sharedSession) addQueue(b *Queue) error {
 	defer ss.mu.Unlock()
 	sharedFrom := map[*Queue]uint64{}
 	for _, older := range ss.queues {
-		older.mu.Lock()
+		older.lock()
 		err := older.loadExtent()
 		sharedFrom[older] = older.transfer.NextSeq()
 		older.mu.Unlock()
@@ -233,7 +233,7 @@ func (ss *sharedSession) chooseQueue(d *Delivery) *Queue {
 }
 
 func (q *Queue) isClosed() bool {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	return q.closed
 }
@@ -248,7 +248,7 @@ func (ss *sharedSession) closeConnections(reason packet.Reason) error {
 	defer ss.membershipMu.Unlock()
 	further := ss.removeQueues()
 	for _, q := range append(further, ss.sessionQueue) {
-		q.mu.Lock()
+		q.lock()
 		a := q.detachConsumer()
 		q.mu.Unlock()
 		a.close(reason)

@@ -17,7 +17,7 @@ func (ss *sharedSession) detachConnection(a *Attachment, o DetachOptions) bool {
 	ss.membershipMu.Lock()
 	defer ss.membershipMu.Unlock()
 	ss.mu.Lock()
-	q.mu.Lock()
+	q.lock()
 	mine := q.att == a
 	if mine {
 		q.detachConsumer()
@@ -38,7 +38,7 @@ func (ss *sharedSession) detachConnection(a *Attachment, o DetachOptions) bool {
 		main.m.storeWill(main.id, nil, o.Will, main.m.logCommit)
 		main.m.deleteWill(q.id, o.Will)
 	}
-	main.mu.Lock()
+	main.lock()
 	main.endConnection(o)
 	return true
 }

@@ -78,7 +78,7 @@ func (q *Queue) deleteMessages() error {
 			return nil
 		})
 	})
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	for _, e := range q.inflight.byID.all() {
 		q.inflight.removeEntry(e)

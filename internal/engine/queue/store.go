@@ -53,7 +53,7 @@ type Stored = msgstore.Stored
 func (q *Queue) commit(fill func(b *msgstore.Batch) (done func(error))) {
 	q.commitMu.Lock()
 	defer q.commitMu.Unlock()
-	q.mu.Lock()
+	q.lock()
 	earlier, onEarlier := q.takePending()
 	b := q.m.cfg.Store.NewBatch()
 	done := q.addPending(b, fill(b))

@@ -17,9 +17,6 @@ type storedSubscriptions struct {
 	edition uint64
 	// inGroups: a subscription may belong to a shared group.
 	inGroups bool
-	// inRecord has the subscriptions of a session record that an older version has written. The next
-	// record is without them, so they are stored one by one with it.
-	inRecord []message.Subscription
 }
 
 // SetSubscriptions updates the stored copy of a session's subscriptions after a change of these
@@ -64,7 +61,7 @@ func (q *Queue) updateSubscriptions(list func() []message.Subscription) {
 	q.subscriptionsMu.Lock()
 	defer q.subscriptionsMu.Unlock()
 	edition := q.m.subscriptionsEdition.Load()
-	q.mu.Lock()
+	q.lock()
 	isComplete, inGroups := q.subs.edition == edition, q.subs.inGroups
 	q.mu.Unlock()
 	if isComplete {
@@ -87,7 +84,7 @@ func (q *Queue) updateSubscriptions(list func() []message.Subscription) {
 		delete(old, sub.Filter)
 	}
 	q.storeSubscriptions(changed, slices.Collect(maps.Keys(old)))
-	q.mu.Lock()
+	q.lock()
 	q.subs.edition = edition
 	q.mu.Unlock()
 }
@@ -99,7 +96,7 @@ func (q *Queue) storeSubscriptions(changed []message.Subscription, removed []str
 			return nil
 		}
 		joins := !q.subs.inGroups && slices.ContainsFunc(changed, isInGroup)
-		if q.subs.inGroups = q.subs.inGroups || joins; joins || len(q.subs.inRecord) > 0 {
+		if q.subs.inGroups = q.subs.inGroups || joins; joins || len(q.oldSubscriptions) > 0 {
 			q.putRecord(b)
 		}
 		b.PutSubscriptions(q.id, changed)
@@ -107,7 +104,7 @@ func (q *Queue) storeSubscriptions(changed []message.Subscription, removed []str
 		return func(err error) {
 			q.m.logCommit(err)
 			if err != nil { // the next Open repairs the copy
-				q.mu.Lock()
+				q.lock()
 				q.subs.edition = 0
 				q.mu.Unlock()
 			}
@@ -117,7 +114,7 @@ func (q *Queue) storeSubscriptions(changed []message.Subscription, removed []str
 
 // putRecord adds the session's record to b. q.mu is held.
 func (q *Queue) putRecord(b *msgstore.Batch) {
-	b.PutSubscriptions(q.id, q.subs.inRecord)
-	q.subs.inRecord = nil
+	b.PutSubscriptions(q.id, q.oldSubscriptions)
+	q.oldSubscriptions = nil
 	b.PutSession(q.sessionRecord())
 }

@@ -122,13 +122,14 @@ func (q *Queue) Info() Info {
 func (q *Queue) ownInfo() Info {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	n := q.readLengths()
 	i := Info{
 		ID: q.id, Epoch: q.epoch, State: Online, Durable: q.expiry > 0, Expiry: q.expiry,
-		Pending: q.countWaiting() + q.transfer.CountWithheld(), Inflight: q.inflight.len() - q.inflight.preassigned.messages, Inbound: q.inbound.len(), StartedAt: time.Unix(0, q.startedAt),
-		InflightBytes: q.inflight.bytes - q.inflight.preassigned.bytes, History: q.history(),
+		Pending: n.waiting + n.withheld, Inflight: n.inflight, InflightBytes: n.inflightBytes, Inbound: n.inbound,
+		StartedAt: time.Unix(0, q.startedAt), History: q.history(),
 	}
 	switch {
-	case q.transfer.Stage() == transfer.Draining:
+	case q.contents != nil && q.transfer.Stage() == transfer.Draining:
 		i.State = Drain
 	case q.att == nil:
 		i.State = Offline

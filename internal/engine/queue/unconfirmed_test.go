@@ -380,7 +380,7 @@ func TestWithheldOverTheLimit(t *testing.T) {
 	if diff := cmp.Diff(numberRange(4, 7), r.drain(a, c, 4)); diff != "" {
 		t.Error(diff)
 	}
-	if b := &r.m.Get(sid).backlog; b.surplus.count != 0 || b.surplus.keep != 0 || b.onDisk != 0 {
+	if b := r.copyContents().backlog; b.surplus.count != 0 || b.surplus.keep != 0 || b.onDisk != 0 {
 		t.Errorf("%d messages are to be dropped, %d kept, %d read", b.surplus.count, b.surplus.keep, b.onDisk)
 	}
 }

@@ -8,7 +8,7 @@ import (
 // SetMaxInflight changes Options.MaxInflight until the session is opened again. Messages that are in
 // flight already stay in flight.
 func (q *Queue) SetMaxInflight(n int) {
-	q.mu.Lock()
+	q.lock()
 	o := *q.opts
 	o.MaxInflight = n
 	q.inflight.setLimits(o, q.stored)
@@ -20,7 +20,7 @@ func (q *Queue) SetMaxInflight(n int) {
 // InboundIDs returns the packet identifiers of the QoS 2 messages for which the client has not sent
 // PUBREL, in ascending order.
 func (q *Queue) InboundIDs() ([]uint16, error) {
-	q.mu.Lock()
+	q.lock()
 	defer q.mu.Unlock()
 	all, err := q.allInbound()
 	return slices.Sorted(maps.Keys(all)), err

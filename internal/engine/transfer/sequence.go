@@ -35,6 +35,14 @@ type sequence struct {
 	between numberRange
 }
 
+// plainSequence returns the sequence of a queue that has imported nothing. next is 0 before RestoreSequence.
+func plainSequence(next uint64) sequence {
+	if next == 0 {
+		return sequence{}
+	}
+	return sequence{next: next, nextImport: importBase, lowest: importBase}
+}
+
 // numberRange has the unused numbers from next up to, but not including, end.
 type numberRange struct{ next, end uint64 }
 

@@ -29,6 +29,18 @@ type State struct {
 	early map[Key]uint64
 }
 
+// Pack returns the two values from which Unpack restores s. ok is false if s has more to remember: keys, an import, or
+// the numbers of imported messages.
+func (s *State) Pack() (nextSeq uint64, hadConnection, ok bool) {
+	hasRecords := len(s.keys.rings)+len(s.unconfirmed)+len(s.early) > 0 || s.imported != nil || s.leftBehindKeys > 0
+	return s.sequence.next, s.hadConnection, s.stage == Settled && !hasRecords && s.sequence == plainSequence(s.sequence.next)
+}
+
+// Unpack returns the State for the results of Pack.
+func Unpack(nextSeq uint64, hadConnection bool) State {
+	return State{sequence: plainSequence(nextSeq), hadConnection: hadConnection}
+}
+
 // Env is what a transition needs to know about the node.
 type Env struct {
 	Limits
