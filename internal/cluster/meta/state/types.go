@@ -65,22 +65,23 @@ const (
 	AbsenceOwnerDown = metapb.Absence_ABSENCE_OWNER_DOWN
 )
 
-// Session is the registration of a session. It is immutable.
+// Session is the registration of a session. It is immutable. Every node has one for each session, so the small fields
+// are together, where they need no padding.
 type Session struct {
 	ID message.SessionID
 
-	// Owner is the node that the client is or was connected to, with its incarnation at the
-	// registration. Epoch identifies the registration.
-	Owner       message.NodeID
-	Incarnation uint32
-	Epoch       message.Epoch
+	// Owner is the node that the client is or was connected to, and Previous is the owner before the last
+	// registration, or 0. They may be the same node.
+	Owner, Previous message.NodeID
+	// Epoch identifies the registration.
+	Epoch message.Epoch
 	// OverlayIndex is the Index of the epoch that the client's connection got if the session was
 	// registered without a quorum first.
 	OverlayIndex uint64
-	// Present: the last registration has resumed a durable session. Previous is the owner before it, or
-	// 0; it may be the same node.
-	Present  bool
-	Previous message.NodeID
+	// Stamp is that of the last registration. CleanStartStamp is the time of the last clean start,
+	// which removed all subscriptions with an earlier stamp.
+	Stamp           Stamp
+	CleanStartStamp uint64
 
 	// Sources are former owners whose messages the owner has to fetch, oldest first.
 	Sources []Source
@@ -90,27 +91,31 @@ type Session struct {
 	// sources. It is 0 if there are no sources, and for a registration without a quorum, whose
 	// matches have no index.
 	Since uint64
-	// UpperHalf: the owner uses packet identifiers of the upper half.
-	UpperHalf bool
 	// Forgotten is the index up to which messages in flight are lost to the client: it was answered
 	// without a present session.
 	Forgotten uint64
-	// ResetPending: the client may not have received that answer, so the next CONNACK has to repeat it. It is false
-	// below levelResets.
-	ResetPending bool
 
-	// Durable sessions outlive their connection by Expiry seconds.
-	Durable bool
-	Expiry  uint32
 	// ConnectedAt and OfflineSince are in Unix milliseconds. OfflineSince is 0 while the client is
 	// connected.
 	ConnectedAt, OfflineSince int64
-	// Absence is the reason why the session is offline.
-	Absence Absence
-
 	// User is the user who was authorised for the subscriptions. It is nil if another user has
 	// resumed the session since, or if the session is older than levelUser.
 	User *message.User
+
+	// Incarnation is that of the owner at the registration.
+	Incarnation uint32
+	// Absence is the reason why the session is offline.
+	Absence Absence
+	// Durable sessions outlive their connection by Expiry seconds.
+	Expiry  uint32
+	Durable bool
+	// Present: the last registration has resumed a durable session.
+	Present bool
+	// UpperHalf: the owner uses packet identifiers of the upper half.
+	UpperHalf bool
+	// ResetPending: the client may not have received the answer of Forgotten, so the next CONNACK has to repeat it.
+	// It is false below levelResets.
+	ResetPending bool
 	// SubscriptionsRemoved: the user may not have some subscriptions. Queued messages are delivered only
 	// if they match one of the remaining ones.
 	SubscriptionsRemoved bool
@@ -119,11 +124,6 @@ type Session struct {
 	Large bool
 	// WithoutQuorum: the last registration was answered during a netsplit. It is false below LevelWills.
 	WithoutQuorum bool
-
-	// Stamp is that of the last registration. CleanStartStamp is the time of the last clean start,
-	// which removed all subscriptions with an earlier stamp.
-	Stamp           Stamp
-	CleanStartStamp uint64
 }
 
 // IsConnected reports whether the client is connected.
