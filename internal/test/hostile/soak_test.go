@@ -148,20 +148,19 @@ func attackAlone() int {
 	return 0
 }
 
-// settledRSS waits until the process's resident memory no longer falls, and
-// returns it in bytes.
+// trimTime is the longest time for which an idle broker keeps its unused memory; see package gctune.
+const trimTime = 135 * time.Second
+
+// settledRSS returns the lowest resident memory of an idle process within trimTime, in bytes. With a shorter wait, the
+// result would depend on whether the last load had a burst of messages.
 func settledRSS(t *testing.T, pid int) int64 {
 	t.Helper()
 	least := residentBytes(t, pid)
-	tick := time.NewTicker(500 * time.Millisecond)
+	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for same := 0; same < 20; { // ten seconds
+	for range trimTime / time.Second {
 		<-tick.C
-		if now := residentBytes(t, pid); now < least-least/100 {
-			least, same = now, 0
-		} else {
-			same++
-		}
+		least = min(least, residentBytes(t, pid))
 	}
 	return least
 }
