@@ -85,8 +85,8 @@ func parallel(ctx context.Context, workers, n int, fn func(i int) error) error {
 }
 
 // settleSeconds is the least time for which settledBytes waits, because a broker gives memory back only when it has been
-// quiet for five seconds. After a restart, its stores work for another ten seconds. Tests shorten it.
-var settleSeconds = 20
+// quiet for five seconds. Tests shorten it.
+var settleSeconds = 10
 
 // settledBytes waits until the broker's memory has stopped changing, at most for forty seconds, and returns it.
 func settledBytes(ctx context.Context, pid int) (int64, error) {
