@@ -72,6 +72,9 @@ func (s *Store) AddMember(ctx context.Context, m state.Member) (JoinInfo, error)
 // leader that is to be removed transfers the leadership first.
 func (s *Store) RemoveMember(ctx context.Context, id message.NodeID) error {
 	_, err := s.sendControl(ctx, &metapb.ControlRequest{Action: &metapb.ControlRequest_Remove{Remove: uint64(id)}})
+	if id == s.self() && s.isRemoved.Load() { // the node may have begun to stop before the answer arrived
+		return nil
+	}
 	return err
 }
 

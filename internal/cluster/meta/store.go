@@ -78,9 +78,10 @@ type Store struct {
 	loop     runLoop
 	election election
 
-	stall                  stallWatch
-	counters               counters
-	removedOnce, fatalOnce sync.Once
+	stall     stallWatch
+	counters  counters
+	fatalOnce sync.Once
+	isRemoved atomic.Bool // see reportRemoved
 }
 
 // Open starts the store. An empty directory becomes a cluster of one node with a random id. Open
@@ -239,10 +240,10 @@ func (s *Store) fatal(err error) {
 
 // reportRemoved calls Config.OnRemoved, once.
 func (s *Store) reportRemoved() {
-	s.removedOnce.Do(func() {
+	if !s.isRemoved.Swap(true) {
 		s.log.Warn("this node was removed from the cluster")
 		go s.cfg.OnRemoved()
-	})
+	}
 }
 
 // self returns this node's id.
