@@ -85,5 +85,9 @@ func TestLazyBatch(t *testing.T) {
 		if d := <-took; d != 0 {
 			t.Errorf("with another batch it took %v", d)
 		}
+		time.Sleep(lazyDelay / 2)
+		if d := <-commitLazily(); d != lazyDelay {
+			t.Errorf("it took %v, because the timer of an earlier batch has caused an fsync", d)
+		}
 	})
 }

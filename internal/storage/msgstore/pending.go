@@ -60,8 +60,7 @@ func (p *pending) put(b *Batch) (blocked, ok bool) {
 		latch.Signal(p.wake)
 		p.checkGathered()
 	case !p.hasLazyTimer:
-		p.hasLazyTimer = true
-		time.AfterFunc(lazyDelay, p.wakeForLazy)
+		p.startLazyTimer(lazyDelay)
 	}
 	return blocked, true
 }
@@ -77,12 +76,25 @@ func (p *pending) addBytes(n int64) {
 // lazyDelay is the longest time for which a lazy batch waits for another batch.
 const lazyDelay = 10 * time.Millisecond
 
+// wakeForLazy wakes the committer once the oldest batch has waited for lazyDelay. The batch that started the timer has
+// usually been written by then, and a younger one must not cause an fsync of its own.
 func (p *pending) wakeForLazy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.hasLazyTimer = false; len(p.batches) > 0 {
-		latch.Signal(p.wake)
+	if p.hasLazyTimer = false; len(p.batches) == 0 {
+		return
 	}
+	if left := lazyDelay - time.Since(p.batches[0].at); left > 0 {
+		p.startLazyTimer(left)
+		return
+	}
+	latch.Signal(p.wake)
+}
+
+// startLazyTimer schedules wakeForLazy. p.mu is held.
+func (p *pending) startLazyTimer(after time.Duration) {
+	p.hasLazyTimer = true
+	time.AfterFunc(after, p.wakeForLazy)
 }
 
 func countUrgent(batches []*Batch) (n int) {
