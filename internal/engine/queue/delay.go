@@ -12,7 +12,7 @@ import (
 func (q *Queue) startWillTimer(after time.Duration) {
 	w := q.absence.will
 	q.absence.willTimer = time.AfterFunc(after, func() {
-		q.lock()
+		q.mu.Lock()
 		mine := q.absence.will == w
 		if mine {
 			q.absence.will = nil
@@ -115,7 +115,7 @@ func (m *Manager) resumeWill(id message.SessionID, w *Will) {
 		m.publishWill(id, w)
 		return
 	}
-	q.lock()
+	q.mu.Lock()
 	resumed := q.att != nil
 	if !resumed && remaining > 0 {
 		q.absence.will = w

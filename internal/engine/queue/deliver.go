@@ -71,7 +71,7 @@ func (q *Queue) deliver(d *Delivery, done func(error)) {
 }
 
 func (q *Queue) upgradesQoS() bool {
-	q.lock()
+	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.opts.UpgradeQoS
 }

@@ -74,7 +74,7 @@ func (m *Manager) MergeHistory(id message.SessionID, h History) {
 	if q == nil {
 		return
 	}
-	q.lock()
+	q.mu.Lock()
 	before := q.history()
 	q.drops.beforeMove = max(q.drops.beforeMove, h.Dropped)
 	if q.att == nil {

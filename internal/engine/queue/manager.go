@@ -164,10 +164,7 @@ func (m *Manager) restore() error {
 	}
 	err = m.cfg.Store.Queues(func(id message.SessionID, on msgstore.QueueInfo) bool {
 		if q := m.Get(id); q != nil && on.Messages > 0 {
-			q.lock()
-			q.backlog.onDisk = on.Messages
-			q.packIfIdle()
-			q.mu.Unlock()
+			q.restoreLength(on.Messages)
 		}
 		return true
 	})

@@ -95,3 +95,34 @@ func (q *Queue) readLengths() lengths {
 		inflight: w.len() - w.preassigned.messages, inflightBytes: w.bytes - w.preassigned.bytes,
 	}
 }
+
+// restoreLength sets the number of messages that a previous process has stored, without unpacking the queue.
+func (q *Queue) restoreLength(onDisk int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.contents == nil {
+		q.packed.onDisk = onDisk
+	} else {
+		q.backlog.onDisk = onDisk
+	}
+}
+
+// hasPendingChanges reports whether changes wait to be committed. A packed queue has none. q.mu is held.
+func (q *Queue) hasPendingChanges() bool { return q.contents != nil && !q.pending.isEmpty() }
+
+// isBeingDrained reports whether the messages are moving to another node. Such a queue is never packed. q.mu is held.
+func (q *Queue) isBeingDrained() bool {
+	return q.contents != nil && q.transfer.Stage() == transfer.Draining
+}
+
+// readWaitingGroups returns the shared subscriptions of which the queue has messages, and whether the messages on disk
+// may belong to further ones. It does not unpack the queue. q.mu is held.
+func (q *Queue) readWaitingGroups() (waiting []groupKey, unread bool) {
+	switch {
+	case q.contents == nil:
+		return nil, q.packed.groupsUnread && q.packed.onDisk > 0
+	case q.countMessages() == 0:
+		return nil, false
+	}
+	return q.groups.waiting, q.groups.unread
+}

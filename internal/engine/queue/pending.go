@@ -129,7 +129,7 @@ func (q *Queue) onChangesSaved(changes pendingChanges, err error) {
 // a dropped message would be back after a restart.
 func (q *Queue) saveChanges() {
 	q.mu.Lock()
-	unsaved := q.contents != nil && !q.pending.isEmpty() || q.drops.total() != q.drops.saved
+	unsaved := q.hasPendingChanges() || q.drops.total() != q.drops.saved
 	q.mu.Unlock()
 	if unsaved {
 		q.saveRecord()

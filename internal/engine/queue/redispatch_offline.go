@@ -40,15 +40,11 @@ func (q *Queue) hasOnlineReceiver() bool {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	switch {
-	case q.att != nil || q.closed:
-		return false
-	case q.contents == nil:
-		return q.packed.groupsUnread && q.packed.onDisk > 0
-	case q.countMessages() == 0:
+	if q.att != nil || q.closed {
 		return false
 	}
-	return q.groups.unread || slices.ContainsFunc(q.groups.waiting, func(g groupKey) bool {
+	waiting, unread := q.readWaitingGroups()
+	return unread || slices.ContainsFunc(waiting, func(g groupKey) bool {
 		return q.m.cfg.HasOnlineMember(q.sessionID(), g.group, g.filter)
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -129,7 +128,7 @@ func (q *Queue) ownInfo() Info {
 		StartedAt: time.Unix(0, q.startedAt), History: q.history(),
 	}
 	switch {
-	case q.contents != nil && q.transfer.Stage() == transfer.Draining:
+	case q.isBeingDrained():
 		i.State = Drain
 	case q.att == nil:
 		i.State = Offline
