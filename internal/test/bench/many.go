@@ -90,13 +90,18 @@ var settleSeconds = 10
 
 // settledBytes waits until the broker's memory has stopped changing, at most for forty seconds, and returns it.
 func settledBytes(ctx context.Context, pid int) (int64, error) {
+	return settledBytesAfter(ctx, pid, settleSeconds)
+}
+
+// settledBytesAfter is settledBytes with another least time.
+func settledBytesAfter(ctx context.Context, pid, seconds int) (int64, error) {
 	var last int64
 	for i := range 40 {
 		n, err := residentBytes(pid)
 		if err != nil {
 			return 0, err
 		}
-		if diff := n - last; i >= settleSeconds && diff < 256<<10 && diff > -256<<10 {
+		if diff := n - last; i >= seconds && diff < 256<<10 && diff > -256<<10 {
 			return n, nil
 		}
 		last = n

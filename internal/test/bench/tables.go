@@ -81,10 +81,7 @@ func (t largeTable) measure(ctx context.Context, bin, dir string, items int, add
 	if err := measureStep("restart it", 0); err != nil {
 		return err
 	}
-	if _, err := settledBytes(ctx, n.PID()); err != nil { // the stores work for ten seconds after a restart
-		return err
-	}
-	rss, err := settledBytes(ctx, n.PID())
+	rss, err := settledBytesAfter(ctx, n.PID(), 2*settleSeconds) // the stores work for ten seconds after a restart
 	add(GrowthRow{What: "at rest", Size: size, Memory: formatMiB(rss)})
 	return err
 }
