@@ -74,7 +74,7 @@ func (r *ring) makeSecondCopies(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*patience)
 	defer cancel()
 	for {
-		time.Sleep(time.Second) // each check starts a process, which must not disturb the measurement
+		time.Sleep(time.Second)
 		if err := clustertest.CheckCopies(ctx, clustertest.CopyCurrent, r.nodes...); err == nil || ctx.Err() != nil {
 			return err
 		}

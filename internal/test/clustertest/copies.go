@@ -3,8 +3,10 @@ package clustertest
 import (
 	"context"
 	"fmt"
+	"time"
 
-	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
@@ -24,12 +26,22 @@ type Copy struct {
 	State  CopyState
 }
 
-// Copies returns the copy of each member by node name, as this node sees them.
+// showTimeout limits the wait for a node that hangs.
+const showTimeout = time.Minute
+
+// Copies returns the copy of each member by node name, as this node sees them. It calls the API directly, because starting
+// mqadmin would disturb the tests that measure latency while they wait for a copy.
 func (n *Node) Copies(ctx context.Context) (map[string]Copy, error) {
-	r := n.Admin(ctx, "cluster", "show", "--format", "api")
-	var cluster pb.ShowClusterResponse
-	if err := protojson.Unmarshal([]byte(r.Stdout), &cluster); err != nil {
-		return nil, fmt.Errorf("reading the members from %s: %w: %+v", n.Name, err, r)
+	conn, err := grpc.NewClient("unix:"+n.Socket(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		return nil, fmt.Errorf("connecting to %s: %w", n.Name, err)
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, showTimeout)
+	defer cancel()
+	cluster, err := pb.NewClusterServiceClient(conn).ShowCluster(ctx, &pb.ShowClusterRequest{})
+	if err != nil {
+		return nil, fmt.Errorf("reading the members from %s: %w", n.Name, err)
 	}
 	copies := map[string]Copy{}
 	for _, m := range cluster.GetMembers() {
