@@ -1,0 +1,53 @@
+package meta
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// resetWatcher is an observer that calls a function before each Reset.
+type resetWatcher struct {
+	Observer
+	before func()
+}
+
+func (w resetWatcher) Reset(index uint64, v *state.View) {
+	w.before()
+	w.Observer.Reset(index, v)
+}
+
+// TestGivenUpViewEndsLast: a node that has joined again reports its former view until the observer has the
+// cluster's. Otherwise the node would route messages from other nodes without knowing their subscribers.
+func TestGivenUpViewEndsLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := cluster(t, 2, func(c *Config) { c.NetsplitGrace = time.Second })
+		a, b := nodes[0], nodes[1]
+		alone(t, b, a)
+		await(t, "it is cut off", a.store.isNetsplit)
+		if _, err := a.store.Recover(t.Context(), []message.NodeID{b.id}); err != nil {
+			t.Fatal(err)
+		}
+		var isJoining, wasReported atomic.Bool
+		b.start(func(c *Config) {
+			c.Observer = resetWatcher{c.Observer, func() {
+				if isJoining.Load() && !b.store.IsGivenUp() && b.store.HasGivenUpView() {
+					wasReported.Store(true)
+				}
+			}}
+		})
+		if err := b.store.GiveUp(); err != nil {
+			t.Fatal(err)
+		}
+		isJoining.Store(true)
+		b.join(t, a)
+		await(t, "the former view has ended", func() bool { return !b.store.HasGivenUpView() })
+		if !wasReported.Load() {
+			t.Error("the former view ended before the observer had the new one")
+		}
+	})
+}
