@@ -38,7 +38,7 @@ func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, 
 		if err := checkAllowedOverHTTP(cmd); err != nil {
 			return err
 		}
-		if fl := cmd.Flag("for"); fl != nil && !fl.Changed && fl.DefValue == "0s" {
+		if fl := cmd.Flag("for"); isEndless(cmd) && !fl.Changed {
 			_ = fl.Value.Set(httpStreamLimit) // it is a time
 		}
 		f.Format = string(output.JSON) // also if the line has another format
@@ -48,6 +48,18 @@ func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, 
 		return &AnswerError{*failure}
 	}
 	return nil
+}
+
+// isEndless reports whether a command runs until it is interrupted, unless it is given --for. That flag has another
+// meaning in other commands, such as the duration of a ban.
+func isEndless(cmd *cobra.Command) bool {
+	switch pathOf(cmd) {
+	case "trace client":
+		return true
+	case "events":
+		return cmd.Flag("follow").Value.String() == "true"
+	}
+	return false
 }
 
 // AnswerError is the failure of a command that was run over HTTP.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -70,6 +72,63 @@ func TestAnswer(t *testing.T) {
 		if status != c.status || !strings.HasPrefix(out.String(), c.out) || !strings.Contains(message, c.message) || c.out == "" && out.Len() > 0 {
 			t.Errorf("%s: status %d, %s %s", c.line, status, &out, message)
 		}
+	}
+}
+
+// answerWith runs a line of the HTTP API that must succeed, and returns the answer.
+func answerWith(t *testing.T, api *clitest.API, line string) string {
+	t.Helper()
+	f, _, _ := clitest.Factory(t, api)
+	conn, err := f.Dial(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	if err := Answer(t.Context(), conn, strings.Fields(line), &out); err != nil {
+		t.Fatalf("%s: %v", line, err)
+	}
+	return out.String()
+}
+
+func TestBanOverHTTPIsPermanent(t *testing.T) {
+	var got *pb.AddBanRequest
+	api := &clitest.API{}
+	api.AddBanFunc = func(r *pb.AddBanRequest) (*pb.AddBanResponse, error) {
+		got = r
+		return &pb.AddBanResponse{}, nil
+	}
+	answerWith(t, api, "ban add client-id=x")
+	if got.GetClientId() != "x" || got.GetExpiresAt() != nil {
+		t.Errorf("a ban without --for became %v", got)
+	}
+}
+
+// Over HTTP, a command that would never end stops after ten seconds. A list of past events is never cut short.
+func TestOnlyEndlessCommandsStopOverHTTP(t *testing.T) {
+	const slow = time.Minute
+	for line, want := range map[string]time.Duration{
+		"events":                   slow,
+		"events --follow":          10 * time.Second,
+		"events --follow --for=3s": 3 * time.Second,
+		"trace client client-id=x": 10 * time.Second,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			api := &clitest.API{}
+			api.TraceClientFunc = func(*pb.TraceClientRequest, func(*pb.TraceClientResponse)) error {
+				time.Sleep(slow)
+				return nil
+			}
+			api.WatchEventsFunc = func(*pb.WatchEventsRequest, func(*pb.WatchEventsResponse)) error {
+				time.Sleep(slow)
+				return nil
+			}
+			began := time.Now()
+			answerWith(t, api, line)
+			if took := time.Since(began); took != want {
+				t.Errorf("%s ended after %v, want %v", line, took, want)
+			}
+			time.Sleep(slow) // until the API has returned
+		})
 	}
 }
 
