@@ -142,6 +142,8 @@ func restartFormerRunner(s *site) {
 	s.remote.start()
 	former := s.awaitRunner()
 	former.Kill()
+	s.awaitRunner()
+	time.Sleep(5 * time.Second) // if both members find the bridge free at the same moment, the second takes it from the first
 	s.node = s.awaitRunner()
 	s.client = s.connect("other", s.node)
 	s.subscribe("in", 2)
