@@ -101,7 +101,7 @@ func Open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// awaitOwnLog returns when the log is applied, or when no entry was applied for openWait.
+// awaitOwnLog returns when the log is applied and the observer knows the result, or when no entry was applied for openWait.
 func (s *Store) awaitOwnLog() {
 	last, at := uint64(0), time.Now()
 	cadence.Await(s.ctx, time.Millisecond, func() bool {
@@ -110,6 +110,11 @@ func (s *Store) awaitOwnLog() {
 		}
 		return !s.readStatus().Provisional || time.Since(at) > openWait
 	})
+	if !s.readStatus().Provisional {
+		// The state becomes readable before the observer is told of it. Both happen while applyMu is held.
+		s.applyMu.Lock()
+		defer s.applyMu.Unlock()
+	}
 }
 
 func newStore(cfg Config) *Store {
