@@ -10,6 +10,19 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
+// recoverWithoutSecond starts two nodes, stops the second, and recovers the cluster without it.
+func recoverWithoutSecond(t *testing.T) (a, b *testNode) {
+	t.Helper()
+	nodes := cluster(t, 2, func(c *Config) { c.NetsplitGrace = time.Second })
+	a, b = nodes[0], nodes[1]
+	alone(t, b, a)
+	await(t, "it is cut off", a.store.isNetsplit)
+	if _, err := a.store.Recover(t.Context(), []message.NodeID{b.id}); err != nil {
+		t.Fatal(err)
+	}
+	return a, b
+}
+
 // resetWatcher is an observer that calls a function before each Reset.
 type resetWatcher struct {
 	Observer
@@ -25,13 +38,7 @@ func (w resetWatcher) Reset(index uint64, v *state.View) {
 // cluster's. Otherwise the node would route messages from other nodes without knowing their subscribers.
 func TestGivenUpViewEndsLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes := cluster(t, 2, func(c *Config) { c.NetsplitGrace = time.Second })
-		a, b := nodes[0], nodes[1]
-		alone(t, b, a)
-		await(t, "it is cut off", a.store.isNetsplit)
-		if _, err := a.store.Recover(t.Context(), []message.NodeID{b.id}); err != nil {
-			t.Fatal(err)
-		}
+		a, b := recoverWithoutSecond(t)
 		var isJoining, wasReported atomic.Bool
 		b.start(func(c *Config) {
 			c.Observer = resetWatcher{c.Observer, func() {

@@ -47,13 +47,7 @@ func (c heldProbeConn) Invoke(ctx context.Context, method string, args, reply an
 // before the answer arrives. The answer must not stop it.
 func TestOutdatedProbeAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes := cluster(t, 2, func(c *Config) { c.NetsplitGrace = time.Second })
-		a, b := nodes[0], nodes[1]
-		alone(t, b, a)
-		await(t, "it is cut off", a.store.isNetsplit)
-		if _, err := a.store.Recover(t.Context(), []message.NodeID{b.id}); err != nil {
-			t.Fatal(err)
-		}
+		a, b := recoverWithoutSecond(t)
 		held := &heldProbes{answered: make(chan struct{}), release: make(chan struct{})}
 		b.start(held.wrapDial)
 		if err := b.store.GiveUp(); err != nil {
