@@ -11,9 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
@@ -122,7 +119,7 @@ func (c *Cluster) process(ctx context.Context, nodes []*clustertest.Node) error 
 
 // lookUps asks one node for single clients, which are on all three.
 func (c *Cluster) lookUps(ctx context.Context, nodes []*clustertest.Node) error {
-	conn, err := grpc.NewClient("unix:"+nodes[0].Socket(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := nodes[0].DialAdmin()
 	if err != nil {
 		return err
 	}

@@ -12,8 +12,6 @@ import (
 	"unicode"
 
 	"github.com/rogpeppe/go-internal/testscript"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -54,7 +52,7 @@ func hasRetained(ctx context.Context, n *clustertest.Node, topic string) error {
 // crowd makes 10,000 calls at once, of which every third is for another member
 // and every hundredth asks all of them. Each is answered, and clients go on.
 func crowd(t *testing.T, nodes []*clustertest.Node) {
-	conn, err := grpc.NewClient("unix:"+nodes[0].Socket(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := nodes[0].DialAdmin()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
@@ -32,9 +29,9 @@ const showTimeout = time.Minute
 // Copies returns the copy of each member by node name, as this node sees them. It calls the API directly, because starting
 // mqadmin would disturb the tests that measure latency while they wait for a copy.
 func (n *Node) Copies(ctx context.Context) (map[string]Copy, error) {
-	conn, err := grpc.NewClient("unix:"+n.Socket(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := n.DialAdmin()
 	if err != nil {
-		return nil, fmt.Errorf("connecting to %s: %w", n.Name, err)
+		return nil, err
 	}
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, showTimeout)

@@ -18,6 +18,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 )
 
 // Config describes one broker process.
@@ -91,6 +94,15 @@ func (n *Node) ConfigFile() string { return filepath.Join(n.Dir, "broker.conf") 
 
 // Socket is the path of the node's admin socket.
 func (n *Node) Socket() string { return filepath.Join(n.Dir, "run", "admin.sock") }
+
+// DialAdmin returns a connection to the node's admin socket. The caller closes it.
+func (n *Node) DialAdmin() (*grpc.ClientConn, error) {
+	conn, err := grpc.NewClient("unix:"+n.Socket(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		return nil, fmt.Errorf("connecting to %s: %w", n.Name, err)
+	}
+	return conn, nil
+}
 
 // DataDir is the directory with the node's metadata and messages.
 func (n *Node) DataDir() string { return filepath.Join(n.Dir, "data") }
