@@ -36,10 +36,10 @@ type SessionCloser interface {
 const defaultCloseRate = 2000
 
 // Offline sessions are deleted in groups, because one write to the disk serves a whole group. A group occupies several
-// processors at once, so messages wait for it. At the default rate, a group of one groupInterval has 8 sessions and delays
-// no message noticeably; a group of 100 delays messages by a millisecond.
+// processors at once, so messages wait for it. At the default rate, a group of one groupInterval has 4 sessions.
+// Groups of 8 already double the p99 latency on two cores, and a group of 100 delays messages by a millisecond.
 const (
-	groupInterval  = 4 * time.Millisecond
+	groupInterval  = 2 * time.Millisecond
 	maxDeleteGroup = 500
 )
 

@@ -14,9 +14,9 @@ func TestGroupsKeepTheRate(t *testing.T) {
 		took              time.Duration
 	}{
 		{1, 0, 3, 1, 2 * time.Second},
-		{defaultCloseRate, 0, 50_000, 8, 24996 * time.Millisecond},
-		{defaultCloseRate, 20 * time.Millisecond, 4008, 40, 2020 * time.Millisecond},
-		{defaultCloseRate, time.Second, 408, 200, 3 * time.Second},
+		{defaultCloseRate, 0, 50_000, 4, 24998 * time.Millisecond},
+		{defaultCloseRate, 20 * time.Millisecond, 4004, 40, 2020 * time.Millisecond},
+		{defaultCloseRate, time.Second, 404, 200, 3 * time.Second},
 		{500_000, 0, 1001, maxDeleteGroup, 2 * time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {

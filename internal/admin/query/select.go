@@ -27,6 +27,7 @@ func (e *Engine) SelectSessions(ctx context.Context, limits Limits, filters []*p
 	if err != nil {
 		return err
 	}
+	q.scope.IsForJob = true
 	wanted := make(map[string]bool, len(clientIDs))
 	for _, id := range clientIDs {
 		wanted[id] = true

@@ -7,9 +7,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 )
 
-// A search runs in slices. It reads a number of sessions in a row, for a tenth of a millisecond or
-// less, and then rests until the next beat. So few messages meet a slice, and none waits for more
-// than one. With many sessions the slices are larger, so that a search takes less than a second.
+// A search runs in slices. It reads a number of sessions in a row, and then rests until the next beat.
+// So few messages meet a slice, and none waits for more than one. With many sessions the slices are
+// larger, so that a search takes less than a second.
 const (
 	searchSlice  = 256
 	searchBeats  = 200
@@ -20,6 +20,11 @@ const (
 	// clients are silent.
 	quickBeats = 100
 	quickBeat  = 2 * time.Millisecond
+
+	// A job reads every session in full, which takes about 3 µs each. It has time, so its slices are smaller:
+	// they last 0.3 ms with 100,000 sessions, and the search takes about two seconds.
+	jobSlice = 64
+	jobBeats = 1000
 )
 
 // pace spreads a loop over a time. Timers are late, and slices take longer on a busy processor, so
@@ -37,6 +42,10 @@ type pace struct {
 
 func newPace(steps, beats int, beat time.Duration) *pace {
 	return &pace{slice: max(searchSlice, steps/beats), beat: beat, next: time.Now()}
+}
+
+func newJobPace(steps int) *pace {
+	return &pace{slice: max(jobSlice, steps/jobBeats), beat: shortestRest, next: time.Now()}
 }
 
 // step is one turn of the loop. It returns false when ctx has ended, after a slice.

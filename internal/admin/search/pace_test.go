@@ -2,6 +2,8 @@ package search
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,6 +35,24 @@ func TestASearchKeepsItsTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASearchForAJobReadsSmallSlices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const sessions = 100_000
+		p := new(Finder).choosePace(Scope{IsForJob: true}, sessions)
+		begin, withoutRest := time.Now(), map[time.Duration]int{}
+		for range sessions {
+			withoutRest[time.Since(begin)]++
+			p.step(t.Context())
+		}
+		if most := slices.Max(slices.Collect(maps.Values(withoutRest))); most > 100 {
+			t.Errorf("read %d sessions without a rest, want at most 100", most)
+		}
+		if took := time.Since(begin); took > 2*time.Second {
+			t.Errorf("the search took %v, want at most 2s", took)
+		}
+	})
 }
 
 // TestASearchRestsForMessages: while clients are silent a page does not wait for rests.

@@ -34,6 +34,8 @@ type Scope struct {
 	IsConnected bool
 	// IsQuick: a person waits for the answer, which is one page.
 	IsQuick bool
+	// IsForJob: the search selects the sessions for a long job, so it may take longer and delay messages less.
+	IsForJob bool
 	// Count, if there is one, may be offered the number of rows of a session in
 	// place of the session; when it takes that, nothing more is read of it.
 	Count func(rows int) bool
@@ -69,11 +71,7 @@ func (f *Finder) Each(ctx context.Context, scope Scope, fn func(*session.Info) b
 		return ctx.Err()
 	}
 	view := f.Meta.View()
-	pace := newPace(view.SessionCount(), searchBeats, searchBeat)
-	if scope.IsQuick {
-		pace = newPace(view.SessionCount(), quickBeats, quickBeat)
-		pace.traffic = f.Sessions.Traffic
-	}
+	pace := f.choosePace(scope, view.SessionCount())
 	f.scanRegistry(view, scope, func(id message.SessionID, s *state.Session) bool {
 		switch {
 		case !pace.step(ctx):
@@ -91,6 +89,19 @@ func (f *Finder) Each(ctx context.Context, scope Scope, fn func(*session.Info) b
 		return !ok || fn(&i)
 	})
 	return ctx.Err()
+}
+
+// choosePace returns the pace for a search through that many sessions.
+func (f *Finder) choosePace(scope Scope, sessions int) *pace {
+	switch {
+	case scope.IsForJob:
+		return newJobPace(sessions)
+	case scope.IsQuick:
+		p := newPace(sessions, quickBeats, quickBeat)
+		p.traffic = f.Sessions.Traffic
+		return p
+	}
+	return newPace(sessions, searchBeats, searchBeat)
 }
 
 // findReceivers returns the sessions of this node that receive messages of the scope's topic, in order.
