@@ -100,6 +100,7 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 		return nil, fmt.Errorf("starting raft: %w", err)
 	}
 	n.trans.attach(n)
+	n.raft.RegisterObserver(raft.NewObserver(nil, false, s.wakeForLeader))
 	n.log.SetMembers(len(n.servers()))
 	if n.isSoleVoter() {
 		n.trans.elect(n.id)

@@ -96,7 +96,7 @@ func leaderRemoved(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if gap > 200*time.Millisecond {
+	if gap > 100*time.Millisecond {
 		t.Errorf("nothing was written for %v", gap)
 	}
 	<-lead.removed

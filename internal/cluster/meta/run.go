@@ -5,7 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -35,6 +38,8 @@ type leaderSession struct {
 type runLoop struct {
 	calls   chan func() // functions of other goroutines that have to run on the loop
 	session *leaderSession
+	// lastLeader is the leader of the session that ended last. Only another attempt with that one has to wait.
+	lastLeader message.NodeID
 	// sessionRetryAt and journalRetryAt are the next attempts after an error.
 	sessionRetryAt, journalRetryAt time.Time
 	checkedAt                      time.Time   // last check for probes and snapshots
@@ -63,6 +68,15 @@ func (s *Store) run() {
 		s.runStep(time.Now())
 		s.election.silence.interval = cadence.Until(s.chooseInterval())
 	}
+}
+
+// wakeForLeader makes the run loop act on a new leader at once, because no change is written until it does. It is the
+// filter of a Raft observer without a channel, so it accepts nothing.
+func (s *Store) wakeForLeader(o *raft.Observation) bool {
+	if change, ok := o.Data.(raft.LeaderObservation); ok && change.LeaderID != "" {
+		latch.Signal(s.proposer.wakeLoop)
+	}
+	return false
 }
 
 // chooseInterval returns the time until the next step of the run loop. A silent leader is watched
@@ -108,7 +122,7 @@ func (s *Store) runStep(now time.Time) {
 	if s.loop.session != nil && s.loop.session.leader != leader {
 		s.endLeaderSession()
 	}
-	if s.loop.session == nil && leader != 0 && now.After(s.loop.sessionRetryAt) {
+	if s.loop.session == nil && leader != 0 && (leader != s.loop.lastLeader || now.After(s.loop.sessionRetryAt)) {
 		s.startLeaderSession(leader)
 	}
 	// During a netsplit the announcement of a new incarnation would be applied to localState, where it would end the
@@ -206,6 +220,7 @@ func (s *Store) endLeaderSession() {
 	}
 	s.loop.session.cancel()
 	<-s.loop.session.done
+	s.loop.lastLeader = s.loop.session.leader
 	s.loop.session, s.loop.sessionRetryAt = nil, time.Now().Add(sessionRetry)
 	switch s.mode {
 	case following:
