@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -61,7 +62,8 @@ func (r *Router) receivePublish(ctx context.Context, from string, f *peer.Publis
 	if key.purpose == forRecipients {
 		hits, missing = selectRecipients(s.hits, f.Recipients)
 	}
-	if len(missing) > 0 && index < f.Applied && f.Message.QoS > 0 { // this node may lack the session, or its subscription
+	// This node may lack a session, a subscription, or a session's return from another node.
+	if index < f.Applied && f.Message.QoS > 0 && (len(missing) > 0 || lacksRegistration(hits, f.Recipients)) {
 		if !r.awaitMetadata(ctx, f.Applied, f.Waker) {
 			return
 		}
@@ -93,6 +95,21 @@ func (r *Router) isCleanSessionAfter(h hit, index uint64) bool {
 	}
 	s, ok := r.cfg.Metadata.Session(h.id)
 	return ok && s.Epoch.Index > index
+}
+
+// lacksRegistration reports whether the sender knows a later registration of a recipient than its hit has. The session
+// may have left this node and returned. Its present queue is then that of its previous stay, where the message would be
+// ahead of the earlier ones that other nodes have queued.
+func lacksRegistration(hits []hit, recipients []peer.Recipient) bool {
+	compareID := func(to peer.Recipient, id string) int { return strings.Compare(to.ClientID, id) }
+	return slices.ContainsFunc(hits, func(h hit) bool {
+		s := h.sub.session()
+		if s == nil {
+			return false
+		}
+		at, isNamed := slices.BinarySearchFunc(recipients, h.id.ClientID, compareID)
+		return isNamed && recipients[at].Stamp > s.Stamp.Time
+	})
 }
 
 // selectRecipients returns the hits of clean sessions and of recipients, and the recipients without a hit. hits has

@@ -152,6 +152,32 @@ func TestUndecidedFrameIsNeverAcknowledged(t *testing.T) {
 	}
 }
 
+// The queue that this node has for a session belongs to an earlier stay if the session has left and returned.
+func TestFrameWaitsForTheRegistrationOfItsRecipient(t *testing.T) {
+	for name, known := range map[string]state.Session{
+		"owner":  {Owner: self, Stamp: state.Stamp{Time: 1}},
+		"source": {Owner: other, Stamp: state.Stamp{Time: 2}, Sources: []state.Source{{Node: self}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newAddressingWorld(t)
+			w.putDurable("d", known)
+			f := addressedTo(99, "d")
+			f.Recipients[0].Stamp = 3
+			answer := w.receive(t.Context(), f)
+			if got := w.queues.names(); len(got) > 0 {
+				t.Fatalf("%s: delivered to %v before the session has returned", name, got)
+			}
+			w.putDurable("d", state.Session{Owner: self, Stamp: state.Stamp{Time: 3}})
+			w.meta.mu.Lock()
+			w.meta.isCurrent = true
+			w.meta.mu.Unlock()
+			if code := <-answer; code != peer.CodeAccepted || len(w.queues.got["d"]) != 1 {
+				t.Errorf("%s: %v, delivered %v", name, code, w.queues.got)
+			}
+		})
+	}
+}
+
 // The publisher of a spooled frame has its acknowledgement, so an error of the store must not end the delivery.
 func TestSpooledFrameIsStoredAfterAnError(t *testing.T) {
 	spooled := addressedTo(0, "d", "healthy")

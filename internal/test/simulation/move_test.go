@@ -254,6 +254,7 @@ func TestHalfOfThePacketIDsSurvivesAWipe(t *testing.T) {
 // queued on the other node in between.
 func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
+		c.Net.SetLoss(0) // a lost segment would change the order of the connects
 		followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == c.Leader() })
 		home, sender := followers[0], followers[1]
 		sub, pub := connect(c, "sub", 5, true, home), connect(c, "pub", 5, false, sender)
@@ -268,6 +269,34 @@ func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {
 		pub.Publish("t", "second", 2, false)
 		time.Sleep(50 * time.Millisecond)
 		time.AfterFunc(100*time.Millisecond, c.Heal)
+		if _, err := sub.Connect(home); err != nil {
+			c.T.Fatal(err)
+		}
+		if expect(c, sub, "first", "second"); sub.Got()[0].Payload != "first" {
+			c.T.Errorf("the messages are out of order\n%s", c.History.About(20))
+		}
+	})
+}
+
+// The sender of a message knows that its session has left a node and returned, and that node does not. The previous
+// message has been queued on the other node in between.
+func TestEarlyMessageOfTheNextStayKeepsItsPlace(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
+		c.Net.SetLoss(0) // a lost segment would change the order of the connects
+		leader := c.Leader()
+		followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == leader })
+		home, away := followers[0], followers[1]
+		sub, pub := connect(c, "sub", 5, true, home), connect(c, "pub", 5, false, away)
+		subscribe(c, sub, "t", 2)
+		sub.Disconnect()
+		time.Sleep(time.Second)
+		c.Net.Partition(leader.Name, home.Name) // for less time than home needs to notice
+		time.AfterFunc(200*time.Millisecond, c.Heal)
+		go func() { _, _ = c.Client("sub", 5, true).Connect(away) }() // is taken over before its CONNACK
+		time.Sleep(50 * time.Millisecond)
+		pub.Publish("t", "first", 2, false)
+		time.Sleep(50 * time.Millisecond)
+		time.AfterFunc(50*time.Millisecond, func() { pub.Publish("t", "second", 2, false) })
 		if _, err := sub.Connect(home); err != nil {
 			c.T.Fatal(err)
 		}
