@@ -12,6 +12,10 @@ import (
 // read.
 const maxDeferred = 256 << 10
 
+// maxSubscribeBatch limits the SUBSCRIBEs that share one command of the cluster. Each takes almost 1 KB while it is
+// handled, which is fifty times the size of a small one in maxDeferred.
+const maxSubscribeBatch = 1024
+
 // deferredPackets are packets that wait for the cluster, in the order of their arrival: SUBSCRIBE and UNSUBSCRIBE,
 // and all packets behind them whose order matters, because many clients publish without waiting for SUBACK.
 // PINGREQ and acknowledgements are handled at once. A goroutine handles the deferred packets, in turns with the
@@ -161,8 +165,9 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 		}
 		switch p.(type) {
 		case *packet.Subscribe:
-			changes, d.data = append(changes, p), d.data[n:]
-			continue
+			if changes, d.data = append(changes, p), d.data[n:]; len(changes) < maxSubscribeBatch {
+				continue
+			}
 		case *packet.Unsubscribe:
 			if len(changes) == 0 {
 				changes, d.data = append(changes, p), d.data[n:]

@@ -161,6 +161,30 @@ func TestOrderBehindSubscribe(t *testing.T) {
 	}
 }
 
+// Decoded packets take far more memory than maxDeferred, so a flood of SUBSCRIBEs is handled in several commands.
+func TestConsecutiveSubscribesAreBounded(t *testing.T) {
+	bubble(t, func(*Settings) {}, func(n *node) {
+		c := n.join(packet.V311, &packet.Connect{ClientID: "c", CleanStart: true})
+		n.router.delay = time.Second
+		const count = 3 * maxSubscribeBatch
+		for range count {
+			c.send(subscribeTo("t"))
+		}
+		time.Sleep(time.Second / 2)
+		answered := 0
+		for range 4 {
+			time.Sleep(time.Second)
+			batch := len(c.settled())
+			if answered += batch; batch > maxSubscribeBatch {
+				t.Errorf("%d packets shared a command", batch)
+			}
+		}
+		if answered != count {
+			t.Errorf("%d of %d packets were answered", answered, count)
+		}
+	})
+}
+
 // halfClosed is a connection that ends after a number of bytes.
 type halfClosed struct {
 	net.Conn
