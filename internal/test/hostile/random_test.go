@@ -21,13 +21,13 @@ func randomness(t *testing.T) func(worker int) *rand.Rand {
 	return func(worker int) *rand.Rand { return rand.New(rand.NewPCG(s, uint64(worker))) }
 }
 
-// templates are the packets of one version that are mutated.
-func templates(version byte) [][]byte {
+// templates are the packets of one version that are mutated. One of their filters is wide.
+func templates(version byte, wide string) [][]byte {
 	props := &message.Properties{ContentType: "t", ResponseTopic: "r", User: []message.UserProperty{{Name: "n", Value: "v"}}}
 	if version != packet.V5 {
 		props = nil
 	}
-	subs := []message.Subscription{{Filter: "a/+/c", QoS: 2}, {Filter: "#", QoS: 1}, {Filter: "$share/g/x/#", QoS: 1}}
+	subs := []message.Subscription{{Filter: "a/+/c", QoS: 2}, {Filter: wide, QoS: 1}, {Filter: "$share/g/x/#", QoS: 1}}
 	ps := []packet.Packet{
 		&packet.Connect{Version: version, ClientID: "again", CleanStart: true, ReceiveMaximum: 1, RequestProblem: true},
 		&packet.Publish{Topic: "a/b/c", Payload: []byte("payload"), Properties: props},
@@ -35,7 +35,7 @@ func templates(version byte) [][]byte {
 		&packet.Publish{Topic: "a/b/c", QoS: 2, PacketID: 2, Dup: true, Payload: []byte("payload")},
 		&packet.Publish{Topic: "$SYS/x", QoS: 2, PacketID: 3},
 		&packet.Subscribe{PacketID: 4, Subscriptions: subs},
-		&packet.Unsubscribe{PacketID: 5, Filters: []string{"a/+/c", "#"}},
+		&packet.Unsubscribe{PacketID: 5, Filters: []string{"a/+/c", wide}},
 		&packet.Pingreq{}, &packet.Disconnect{},
 	}
 	for i, kind := range []packet.Type{packet.TypePuback, packet.TypePubrec, packet.TypePubrel, packet.TypePubcomp} {
@@ -116,7 +116,7 @@ func TestRandomPackets(t *testing.T) {
 		r := source(worker)
 		wg.Go(func() {
 			for sent.Load() < want {
-				n, err := molest(s.addr, r)
+				n, err := molest(s.addr, "#", r)
 				if err != nil {
 					t.Error(err)
 					return
@@ -147,10 +147,10 @@ func (c *raw) answers(within time.Duration) bool {
 }
 
 // molest opens one connection and sends packets until the broker has closed
-// it, and returns how many. Only not being let in is an error.
-func molest(addr string, r *rand.Rand) (sent int, err error) {
+// it, and returns how many. Only not being let in is an error. See templates for wide.
+func molest(addr, wide string, r *rand.Rand) (sent int, err error) {
 	version := []byte{3, 4, 5}[r.IntN(3)]
-	all := templates(version)
+	all := templates(version, wide)
 	c, err := dial(addr)
 	if err != nil {
 		return 0, err

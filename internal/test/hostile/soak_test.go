@@ -133,7 +133,9 @@ func attackAlone() int {
 	for end := time.Now().Add(d); time.Now().Before(end); <-tick.C {
 		r := rand.New(rand.NewPCG(seed, uint64(conns.Add(1))))
 		wg.Go(func() {
-			n, err := molest(addr, r)
+			// The filter must not match the probe's topic. With a durable subscriber, each of the probe's messages
+			// would rightly wait for the disk.
+			n, err := molest(addr, "a/#", r)
 			packets.Add(int64(n))
 			if err != nil {
 				failed.Add(1)
