@@ -242,6 +242,7 @@ func (r *Receiver) openOffline(s *state.Session) error {
 func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queue.Queue, error) {
 	o.Epoch, o.UpperHalf, o.ResetPending, o.Clean = reg.Epoch, reg.UpperHalf, reg.ResetPending, !reg.Present
 	o.Importing, o.Returning = len(reg.Sources) > 0, reg.Previous != 0 && reg.Previous != r.cfg.Self
+	o.ReturnedAt = returnedAt(&reg.Session, r.cfg.Self)
 	o.Durable = o.Durable || o.Importing // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
 	o.Copied = msgstore.Position(listCopied(&reg.Session)[uint64(r.cfg.Store)])

@@ -23,6 +23,16 @@ func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
 	return last
 }
 
+// returnedAt returns the index at which a session has returned to a node that owns it and is one of its sources, and
+// otherwise 0. A node that the session has only passed must not place messages among its imports, because the next
+// owner would deliver them before those of earlier sources.
+func returnedAt(s *state.Session, node message.NodeID) uint64 {
+	if s.Owner != node || !s.HasSource(node) {
+		return 0
+	}
+	return s.Since
+}
+
 // listStays returns the epochs of a node's source entries, in their order.
 func listStays(s *state.Session, node message.NodeID) (epochs []uint64) {
 	for _, src := range s.Sources {

@@ -70,3 +70,20 @@ func TestSourceHasServedAlone(t *testing.T) {
 	}
 	b.await(complete)
 }
+
+func TestOnlyTheOwnerHasAPreviousStay(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		owner, source message.NodeID
+		want          uint64
+	}{
+		{"returned", 1, 1, 10},
+		{"first stay", 1, 2, 0},
+		{"passed", 2, 1, 0},
+	} {
+		s := &state.Session{Owner: c.owner, Since: 10, Sources: []state.Source{{Node: c.source}}}
+		if got := returnedAt(s, 1); got != c.want {
+			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
+		}
+	}
+}

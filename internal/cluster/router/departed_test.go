@@ -249,25 +249,3 @@ func TestFrameWaitsForItsMetadata(t *testing.T) {
 		t.Errorf("%d copies here, %d sent on", here, on)
 	}
 }
-
-// A node that the session has only passed may still be importing. If it took a message for a late one, the next owner would
-// place the message before those of earlier sources.
-func TestOnlyTheOwnerHasAPreviousStay(t *testing.T) {
-	r := &Router{cfg: Config{Self: 1}}
-	for _, c := range []struct {
-		name          string
-		owner, source message.NodeID
-		matchedAt     uint64
-		want          bool
-	}{
-		{"returned", 1, 1, 9, true},
-		{"matched after the return", 1, 1, 10, false},
-		{"first stay", 1, 2, 9, false},
-		{"passed", 2, 1, 9, false},
-	} {
-		s := &state.Session{Owner: c.owner, Since: 10, Sources: []state.Source{{Node: c.source}}}
-		if got := r.isFromPreviousStay(s, c.matchedAt); got != c.want {
-			t.Errorf("%s: got %v", c.name, got)
-		}
-	}
-}

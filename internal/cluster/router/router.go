@@ -331,11 +331,6 @@ type arrival struct {
 	matchedAt uint64
 }
 
-// isFromPreviousStay reports whether a message was matched before a durable session left this node and returned.
-func (r *Router) isFromPreviousStay(s *state.Session, matchedAt uint64) bool {
-	return s != nil && matchedAt != 0 && matchedAt < s.Since && s.Owner == r.cfg.Self && s.HasSource(r.cfg.Self)
-}
-
 // deliverToSessions delivers m to sessions of this node. d is empty memory for the deliveries.
 func (r *Router) deliverToSessions(hits []hit, d *queue.Delivery, m *message.Message, a arrival, p *pending) {
 	if len(hits) == 0 {
@@ -343,14 +338,13 @@ func (r *Router) deliverToSessions(hits []hit, d *queue.Delivery, m *message.Mes
 	}
 	r.counters.matchesLocal.Add(len(hits))
 	p.addMatched(len(hits))
-	d.Waker = a.waker
+	d.Waker, d.MatchedAt = a.waker, a.matchedAt
 	d.MayRepeat = a.isRepeated || a.mayComeAgain && !r.cfg.SeparateOverlapping // a queue would take separate copies for duplicates
 	for i := range hits {
 		h := &hits[i]
 		s := h.sub.session()
 		setDelivery(d, m, &h.sub, h.ids)
 		d.Clean, d.Owned = s == nil, s == nil && a.isOwned && !a.isRepeated
-		d.Late = r.isFromPreviousStay(s, a.matchedAt)
 		done := p.onDeliveredFunc
 		if s != nil {
 			done = r.awaitDurable(s, m, a.isRepeated, p)

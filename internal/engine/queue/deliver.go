@@ -126,11 +126,7 @@ func (q *Queue) receiveMessage(d *Delivery, now int64, b *msgstore.Batch) (e *en
 		q.recordDelivery(d, nil)
 		return e, false, nil
 	}
-	if d.Late {
-		e.seq = q.transfer.AssignLateSeq()
-	} else {
-		e.seq = q.transfer.AssignSeq()
-	}
+	e.seq = q.transfer.AssignSeqMatchedAt(d.MatchedAt)
 	q.placeEntry(e)
 	b.Enqueue(q.id, e.seq, e.msg, e.record())
 	if d.Previous != nil {

@@ -9,6 +9,8 @@ import (
 // another one for the next member. So a new field that the next member needs, too, has to be copied there.
 type Delivery struct {
 	Message *message.Message
+	// MatchedAt is the metadata index at which another node has matched the message, or 0. See OpenRequest.ReturnedAt.
+	MatchedAt uint64
 	// QoS is the granted one of the subscription. The queue lowers it to that of the message
 	// unless Options.UpgradeQoS is set.
 	QoS byte
@@ -28,9 +30,6 @@ type Delivery struct {
 	// member. If a member here received it when it was published, that member has given it
 	// up since.
 	Redispatched bool
-	// Late marks a message that was matched before the session left this node and returned. During the import it is
-	// placed before the messages that other nodes have received in between.
-	Late bool
 	// Previous is set for a message from a redispatch queue. The batch that stores the message deletes it there.
 	// A message that is not stored is deleted there after done.
 	Previous *PreviousPlace

@@ -64,6 +64,37 @@ func TestSessionComesBack(t *testing.T) {
 	}
 }
 
+// A message for the session's previous stay can arrive at any moment of the return, even before the queue is open.
+func TestMessageOfThePreviousStayGoesBeforeThoseOfOtherNodes(t *testing.T) {
+	r := newRig(t, true)
+	defer r.stop()
+	r.open(unlimited(), false)
+	r.deliverSome(1)
+	answers := make(chan error, 4)
+	deliver := func(payload string, matchedAt uint64) {
+		d := Delivery{Message: &message.Message{Topic: "t", Payload: []byte(payload), QoS: 1}, QoS: 1, MatchedAt: matchedAt}
+		r.m.Deliver(sid, d, func(err error) { answers <- err })
+	}
+	r.m.Expect(sid)
+	deliver("published here", 0)
+	deliver("late 1", 9)
+	q, err := r.m.Open(OpenRequest{ID: sid, Durable: true, Options: unlimited(), Importing: true, ReturnedAt: 10})
+	r.must(err)
+	deliver("after the return", 10)
+	deliver("late 2", 9)
+	for range cap(answers) {
+		r.must(<-answers)
+	}
+	r.must(r.m.Import(t.Context(), sid, Part{Entries: []Stored{storedMessage(ownBase, "delivered there")}}, ImportPart{Source: 2, Next: ownBase + 1}))
+	c := newConsumer()
+	a, err := q.Attach(c)
+	r.must(err)
+	want := []string{"1", "late 1", "late 2", "delivered there", "published here", "after the return"}
+	if diff := cmp.Diff(want, r.drain(a, c, len(want))); diff != "" {
+		t.Errorf("order (-want +got):\n%s", diff)
+	}
+}
+
 // TestUpgradedMessageWaitsForExpectedSession: upgrade_outgoing_qos makes a message of QoS 0 wait, too.
 func TestUpgradedMessageWaitsForExpectedSession(t *testing.T) {
 	r := newRig(t, true)

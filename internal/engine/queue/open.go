@@ -20,7 +20,7 @@ func (m *Manager) newQueue(r OpenRequest) *Queue {
 func (q *Queue) applyRequest(r OpenRequest) {
 	q.setOptions(r.Options)
 	q.epoch, q.expiry, q.inflight.upperHalf, q.resetPending = r.Epoch, r.Expiry, r.UpperHalf, r.ResetPending
-	q.transfer.Open(r.Importing)
+	q.transfer.Open(r.Importing, r.ReturnedAt)
 	q.absence.hasDefaultExpiry = false
 	if r.Importing {
 		q.inflight.idOffset = firstIDOffset(r.Epoch)

@@ -162,6 +162,9 @@ type OpenRequest struct {
 	Importing bool
 	// Returning: another node has owned the session since this one did.
 	Returning bool
+	// ReturnedAt is the metadata index at which the session has returned to this node, if the node is one of its sources,
+	// and otherwise 0. A message that was matched before then is placed before those that other nodes have queued since.
+	ReturnedAt uint64
 	// Copied is the argument for DeleteCopied, if the session returns to this node.
 	Copied  msgstore.Position
 	Options Options

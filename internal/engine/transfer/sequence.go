@@ -69,9 +69,13 @@ func (s *State) NextSeq() uint64 { return s.sequence.next }
 // AssignSeq returns the sequence number for a message that is delivered on this node.
 func (s *State) AssignSeq() uint64 { return s.sequence.assignNext() }
 
-// AssignLateSeq is AssignSeq for a message that was sent to this node during the session's previous stay. It has arrived
-// before the parts of later sources, because the transfer waits for it first.
-func (s *State) AssignLateSeq() uint64 {
+// AssignSeqMatchedAt is AssignSeq for a message that another node has matched at a metadata index, which is 0 if it is not
+// known. A message for the session's previous stay goes before the parts of later sources. It has arrived before them,
+// because the transfer waits for it first.
+func (s *State) AssignSeqMatchedAt(index uint64) uint64 {
+	if index == 0 || index >= s.returnedAt {
+		return s.AssignSeq()
+	}
 	return s.sequence.assignImport(Pull{}, OwnBase, s.stage == Importing)
 }
 

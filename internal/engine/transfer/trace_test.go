@@ -102,7 +102,7 @@ func (n *node) run(command string, args []string) {
 	s := &n.state
 	switch command {
 	case "open": // [importing]
-		s.Open(slices.Contains(args, "importing"))
+		s.Open(slices.Contains(args, "importing"), 0)
 	case "attach":
 		s.Attach()
 	case "end-import":
@@ -114,7 +114,7 @@ func (n *node) run(command string, args []string) {
 		s.Restart()
 	case "return": // the session comes back to this node, which opens a new queue
 		n.state = n.load()
-		s.Open(true)
+		s.Open(true, 0)
 		s.Return()
 		for _, m := range n.queue() {
 			w, _ := s.RecordLeftBehind(m, n.env)

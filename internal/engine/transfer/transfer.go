@@ -17,6 +17,9 @@ type State struct {
 	// leftBehindKeys counts the keys that RecordLeftBehind has protected.
 	leftBehindKeys uint16
 
+	// returnedAt is the argument of Open. It matters only during the import.
+	returnedAt uint64
+
 	sequence sequence
 	// keys identifies the QoS 2 messages that the session received recently.
 	keys Keys
@@ -71,9 +74,9 @@ const (
 func (s *State) Stage() Stage { return s.stage }
 
 // Open is the event that the session has been registered on this node. importing says that former owners
-// still hold messages for it.
-func (s *State) Open(importing bool) {
-	s.stage, s.early = Settled, nil
+// still hold messages for it. returnedAt is the metadata index of its return if this node is one of them, and otherwise 0.
+func (s *State) Open(importing bool, returnedAt uint64) {
+	s.stage, s.early, s.returnedAt = Settled, nil, returnedAt
 	if importing {
 		s.stage = Importing
 	}
