@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
@@ -37,6 +38,7 @@ func TestProcess(t *testing.T) {
 	}
 	t.Cleanup(n.Kill)
 	source := randomness(t)
+	fillWriteBuffers(t, n.MQTT)
 	churn(t, n.MQTT, len(drops)*500)
 	r := source(0)
 	attack(t, n.MQTT, r.Uint64(), 5*time.Second)
@@ -75,6 +77,32 @@ func TestProcess(t *testing.T) {
 	if text, _ := os.ReadFile(filepath.Join(n.Dir, "log", "crash.log")); len(text) > 0 {
 		t.Errorf("the broker has caught a panic:\n%s", text)
 	}
+}
+
+// fillWriteBuffers writes 48 MiB to the message store and to the Raft log, and deletes them. The write buffers of both
+// begin small and grow to 16 MiB with use, which would look like a leak.
+func fillWriteBuffers(t *testing.T, addr string) {
+	t.Helper()
+	const topic = "filler"
+	offline := mustJoin(t, addr, packet.Connect{Version: 4, ClientID: "filler"})
+	subscribed(t, offline, topic, 1)
+	offline.Close()
+	pub := mustJoin(t, addr, packet.Connect{Version: 4, ClientID: "filler-pub", CleanStart: true})
+	defer pub.Close()
+	publish := func(payload []byte) {
+		err := pub.send(&packet.Publish{Topic: topic, QoS: 1, PacketID: 1, Retain: true, Payload: payload})
+		if err == nil {
+			_, err = recv[*packet.Ack](pub)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 768 {
+		publish(make([]byte, 64<<10))
+	}
+	publish(nil)
+	mustJoin(t, addr, packet.Connect{Version: 4, ClientID: "filler", CleanStart: true}).Close()
 }
 
 // window is how long quiet and attack last in turn.
