@@ -63,11 +63,13 @@ func (s *Server) kill() error {
 		return nil
 	}
 	s.process = nil
-	children := childrenOf(p.Process.Pid)
-	err := p.Process.Kill()
-	for _, pid := range children {
+	// The server is paused while its children die. Otherwise they would go on answering queries when new connections are
+	// refused already, which a client sees as many short outages.
+	_ = p.Process.Signal(syscall.SIGSTOP) // Kill reports the error
+	for _, pid := range childrenOf(p.Process.Pid) {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended by itself
 	}
+	err := p.Process.Kill()
 	<-s.ended
 	return err
 }
