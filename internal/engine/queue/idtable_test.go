@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // TestIDTable compares an idTable with a map, for identifiers that share slots too.
@@ -41,4 +43,16 @@ func TestIDTable(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A client may hold packet identifiers from a registration with the same index, from before the metadata was wiped or recovered.
+func TestIdentifiersBeginElsewhereWhenAnIndexRepeats(t *testing.T) {
+	before := message.Epoch{Cluster: 0x90a687a4c7fd6edf, Generation: 1, Index: 104}
+	wiped, recovered := before, before
+	wiped.Cluster, recovered.Generation = 0xd2a30b0f94151503, 2
+	for _, after := range []message.Epoch{wiped, recovered} {
+		if d := int(firstIDOffset(after)) - int(firstIDOffset(before)); max(d, -d) < 1000 {
+			t.Errorf("the identifiers of %+v begin %d after those of %+v", after, d, before)
+		}
+	}
 }

@@ -87,8 +87,12 @@ const idsPerHalf = 32767
 // firstIDOffset returns where the identifiers of a session that has moved begin in their
 // half. If two of its former owners are unreachable, both halves may have identifiers in
 // flight. With one common start, a client that has kept its state would take a new message
-// for one of those. Different starts make that unlikely, not impossible.
-func firstIDOffset(e message.Epoch) uint16 { return uint16(e.Index % idsPerHalf * 1021 % idsPerHalf) }
+// for one of those. Different starts make that unlikely, not impossible. The indexes
+// begin again in a new cluster, and can repeat after a forced recovery.
+func firstIDOffset(e message.Epoch) uint16 {
+	start := uint64(e.Cluster)%idsPerHalf + uint64(e.Generation)*4099
+	return uint16((start + e.Index%idsPerHalf*1021) % idsPerHalf)
+}
 
 // setLimits applies the options of a connection. MaxOnlineBytes bounds the window of a stored
 // session only: the others' messages cannot wait on disk, and are dropped beyond it.
