@@ -18,10 +18,11 @@ import (
 
 // Apply implements meta.Observer for changes of sessions and members. Slow work goes to tasks,
 // which run in order.
-func (c *Cluster) Apply(_ uint64, events []state.Event) {
+func (c *Cluster) Apply(index uint64, events []state.Event) {
 	for _, e := range events {
 		switch e := e.(type) {
 		case state.SessionChanged:
+			c.recordReplaced(index, e)
 			c.onSessionChanged(e)
 		case state.WillTakenOver:
 			c.onWillTakenOver(e)

@@ -48,7 +48,10 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if r.OnOwned != nil {
 		r.OnOwned()
 	}
-	opened, err := c.receiver.Open(ctx, queue.OpenRequest{ID: r.ID, Durable: r.Durable, Expiry: r.Expiry, Options: r.Options}, reg)
+	var opened handover.Result
+	if err = c.awaitReplaced(ctx, reg); err == nil {
+		opened, err = c.receiver.Open(ctx, queue.OpenRequest{ID: r.ID, Durable: r.Durable, Expiry: r.Expiry, Options: r.Options}, reg)
+	}
 	if errors.Is(err, handover.ErrEnded) { // this node owns the session already, so the registration has to end if no client gets it
 		r.CleanStart = true
 		var again session.Registration

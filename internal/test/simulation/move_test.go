@@ -305,3 +305,31 @@ func TestEarlyMessageOfTheNextStayKeepsItsPlace(t *testing.T) {
 		}
 	})
 }
+
+// A CONNECT is refused because its node is cut off, but its registration is committed when the network heals. It replaces a
+// connection on a node that lags. The next CONNECT replaces no connection itself, but its CONNACK has to wait for that one.
+func TestConnackWaitsForTheTakeoverOfARefusedConnect(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
+		c.Net.SetLoss(0) // a lost segment would change the order of the connects
+		leader, followers := splitRoles(c)
+		cutOff, lagging := followers[0], followers[1]
+		first := connect(c, "c", 5, false, lagging)
+		c.Net.Partition(cutOff.Name, leader.Name)
+		if _, err := c.Client("c", 5, true).Connect(cutOff); err == nil {
+			c.T.Fatal("a node without a leader has accepted a client")
+		}
+		c.Net.Restore(cutOff.Name, leader.Name)
+		for cutOff.Parts().Meta.Status().Leader == 0 {
+			time.Sleep(100 * time.Microsecond) // far less than the registration needs to reach the leader
+		}
+		c.Net.Partition(leader.Name, lagging.Name) // for less time than its lease lasts
+		time.AfterFunc(400*time.Millisecond, c.Heal)
+		c.Await("the next CONNECT is accepted", func() error {
+			_, err := c.Client("c", 5, true).Connect(cutOff)
+			return err
+		})
+		if time.Sleep(10 * time.Millisecond); first.Connected() != nil {
+			c.T.Errorf("the client has two connections\n%s", c.History.About(20))
+		}
+	})
+}
