@@ -202,7 +202,7 @@ func (s *Store) endJoining() {
 	s.loop.sessionRetryAt = time.Now()
 }
 
-// AbortJoin restores the old cluster of one.
+// AbortJoin restores the old cluster of one. The caller has closed the connections to the other cluster.
 func (s *Store) AbortJoin(ctx context.Context) error {
 	if !s.readStatus().Joining {
 		return ErrNotJoining
@@ -213,7 +213,11 @@ func (s *Store) AbortJoin(ctx context.Context) error {
 // abortJoin is the part of AbortJoin that belongs to the run loop.
 func (s *Store) abortJoin() error {
 	s.endLeaderSession()
-	if err := s.restartNode(s.restorePreJoinDir); err != nil {
+	err := s.restartNode(func() error {
+		defer refuseWaitingRequests(s.cfg.Transport) // they are from the other cluster, and would contradict the restored log
+		return s.restorePreJoinDir()
+	})
+	if err != nil {
 		return err
 	}
 	s.endJoining()

@@ -97,6 +97,18 @@ func (t *transport) forwardRPCs() {
 	}
 }
 
+// refuseWaitingRequests refuses the requests that have arrived since the last Raft instance stopped.
+func refuseWaitingRequests(t raft.Transport) {
+	for {
+		select {
+		case rpc := <-t.Consumer():
+			rpc.Respond(nil, raft.ErrRaftShutdown)
+		default:
+			return
+		}
+	}
+}
+
 // checkRequest ends the process if a leader contradicts the log of this node.
 func (t *transport) checkRequest(rpc raft.RPC) error {
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
