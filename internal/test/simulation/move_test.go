@@ -255,7 +255,7 @@ func TestHalfOfThePacketIDsSurvivesAWipe(t *testing.T) {
 func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		c.Net.SetLoss(0) // a lost segment would change the order of the connects
-		followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == c.Leader() })
+		_, followers := splitRoles(c)
 		home, sender := followers[0], followers[1]
 		sub, pub := connect(c, "sub", 5, true, home), connect(c, "pub", 5, false, sender)
 		subscribe(c, sub, "t", 2)
@@ -283,8 +283,7 @@ func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {
 func TestEarlyMessageOfTheNextStayKeepsItsPlace(t *testing.T) {
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		c.Net.SetLoss(0) // a lost segment would change the order of the connects
-		leader := c.Leader()
-		followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == leader })
+		leader, followers := splitRoles(c)
 		home, away := followers[0], followers[1]
 		sub, pub := connect(c, "sub", 5, true, home), connect(c, "pub", 5, false, away)
 		subscribe(c, sub, "t", 2)
