@@ -323,7 +323,7 @@ func protocolSettings() []Setting {
 				"prefers a connected subscriber on any node to an offline subscriber on this node. " +
 				"The policy `by_topic` sends all messages of one topic to the same subscriber, like hash_topic in EMQX. " +
 				"With `by_topic`, the messages of each topic stay in order. " +
-				"The order can change when the group of subscribers changes, or when a subscriber's queue is full.",
+				"The order can change when a subscriber joins, leaves, connects or disconnects, or when its queue is full.",
 		},
 		{
 			Key: "shared_subscription_timeout_action", Type: TypeEnum, Words: []string{"ignore", "requeue"}, Default: "ignore", Status: NoEffect,
