@@ -185,7 +185,7 @@ func (s service) FetchReplica(_ *clusterpb.FetchReplicaRequest, stream clusterpb
 	if err != nil {
 		return err
 	}
-	if err := writeArchive(limitRate(stream.Context(), fetchWriter{stream}, cfg.Settings().Rate), cfg.FS, frozen.Dir, headers); err != nil {
+	if err := writeArchive(limitRate(stream.Context(), fetchWriter{stream}, cfg.Settings), cfg.FS, frozen.Dir, headers); err != nil {
 		return err
 	}
 	r, _ := cfg.Metadata.Replica(node)

@@ -104,22 +104,29 @@ func extractFile(r io.Reader, fs vfs.FS, name string, buffer []byte) error {
 
 // limitedWriter writes at most a number of bytes per second.
 type limitedWriter struct {
-	ctx     context.Context
-	w       io.Writer
-	limiter *rate.Limiter
+	ctx      context.Context
+	w        io.Writer
+	settings func() Settings
+	limiter  *rate.Limiter
 }
 
-// limitRate returns a writer that accepts at most copyBlock bytes at a time. A rate of 0 is no limit.
-func limitRate(ctx context.Context, w io.Writer, bytesPerSecond int64) io.Writer {
-	if bytesPerSecond == 0 {
-		return w
-	}
-	return limitedWriter{ctx, w, rate.NewLimiter(rate.Limit(bytesPerSecond), copyBlock)}
+// limitRate returns a writer that follows Settings.Rate, and accepts at most copyBlock bytes at a time.
+func limitRate(ctx context.Context, w io.Writer, settings func() Settings) io.Writer {
+	return limitedWriter{ctx, w, settings, rate.NewLimiter(rate.Limit(settings().Rate), copyBlock)}
 }
 
+// Write reads the rate at least once a second, so that an operator can speed up a copy that is too slow.
 func (l limitedWriter) Write(p []byte) (int, error) {
-	if err := l.limiter.WaitN(l.ctx, len(p)); err != nil {
-		return 0, err
+	for left := int64(len(p)); left > 0; {
+		perSecond := l.settings().Rate
+		if perSecond == 0 {
+			break
+		}
+		l.limiter.SetLimit(rate.Limit(perSecond))
+		if err := l.limiter.WaitN(l.ctx, int(min(left, perSecond))); err != nil {
+			return 0, err
+		}
+		left -= perSecond
 	}
 	return l.w.Write(p)
 }

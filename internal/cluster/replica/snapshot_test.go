@@ -3,7 +3,10 @@ package replica
 import (
 	"archive/tar"
 	"bytes"
+	"io"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -43,6 +46,28 @@ func TestArchiveHasTheAnnouncedSize(t *testing.T) {
 		if got, err := atomicfile.Read(fs, "to/"+name); err != nil || !bytes.Equal(got, bytes.Repeat([]byte{name[0]}, size)) {
 			t.Errorf("%s has %d bytes: %v", name, len(got), err)
 		}
+	}
+}
+
+func TestNewRateAppliesToARunningCopy(t *testing.T) {
+	for perSecond, want := range map[int64]time.Duration{0: time.Minute, copyBlock: time.Minute + 9*time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			w := limitRate(t.Context(), io.Discard, func() Settings {
+				if time.Since(began) < time.Minute {
+					return Settings{Rate: 1}
+				}
+				return Settings{Rate: perSecond}
+			})
+			for range 10 { // the first block does not wait
+				if _, err := w.Write(make([]byte, copyBlock)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if took := time.Since(began); (took - want).Abs() > time.Second {
+				t.Errorf("with a new rate of %d the copy took %v, want %v", perSecond, took, want)
+			}
+		})
 	}
 }
 

@@ -164,7 +164,7 @@ func (o ownerSnapshots) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) 
 	}
 	r, w := io.Pipe()
 	s.archiving.Go(func() {
-		w.CloseWithError(writeArchive(limitRate(s.layer.ctx, w, s.cfg.Settings().Rate), s.cfg.FS, dir, headers))
+		w.CloseWithError(writeArchive(limitRate(s.layer.ctx, w, s.cfg.Settings), s.cfg.FS, dir, headers))
 		_ = s.cfg.FS.RemoveAll(dir) // the next start deletes what is left
 	})
 	return describeSnapshot(index, size), archive{r, position}, nil

@@ -75,6 +75,7 @@ func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *
 
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	t.TimeoutScale = chooseTimeoutScale(t.s.cfg.Settings().Rate) // only InstallSnapshot reads it
 	err := t.NetworkTransport.InstallSnapshot(id, at, req, resp, data)
 	if a, ok := data.(archive); ok && err == nil && resp.Success {
 		t.s.hasSnapshot.Store(true)
@@ -85,6 +86,15 @@ func (t *transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, req
 	}
 	t.fail(fmt.Errorf("the node did not receive the message store: %w", err))
 	return err
+}
+
+// chooseTimeoutScale returns the number of bytes of a snapshot for which Raft allows one requestTimeout. With Raft's default,
+// a snapshot at a low rate would always time out. Raft rounds down, so a quarter leaves at least twice the time needed.
+func chooseTimeoutScale(bytesPerSecond int64) int {
+	if bytesPerSecond == 0 {
+		return raft.DefaultTimeoutScale
+	}
+	return int(min(float64(bytesPerSecond)*requestTimeout.Seconds()/4, raft.DefaultTimeoutScale))
 }
 
 // send makes a request until the holder answers or the stream stops. After errors Raft would pause for up to ten seconds, even if

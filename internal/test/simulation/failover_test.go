@@ -2,6 +2,7 @@ package simulation_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -288,6 +289,32 @@ func TestReturningHolderCatchesUpFromTheLog(t *testing.T) {
 		}
 		f.home.Kill()
 		f.reconnect(third)
+	})
+}
+
+// The copy takes longer than Raft allows by default for a snapshot of its size.
+func TestCopyAtALowRateCompletes(t *testing.T) {
+	bubble(t, simulation.Options{Seed: 9, Nodes: 3, Settings: map[string]string{"message_store.copy_rate": "15KB"}}, func(c *simulation.Cluster) {
+		holder, third := holderOf(c, c.Nodes[0])
+		f := newFailover(c, third)
+		large := connect(c, "large", 5, true, f.home)
+		subscribe(c, large, "large", 1)
+		large.Disconnect()
+		incompressible := make([]byte, 400<<10)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(incompressible)
+		publish(c, f.pub, "large", string(incompressible), 1, false)
+		f.home.Stop() // a node that restarts sends its whole store
+		startNode(c, f.home)
+		time.Sleep(time.Second)
+		if f.home.Parts().Replica.IsCurrent() {
+			c.T.Fatal("the copy is current sooner than the rate allows")
+		}
+		time.Sleep(time.Minute)
+		if !f.home.Parts().Replica.IsCurrent() {
+			c.T.Fatal("the copy is not current after twice the time that it needs")
+		}
+		f.home.Kill()
+		f.reconnect(holder)
 	})
 }
 
