@@ -31,8 +31,10 @@ const (
 	LevelRestores
 	// LevelReplicas: the message store of a node can have a replica on another node.
 	LevelReplicas
+	// LevelSeals: a stopping node seals its replica, and a returning node asks before it serves.
+	LevelSeals
 	// Level is the highest level that this version knows.
-	Level = LevelReplicas
+	Level = LevelSeals
 )
 
 // LevelOf returns the level that a command belongs to.
