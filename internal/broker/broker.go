@@ -355,7 +355,8 @@ func (b *Broker) openEngine() (err error) {
 	b.settingsSync = settingsSync{b, make(chan struct{}, 1)}
 	b.gate.router.Store(b.router)
 	b.users = newClusterUsers(b)
-	b.gate.attach(b.banned, b.users, b.cluster, b.router, b.settingsSync) // the router sends a session's messages here once the cluster expects them
+	observers := []meta.Observer{b.banned, b.users, b.cluster, b.router, b.settingsSync} // the router sends a session's messages here once the cluster expects them
+	b.gate.attach(append(observers, b.sys.Observers...)...)
 	return nil
 }
 

@@ -57,6 +57,8 @@ type System struct {
 	Tend func(ctx context.Context, messages func() uint64)
 	// Watch is set if files outside Disk are read again when they change.
 	Watch bool
+	// Observers see each change of the metadata after the parts of the broker. Tests record the moves of sessions with them.
+	Observers []meta.Observer
 }
 
 // operatingSystem returns the System of a real process.

@@ -288,7 +288,7 @@ func (r *Router) recordRefused(m *message.Message, o session.PublishOptions) {
 
 func (r *Router) recordLoss(reason loss.Reason, client message.SessionID, m *message.Message) {
 	client.Mountpoint = m.Mountpoint
-	r.cfg.Losses.Add(loss.Loss{Reason: reason, Client: client, Topic: m.Topic})
+	r.cfg.Losses.Add(loss.Loss{Reason: reason, Client: client, Topic: m.Topic, Message: m})
 }
 
 // routeMessage matches m once and sends it to all destinations.

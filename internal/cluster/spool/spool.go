@@ -240,9 +240,9 @@ func (s *Spool) lose(seq uint64, record []byte) {
 	var recipients []peer.Recipient
 	switch f := frame.(type) {
 	case *peer.Direct:
-		x.Client, x.Topic = f.Session, f.Message.Topic
+		x.Client, x.Topic, x.Message = f.Session, f.Message.Topic, f.Message
 	case *peer.Publish:
-		x.Client.Mountpoint, x.Topic, recipients = f.Message.Mountpoint, f.Message.Topic, f.Recipients
+		x.Client.Mountpoint, x.Topic, x.Message, recipients = f.Message.Mountpoint, f.Message.Topic, f.Message, f.Recipients
 	case *peer.Mark:
 		return
 	}

@@ -125,7 +125,7 @@ func (m *Manager) deliverWithoutQueue(id message.SessionID, d Delivery, done fun
 		q.deliverToSession(&d, done)
 	case e != nil:
 		m.unhandled.Inc()
-		m.cfg.Losses.Add(loss.Loss{Reason: loss.Offline, Client: id, Topic: d.Message.Topic})
+		m.cfg.Losses.Add(loss.Loss{Reason: loss.Offline, Client: id, Topic: d.Message.Topic, Message: d.Message})
 		done(nil)
 	default:
 		done(m.refuseDelivery(id, &d))
@@ -139,7 +139,7 @@ func (m *Manager) refuseDelivery(id message.SessionID, d *Delivery) error {
 		return ErrClosed
 	}
 	if d.Clean {
-		m.cfg.Losses.Add(loss.Loss{Reason: loss.SessionEnded, Client: id, Topic: d.Message.Topic})
+		m.cfg.Losses.Add(loss.Loss{Reason: loss.SessionEnded, Client: id, Topic: d.Message.Topic, Message: d.Message})
 	}
 	return ErrNoSession
 }

@@ -43,7 +43,7 @@ func (q *Queue) countDrop() {
 
 // reportLoss reports a message that the session does not get.
 func (q *Queue) reportLoss(why loss.Reason, m *message.Message) {
-	q.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: q.sessionID(), Topic: m.Topic})
+	q.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: q.sessionID(), Topic: m.Topic, Message: m})
 }
 
 // reportDrop reports a message that a limit, its expiry or an operator has dropped.

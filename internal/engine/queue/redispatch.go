@@ -261,6 +261,6 @@ func (m *Manager) checkRedispatch(queueID message.SessionID, s Stored) bool {
 		return true
 	}
 	id, _ := splitQueueID(queueID)
-	m.cfg.Losses.Add(loss.Loss{Reason: loss.SessionEnded, Client: id, Topic: s.Message.Topic})
+	m.cfg.Losses.Add(loss.Loss{Reason: loss.SessionEnded, Client: id, Topic: s.Message.Topic, Message: s.Message})
 	return false
 }

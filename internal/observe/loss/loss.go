@@ -66,6 +66,8 @@ type Loss struct {
 	Topic string
 	// Messages is their number; 0 stands for one.
 	Messages int
+	// Message is the lost message, if there is only one and it is in memory. Observers must not change or keep it.
+	Message *message.Message
 }
 
 // Key names a row: a client, or the first levels of a topic.
