@@ -95,7 +95,7 @@ microbench: ## Run the benchmarks of every package
 
 chaos: ## Kill nodes, cut links and simulate disk failures under load, and update docs/reliability.md (KILLS, RUNS, LAB_RUNS, SEEDS)
 	$(GO) test -count=1 -v -timeout 90m ./internal/test/chaos -kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),10000) \
-		-cut 1m -slack 1 -lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -write
+		-cut 1m -lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -write
 	$(GO) test -count=1 -timeout 30m -run BackupWhileSessionsMove ./internal/test/simulation -backup-seeds $(or $(RUNS),20)
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/engine/session -seeds $(or $(SEEDS),3000)
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/storage/msgstore -seeds $(or $(SEEDS),3000)

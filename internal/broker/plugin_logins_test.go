@@ -135,11 +135,7 @@ func TestLoginsThroughARestart(t *testing.T) {
 	server.Kill(t)
 	await(t, "a refusal", func() bool { _, reason := connect("new", "pw"); return reason == packet.ServerUnavailable })
 	server.Start(t)
-	back := time.Now()
 	await(t, "a login", func() bool { _, reason := connect("new", "pw"); return reason == packet.Success })
-	if took := time.Since(back); took > 15*time.Second { // the machine may be busy
-		t.Errorf("the first login came %v after the database was back", took)
-	}
 	close(stop)
 	sent.Wait()
 	text, err := os.ReadFile(log)

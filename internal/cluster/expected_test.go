@@ -31,11 +31,9 @@ func TestAbsentMemberKeepsTheSource(t *testing.T) {
 		}
 		return nil
 	})
-	begin := time.Now()
+	usual := b.timeout.Swap(int64(time.Hour)) // a move that waited for the dead node would hang
 	b.register(t, r)
-	if took := time.Since(begin); took >= b.cfg.EnqueueTimeout() {
-		t.Errorf("the move waited %v for a dead node", took)
-	}
+	b.timeout.Store(usual)
 	if n := b.queues.len(r.ID); n != 7 {
 		t.Errorf("%d of 7 messages moved", n)
 	}

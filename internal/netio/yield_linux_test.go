@@ -12,15 +12,17 @@ import (
 // the readers of sockets waiting.
 func TestYield(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	trip := func(yield func()) time.Duration {
+	trip := func(yield func()) int64 {
 		a, b := pair(t)
 		var stop atomic.Bool
+		var turns atomic.Int64
 		ended := make(chan struct{})
 		for range 3 {
 			go func() {
 				for !stop.Load() {
 					for begin := time.Now(); time.Since(begin) < 20*time.Microsecond; {
 					}
+					turns.Add(1)
 					yield()
 				}
 				ended <- struct{}{}
@@ -38,16 +40,16 @@ func TestYield(t *testing.T) {
 			}
 			ended <- struct{}{}
 		}()
-		var took []time.Duration
+		var took []int64
 		for range 20 {
-			begin := time.Now()
+			before := turns.Load()
 			if _, err := a.Write([]byte{1}); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := a.Read(make([]byte, 1)); err != nil {
 				t.Fatal(err)
 			}
-			took = append(took, time.Since(begin))
+			took = append(took, turns.Load()-before)
 		}
 		stop.Store(true)
 		a.Close()
@@ -58,9 +60,9 @@ func TestYield(t *testing.T) {
 		return took[len(took)/2]
 	}
 	gosched, yield := trip(runtime.Gosched), trip(Yield)
-	t.Logf("a round trip beside busy goroutines takes %v with Gosched, %v with Yield", gosched, yield)
+	t.Logf("a round trip takes %d turns of busy goroutines with Gosched, %d with Yield", gosched, yield)
 	if yield > gosched/3 {
-		t.Errorf("with Yield a round trip takes %v, with Gosched %v", yield, gosched)
+		t.Errorf("with Yield a round trip takes %d turns, with Gosched %d", yield, gosched)
 	}
 }
 

@@ -40,13 +40,13 @@ func mustSubscribe(t *testing.T, n *testNode, c string, e message.Epoch, o Optio
 	return index
 }
 
-func TestFreshNodeLeadsAtOnce(t *testing.T) {
+func TestFreshNodeLeadsAtOnce(t *testing.T) { synctest.Test(t, testFreshNodeLeadsAtOnce) }
+
+func testFreshNodeLeadsAtOnce(t *testing.T) {
 	begin := time.Now()
 	n := newNetwork(t).node(1).start()
 	if d := time.Since(begin); d > 2*time.Second {
 		t.Errorf("a fresh node took %v", d)
-	} else {
-		t.Logf("a fresh node took %v", d)
 	}
 	st := n.store.Status()
 	if !st.Leads || st.Cluster == 0 || !st.Quorum || st.Provisional || n.rec.resets != 1 {
@@ -186,10 +186,9 @@ func TestLeaderKilled(t *testing.T) {
 	})
 }
 
-func TestTwoNodesOneStoppedAndBack(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow; not with -short")
-	}
+func TestTwoNodesOneStoppedAndBack(t *testing.T) { synctest.Test(t, testTwoNodesOneStoppedAndBack) }
+
+func testTwoNodesOneStoppedAndBack(t *testing.T) {
 	quick := func(c *Config) { c.NetsplitGrace = 1500 * time.Millisecond }
 	nodes := cluster(t, 2, quick)
 	a, b := nodes[0], nodes[1]
@@ -250,9 +249,10 @@ func TestTwoNodesOneStoppedAndBack(t *testing.T) {
 }
 
 func TestDeadMemberDelaysVisibilityByItsLease(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow; not with -short")
-	}
+	synctest.Test(t, testDeadMemberDelaysVisibilityByItsLease)
+}
+
+func testDeadMemberDelaysVisibilityByItsLease(t *testing.T) {
 	nodes := cluster(t, 3)
 	lead := leaderOf(t, nodes)
 	for _, n := range nodes {

@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
 
 // joinGroup adds members to group g on filter t. Their ids say what they are: here or there, online
@@ -631,14 +632,12 @@ func TestManyGroupsOfOneSession(t *testing.T) {
 	}
 	few, many := time.Hour, time.Hour // minimum of several runs of the same work, so that other load disturbs both alike
 	for range 5 {
-		began := time.Now()
-		for range 50 {
-			groups(400)
-		}
-		few = min(few, time.Since(began))
-		began = time.Now()
-		groups(20_000)
-		many = min(many, time.Since(began))
+		few = min(few, suite.CPUTime(t, func() {
+			for range 50 {
+				groups(400)
+			}
+		}))
+		many = min(many, suite.CPUTime(t, func() { groups(20_000) }))
 	}
 	if many > 10*few {
 		t.Errorf("50 times 400 groups take %v, 20,000 take %v", few, many)

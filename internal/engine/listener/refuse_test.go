@@ -59,8 +59,12 @@ func TestRefusalBehindProxyEnds(t *testing.T) {
 	}
 	for name, sent := range map[string][]byte{"header": whole.Bytes(), "half a header": whole.Bytes()[:10], "header and packet": append(whole.Bytes(), "connect"...)} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			e := newEcho()
-			m, addr := start(t, Options{Serve: e.serve, Refuse: read}, Config{Key: tcpKey, MaxConnections: 1, MaxRefusals: 1, ProxyProtocol: true})
+			m, addr := start(t, Options{Serve: e.serve, Refuse: read}, Config{
+				Key: tcpKey, MaxConnections: 1, MaxRefusals: 1, ProxyProtocol: true,
+				HandshakeTimeout: time.Hour, // only refusalTime can end the connection
+			})
 			first := dial(t, "tcp", addr)
 			if _, err := first.Write(whole.Bytes()); err != nil {
 				t.Fatal(err)
@@ -70,12 +74,8 @@ func TestRefusalBehindProxyEnds(t *testing.T) {
 			if _, err := c.Write(sent); err != nil {
 				t.Fatal(err)
 			}
-			begin := time.Now()
 			_, _ = io.ReadAll(c) // until the answer's end; c stays open
 			awaitSlots(t, m)
-			if took := time.Since(begin); took > 4*refusalTime {
-				t.Errorf("the refusal took %v", took)
-			}
 		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
 
 // TestMochi covers defects that public conformance suites found in mochi-mqtt v2.7.9
@@ -258,14 +259,15 @@ func mochiLevels(t *testing.T) {
 	deep := strings.Repeat("/", 65535)
 	n := newNode(t, with(func(s *Settings) { s.TopicMaxDepth = 0 }))
 	c := n.join(packet.V311, &packet.Connect{ClientID: "c", CleanStart: true})
-	start := time.Now()
-	c.subscribe(deep, 0)
-	c.send(&packet.Publish{Topic: deep, Payload: []byte("x")})
-	if p := expect[*packet.Publish](c); p.Topic != deep {
-		t.Error("another topic")
-	}
-	if took := time.Since(start); took > 5*time.Second { // mochi took 13 s of CPU for one of them
-		t.Errorf("took %v", took)
+	used := suite.CPUTime(t, func() {
+		c.subscribe(deep, 0)
+		c.send(&packet.Publish{Topic: deep, Payload: []byte("x")})
+		if p := expect[*packet.Publish](c); p.Topic != deep {
+			t.Error("another topic")
+		}
+	})
+	if used > 5*time.Second { // mochi took 13 s of CPU for one of them
+		t.Errorf("used %v of processor time", used)
 	}
 	closes(t, packet.Append(nil, packet.V5, &packet.Publish{Topic: deep}), packet.TopicNameInvalid, packet.V5)
 }

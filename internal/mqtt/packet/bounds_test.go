@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
 
 // TestNoMemoryFromLength: a fixed header that promises 256 MiB takes nothing,
@@ -90,12 +92,13 @@ func TestAmplification(t *testing.T) {
 // and a packet of a million properties.
 func TestLinearCost(t *testing.T) {
 	deep := strings.Repeat("/", 65535)
-	start := time.Now()
-	decode(t, Decoder{Version: V5}, raw(0x30, deep, 0))
-	decode(t, Decoder{Version: V5}, raw(0x82, uint16(1), 0, deep, 0))
-	decode(t, Decoder{Version: V5}, raw(0x30, "a", props([]byte(strings.Repeat("\x26\x00\x00\x00\x00", 200_000)))))
-	if d := time.Since(start); d > 3*time.Second {
-		t.Fatalf("took %v", d)
+	used := suite.CPUTime(t, func() {
+		decode(t, Decoder{Version: V5}, raw(0x30, deep, 0))
+		decode(t, Decoder{Version: V5}, raw(0x82, uint16(1), 0, deep, 0))
+		decode(t, Decoder{Version: V5}, raw(0x30, "a", props([]byte(strings.Repeat("\x26\x00\x00\x00\x00", 200_000)))))
+	})
+	if used > 3*time.Second {
+		t.Errorf("used %v of processor time", used)
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
 
 // genName draws names over few levels, so that they collide.
@@ -193,21 +195,22 @@ func TestLinearCost(t *testing.T) {
 	x, s := NewIndex[int, int](), NewStore[int]()
 	deep := strings.Repeat("/", MaxLength)
 	plus := strings.Repeat("+/", MaxLength/2) + "#"
-	start := time.Now()
-	x.Set(deep, 1, 1)
-	x.Set(plus, 1, 1)
-	s.Set(deep, 1)
-	hits := 0
-	x.Match(deep, func(int, int) { hits++ })
-	s.MatchFilter(plus, func(string, int) bool { hits++; return true })
-	s.MatchFilter(deep, func(string, int) bool { hits++; return true })
-	if !Match(plus, deep) || hits != 4 {
-		t.Fatalf("%d hits", hits)
-	}
-	x.Delete(plus, 1)
-	s.Delete(deep)
-	if d := time.Since(start); d > 2*time.Second {
-		t.Fatalf("took %v", d)
+	used := suite.CPUTime(t, func() {
+		x.Set(deep, 1, 1)
+		x.Set(plus, 1, 1)
+		s.Set(deep, 1)
+		hits := 0
+		x.Match(deep, func(int, int) { hits++ })
+		s.MatchFilter(plus, func(string, int) bool { hits++; return true })
+		s.MatchFilter(deep, func(string, int) bool { hits++; return true })
+		if !Match(plus, deep) || hits != 4 {
+			t.Fatalf("%d hits", hits)
+		}
+		x.Delete(plus, 1)
+		s.Delete(deep)
+	})
+	if used > 2*time.Second {
+		t.Errorf("used %v of processor time", used)
 	}
 }
 

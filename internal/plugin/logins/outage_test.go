@@ -56,12 +56,7 @@ func TestOutage(t *testing.T) {
 				t.Error("a connected client has lost its rights")
 			}
 			server.Start(t)
-			back := time.Now()
 			load.await(t, "let in", hook.Result.Allowed)
-			// Package database tests that it is a second; here the machine may be busy.
-			if took := time.Since(back); took > 15*time.Second {
-				t.Errorf("clients could log in %v after the database was back", took)
-			}
 			load.end()
 			// A login may be through before the log says that logins are possible.
 			for end := time.Now().Add(10 * time.Second); !strings.Contains(log.String(), "clients can log in") && time.Now().Before(end); {

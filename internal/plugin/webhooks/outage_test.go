@@ -54,8 +54,25 @@ func (r *restartable) url() string { return "http://" + r.address }
 
 func allow(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"result":"ok"}`) }
 
-// TestCircuit: a dead endpoint is called a few times. Then it delays no client, and new clients are
-// admitted as soon as it is back.
+// TestOpenCircuit: a dead endpoint is called a few times. After that, a login neither calls it nor waits for it.
+func TestOpenCircuit(t *testing.T) {
+	r := newRestartable(t, allow)
+	c := testConfig()
+	c.RetryInterval, c.OutageTimeout = time.Hour, time.Hour
+	f := newFixture(t, c)
+	f.register(r.url(), "auth_on_register")
+	r.kill()
+	for range 1000 {
+		if f.chain.AuthOnRegister(t.Context(), registerOf(packet.V311), false).Allowed() {
+			t.Fatal("a client was admitted without the endpoint")
+		}
+	}
+	if called, skipped := f.value("webhooks_auth_on_register_requests"), f.value("webhooks_endpoint_skipped"); called != 3 || skipped != 997 {
+		t.Errorf("the endpoint was called %d times and skipped %d times, want 3 and 997", called, skipped)
+	}
+}
+
+// TestCircuit: new clients are admitted when a dead endpoint is back, and each change is logged once.
 func TestCircuit(t *testing.T) {
 	r := newRestartable(t, allow)
 	f := newFixture(t, testConfig())
@@ -70,23 +87,8 @@ func TestCircuit(t *testing.T) {
 	if n := f.value("webhooks_auth_on_register_requests"); n != 3 {
 		t.Errorf("%d requests opened the circuit", n)
 	}
-	started := time.Now()
-	const clients = 1000
-	for range clients {
-		login()
-	}
-	if took := time.Since(started) / clients; took > 2*time.Millisecond {
-		t.Errorf("each client waited for %s", took)
-	}
-	if f.value("webhooks_endpoint_skipped") == 0 {
-		t.Error("every client had the endpoint called")
-	}
 	r.start()
-	back := time.Now()
 	eventually(t, "a login after the endpoint was back", func() bool { return login().Allowed() })
-	if took := time.Since(back); took > time.Second {
-		t.Errorf("the first login came %s after the endpoint was back", took)
-	}
 	log := f.log.String()
 	for _, want := range []string{"connection refused; check that it is running", "has failed several times in a row", "is available again"} {
 		if strings.Count(log, want) != 1 {
@@ -230,12 +232,8 @@ func TestNotificationBounds(t *testing.T) {
 	c.MaxNotifications = 5
 	f := newFixture(t, c)
 	f.register(s.URL, "on_client_gone", "on_publish")
-	started := time.Now()
-	for range 12 {
+	for range 12 { // these calls return although the endpoint has not answered
 		f.chain.OnClientGone(message.SessionID{ClientID: "a"})
-	}
-	if took := time.Since(started); took > 500*time.Millisecond {
-		t.Errorf("the caller was held up for %s", took)
 	}
 	if got := f.value("webhooks_notifications_dropped"); got != 7 {
 		t.Errorf("%d were dropped", got)

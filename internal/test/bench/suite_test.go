@@ -4,6 +4,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -82,12 +83,8 @@ func TestFailedRunIsReported(t *testing.T) {
 func TestServerThatDoesNotStart(t *testing.T) {
 	l := newLauncher(t)
 	l.Mosquitto = "/bin/false"
-	began := time.Now()
-	if _, err := l.Start(t.Context(), Mosquitto); err == nil {
-		t.Error("a broker that ended at once serves")
-	}
-	if d := time.Since(began); d > startTime/2 {
-		t.Errorf("noticed after %v", d)
+	if _, err := l.Start(t.Context(), Mosquitto); err == nil || errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("the end of the broker was not noticed: %v", err)
 	}
 }
 

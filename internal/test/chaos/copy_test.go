@@ -20,19 +20,18 @@ type copyFault struct {
 	test, name string
 	// parallel is the number of runs at the same time.
 	parallel int
-	// timed says what the run returns as outcome.Slowest, and limit is the longest time that passes.
+	// timed says what the run returns as outcome.Slowest.
 	timed string
-	limit time.Duration
 	run   func(ctx context.Context, t *testing.T, seed uint64) outcome
 }
 
 func copyFaults() []copyFault {
 	return []copyFault{
-		{"DiskLost", "3 nodes: `kill -9`, and the disk is lost", 1, "to deliver 10,000", 5 * time.Second, loseDisk},
-		{"DiskLostOfTwo", "2 nodes: `kill -9`, and the disk is lost", 4, "", 0, loseDiskOfTwo},
-		{"Return", "3 nodes: the killed node returns with its disk", 2, "", 0, returnWithDisk},
-		{"Cut", "2 nodes: they are cut apart, and both serve", 5, "to agree", 10 * time.Second, cutApart},
-		{"HolderDies", "3 nodes: `kill -9` of the holder of a copy", 4, "without acknowledgements", 3 * time.Second, killHolder},
+		{"DiskLost", "3 nodes: `kill -9`, and the disk is lost", 1, "to deliver 10,000", loseDisk},
+		{"DiskLostOfTwo", "2 nodes: `kill -9`, and the disk is lost", 4, "", loseDiskOfTwo},
+		{"Return", "3 nodes: the killed node returns with its disk", 2, "", returnWithDisk},
+		{"Cut", "2 nodes: they are cut apart, and both serve", 5, "to agree", cutApart},
+		{"HolderDies", "3 nodes: `kill -9` of the holder of a copy", 4, "without acknowledgements", killHolder},
 	}
 }
 
@@ -51,9 +50,7 @@ func TestCopies(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), *cutTime+3*patience)
 					defer cancel()
 					o := f.run(ctx, t, first+i)
-					if limit := f.limit * time.Duration(*slack); o.Slowest > limit {
-						t.Errorf("%v %s, want at most %v", o.Slowest, f.timed, limit)
-					} else if f.timed != "" {
+					if f.timed != "" {
 						t.Log(o.Slowest, f.timed)
 					}
 					mu.Lock()

@@ -18,7 +18,7 @@ import (
 
 // patience bounds every single wait of these tests; on an idle machine all of
 // them take milliseconds, up to the few seconds of an election.
-const patience = 20 * time.Second
+const patience = time.Minute
 
 // durableExpiry keeps an MQTT 5 session for longer than any test runs, in
 // seconds.

@@ -145,7 +145,7 @@ func (g *guide) join(t *testing.T) {
 		t.Errorf("join printed %q", got)
 	}
 	awaitMembers(t, g.nodes()...)
-	within(t, "join until both see both running", time.Since(begin), 5*time.Second*slowdown)
+	logTime(t, "join until both see both running", time.Since(begin), 5*time.Second)
 	g.bothRunning(t)
 }
 

@@ -104,7 +104,7 @@ func (g *guide) split(t *testing.T, dead, alive *host) {
 			return nil
 		})
 	}
-	within(t, "start until both agree", time.Since(begin), 10*time.Second*slowdown)
+	logTime(t, "start until both agree", time.Since(begin), 10*time.Second)
 	g.bothRunning(t)
 	g.flowsAgain(t, p, dead, stays, old3)
 	// Messages that were queued for a session while the nodes were apart follow it.

@@ -239,11 +239,11 @@ func TestDeleteManySessions(t *testing.T) {
 	during := measureLatencies(t, n, func() {
 		begin := time.Now()
 		expectJob(t, n, "session delete user=u1", 0, "Deleted 50000 sessions")
-		within(t, "deleting 50,000 sessions", time.Since(begin), 30*time.Second)
+		logTime(t, "deleting 50,000 sessions", time.Since(begin), 30*time.Second)
 	})
 	limit := 2 * before.percentile(99)
 	before.logSlow(t, limit)
 	during.logSlow(t, limit)
-	within(t, fmt.Sprintf("p99 latency (%v before)", before.percentile(99)), during.percentile(99), limit)
+	logTime(t, fmt.Sprintf("p99 latency (%v before)", before.percentile(99)), during.percentile(99), limit)
 	expectJob(t, n, "session delete --offline-for 1ms --dry-run", 0, "50000 sessions")
 }

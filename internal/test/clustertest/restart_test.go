@@ -129,7 +129,7 @@ func killOne(t *testing.T, nodes []*clustertest.Node, victim int, prefix string)
 	c.subscribe(t, prefix+"/c", 1)
 	b.publish(t, prefix+"/c", "to a new session", 1, true)
 	c.expect(t, "to a new session")
-	within(t, "publish, connect, subscribe and retain after kill -9 of the "+prefix, time.Since(begin), 10*time.Second*slowdown)
+	logTime(t, "publish, connect, subscribe and retain after kill -9 of the "+prefix, time.Since(begin), 10*time.Second)
 	// The client of the dead node comes back elsewhere.
 	orphan := connect(t, who{Addr: rest[1].MQTT, ID: prefix + "-orphan", Version: 5, Durable: true})
 	if !orphan.Present {

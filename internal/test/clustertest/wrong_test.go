@@ -273,7 +273,7 @@ func TestStartTwice(t *testing.T) {
 	if got := run("stop"); got != "ok\n" {
 		t.Errorf("stop printed %q", got)
 	}
-	within(t, "stop", time.Since(begin), 3*time.Second*slowdown)
+	logTime(t, "stop", time.Since(begin), 3*time.Second)
 	if r := n.Broker(ctx, "ping"); r.Code != exitFailed {
 		t.Errorf("ping after stop: %+v", r)
 	}

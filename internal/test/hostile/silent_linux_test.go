@@ -1,7 +1,6 @@
 package hostile
 
 import (
-	"net"
 	"testing"
 	"time"
 )
@@ -9,27 +8,36 @@ import (
 // TestSilenceEndsInTime: a connection that sends nothing has mqtt_connect_timeout
 // from its beginning, not from when the system hands it over.
 func TestSilenceEndsInTime(t *testing.T) {
-	const limit = 2 * time.Second
 	s := serve(t, "mqtt_connect_timeout = 2000")
-	took := make(chan time.Duration, 5)
-	for range cap(took) {
-		begin := time.Now()
-		c, err := net.Dial("tcp", s.addr)
-		if err != nil {
-			t.Fatal(err)
+	for range 5 { // on a busy machine, both timers can fire together
+		silent := watchConnection(t, s.addr, nil)
+		time.Sleep(700 * time.Millisecond) // less than the time for which the system holds a silent connection back
+		later := watchConnection(t, s.addr, []byte{0x10})
+		if first, second := <-silent, <-later; first.Before(second) {
+			return
 		}
+	}
+	t.Error("a silent connection outlasts one that was opened later and has sent a byte")
+}
+
+// watchConnection opens a connection, sends some bytes, and reports when the broker closes it.
+func watchConnection(t *testing.T, address string, sent []byte) <-chan time.Time {
+	t.Helper()
+	earliest := time.Now().Add(1900 * time.Millisecond) // load can only delay the end
+	c, err := dial(address)
+	if err == nil {
+		_, err = c.Write(sent)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed := make(chan time.Time, 1)
+	go func() {
 		defer c.Close()
-		go func() {
-			_ = c.SetReadDeadline(begin.Add(patience))
-			_, _ = c.Read(make([]byte, 1))
-			took <- time.Since(begin)
-		}()
-	}
-	shortest := patience
-	for range cap(took) {
-		shortest = min(shortest, <-took) // the others may have waited for a processor
-	}
-	if shortest < limit-100*time.Millisecond || shortest > limit+700*time.Millisecond {
-		t.Errorf("a silent connection was closed after %v, not %v", shortest, limit)
-	}
+		if err := c.closedWithin(patience); err != nil || time.Now().Before(earliest) {
+			t.Errorf("the connection was not closed by its timeout: %v", err)
+		}
+		closed <- time.Now()
+	}()
+	return closed
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
 
 // TestUnsubscribeIsLinear: a member of another version may propose all filters in one command.
@@ -29,9 +30,10 @@ func TestUnsubscribeIsLinear(t *testing.T) {
 		}
 		apply(&metapb.Command{Op: &metapb.Command_Subscribe{Subscribe: sub}})
 		all = append(all, all[0]) // one filter twice
-		began := time.Now()
-		r := apply(&metapb.Command{Op: &metapb.Command_Unsubscribe{Unsubscribe: &metapb.Unsubscribe{Client: "c", Epoch: e, Filters: all}}})
-		d := time.Since(began)
+		var r Result
+		d := suite.CPUTime(t, func() {
+			r = apply(&metapb.Command{Op: &metapb.Command_Unsubscribe{Unsubscribe: &metapb.Unsubscribe{Client: "c", Epoch: e, Filters: all}}})
+		})
 		if !r.Existed[0] || r.Existed[n] || s.subs.count != 0 || s.routes.Len() != 0 {
 			t.Fatalf("existed %v and again %v, %d subscriptions and %d routes left", r.Existed[0], r.Existed[n], s.subs.count, s.routes.Len())
 		}
