@@ -21,25 +21,58 @@ import (
 
 // TestReleasedData starts today's broker on the data directories of every released data format.
 // Each archive comes from a cluster of three nodes, of which n1 and n2 were stopped and n3 was
-// killed. The checks below describe what the cluster contained.
+// killed. From format 3 on, an archive also has a backup and an export.
+// The checks below describe what the cluster contained.
 func TestReleasedData(t *testing.T) {
 	skipShort(t)
-	for format := 1; format <= 2; format++ {
-		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
-			nodes := startArchivedCluster(t, fmt.Sprintf("testdata/released/format-%d.tar.gz", format))
-			checkReleasedQueues(t, nodes)
-			checkReleasedRetained(t, nodes[2])
-			expectOutput(t, nodes[1], `"max_inflight_messages":"33"`, "show", "max_inflight_messages")
-			expectOutput(t, nodes[2], `"mgmt"`, "api-key", "show")
-			if format >= 2 {
-				expectOutput(t, nodes[1], `"banned-one"`, "ban", "show")
-			}
+	for format := 1; format <= 3; format++ {
+		dir := t.TempDir()
+		if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
+			t.Fatal(err)
+		}
+		t.Run(fmt.Sprint("format ", format), func(t *testing.T) { // not parallel, because all archives have the same ports
+			checkReleased(t, startArchivedCluster(t, dir), format, dir, true)
 		})
+		if format >= 3 {
+			t.Run(fmt.Sprint("backup ", format), func(t *testing.T) {
+				nodes := startCluster(t, 3)
+				mustAdmin(t, nodes[0], "restore", filepath.Join(dir, "backup"), "--yes")
+				checkReleased(t, nodes, format, dir, false)
+			})
+		}
+	}
+}
+
+// checkReleased checks all contents of the archive in dir. A restored session need not report session present.
+func checkReleased(t *testing.T, nodes []*clustertest.Node, format int, dir string, wantPresent bool) {
+	checkReleasedQueues(t, nodes, wantPresent)
+	checkReleasedRetained(t, nodes[2])
+	expectOutput(t, nodes[1], `"max_inflight_messages":"33"`, "show", "max_inflight_messages")
+	expectOutput(t, nodes[2], `"mgmt"`, "api-key", "show")
+	if format >= 2 {
+		expectOutput(t, nodes[1], `"banned-one"`, "ban", "show")
+	}
+	if format >= 3 {
+		expectOutput(t, nodes[1], `"ann"`, "user", "show")
+		expectOutput(t, nodes[1], `"plant/#"`, "acl", "show")
+		mustAdmin(t, nodes[1], "diff", "-f", filepath.Join(dir, "export.yaml"))
+		c := connect(t, who{Addr: nodes[2].MQTT, ID: "large-reader", Version: 4})
+		c.subscribe(t, "large", 0)
+		if got := c.take(t, 1)[0].Payload; got != strings.Repeat("0123456789", 20_000) {
+			t.Errorf("the large retained message has changed; it has %d bytes", len(got))
+		}
+	}
+}
+
+func mustAdmin(t *testing.T, n *clustertest.Node, args ...string) {
+	t.Helper()
+	if r := n.Admin(t.Context(), args...); r.Code != 0 {
+		t.Fatalf("%s: %+v", strings.Join(args, " "), r)
 	}
 }
 
 // checkReleasedQueues resumes each session on a node other than the one that has its queue.
-func checkReleasedQueues(t *testing.T, nodes []*clustertest.Node) {
+func checkReleasedQueues(t *testing.T, nodes []*clustertest.Node, wantPresent bool) {
 	var all, second, jobs, inFlight []string
 	for i := range 20 {
 		all = append(all, fmt.Sprintf("a/%d %d", i%3, i))
@@ -65,7 +98,7 @@ func checkReleasedQueues(t *testing.T, nodes []*clustertest.Node) {
 		{"in-flight", nodes[1], inFlight}, // sent before the stop, but not acknowledged
 	} {
 		c := connect(t, who{Addr: s.node.MQTT, ID: s.id, Version: 4, Durable: true})
-		if !c.Present {
+		if wantPresent && !c.Present {
 			t.Errorf("the session of %s is missing", s.id)
 		}
 		messages := c.take(t, len(s.want))
@@ -104,13 +137,9 @@ func expectOutput(t *testing.T, n *clustertest.Node, want string, args ...string
 	}
 }
 
-// startArchivedCluster unpacks three data directories and starts their nodes together.
-func startArchivedCluster(t *testing.T, archive string) []*clustertest.Node {
+// startArchivedCluster starts the nodes of the three data directories in dir together.
+func startArchivedCluster(t *testing.T, dir string) []*clustertest.Node {
 	t.Helper()
-	dir := t.TempDir()
-	if err := unpack(archive, dir); err != nil {
-		t.Fatal(err)
-	}
 	var nodes []*clustertest.Node
 	for i, name := range []string{"n1", "n2", "n3"} {
 		address := fmt.Sprint("127.0.0.1:", clustertest.ReleasedPort+i)
