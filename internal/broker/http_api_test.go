@@ -49,9 +49,9 @@ func compareFile(t *testing.T, name, got string) {
 	}
 }
 
-// TestVerneMQRequests sends typical requests of scripts for VerneMQ. The golden file has the
+// TestSystemVerneMQRequests sends typical requests of scripts for VerneMQ. The golden file has the
 // answers that they parse.
-func TestVerneMQRequests(t *testing.T) {
+func TestSystemVerneMQRequests(t *testing.T) {
 	b := serveBroker(t, append(openACL(t), allModules, "plugins.vmq_webhooks = on", "plugins.vmq_bridge = on", "allow_multiple_sessions = off")...)
 	url := "http://" + addressOf(t, b, "listener.http.default")
 	mgmt, api2 := key(t, b, apikey.Management, ""), key(t, b, apikey.API2, "")
@@ -116,9 +116,9 @@ func TestVerneMQRequests(t *testing.T) {
 	}
 }
 
-// TestRolesOverHTTP: the API keys of HTTP have the same rights, errors and audit lines as over
+// TestSystemRolesOverHTTP: the API keys of HTTP have the same rights, errors and audit lines as over
 // gRPC, and pages of other sites cannot use the credentials in a browser.
-func TestRolesOverHTTP(t *testing.T) {
+func TestSystemRolesOverHTTP(t *testing.T) {
 	b := serveBroker(t, allModules, "log.audit = on")
 	url := "http://" + addressOf(t, b, "listener.http.default")
 	viewer, operator, api2 := key(t, b, apikey.Management, "viewer"), key(t, b, apikey.Management, "operator"), key(t, b, apikey.API2, "")
@@ -183,8 +183,8 @@ func TestAPIsWantKeysOffLoopback(t *testing.T) {
 	}
 }
 
-// TestPublishOverHTTP publishes in all three forms, and sends invalid requests.
-func TestPublishOverHTTP(t *testing.T) {
+// TestSystemPublishOverHTTP publishes in all three forms, and sends invalid requests.
+func TestSystemPublishOverHTTP(t *testing.T) {
 	dir := t.TempDir()
 	users := authfile.NewPasswordFile(filepath.Join(dir, "passwd"))
 	for name, password := range map[string]string{"u": "p", "fixed": "secret"} {
@@ -266,7 +266,7 @@ type zeros struct{}
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
 // A body of 100 MB is refused by each module before it is read, while others are served.
-func TestLargeBodies(t *testing.T) {
+func TestSystemLargeBodies(t *testing.T) {
 	b := serveBroker(t, allModules, "plugins.vmq_http_pub = on")
 	url := "http://" + addressOf(t, b, "listener.http.default")
 	for path, secret := range map[string]string{
@@ -375,9 +375,9 @@ func TestREST(t *testing.T) {
 	}
 }
 
-// TestGeneratedClient lists sessions with a client in JavaScript that a generator has made of
+// TestSystemGeneratedClient lists sessions with a client in JavaScript that a generator has made of
 // the OpenAPI document.
-func TestGeneratedClient(t *testing.T) {
+func TestSystemGeneratedClient(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}

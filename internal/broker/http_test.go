@@ -31,7 +31,7 @@ func curl(t *testing.T, args ...string) (status, body string) {
 }
 
 // Every page of an HTTP listener, requested with curl, and invalid requests.
-func TestHTTPPages(t *testing.T) {
+func TestSystemHTTPPages(t *testing.T) {
 	b := serveBroker(t, "listener.http.default.max_header_value_length = 100", "listener.http.default.max_request_line_length = 200")
 	url := "http://" + addressOf(t, b, "listener.http.default")
 	const ok = `{"status":"OK"}`
@@ -89,7 +89,7 @@ func TestHTTPPages(t *testing.T) {
 
 // Keys are valid for their scopes, on listeners whose settings require them; a listener's own
 // settings precede those of all listeners. After too many wrong keys only valid ones are accepted.
-func TestHTTPKeys(t *testing.T) {
+func TestSystemHTTPKeys(t *testing.T) {
 	b := serveBroker(t, "http_module.vmq_metrics_http.auth.mode = apikey", "http_module.vmq_health_http.auth.mode = apikey",
 		"listener.http.default.http_module.vmq_health_http.auth.mode = noauth", "listener.http.default.http_module.vmq_status_http.auth.mode = apikey",
 		"listener.http.all = 127.0.0.1:0", "admin.max_failed_logins = 3")
@@ -139,7 +139,7 @@ var opinions = []string{
 }
 
 // The checks of promtool check metrics, which is not installed everywhere.
-func TestMetricsPassPromlint(t *testing.T) {
+func TestSystemMetricsPassPromlint(t *testing.T) {
 	b := metricsBroker(t)
 	_, text := curl(t, "http://"+addressOf(t, b, "listener.http.default")+"/metrics")
 	problems, err := promlint.New(strings.NewReader(text)).Lint()
@@ -154,7 +154,7 @@ func TestMetricsPassPromlint(t *testing.T) {
 }
 
 // Prometheus' own checker reads the page.
-func TestPromtool(t *testing.T) {
+func TestSystemPromtool(t *testing.T) {
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Skip("needs promtool, of Debian's package prometheus")

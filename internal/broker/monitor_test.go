@@ -38,7 +38,7 @@ func known(t *testing.T) map[string]bool {
 }
 
 // The examples of docs/guides/monitor work: alerts and dashboard are valid PromQL about existing metrics.
-func TestMonitoring(t *testing.T) {
+func TestSystemMonitoring(t *testing.T) {
 	expressions := append(alerts(t), panels(t)...)
 	names := known(t)
 	for _, e := range expressions {

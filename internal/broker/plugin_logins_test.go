@@ -72,9 +72,9 @@ func loginProbes(dir string) map[string]probe {
 	return out
 }
 
-// TestLoginsThroughARestart kills PostgreSQL under clients that publish: they go on, new ones
+// TestSystemLoginsThroughARestart kills PostgreSQL under clients that publish: they go on, new ones
 // are refused with the reason in the log, and come in again when it is back.
-func TestLoginsThroughARestart(t *testing.T) {
+func TestSystemLoginsThroughARestart(t *testing.T) {
 	server := databasetest.Postgres(t)
 	db, err := dbpool.OpenPostgres(server.Settings)
 	if err != nil {

@@ -128,8 +128,8 @@ func TestWebhookRestarts(t *testing.T) {
 	}
 }
 
-// TestWebhookOfTheManual runs the endpoint of docs/guides/access.
-func TestWebhookOfTheManual(t *testing.T) {
+// TestSystemWebhookOfTheManual runs the endpoint of docs/guides/access.
+func TestSystemWebhookOfTheManual(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}

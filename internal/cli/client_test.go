@@ -69,6 +69,7 @@ func TestClientFailsOver(t *testing.T) {
 
 // TestClientExample runs the example program of package client against a broker with one client.
 func TestClientExample(t *testing.T) {
+	t.Parallel()
 	mqtt := freeAddress(t)
 	n := newRealNode(t, 1, "listener.tcp.example = "+mqtt)
 	n.start(t)

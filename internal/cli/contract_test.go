@@ -117,6 +117,7 @@ func TestEveryChangingCallHasADryRun(t *testing.T) {
 }
 
 func TestContract(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}

@@ -18,6 +18,7 @@ import (
 
 // TestMigrationWithinLimits: migrate copies everything in spite of VerneMQ's limits, or says what is missing.
 func TestMigrationWithinLimits(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
@@ -73,6 +74,7 @@ func TestMigrationWithinLimits(t *testing.T) {
 
 // TestMigrationSkipsOwnBridges: for VerneMQ, a bridge of this cluster is an ordinary durable client.
 func TestMigrationSkipsOwnBridges(t *testing.T) {
+	t.Parallel()
 	old := (&vernemqtest.VerneMQ{}).Start(t)
 	n := newRealNode(t, 1, "plugins.vmq_bridge = on",
 		"vmq_bridge.tcp.old = "+old.Address, "vmq_bridge.tcp.old.topic.1 = a/+ both 1",

@@ -47,6 +47,7 @@ func runMigrateFor(t *testing.T, want int, n *realNode, old *vernemqtest.VerneMQ
 // a client that has not connected yet, and a second run does not change sessions that clients have
 // changed since.
 func TestMigration(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
@@ -144,6 +145,7 @@ func TestMigration(t *testing.T) {
 // Without the HTTP API, and from an old version, the messages that VerneMQ sends at a subscription
 // are imported. The command cannot know that these are all.
 func TestMigrationWithoutAPI(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}

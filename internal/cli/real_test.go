@@ -115,6 +115,7 @@ func newRealNode(t *testing.T, i int, settings ...string) *realNode {
 // make the cluster; those with stop_ come later, because they end brokers, and
 // those with alone_ last, when one is left of two.
 func TestRealScript(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}

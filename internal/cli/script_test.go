@@ -46,6 +46,7 @@ const quickEnd = "atexit_sleep_ms=0"
 // TestScript runs the whole program against the real admin service on a unix
 // socket, with a made-up broker behind it.
 func TestScript(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		UpdateScripts:       os.Getenv("UPDATE_GOLDEN") != "",

@@ -40,9 +40,9 @@ type member struct {
 	input            io.WriteCloser // a line when the network is there; its end starts the broker
 }
 
-// TestClusterOfContainers: three containers with empty volumes that start at the same moment are one
+// TestSystemClusterOfContainers: three containers with empty volumes that start at the same moment are one
 // cluster each time.
-func TestClusterOfContainers(t *testing.T) {
+func TestSystemClusterOfContainers(t *testing.T) {
 	image := install(t)
 	for i := range *starts {
 		for name, test := range map[string]func(*network){"seeds": testSeeds, "compose": testCompose, "names": testNames, "helm": testHelm} {

@@ -250,7 +250,7 @@ func (i installed) command(ctx context.Context, volumes string, env ...string) *
 
 // The image serves as its user with a read-only root, takes VerneMQ's variables, and SIGTERM stops
 // it without taking it out of its cluster.
-func TestServes(t *testing.T) {
+func TestSystemServes(t *testing.T) {
 	image, volumes := install(t), t.TempDir()
 	for range 2 { // the second time with what the first has left
 		serve(t, image, volumes)

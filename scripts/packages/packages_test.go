@@ -37,7 +37,7 @@ var life = flag.Bool("life", false, "install, upgrade, remove and purge the pack
 
 // Packages serve after their installation, and keep edited files and queued messages when they are
 // upgraded or removed. Debian's leave nothing when they are purged.
-func TestLife(t *testing.T) {
+func TestSystemLife(t *testing.T) {
 	if !*life {
 		t.Skip("it builds and installs packages for minutes: make soak runs it, with -life")
 	}
@@ -85,7 +85,7 @@ func TestLife(t *testing.T) {
 }
 
 // systemd knows every line of the unit, and finds little that the service could do beyond its work.
-func TestUnit(t *testing.T) {
+func TestSystemUnit(t *testing.T) {
 	need(t, "systemd-analyze")
 	unit, err := os.ReadFile("files/mqadmin.service")
 	if err != nil {

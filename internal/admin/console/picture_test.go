@@ -17,8 +17,8 @@ import (
 // update makes the tests write the pictures of docs/guides/operate.md.
 var update = os.Getenv("UPDATE_GOLDEN") != ""
 
-// TestPicturesOfDocs takes the pictures of docs/guides/operate.md, of a cluster with names as on that page.
-func TestPicturesOfDocs(t *testing.T) {
+// TestSystemPicturesOfDocs takes the pictures of docs/guides/operate.md, of a cluster with names as on that page.
+func TestSystemPicturesOfDocs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a browser")
 	}

@@ -72,8 +72,8 @@ func TestEveryCallHasARoute(t *testing.T) {
 	}
 }
 
-// TestOpenAPIIsValid asks a validator that others wrote.
-func TestOpenAPIIsValid(t *testing.T) {
+// TestSystemOpenAPIIsValid asks a validator that others wrote.
+func TestSystemOpenAPIIsValid(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}

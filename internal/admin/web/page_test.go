@@ -33,7 +33,7 @@ func TestStatusPage(t *testing.T) {
 }
 
 // What the page computes, run by node where there is one.
-func TestStatusPageFigures(t *testing.T) {
+func TestSystemStatusPageFigures(t *testing.T) {
 	node, err := exec.LookPath("node")
 	if err != nil {
 		t.Skip("needs node, to run the page's script")

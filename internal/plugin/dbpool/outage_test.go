@@ -11,9 +11,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-// TestMemcachedOutage: scripts learn at once that Memcached is away, and use it again when it is back.
+// TestSystemMemcachedOutage: scripts learn at once that Memcached is away, and use it again when it is back.
 // The outages of the other databases are tested in package logins.
-func TestMemcachedOutage(t *testing.T) {
+func TestSystemMemcachedOutage(t *testing.T) {
 	server := databasetest.Memcached(t)
 	m := dbpool.OpenMemcached(server.Settings)
 	defer m.Close()

@@ -12,8 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-// TestStatement: callers that come together get each their own answer, and errors only of their own.
-func TestStatement(t *testing.T) {
+// TestSystemStatement: callers that come together get each their own answer, and errors only of their own.
+func TestSystemStatement(t *testing.T) {
 	db, err := dbpool.OpenPostgres(databasetest.Postgres(t).Settings)
 	if err != nil {
 		t.Fatal(err)
@@ -45,8 +45,8 @@ func TestStatement(t *testing.T) {
 	}
 }
 
-// TestStatementIsLost: a statement that a connection has prepared may become invalid.
-func TestStatementIsLost(t *testing.T) {
+// TestSystemStatementIsLost: a statement that a connection has prepared may become invalid.
+func TestSystemStatementIsLost(t *testing.T) {
 	for name, change := range map[string]string{
 		"a pooler gives another connection": "DEALLOCATE ALL",
 		"a column has another type":         "ALTER TABLE lost ALTER COLUMN n TYPE text",

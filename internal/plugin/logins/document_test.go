@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-func TestRedis(t *testing.T) {
+func TestSystemRedis(t *testing.T) {
 	s := databasetest.Redis(t).Settings
 	s.Database = "1"
 	db, err := dbpool.OpenRedis(s)
@@ -47,7 +47,7 @@ func TestRedis(t *testing.T) {
 	}
 }
 
-func TestMongo(t *testing.T) {
+func TestSystemMongo(t *testing.T) {
 	s := databasetest.Mongo(t).Settings
 	s.Database = "logins"
 	db, err := dbpool.OpenMongo(s)
@@ -71,8 +71,8 @@ func TestMongo(t *testing.T) {
 	ownDecides(t, l)
 }
 
-// TestMongoPassword: a wrong password of the broker has one line in the log, which names the remedy.
-func TestMongoPassword(t *testing.T) {
+// TestSystemMongoPassword: a wrong password of the broker has one line in the log, which names the remedy.
+func TestSystemMongoPassword(t *testing.T) {
 	s := databasetest.Mongo(t).Settings
 	s.Password = "wrong-one"
 	l, log := open(t, logins.Settings{Databases: []logins.Database{{Kind: "mongodb", Settings: s, Method: "bcrypt"}}})

@@ -121,7 +121,7 @@ const mysqlTable = `CREATE TABLE vmq_auth_acl (
 	mountpoint VARCHAR(10) NOT NULL, client_id VARCHAR(128) NOT NULL, username VARCHAR(128) NOT NULL,
 	password VARCHAR(128), publish_acl TEXT, subscribe_acl TEXT, PRIMARY KEY (mountpoint, client_id, username))`
 
-func TestTables(t *testing.T) {
+func TestSystemTables(t *testing.T) {
 	bcrypted := "'" + hashed(t, "pw") + "'"
 	for _, x := range []struct{ kind, method, hash, extension string }{
 		{"postgres", "crypt", "crypt('pw', gen_salt('bf', 4))", "CREATE EXTENSION pgcrypto"},

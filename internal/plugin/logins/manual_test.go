@@ -14,8 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-// TestManual logs in as the user of each example in docs/guides/access.
-func TestManual(t *testing.T) {
+// TestSystemManual logs in as the user of each example in docs/guides/access.
+func TestSystemManual(t *testing.T) {
 	for _, x := range []struct{ kind, method, file string }{
 		{"mysql2", "sha256", "mysql.sql"},
 		{"redis", "bcrypt", "redis.txt"},

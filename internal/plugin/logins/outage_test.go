@@ -12,8 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-// TestOutage kills databases while clients log in.
-func TestOutage(t *testing.T) {
+// TestSystemOutage kills databases while clients log in.
+func TestSystemOutage(t *testing.T) {
 	hash := hashed(t, "pw")
 	insert := `INSERT INTO vmq_auth_acl VALUES ('', '*', 'meter', '` + hash + `', '[{"pattern":"a"}]', NULL)`
 	for _, x := range []struct {

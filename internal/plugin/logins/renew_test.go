@@ -11,8 +11,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
 )
 
-// TestRenewGrantsNoOtherRow: reading rights again never gives those of a row whose password the client has not sent.
-func TestRenewGrantsNoOtherRow(t *testing.T) {
+// TestSystemRenewGrantsNoOtherRow: reading rights again never gives those of a row whose password the client has not sent.
+func TestSystemRenewGrantsNoOtherRow(t *testing.T) {
 	s := sqlServer(t, "postgres", postgresTable)
 	db, err := dbpool.OpenPostgres(s)
 	if err != nil {
@@ -72,8 +72,8 @@ func TestRenewGrantsNoOtherRow(t *testing.T) {
 	}
 }
 
-// TestConnectionLimit: logins share the connections if PostgreSQL allows fewer than pool_size.
-func TestConnectionLimit(t *testing.T) {
+// TestSystemConnectionLimit: logins share the connections if PostgreSQL allows fewer than pool_size.
+func TestSystemConnectionLimit(t *testing.T) {
 	s := sqlServer(t, "postgres", postgresTable, "INSERT INTO vmq_auth_acl VALUES ('', '*', 'ann', encode(sha256('pw'), 'hex'), NULL, NULL)",
 		"DROP ROLE IF EXISTS limited", "CREATE ROLE limited LOGIN PASSWORD 'pw' CONNECTION LIMIT 2", "GRANT SELECT ON vmq_auth_acl TO limited")
 	s.User, s.Password = "limited", "pw"
@@ -95,8 +95,8 @@ func TestConnectionLimit(t *testing.T) {
 	}
 }
 
-// TestFirstDatabaseIsDown: the second one may have a password that the first has replaced.
-func TestFirstDatabaseIsDown(t *testing.T) {
+// TestSystemFirstDatabaseIsDown: the second one may have a password that the first has replaced.
+func TestSystemFirstDatabaseIsDown(t *testing.T) {
 	second := sqlServer(t, "postgres", postgresTable, "INSERT INTO vmq_auth_acl VALUES ('', '*', 'ann', '"+hashed(t, "old")+"', NULL, NULL)")
 	first := second
 	first.Database = "none"

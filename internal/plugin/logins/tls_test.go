@@ -11,9 +11,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-// TestTLS: users log in from databases that are reached over TLS. A server with an unknown
+// TestSystemTLS: users log in from databases that are reached over TLS. A server with an unknown
 // authority gets no query, and the log has the reason.
-func TestTLS(t *testing.T) {
+func TestSystemTLS(t *testing.T) {
 	hash := hashed(t, "pw")
 	insert := "INSERT INTO vmq_auth_acl VALUES ('', '*', 'meter', '" + hash + `', '[{"pattern":"a"}]', NULL)`
 	for _, x := range []struct {

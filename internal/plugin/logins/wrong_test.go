@@ -13,9 +13,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-// TestWrongDatabases: each mistake has one line in the log, which names the plugin and the
+// TestSystemWrongDatabases: each mistake has one line in the log, which names the plugin and the
 // remedy.
-func TestWrongDatabases(t *testing.T) {
+func TestSystemWrongDatabases(t *testing.T) {
 	insert := "INSERT INTO vmq_auth_acl VALUES ('', '*', 'meter', '" + hashed(t, "pw") + "', '[]', NULL)"
 	for _, x := range []struct {
 		name, kind string
@@ -57,8 +57,8 @@ func TestWrongDatabases(t *testing.T) {
 	}
 }
 
-// TestWrongRows: a row that cannot be used is its own client's problem only.
-func TestWrongRows(t *testing.T) {
+// TestSystemWrongRows: a row that cannot be used is its own client's problem only.
+func TestSystemWrongRows(t *testing.T) {
 	hash := "'" + hashed(t, "pw") + "'"
 	long := `[{"pattern":"` + strings.Repeat("a", 1<<20) + `"}]`
 	s := sqlServer(t, "mysql2", strings.ReplaceAll(mysqlTable, "TEXT", "LONGTEXT"),
@@ -97,8 +97,8 @@ func TestWrongRows(t *testing.T) {
 	}
 }
 
-// TestChangedRows: a row that changes counts for clients that are connected.
-func TestChangedRows(t *testing.T) {
+// TestSystemChangedRows: a row that changes counts for clients that are connected.
+func TestSystemChangedRows(t *testing.T) {
 	s := sqlServer(t, "postgres", postgresTable,
 		"INSERT INTO vmq_auth_acl VALUES ('', '*', 'meter', '"+hashed(t, "pw")+"', '[{\"pattern\":\"old\"}]', NULL)")
 	db, err := dbpool.OpenPostgres(s)

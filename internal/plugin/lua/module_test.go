@@ -124,8 +124,8 @@ func TestWarningsOfUnusedHooks(t *testing.T) {
 	}
 }
 
-// TestPostgresCommons logs clients in with the built-in module for PostgreSQL.
-func TestPostgresCommons(t *testing.T) {
+// TestSystemPostgresCommons logs clients in with the built-in module for PostgreSQL.
+func TestSystemPostgresCommons(t *testing.T) {
 	settings := databasetest.Postgres(t).Settings
 	for _, method := range []string{"crypt", "bcrypt"} {
 		databases := luadb.New(luadb.Options{

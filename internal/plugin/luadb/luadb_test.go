@@ -17,8 +17,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(databasetest.Main(m)) }
 
-// TestModules runs a script with each module; its asserts are VerneMQ's answers.
-func TestModules(t *testing.T) {
+// TestSystemModules runs a script with each module; its asserts are VerneMQ's answers.
+func TestSystemModules(t *testing.T) {
 	for _, x := range []struct {
 		kind   string
 		server func(testing.TB) *databasetest.Server

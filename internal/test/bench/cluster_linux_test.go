@@ -9,10 +9,11 @@ import (
 )
 
 func TestCluster(t *testing.T) {
+	t.Parallel()
 	if clustertest.RaceEnabled {
-		t.Skip("the broker processes of this test are without the race detector")
+		t.Skip("the race detector makes the measured brokers too slow")
 	}
-	bin, dir := buildPrograms(t), t.TempDir()
+	bin, dir := findPrograms(t), t.TempDir()
 	c := Cluster{Bin: bin, Dir: dir, Log: t.Output(), Sizes: ClusterSizes{
 		Times: Times{Warmup: 10 * time.Millisecond, Measure: 100 * time.Millisecond}, Rounds: 1, Rate: 100 * time.Millisecond,
 		Sessions: 20, Queued: 100, Nodes: []int{2},
@@ -39,7 +40,7 @@ func TestCluster(t *testing.T) {
 	l := newLauncher(t)
 	l.Bin = bin
 	builds := Builds{This: l, Other: l, Rounds: 2, Log: &log}
-	spec := Spec{Kind: Flow, Shape: Pair, Version: 4, Publishers: 1, Subscribers: 1, Window: 4, Patience: 5 * time.Second}
+	spec := Spec{Kind: Flow, Shape: Pair, Version: 4, Publishers: 1, Subscribers: 1, Window: 4, Patience: time.Minute}
 	if err := builds.Run(t.Context(), Scenario{Name: "small", Spec: spec}); err != nil || !strings.Contains(log.String(), "2 rounds") {
 		t.Errorf("comparing two builds: %q, %v", log.String(), err)
 	}

@@ -202,8 +202,8 @@ func (f *flow) measure(ctx context.Context) (r Result, err error) {
 	if f.First > 0 {
 		units = 0
 		err = f.awaitDelivered(ctx, f.First)
-	} else {
-		err = f.sleep(ctx, f.Measure)
+	} else if err = f.sleep(ctx, f.Measure); err == nil {
+		err = f.awaitDelivered(ctx, units+1) // a busy machine can miss a short measurement entirely
 	}
 	if err != nil {
 		return r, err
@@ -220,7 +220,7 @@ func (f *flow) measure(ctx context.Context) (r Result, err error) {
 
 // awaitDelivered waits until so many copies have arrived.
 func (f *flow) awaitDelivered(ctx context.Context, want int64) error {
-	for last, progress := int64(0), time.Now(); last < want; {
+	for last, progress := f.delivered.Load(), time.Now(); last < want; {
 		if err := f.sleep(ctx, time.Millisecond); err != nil {
 			return err
 		}

@@ -6,7 +6,8 @@ import (
 )
 
 func TestGrowth(t *testing.T) {
-	bin, dir := buildPrograms(t), t.TempDir()
+	t.Parallel()
+	bin, dir := findPrograms(t), t.TempDir()
 	rows, err := Growth(t.Context(), bin, dir, Sizes{Subscriptions: []int{1000}, Sessions: 50, Queued: 3}, t.Output())
 	if err != nil {
 		t.Fatal(err)
@@ -22,7 +23,8 @@ func TestGrowth(t *testing.T) {
 
 // The ratios of so small sizes say nothing, as each broker does some work anyway.
 func TestRatios(t *testing.T) {
-	bin, dir := buildPrograms(t), t.TempDir()
+	t.Parallel()
+	bin, dir := findPrograms(t), t.TempDir()
 	rows, err := Ratios(t.Context(), bin, dir, 1, 50, t.Output())
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +40,8 @@ func TestRatios(t *testing.T) {
 }
 
 func TestTables(t *testing.T) {
-	rows, err := Tables(t.Context(), buildPrograms(t), t.TempDir(), 1000, t.Output())
+	t.Parallel()
+	rows, err := Tables(t.Context(), findPrograms(t), t.TempDir(), 1000, t.Output())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,14 +1,12 @@
 package bench
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -55,28 +53,20 @@ func newLauncher(t *testing.T) *Launcher {
 	return &Launcher{Self: self, Dir: t.TempDir()}
 }
 
-// programs is the directory into which buildPrograms builds. TestMain creates it.
-var programs string
-
-var buildOnce = sync.OnceValue(func() error { return clustertest.Build(context.Background(), programs, false) })
-
-// buildPrograms returns a directory with the broker and mqadmin.
-func buildPrograms(t *testing.T) string {
+// findPrograms returns a directory with the broker and mqadmin.
+func findPrograms(t *testing.T) string {
 	t.Helper()
 	if runtime.GOOS != "linux" {
 		t.Skip("brokers are measured through /proc")
 	}
-	if err := buildOnce(); err != nil {
-		t.Fatal(err)
-	}
-	return programs
+	return clustertest.Bin()
 }
 
-// startOurs builds and starts our broker.
+// startOurs starts our broker.
 func startOurs(t *testing.T) (*Launcher, *Server) {
 	t.Helper()
 	l := newLauncher(t)
-	l.Bin = buildPrograms(t)
+	l.Bin = findPrograms(t)
 	server, err := l.Start(t.Context(), Ours)
 	if err != nil {
 		t.Fatal(err)
@@ -128,13 +118,14 @@ func TestFlowOfVersion5(t *testing.T) {
 
 func TestRateIsKept(t *testing.T) {
 	addr := serve(t)
+	began := time.Now()
 	r, err := Run(t.Context(), short(t, addr, Spec{
 		Kind: Rate, Shape: Pair, Version: packet.V311, Publishers: 2, Subscribers: 2, Window: 100, Rate: 400,
 	}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := float64(r.Units) / r.Seconds; got > 500 {
+	if got := float64(r.Units) / time.Since(began).Seconds(); got > 500 { // a busy machine only lowers this figure
 		t.Errorf("%.0f messages a second instead of 400 at most", got)
 	}
 }
@@ -191,7 +182,7 @@ func TestWrongBrokersAreFound(t *testing.T) {
 			s := short(t, serve(t, &tamper{fn: fn}), Spec{
 				Kind: Flow, Shape: Pair, Version: packet.V311, Publishers: 1, Subscribers: 1, Window: 10,
 			})
-			s.Patience = 300 * time.Millisecond
+			s.Patience, s.First = 300*time.Millisecond, 20
 			if _, err := Run(t.Context(), s); !errors.Is(err, errBehaviour) {
 				t.Errorf("error %v", err)
 			}

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
 // TestMain lets the test program be the processes that a suite starts.
@@ -27,11 +29,7 @@ func TestMain(m *testing.M) {
 	default:
 		stop()
 		settleSeconds = 1
-		if programs, err = os.MkdirTemp("", "mqadmin-bin-"); err == nil {
-			code := m.Run()
-			_ = os.RemoveAll(programs)
-			os.Exit(code)
-		}
+		os.Exit(clustertest.Main(m))
 	}
 	stop()
 	if err != nil {
@@ -88,7 +86,7 @@ func TestServerThatDoesNotStart(t *testing.T) {
 	}
 }
 
-func TestNATS(t *testing.T) {
+func TestSystemNATS(t *testing.T) {
 	l := newLauncher(t)
 	var err error
 	if l.NATS, err = exec.LookPath("nats-server"); err != nil { // to build it takes longer than all other tests here

@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
 
 // Browser is a Chromium that can reach only 127.0.0.1.
@@ -23,6 +25,7 @@ type Browser struct {
 // A request outside base, a script error or a violation of the page's policy fails the test.
 func Start(t *testing.T, base string) *Browser {
 	t.Helper()
+	suite.RequireSystemName(t)
 	chromium, program := findChromium(t), filepath.Join(t.TempDir(), "browser")
 	source := filepath.Join(repositoryRoot(), "scripts", "browser")
 	if out, err := exec.CommandContext(t.Context(), "go", "-C", source, "build", "-o", program, ".").CombinedOutput(); err != nil {

@@ -24,6 +24,7 @@ func mustRun(ctx context.Context, t *testing.T, n *clustertest.Node, args ...str
 
 // TestBackupUnderLoad saves three nodes while clients publish and sessions move, and restores each file into one node and into five.
 func TestBackupUnderLoad(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
@@ -79,7 +80,7 @@ func (r *ring) saveUnderLoad(ctx context.Context, file string) (f *traffic, befo
 	}
 	waiting, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err := clustertest.Await(waiting, func() error { // an overloaded machine may make the backup give up
+	if err := clustertest.AwaitCommand(waiting, func() error { // an overloaded machine may make the backup give up
 		if result := r.anyNode().Admin(ctx, "backup", file); result.Code != 0 {
 			r.t.Logf("backup: %+v", result)
 			return errors.New(result.Stderr)
@@ -112,7 +113,7 @@ func (r *ring) restoreAndReceive(ctx context.Context, file string, saved *traffi
 	f.begin(ctx)
 	waiting, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	err := clustertest.Await(waiting, func() error {
+	err := clustertest.AwaitCommand(waiting, func() error {
 		for _, p := range publishers {
 			for _, group := range [][]*subscriber{f.subs[:1], f.subs[1:singleSubscribers], f.subs[singleSubscribers:]} {
 				if v := judge(p, group...); v.lost > 0 || v.twice > 0 && len(group) == 1 { // a backup may repeat a message for a group

@@ -36,6 +36,7 @@ func copyFaults() []copyFault {
 }
 
 // TestCopies injects faults into clusters that keep two copies of each message. The runs of a fault have consecutive seeds.
+// The test is not parallel, because the floods of other tests would make the copies fall behind.
 func TestCopies(t *testing.T) {
 	skipRace(t)
 	first := chooseSeed(t)

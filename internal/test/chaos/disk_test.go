@@ -13,6 +13,7 @@ import (
 // be stored are refused with a reason, and a gauge is set. Messages for clean sessions are
 // delivered.
 func TestNearlyFullDisk(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w := newWorld(t, "message_store.min_free_space = 1000000GB")
@@ -21,7 +22,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	if err := durable.subscribe(ctx); err != nil {
 		t.Fatal(err)
 	}
-	err := clustertest.Await(ctx, func() error {
+	err := clustertest.AwaitCommand(ctx, func() error {
 		m, err := w.node.Counters(ctx)
 		if err == nil && m["message_store_unavailable"] != 1 {
 			err = fmt.Errorf("message_store_unavailable is %d", m["message_store_unavailable"])

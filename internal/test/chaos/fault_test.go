@@ -61,6 +61,7 @@ func faults() []fault {
 // TestFaults injects each fault into one living cluster, so many times, and
 // expects that nothing acknowledged is lost.
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	skipRace(t)
 	s := chooseSeed(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(*runs*len(faults()))*patience)

@@ -99,6 +99,7 @@ func (w *world) start(ctx context.Context) {
 // the end every acknowledged message has arrived, of QoS 2 once, each
 // publisher's in its order.
 func TestKillLoop(t *testing.T) {
+	t.Parallel()
 	s := *seed
 	if s == 0 {
 		s = rand.Uint64()
@@ -160,7 +161,7 @@ func (w *world) complete(ctx context.Context) {
 	w.t.Helper()
 	wait, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	err := clustertest.Await(wait, func() error {
+	err := clustertest.AwaitCommand(wait, func() error {
 		for _, s := range w.subs {
 			for _, p := range w.pubs {
 				if v := judge(p, s); v.lost > 0 && !w.t.Failed() {

@@ -43,6 +43,7 @@ func reachTable(results map[string]reached) table {
 // TestSubscribedMeansReached subscribes on one node and, once SUBACK is there,
 // publishes on another at once.
 func TestSubscribedMeansReached(t *testing.T) {
+	t.Parallel()
 	skipRace(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*patience+time.Duration(*subscribes)*60*time.Millisecond)
 	defer cancel()

@@ -103,17 +103,8 @@ func (r *ring) await(ctx context.Context, check func(context.Context) error) {
 	r.t.Helper()
 	wait, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	for {
-		began := time.Now()
-		err := check(wait)
-		if err == nil {
-			return
-		}
-		select {
-		case <-time.After(20*time.Millisecond + 2*time.Since(began)): // a check that runs mqadmin must leave the CPU to the brokers
-		case <-wait.Done():
-			r.t.Fatal(err)
-		}
+	if err := clustertest.AwaitCommand(wait, func() error { return check(wait) }); err != nil {
+		r.t.Fatal(err)
 	}
 }
 
@@ -241,7 +232,7 @@ func (f *traffic) finish(ctx context.Context) (o outcome) {
 	f.stopSending()
 	for before := math.MaxInt; ; before = o.Lost { // a long run may leave long queues
 		wait, cancel := context.WithTimeout(ctx, patience)
-		err := clustertest.Await(wait, func() error {
+		err := clustertest.AwaitCommand(wait, func() error {
 			if o = f.count(); o.Lost > 0 && !f.t.Failed() {
 				return errors.New("not everything has arrived")
 			}

@@ -34,6 +34,7 @@ type pair struct {
 // TestLostMajority gives up one of two nodes under load, in each way so many times: nothing
 // that the other one has acknowledged is lost, and its clients stay connected.
 func TestLostMajority(t *testing.T) {
+	t.Parallel()
 	skipRace(t)
 	s := chooseSeed(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(*runs*len(losses())+1)*patience)
@@ -202,7 +203,7 @@ func (p *pair) warns(ctx context.Context, n *clustertest.Node, text string) {
 	p.t.Helper()
 	wait, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	err := clustertest.Await(wait, func() error {
+	err := clustertest.AwaitCommand(wait, func() error {
 		if r := n.Admin(wait, "cluster", "show"); !strings.Contains(r.Stderr, text) || !strings.Contains(r.Stderr, "cluster join discovery-node=") {
 			return fmt.Errorf("%s does not say %q and what to do: %s", n.Name, text, r.Stderr)
 		}

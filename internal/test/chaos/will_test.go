@@ -12,6 +12,7 @@ import (
 // after kill -9, for a clean session and for a durable one, once its delay is
 // over.
 func TestWillAfterKill(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w := newWorld(t)

@@ -21,6 +21,7 @@ import (
 // TestAdminScripts runs mqadmin's lines about sessions, subscriptions and retained messages against
 // a cluster of three, which all scripts share, and then against the rest of it without a majority.
 func TestAdminScripts(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 3, "max_client_id_size = 65535", "netsplit_grace = 500ms", "allow_register_during_netsplit = on", "allow_subscribe_during_netsplit = on")
 	s := &adminScripts{nodes: nodes, clients: map[string]*client{}}

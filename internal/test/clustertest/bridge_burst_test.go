@@ -19,9 +19,10 @@ import (
 // ones before the bridge can see them.
 const mosquittoBacklog = 900
 
-// TestBridgeBursts sends bursts at QoS 1 and 2 in both directions between mosquitto with its default settings and a broker
+// TestSystemBridgeBursts sends bursts at QoS 1 and 2 in both directions between mosquitto with its default settings and a broker
 // with the packaged broker.conf. Each message must arrive exactly once.
-func TestBridgeBursts(t *testing.T) {
+func TestSystemBridgeBursts(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	remote, _ := startMosquittoWith(t, "")
 	n := newPackagedNode(t, "plugins.vmq_bridge = on", "vmq_bridge.tcp.b = "+remote,

@@ -19,7 +19,7 @@ import (
 )
 
 // bridged is the number of messages that cross a bridge in each direction; `make soak` sends 20000.
-var bridged = flag.Int("bridged", 400, "messages of TestBridge and TestBridgeBursts in each direction")
+var bridged = flag.Int("bridged", 400, "messages of TestBridge and TestSystemBridgeBursts in each direction")
 
 // gathering is a durable subscriber that connects again and again.
 type gathering struct {
@@ -152,6 +152,7 @@ func awaitBridge(t *testing.T, nodes []*clustertest.Node) (runs *clustertest.Nod
 // message crosses once; while the member that runs the bridge is killed and then the remote broker is
 // restarted, none is lost.
 func TestBridge(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	t.Run("broker", func(t *testing.T) {
 		remote := newNode(t, "remote")
@@ -216,6 +217,7 @@ func bridgeCluster(t *testing.T, remote string, restart func()) {
 // TestBridgeFromTheStart: a broker with a new bridge accepts no client before the bridge gets the
 // clients' messages.
 func TestBridgeFromTheStart(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	remote := newNode(t, "remote")
 	start(t, remote)
@@ -278,9 +280,10 @@ func startMosquittoWith(t *testing.T, settings string) (addr string, restart fun
 	return addr, func() { end(); run() }
 }
 
-// TestBridgeToMosquitto: with each protocol version, and with topics that go both ways, every message
+// TestSystemBridgeToMosquitto: with each protocol version, and with topics that go both ways, every message
 // comes to each side once.
-func TestBridgeToMosquitto(t *testing.T) {
+func TestSystemBridgeToMosquitto(t *testing.T) {
+	t.Parallel()
 	remote, _ := startMosquitto(t)
 	const n = 100
 	settings := []string{"plugins.vmq_bridge = on"}
@@ -327,6 +330,7 @@ func TestBridgeToMosquitto(t *testing.T) {
 // TestBridgesToEachOther: each of two brokers has a bridge to the other, on the same topics. A
 // message that has crossed one of them does not return over the other.
 func TestBridgesToEachOther(t *testing.T) {
+	t.Parallel()
 	for direction, times := range map[string]int{"out": 1, "in": 1, "both": 2} { // both have two ways to go
 		t.Run(direction, func(t *testing.T) { bridgeEachOther(t, direction, times) })
 	}
@@ -384,6 +388,7 @@ func bridgeEachOther(t *testing.T, direction string, times int) {
 
 // TestBridgeToItself: its messages would return for ever.
 func TestBridgeToItself(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, "n", "plugins.vmq_bridge = on")
 	start(t, n)
 	for _, version := range []string{"3", "5"} {

@@ -319,7 +319,7 @@ func await(t *testing.T, ok func() error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if err := clustertest.Await(ctx, ok); err != nil {
+	if err := clustertest.AwaitCommand(ctx, ok); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 // TestJoin starts three nodes and joins them in at most five seconds.
 func TestJoin(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	begin := time.Now()
 	nodes := startCluster(t, 3)
@@ -41,6 +42,7 @@ func TestJoin(t *testing.T) {
 
 // TestThreeNodes runs all tests that do not change the cluster on one cluster.
 func TestThreeNodes(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 3, "systree_interval = 1s")
 	t.Run("status page", func(t *testing.T) { statusOfAll(t, nodes) })

@@ -36,8 +36,9 @@ func createKey(t *testing.T, n *clustertest.Node) (key string) {
 	return key
 }
 
-// TestConsole uses the console as an operator does, with the keyboard, while clients publish.
-func TestConsole(t *testing.T) {
+// TestSystemConsole uses the console as an operator does, with the keyboard, while clients publish.
+func TestSystemConsole(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	authority := admintest.New(t)
 	cert, key := authority.Issue("mqtt.plant.example", "")

@@ -122,14 +122,16 @@ func (e *example) script() string {
 
 func quoteForShell(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
-// TestGuides runs the examples of the guides exactly as they are written.
-func TestGuides(t *testing.T) {
+// TestSystemGuides runs the examples of the guides exactly as they are written.
+func TestSystemGuides(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	certificates := examples(t, "docs/guides/tls.md")[0]
 	for page, programs := range map[string][]string{
 		"access": {"python3", "psql"}, "bridges": {"mosquitto"}, "integrate": {"curl"}, "scripting": {"python3", "curl"}, "settings": nil, "tls": nil,
 	} {
 		t.Run(page, func(t *testing.T) {
+			t.Parallel()
 			for _, name := range append(programs, "mosquitto_pub", "mosquitto_sub", "openssl", "bash") {
 				if _, err := exec.LookPath(name); err != nil {
 					t.Skip("the page's examples need " + name)

@@ -32,9 +32,10 @@ func TestSeedUnchanged(t *testing.T) {
 	}
 }
 
-// TestGuide follows the cluster guide that our users have, command by command,
+// TestSystemGuide follows the cluster guide that our users have, command by command,
 // on two hosts with its two configuration files unchanged.
-func TestGuide(t *testing.T) {
+func TestSystemGuide(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	if why := missing(); why != "" {
 		t.Skip("the guide's two hosts cannot be made here: " + why)

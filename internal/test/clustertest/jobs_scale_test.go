@@ -70,6 +70,7 @@ func (r *roundRobin) dial(p *packet.Connect) (net.Conn, error) {
 
 // TestRebalance starts with all clients on one node. They reconnect through a round-robin proxy, or follow the redirect.
 func TestRebalance(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	total := 90
 	if *jobsAtScale {

@@ -52,6 +52,7 @@ func leaveOffline(t *testing.T, n *clustertest.Node, id, user string) {
 }
 
 func TestJobs(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 3)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
@@ -233,6 +234,7 @@ func TestJobs(t *testing.T) {
 }
 
 func TestRepeatedStopNeedsEvidence(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	n := startCluster(t, 1)[0]
 	expectJob(t, n, "node stop", 0, "1 node was stopped")

@@ -28,6 +28,7 @@ const largestTakes = 5 * time.Minute
 // TestLargestPackets sends packets that are as large as the settings let them be to the leader and to a
 // follower, and kills that node behind each: the cluster serves all the while, and the node afterwards.
 func TestLargestPackets(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 3, "max_client_id_size = 65535", "max_connect_size = 0", "max_retained_message_size = 0", "max_retained_bytes = infinity")
 	packets := []struct {

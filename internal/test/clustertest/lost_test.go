@@ -69,6 +69,7 @@ func discovery(n *clustertest.Node) string { return "broker@" + n.Cluster }
 
 // TestLostMajorityAsDocumented follows docs/guides/clustering.md with two nodes.
 func TestLostMajorityAsDocumented(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	var nodes []*clustertest.Node
 	for _, host := range []string{"123", "124"} {

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// envBin names the directory with the built programs, for a test that executes itself in
-// namespaces.
+// envBin names the directory with the built programs. scripts/test.sh sets it, so that all packages
+// share one build. A test that executes itself in namespaces inherits it.
 const envBin = "MQADMIN_CLUSTERTEST_BIN"
 
 // Bin is the directory with the programs under test. Go repeats the former result of a test

@@ -152,6 +152,7 @@ func check(t *testing.T, publisher int, list []received, asked bool) (again int)
 // clients on every node publish to it. Each acknowledged message arrives, at QoS 2 once, and each
 // publisher's messages in their order.
 func TestMovesUnderLoad(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 3, "max_online_messages = -1", "max_offline_messages = -1")
 	f := startTraffic(t, nodes[0], nodes...)
@@ -165,6 +166,7 @@ func TestMovesUnderLoad(t *testing.T) {
 // TestMovesAwayFromAHungNode moves the session away from a node that does not answer, and back when
 // it does. Neither the messages that were spooled for that node nor its own are lost.
 func TestMovesAwayFromAHungNode(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 3, "max_online_messages = -1", "max_offline_messages = -1", "remote_enqueue_timeout = 1000")
 	for i, n := range nodes {
@@ -202,6 +204,7 @@ func TestMovesAwayFromAHungNode(t *testing.T) {
 // TestMissingNodes: if the former node of a session is dead, `session show` names that node until
 // it is back and has handed over its messages.
 func TestMissingNodes(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 3)
 	former, owner := nodes[0], nodes[1]

@@ -9,13 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -264,43 +262,9 @@ func Run(ctx context.Context, name string, args ...string) Result {
 	return r
 }
 
-// Ports that FreeAddress gives out lie below the range from which systems take
-// those of outgoing connections: a broker that is down finds its port free when
-// it starts again. Each process of the tests begins somewhere else.
-const (
-	firstPort    = 10000
-	portsPerTest = 400
-	portRanges   = 50
-)
-
-// ReleasedPort is the first of the three cluster ports that are stored in the data of released
-// versions (testdata/released). FreeAddress leaves them free.
-const ReleasedPort = 24881
-
-var portsGiven atomic.Uint32
-
-// FreeAddress returns a loopback address that nothing listens on now and that
-// this process has not been given before.
-func FreeAddress() (string, error) {
-	base := firstPort + os.Getpid()%portRanges*portsPerTest
-	var err error
-	for range portsPerTest {
-		port := base + int(portsGiven.Add(1)-1)%portsPerTest
-		if port >= ReleasedPort && port < ReleasedPort+3 {
-			continue
-		}
-		var ln net.Listener
-		if ln, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
-			ln.Close()
-			return ln.Addr().String(), nil
-		}
-	}
-	return "", err
-}
-
 // Build compiles both programs into dir.
 func Build(ctx context.Context, dir string, race bool) error {
-	args := []string{"build", "-o", dir}
+	args := []string{"build", "-ldflags=-w", "-o", dir}
 	if race {
 		args = append(args, "-race")
 	}
@@ -353,6 +317,23 @@ func Await(ctx context.Context, ok func() error) error {
 		}
 		select {
 		case <-tick.C:
+		case <-ctx.Done():
+			return fmt.Errorf("%w (%w)", err, ctx.Err())
+		}
+	}
+}
+
+// AwaitCommand is Await for a check that is costly, for example because it runs mqadmin. It pauses for
+// twice as long as the check took, up to a second, which leaves the processors to the brokers.
+func AwaitCommand(ctx context.Context, ok func() error) error {
+	for {
+		began := time.Now()
+		err := ok()
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-time.After(min(20*time.Millisecond+2*time.Since(began), time.Second)):
 		case <-ctx.Done():
 			return fmt.Errorf("%w (%w)", err, ctx.Err())
 		}

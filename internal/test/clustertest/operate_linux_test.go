@@ -149,6 +149,7 @@ var (
 
 // TestOperatePages follows the guides about lost messages and about operating a cluster, on one cluster.
 func TestOperatePages(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	o := newOperator(t)
 	o.install("123")

@@ -28,6 +28,7 @@ systemctl() { local d=$DIR/$HOST; "$BIN/broker" "$1" --config "$d/broker.conf" -
 
 // TestScriptingRecipes runs the recipes of the guide against three nodes, while clients publish and receive at QoS 1.
 func TestScriptingRecipes(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	guide, err := os.ReadFile("../../../docs/guides/scripting.md")
 	if err != nil {

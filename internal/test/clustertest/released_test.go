@@ -24,6 +24,7 @@ import (
 // killed. From format 3 on, an archive also has a backup and an export.
 // The checks below describe what the cluster contained.
 func TestReleasedData(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	for format := 1; format <= 3; format++ {
 		dir := t.TempDir()

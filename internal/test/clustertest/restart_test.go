@@ -13,6 +13,7 @@ import (
 // TestOfflineQueueSurvives restarts a single node, politely and not, while a
 // durable session is offline with a queue and a clean one is connected.
 func TestOfflineQueueSurvives(t *testing.T) {
+	t.Parallel()
 	ends := map[string]func(*testing.T, *clustertest.Node){
 		"SIGTERM": stop,
 		"kill -9": func(_ *testing.T, n *clustertest.Node) { n.Kill() },
@@ -59,6 +60,7 @@ func TestOfflineQueueSurvives(t *testing.T) {
 
 // TestClusterRestart ends all nodes of a cluster and starts them from disk.
 func TestClusterRestart(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 3)
 	var subs []*client
@@ -100,6 +102,7 @@ func TestClusterRestart(t *testing.T) {
 
 // TestKillOneOfThree: with quorum, a dead member does not affect clients of the others.
 func TestKillOneOfThree(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 3)
 	leader := leaderOf(t, nodes)
@@ -195,6 +198,7 @@ func leaderOf(t *testing.T, nodes []*clustertest.Node) int {
 
 // TestLeave takes a node with durable sessions out of its cluster for good.
 func TestLeave(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	for _, asked := range []string{"another node", "itself"} {
 		t.Run("asked of "+asked, func(t *testing.T) {
@@ -271,6 +275,7 @@ func restartIsFresh(t *testing.T, leaver *clustertest.Node, rest []*clustertest.
 // TestWipedMetadata loses the metadata of a node, not its messages: joined
 // again, its durable sessions are there with their queues.
 func TestWipedMetadata(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 2)
 	want := payloads("m", 30)

@@ -13,6 +13,7 @@ import (
 // TestSeeds: three processes that start at the same moment are one cluster without a join, and one
 // that comes back without its disk is a member again.
 func TestSeeds(t *testing.T) {
+	t.Parallel()
 	var addresses []string
 	for range 3 {
 		a, err := clustertest.FreeAddress()

@@ -95,6 +95,7 @@ func share(cost, period time.Duration) string {
 // little. Those that the script keeps current may take a hundredth of a processor, and so may
 // mqadmin top.
 func TestConsoleOfManySessions(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	isMeasurement := *manySessions > fewSessions
 	n := newNode(t, "n1", "listener.http.default.http_modules = [console]")

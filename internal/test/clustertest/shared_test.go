@@ -11,6 +11,7 @@ import (
 // former one: after an unsubscribe, the end of a clean session, a takeover by a clean start, the
 // death of a node.
 func TestSharedMembersComeAndGo(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	nodes := startCluster(t, 3)
 	for _, version := range versions() {

@@ -19,6 +19,7 @@ func median(list []time.Duration) time.Duration {
 
 // TestShowSpeed measures `mqadmin cluster show` against a running node.
 func TestShowSpeed(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, "n1")
 	start(t, n)
 	var took []time.Duration
@@ -36,6 +37,7 @@ func TestShowSpeed(t *testing.T) {
 // TestStartSpeed measures from the start of the process to the line that says
 // that it serves, for a fresh single node.
 func TestStartSpeed(t *testing.T) {
+	t.Parallel()
 	var took []time.Duration
 	for range 5 {
 		n := newNode(t, "n1")

@@ -79,20 +79,23 @@ func (b block) commands() (commands []string) {
 	return commands
 }
 
-func TestReadme(t *testing.T) {
+func TestSystemReadme(t *testing.T) {
+	t.Parallel()
 	if r := newReader(t, 1); r != nil {
 		r.follow(t, "README.md")
 	}
 }
 
-func TestFirstClusterTutorial(t *testing.T) {
+func TestSystemFirstClusterTutorial(t *testing.T) {
+	t.Parallel()
 	if r := newReader(t, 2); r != nil {
 		r.follow(t, "docs/getting-started/first-cluster.md")
 		awaitMembers(t, r.hosts[0].Node, r.hosts[1].Node)
 	}
 }
 
-func TestSecureClusterTutorial(t *testing.T) {
+func TestSystemSecureClusterTutorial(t *testing.T) {
+	t.Parallel()
 	r := newReader(t, 3)
 	if r == nil {
 		return

@@ -60,6 +60,7 @@ func (m mistake) check(t *testing.T) {
 // TestWrongMembership tries errors of cluster join and leave. The membership is the same before and
 // after.
 func TestWrongMembership(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	pair := startCluster(t, 2)
 	single := newNode(t, "n3")
@@ -141,6 +142,7 @@ func TestWrongMembership(t *testing.T) {
 
 // TestNoBroker asks where nothing runs.
 func TestNoBroker(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, "n1")
 	for _, args := range [][]string{{"cluster", "show"}, {"session", "show"}, {"metrics", "show"}, {"node", "ping"}} {
 		mistake{
@@ -156,6 +158,7 @@ func TestNoBroker(t *testing.T) {
 // TestWrongStart tries errors that prevent a start, in the foreground and in the background. Both
 // print the reason, and leave no process behind.
 func TestWrongStart(t *testing.T) {
+	t.Parallel()
 	skipShort(t)
 	taken := newNode(t, "taken")
 	start(t, taken)
@@ -238,6 +241,7 @@ func TestWrongStart(t *testing.T) {
 // TestStartTwice starts a broker in the background twice, restarts and stops
 // it.
 func TestStartTwice(t *testing.T) {
+	t.Parallel()
 	n := newNode(t, "n1")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	defer cancel()

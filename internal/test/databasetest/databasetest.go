@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
+	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
 
 // Required is the environment variable that turns skipped tests into failed ones: where all
@@ -197,6 +198,7 @@ func IsMissing(err error) bool {
 // it ends with the test.
 func get(t testing.TB, name string, open func(dir string, port int) (*Server, error)) *Server {
 	t.Helper()
+	suite.RequireSystemName(t)
 	if testing.Short() {
 		t.Skip("starts a database server; not with -short")
 	}

@@ -36,9 +36,9 @@ func (r *restarts) connect(ctx context.Context) error {
 	return err
 }
 
-// TestRestarts stops and kills the broker under real applications. All must return, with their
+// TestSystemRestarts stops and kills the broker under real applications. All must return, with their
 // subscriptions and the messages that were published meanwhile.
-func TestRestarts(t *testing.T) {
+func TestSystemRestarts(t *testing.T) {
 	const wait = 3 * patience // Node-RED alone takes seconds to start
 	r := &restarts{b: startBroker(t)}
 	ctx, cancel := context.WithTimeout(t.Context(), wait)

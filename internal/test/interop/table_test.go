@@ -77,8 +77,8 @@ var flows = []struct {
 	{"persistent session", (*cell).persists},
 }
 
-// TestClients runs every flow with every client over every transport.
-func TestClients(t *testing.T) {
+// TestSystemClients runs every flow with every client over every transport.
+func TestSystemClients(t *testing.T) {
 	b := startBroker(t)
 	libs := libraries(t)
 	t.Run("group", func(t *testing.T) { // ends when its parallel tests have

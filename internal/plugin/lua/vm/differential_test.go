@@ -13,13 +13,13 @@ import (
 )
 
 var (
-	seed     = flag.Uint64("lua.seed", 1, "seed of the programs that TestDifferential generates")
-	programs = flag.Int("lua.programs", 2000, "number of programs of each kind that TestDifferential generates")
+	seed     = flag.Uint64("lua.seed", 1, "seed of the programs that TestSystemDifferential generates")
+	programs = flag.Int("lua.programs", 2000, "number of programs of each kind that TestSystemDifferential generates")
 )
 
-// TestDifferential runs programs here and in the reference interpreter, and compares their results. Each program is
+// TestSystemDifferential runs programs here and in the reference interpreter, and compares their results. Each program is
 // one line. Both interpreters must return the same values of the same types, or both must raise an error.
-func TestDifferential(t *testing.T) {
+func TestSystemDifferential(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}

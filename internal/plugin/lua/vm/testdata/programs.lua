@@ -1,4 +1,4 @@
--- Programs for TestDifferential, one on each line.
+-- Programs for TestSystemDifferential, one on each line.
 return 10 / 2, 7 // 2, 7.0 // 2, 2 ^ 10, -7 % 3, 5.5 % -2, "10" + 5, 10 .. 20
 return 1234567890123456789, 1234567890123456789 + 1, 9007199254740992 + 1, math.maxinteger + 1, -math.mininteger
 return 1700000000 * 1000000000 + 123456789, ("%d"):format(1 << 62), math.mininteger // -1, math.mininteger % -1
