@@ -32,7 +32,7 @@ func TestBackupUnderLoad(t *testing.T) {
 	ctx, seed := t.Context(), chooseSeed(t)
 	source := newRing(ctx, t, seed, 3)
 	targets := []*ring{newRing(ctx, t, seed, 1), newRing(ctx, t, seed, 5)}
-	for range *runs {
+	for range repeat(*runs) {
 		file := filepath.Join(t.TempDir(), "cluster.backup")
 		f, acknowledged := source.saveUnderLoad(ctx, file)
 		for _, target := range targets {

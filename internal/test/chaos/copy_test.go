@@ -45,12 +45,12 @@ func TestCopies(t *testing.T) {
 	for _, f := range copyFaults() {
 		var group errgroup.Group
 		group.SetLimit(f.parallel)
-		for i := range uint64(*runs) {
+		for i := range repeat(*runs) {
 			group.Go(func() error { // t.Parallel would allow only one run for each core, but most of them wait
 				t.Run(fmt.Sprintf("%s/%d", f.test, i+1), func(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), *cutTime+3*patience)
 					defer cancel()
-					o := f.run(ctx, t, first+i)
+					o := f.run(ctx, t, first+uint64(i))
 					if f.timed != "" {
 						t.Log(o.Slowest, f.timed)
 					}

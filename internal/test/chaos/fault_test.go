@@ -70,7 +70,7 @@ func TestFaults(t *testing.T) {
 	results := map[string]outcome{}
 	for _, f := range faults() {
 		var sum outcome
-		for i := range *runs {
+		for i := range repeat(*runs) {
 			o := f.inject(ctx, r)
 			sum.add(o)
 			if o.Lost > 0 || o.Twice > 0 && !f.resent || o.Disordered > 0 && !f.parts {

@@ -104,7 +104,7 @@ func TestKillLoop(t *testing.T) {
 	if s == 0 {
 		s = rand.Uint64()
 	}
-	t.Logf("seed %d, %d kills", s, *kills)
+	t.Logf("seed %d, at most %d kills", s, *kills)
 	rng := rand.New(rand.NewPCG(s, 0))
 	ctx, cancel := context.WithTimeout(t.Context(), patience+time.Duration(*kills)*10*time.Second)
 	defer cancel()
@@ -124,7 +124,7 @@ func TestKillLoop(t *testing.T) {
 	for _, p := range w.pubs {
 		sending.Go(func() { w.report(p.run(ctx)) })
 	}
-	for i := range *kills {
+	for i := range repeat(*kills) {
 		w.beat.wait(ctx, rng.IntN(600))
 		w.h.add("KILL %d", i+1)
 		w.node.Kill()

@@ -69,7 +69,7 @@ func TestNetworkFaults(t *testing.T) {
 			l := newLab(t, s, size, clustertest.Bin(), settings...)
 			for _, fault := range networkFaults {
 				name, sum := fault.rowName(size), outcome{}
-				for range *labRuns {
+				for range repeat(*labRuns) {
 					sum.add(l.underLoad(name, func(ctx context.Context) {
 						restore := l.injectFault(ctx, fault)
 						time.Sleep(faultTime)
@@ -158,7 +158,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	createBridge(t)
 	s, sum := chooseSeed(t), outcome{}
-	for i := range *labRuns {
+	for i := range repeat(*labRuns) {
 		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
 			l := newLab(t, s+uint64(i), 3, *oldBin)
 			order := l.others(nil)

@@ -56,7 +56,7 @@ func formRing(ctx context.Context, t *testing.T, seed uint64, configs []clustert
 		}
 		t.Cleanup(func() {
 			n.Kill()
-			if t.Failed() {
+			if t.Failed() && n.Output == nil {
 				t.Logf("%s printed last:\n%s", n.Name, n.Tail())
 			}
 		})

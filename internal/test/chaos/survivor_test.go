@@ -43,7 +43,7 @@ func TestLostMajority(t *testing.T) {
 	results := map[string]outcome{}
 	for _, l := range losses() {
 		var sum outcome
-		for i := range *runs {
+		for i := range repeat(*runs) {
 			p := &pair{ring: r, alive: r.anyNode()}
 			p.dead = r.others(p.alive)[0]
 			o := l.run(ctx, p)
