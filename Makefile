@@ -4,18 +4,21 @@ GO      ?= go
 PREFIX  ?= /usr/local
 VERSION ?= $(shell scripts/version.sh)
 LDFLAGS := -s -w -X github.com/mqadmin/mqadmin/internal/base/version.Version=$(VERSION)
-BUILD   := $(GO) build -trimpath -tags grpcnotrace -ldflags '$(LDFLAGS)'
+BUILD   := $(GO) build -ldflags '$(LDFLAGS)'
 # Tools with large dependencies are modules of their own, which "go install" and "go get" do not see.
 MODULES := . scripts/browser scripts/image scripts/shape
 LINT    := $$($(GO) tool -n -modfile=scripts/tools/lint.mod golangci-lint)
-# The released programs use no cgo. With the same setting, the tests, the linter and the generators share compiled packages.
+# These are the settings of the released programs. The tests, the linter and the generators use them too, and so share compiled packages.
 export CGO_ENABLED := 0
+export GOFLAGS += -trimpath -tags=grpcnotrace
+# The time budget of make chaos and make soak.
+MINUTES ?= 20
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test test-short race lint fmt proto generated released man cross fuzz nightly bench microbench chaos soak check clean packages image release install
+.PHONY: help build demo test test-system test-short race lint fmt proto generated released man cross fuzz nightly bench latency microbench chaos soak check clean packages image release install
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' Makefile
 
 build: ## Build bin/broker and bin/mqadmin
 	$(BUILD) -o bin/ ./cmd/broker ./cmd/mqadmin
@@ -27,16 +30,19 @@ bin/ferretdb: scripts/ferretdb/build.sh scripts/ferretdb/go.mod # replaces Mongo
 demo: build ## Start a three-node cluster, check that no message is lost, and keep it running until Ctrl-C
 	@if [ -t 0 ] && [ -t 1 ]; then set -m; fi; $(GO) run ./scripts/demo -bin bin; exit $$?
 
-test: ## Run all tests of all modules
-	status=0; for m in $(MODULES); do $(GO) -C $$m test ./... || status=1; done; exit $$status
+test: ## Run all tests that need no other programs; TEST_FLAGS=-count=1 passes flags to go test
+	GO="$(GO)" scripts/test.sh own $(MODULES)
 
-# The system tests in internal/test and scripts start broker processes or need other programs.
+test-system: ## Run the tests that need root or other programs, such as mosquitto, Paho, databases and Chromium
+	GO="$(GO)" scripts/test.sh system $(MODULES)
+
+# The tests in internal/test and scripts start broker processes.
 test-short: ## Run the unit tests and a few simulation seeds; needs no root and no servers
-	$(GO) test -short -vet=off -ldflags=-w $$($(GO) list ./internal/... | grep -v /internal/test/) ./internal/test/manual
+	$(GO) test -short -vet=off -ldflags=-w -skip '^TestSystem[A-Z]' $$($(GO) list ./internal/... | grep -v /internal/test/) ./internal/test/manual
 	$(GO) test -short -vet=off -ldflags=-w ./internal/test/simulation -run '^TestBasicWorkload$$' -basic-seeds 3
 
 race: ## Run the tests with the race detector; RACE=./internal/engine/queue selects packages
-	CGO_ENABLED=1 $(GO) test -race -tags pebblegozstd -vet=off $(RACE_FLAGS) $(or $(RACE),./...)
+	CGO_ENABLED=1 $(GO) test -race -tags pebblegozstd -vet=off -ldflags=-w $(RACE_FLAGS) $(or $(RACE),./...)
 
 lint: ## Run the linters, including go vet
 	lint=$(LINT) && for m in $(MODULES); do (cd $$m && "$$lint" run) || exit 1; done
@@ -87,34 +93,29 @@ fuzz: ## Run every fuzz target for FUZZTIME (5s), two at a time
 nightly: ## Run every fuzz target for a minute
 	scripts/fuzz.sh 60s
 
-bench: ## Compare the broker with mosquitto, mochi and nats-server; BENCH=-quick for a short run
+bench: ## Compare the broker with mosquitto, mochi and nats-server, then run make latency; BENCH=-quick for a short run
 	$(GO) run ./scripts/bench $(BENCH)
+	$(if $(BENCH),,$(MAKE) latency)
+
+latency: ## Print the latency of commands, and of clients during bulk jobs, floods, new copies and backups
+	$(GO) test -count=1 -v -parallel 1 ./internal/test/clustertest -run 'Speed|TestJoin$$|KillOneOfThree|StartTwice|DeleteManySessions' -jobs-at-scale
+	$(GO) test -count=1 -v ./internal/test/hostile -run 'Process|HandshakeStorm' -soak
+	$(GO) test -count=1 -v -timeout 60m ./internal/test/chaos -run CopyAndBackupLatency -backup-mib 5120
 
 microbench: ## Run the benchmarks of every package
 	$(GO) test -run '^$$' -bench . -benchmem ./internal/...
 
-chaos: ## Kill nodes, cut links and simulate disk failures under load, and update docs/reliability.md (KILLS, RUNS, LAB_RUNS, SEEDS)
-	$(GO) test -count=1 -v -timeout 90m ./internal/test/chaos -kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),10000) \
+chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTES (20), and update docs/reliability.md (RESTARTS, KILLS, RUNS, LAB_RUNS, SEEDS)
+	$(GO) test -count=1 -v -parallel 1 -timeout $$(($(MINUTES) + 30))m ./internal/test/chaos -budget $(MINUTES)m -restarts $(or $(RESTARTS),20) \
+		-kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),$$(($(MINUTES) * 100))) \
 		-cut 1m -lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -write
-	$(GO) test -count=1 -timeout 30m -run BackupWhileSessionsMove ./internal/test/simulation -backup-seeds $(or $(RUNS),20)
-	$(GO) test -count=1 -timeout 30m -run Crash ./internal/engine/session -seeds $(or $(SEEDS),3000)
-	$(GO) test -count=1 -timeout 30m -run Crash ./internal/storage/msgstore -seeds $(or $(SEEDS),3000)
+	$(GO) test -count=1 -timeout 30m -run BackupWhileSessionsMove ./internal/test/simulation -backup-seeds $(or $(RUNS),$$(($(MINUTES) / 5 + 1)))
+	$(GO) test -count=1 -timeout 30m -run Crash ./internal/engine/session ./internal/storage/msgstore -seeds $(or $(SEEDS),$$(($(MINUTES) * 30)))
 
-soak: ## Run the long tests: large queues and packets, thousands of simulated clusters, bridges, packages (MESSAGES, SEEDS)
-	$(GO) test -count=1 -v -timeout 60m -run 'Long|Burst' ./internal/engine/queue -messages $(or $(MESSAGES),1000000)
-	$(GO) test -count=1 -v -timeout 30m ./internal/test/hostile -soak
-	$(GO) test -count=1 -timeout 30m ./internal/storage/raftlog -torn-every 1 -rapid.checks 2000
-	$(GO) test -count=1 -v -timeout 180m -run 'RandomWorkload|Linearizable' ./internal/test/simulation -seeds $(or $(SEEDS),5000) -linear-seeds $(or $(SEEDS),1000)
-	$(GO) test -count=1 -v -timeout 60m -run LargestPackets ./internal/test/clustertest -largest 268435455
-	$(GO) test -count=1 -v -timeout 60m -run 'TestBridge(Bursts)?$$' ./internal/test/clustertest -bridged 20000
-	$(GO) test -count=1 -timeout 60m ./internal/test/bridgesim -seeds $(or $(SEEDS),1000)
-	$(GO) test -count=1 -v -timeout 30m -run ViewerCost ./internal/test/clustertest -viewer-cost
-	$(GO) test -count=1 -v -timeout 30m -run 'TestRebalance$$|DeleteManySessions' ./internal/test/clustertest -jobs-at-scale
-	$(GO) test -count=1 -v -timeout 60m -run 'BackupMemory|CopyAndBackupLatency' ./internal/test/chaos -backup-mib 5120
-	$(GO) test -count=1 -v -timeout 30m ./scripts/packages -life
-	$(GO) -C scripts/image test -count=1 -timeout 30m -run ClusterOfContainers . -starts 50
+soak: ## Test large queues and packets, packages, and random clusters for MINUTES (20) (STEPS, FIRST_SEED, MESSAGES)
+	GO="$(GO)" scripts/soak.sh $(MINUTES) $(STEPS)
 
-check: test race lint generated cross fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
+check: test test-system race lint generated cross fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
 
 clean: ## Remove the build output and ./data
 	rm -rf bin dist data

@@ -17,7 +17,11 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 25
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [test, system, race, checks]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -28,7 +32,7 @@ jobs:
           go-version: 1.26.x
           cache: false # the tests run as root, which has its own caches
       # As root, the script installs the test servers, and tests can create network namespaces.
-      - run: sudo env "PATH=$PATH" .ci/run
+      - run: sudo env "PATH=$PATH" .ci/run ${{ matrix.stage }}
 
   vulnerabilities:
     runs-on: ubuntu-latest

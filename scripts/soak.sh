@@ -1,0 +1,68 @@
+#!/usr/bin/env bash
+# Runs the long tests for about the given time: soak.sh MINUTES [STEP...]
+# Tests of a fixed size are started during the first half of the time, and the next run continues with those that
+# did not fit. Random workloads fill the rest. If steps are named, exactly those run.
+set -uo pipefail
+cd "$(dirname "$0")/.." || exit
+[[ ${1:-} =~ ^[1-9][0-9]*$ ]] || { echo 'MINUTES must be a positive whole number' >&2; exit 2; }
+go=${GO:-go} budget=$(($1 * 60)) position=bin/soak-position failed=()
+shift
+fixed=(queues hostile raftlog packets bridges jobs packages containers backup viewers)
+seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
+
+run_tests() { $go test -count=1 -v -vet=off -parallel 1 -timeout 60m "$@"; }
+
+# Prints the seconds that are left for random workloads. They get a tenth of the budget even after a long test.
+count_seconds_left() { echo $((budget - SECONDS > budget / 10 ? budget - SECONDS : budget / 10)); }
+
+simulate_bridges() {
+	local end=$((SECONDS + $(count_seconds_left) / 5)) first
+	for ((first = seed; SECONDS < end; first += 24)); do
+		run_tests ./internal/test/bridgesim -run RandomFaults -first-seed $first -seeds 24 || return
+	done
+}
+
+run_step() {
+	echo "soak: $1, after $SECONDS of $budget seconds"
+	case $1 in
+	queues) run_tests ./internal/engine/queue -run 'Long|Burst' -messages "${MESSAGES:-1000000}" ;;
+	hostile) run_tests ./internal/test/hostile -soak ;;
+	raftlog) run_tests ./internal/storage/raftlog -torn-every 1 -rapid.checks 2000 ;;
+	packets) run_tests ./internal/test/clustertest -run LargestPackets -largest 268435455 ;;
+	bridges) run_tests ./internal/test/clustertest -run 'TestBridge$|BridgeBursts' -bridged 20000 ;;
+	jobs) run_tests ./internal/test/clustertest -run 'TestRebalance$|DeleteManySessions' -jobs-at-scale ;;
+	packages) run_tests ./scripts/packages -life ;;
+	containers) (cd scripts/image && run_tests . -run ClusterOfContainers -starts 50) ;;
+	backup) run_tests ./internal/test/chaos -run BackupMemory -backup-mib 5120 ;;
+	viewers) run_tests ./internal/test/clustertest -run ViewerCost -viewer-cost ;;
+	bridgesim) simulate_bridges ;;
+	simulation) # the test of linearizability adds a fifth to the time
+		$go test -count=1 -v -vet=off -timeout 0 ./internal/test/simulation -run 'RandomWorkload|Linearizable' \
+			-first-seed "$seed" -budget "$(($(count_seconds_left) * 5 / 6))s"
+		;;
+	*) echo "unknown step $1; the steps are: ${fixed[*]} bridgesim simulation" >&2 && exit 2 ;;
+	esac || failed+=("$1")
+}
+
+run_within_budget() {
+	local first i next postponed=()
+	mkdir -p bin
+	first=$(cat $position 2>/dev/null || echo 0)
+	for i in "${!fixed[@]}"; do
+		next=$(((first + i) % ${#fixed[@]}))
+		if ((SECONDS < budget / 2)); then
+			run_step "${fixed[next]}"
+			echo $((next + 1)) >$position
+		else
+			postponed+=("${fixed[next]}")
+		fi
+	done
+	run_step bridgesim
+	run_step simulation
+	[ ${#postponed[@]} = 0 ] || echo "soak: not run, and first in the next run: ${postponed[*]}"
+}
+
+trap 'exit 130' INT
+[ $# -gt 0 ] || run_within_budget
+for step; do run_step "$step"; done
+[ ${#failed[@]} = 0 ] || { echo "soak: failed; repeat with: make soak STEPS='${failed[*]}' FIRST_SEED=$seed" >&2; exit 1; }
