@@ -58,6 +58,8 @@ func sessionSettings(c *config.Config) *session.Settings {
 		PersistentExpiry:         expirySeconds(c.Duration("persistent_client_expiration")),
 		MaxLastWillDelay:         willDelay(c.Duration("max_last_will_delay")),
 		TopicMaxDepth:            c.Int("topic_max_depth"),
+		ReauthorizeOnResume:      c.Flag("reauthorize_on_resume"),
+		MaxSuspension:            c.Duration("max_subscription_suspension"),
 		SuppressWillOnTakeover:   c.Flag("suppress_lwt_on_session_takeover"),
 		DisconnectUnauthorizedV3: c.Flag("disconnect_on_unauthorized_publish_v3"),
 		AllowRegister:            c.Flag("allow_register_during_netsplit"),

@@ -36,7 +36,6 @@ func TestDeletionsReachConnectedClients(t *testing.T) {
 	}
 
 	must(service.DeleteRule(t.Context(), &pb.DeleteRuleRequest{User: "ann", Topic: "a/#"}))
-	await(t, "ann's subscription is removed", func() bool { return len(b.router.Subscriptions(message.SessionID{ClientID: "ann"})) == 0 })
 	must(service.DeleteUser(t.Context(), &pb.DeleteUserRequest{Name: "ann"}))
 	if d, ok := clients["ann"].read().(*packet.Disconnect); !ok || d.Reason != packet.AdministrativeAction {
 		t.Errorf("ann got %v", d)

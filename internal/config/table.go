@@ -335,6 +335,17 @@ func protocolSettings() []Setting {
 			Doc: "Do not publish a client's will when a new connection with the same client id takes over its session.",
 		},
 		{
+			Key: "reauthorize_on_resume", Type: TypeFlag, Default: on, Runtime: true, Connect: true,
+			Doc: "Check the subscriptions of a session whenever its client reconnects, and suspend those that are no longer allowed. " +
+				"Regardless of this setting, the broker checks them if the client has another user name, or a token with permissions.",
+		},
+		{
+			Key: "max_subscription_suspension", Type: TypeDuration, Unit: Seconds, Words: []string{infinity}, Min: 1000, Max: 365 * 24 * 3600 * 1000,
+			Default: "1h", Runtime: true, Connect: true,
+			Doc: "How long a connected client keeps a subscription for which it has lost the permission. Meanwhile the messages are queued but not sent. " +
+				"After this time the broker disconnects the client, and removes the subscription when the client reconnects.",
+		},
+		{
 			Key: "disconnect_on_unauthorized_publish_v3", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
 			Doc: "Close the connection of an MQTT 3.1 client that publishes to a forbidden topic, instead of acknowledging and " +
 				"dropping the message. Regardless of this setting, publishing to a forbidden topic always closes an MQTT 3.1.1 " +

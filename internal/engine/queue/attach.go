@@ -62,6 +62,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 		q.att = nil
 	}
 	q.inflight.resendAll()
+	q.unblockMessages()
 	q.applyMaxOnline()
 	q.mu.Unlock()
 	old.close(packet.SessionTakenOver)

@@ -26,7 +26,8 @@ type backlog struct {
 	unsyncedDeletes map[uint64]struct{}
 	searchFrom      uint64 // sequence number at which findOldest begins; 0 until a lifo queue has dropped a message
 	surplus         surplus
-	diskBytes       int64 // size of the messages on disk while the session is offline; 0 if not known
+	blocked         *blocked // nil unless the connection is restricted, or a former one has left blocked messages
+	diskBytes       int64    // size of the messages on disk while the session is offline; 0 if not known
 }
 
 // order is the order in which the messages of a queue are sent (queue_type).
@@ -56,14 +57,14 @@ func orderOf(o Options) order {
 
 // isOnDiskOnly reports whether the counts and positions are the whole state.
 func (b *backlog) isOnDiskOnly() bool {
-	return b.memory.Len() == 0 && b.importEnded == nil && len(b.unsyncedDeletes) == 0 && b.searchFrom == 0 && b.surplus.count == 0
+	return b.memory.Len() == 0 && b.importEnded == nil && len(b.unsyncedDeletes) == 0 && b.searchFrom == 0 && b.surplus.count == 0 && b.blocked == nil
 }
 
 // len returns the number of waiting messages.
-func (b *backlog) len() int { return b.memory.Len() + b.onDisk }
+func (b *backlog) len() int { return b.memory.Len() + b.onDisk + len(b.blocked.listUnstored()) }
 
 // hasUnread reports whether the disk has to be read for further messages.
-func (b *backlog) hasUnread() bool { return b.onDisk > 0 || b.surplus.count > 0 }
+func (b *backlog) hasUnread() bool { return b.onDisk > b.blocked.countSkipped() || b.surplus.count > 0 }
 
 // isMemoryFull reports whether further messages have to stay on disk.
 func (b *backlog) isMemoryFull(pageSize int) bool {

@@ -43,7 +43,7 @@ func (newestFirst) dropOldest(q *Queue) bool {
 		}
 		b.onDisk--
 		if b.surplus.count > 0 { // e is one of them: the oldest message that is left takes its place
-			b.surplus.keep, b.surplus.end = b.onDisk, q.transfer.NextSeq()
+			b.surplus.keep, b.surplus.end = b.onDisk-b.blocked.len(), q.transfer.NextSeq()
 		}
 		b.diskBytes = max(b.diskBytes-int64(e.size), 0)
 		b.searchFrom = e.seq + 1

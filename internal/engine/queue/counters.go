@@ -4,14 +4,14 @@ import "github.com/mqadmin/mqadmin/internal/observe/metrics"
 
 // counters are the metrics of a Manager.
 type counters struct {
-	setup, teardown, initialized     *metrics.Counter
-	messagesIn, messagesOut          *metrics.Counter
-	dropped, droppedBytes            *metrics.Counter // for a limit; droppedBytes are those for a limit in bytes
-	heavyWindows                     *metrics.Counter
-	expired, unhandled, purged       *metrics.Counter
-	storeErrors                      *metrics.Counter
-	sharedLost                       *metrics.Counter
-	inboundForgotten, dedupForgotten *metrics.Counter
+	setup, teardown, initialized         *metrics.Counter
+	messagesIn, messagesOut              *metrics.Counter
+	dropped, droppedBytes                *metrics.Counter // for a limit; droppedBytes are those for a limit in bytes
+	heavyWindows                         *metrics.Counter
+	expired, unhandled, purged, withheld *metrics.Counter
+	storeErrors                          *metrics.Counter
+	sharedLost                           *metrics.Counter
+	inboundForgotten, dedupForgotten     *metrics.Counter
 }
 
 func (m *Manager) registerMetrics(r *metrics.Registry) {
@@ -30,6 +30,8 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.unhandled = r.Counter("queue_message_unhandled", "Messages discarded because their session ended. "+
 		"The count also includes messages that the broker does not queue for offline sessions. "+
 		"These are QoS 0 messages and messages that match online_only_topics.")
+	m.withheld = r.Counter("mqtt_publish_withheld", "Times that a message was not sent because the client was no longer authorized for "+
+		"its subscription. A QoS 1 or 2 message stays in the queue, and is counted again whenever it is checked.")
 	m.purged = r.Counter("queue_message_purged", "Queued messages that were deleted with `mqadmin queue purge`.")
 	m.storeErrors = r.Counter("queue_store_errors", "Queue updates that the message store failed to write.")
 	m.sharedLost = r.Counter("queue_shared_message_lost", "QoS 2 messages of shared subscriptions that were in flight when their session ended.")

@@ -184,6 +184,9 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 			return nil, nil
 		}
 	}
+	if err := q.refuseForGroup(d); err != nil {
+		return nil, err
+	}
 	if d.Message.Expired(now) {
 		q.m.expired.Inc()
 		q.reportDrop(loss.Expired, d.Message)
@@ -193,7 +196,7 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 		return nil, nil
 	}
 	q.m.messagesIn.Inc()
-	if hasRoom, err := q.admitMessage(d.Message, qos); err != nil {
+	if hasRoom, err := q.admitMessage(d, qos); err != nil {
 		return nil, err
 	} else if !hasRoom {
 		q.countDrop()
@@ -216,6 +219,7 @@ func (q *Queue) countWaiting() int { return q.inflight.preassigned.messages + q.
 // may stay on disk instead, and in a fifo queue it enters the window at once if no message is before it. q.mu is held.
 func (q *Queue) placeEntry(e *entry) {
 	switch {
+	case q.blockIfForbidden(e):
 	case e.seq == 0:
 		q.backlog.memory.Push(e)
 	case q.att == nil:

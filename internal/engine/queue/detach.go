@@ -41,6 +41,7 @@ type DetachOptions struct {
 // belonged to another connection or had ended; then only the will is published.
 func (a *Attachment) Detach(o DetachOptions) bool {
 	q := a.q
+	defer q.m.restricted.Delete(a)
 	q.lock()
 	switch {
 	case q.shared.Load() != nil:
@@ -124,6 +125,9 @@ func (q *Queue) detachConsumer() *Attachment {
 		memory.Clear()
 	}
 	q.revokePreassigned()
+	if q.backlog.blocked.len() == 0 {
+		q.backlog.blocked = nil
+	}
 	return a
 }
 

@@ -58,6 +58,7 @@ func (q *Queue) deleteSession(reason packet.Reason, cause int) {
 		groupMessages = q.endMessages(redispatched)
 	}
 	q.backlog.memory.Clear()
+	q.backlog.blocked.clear()
 	q.mu.Unlock()
 	if cause == endMoved { // the client may repeat these messages on its new node, after their destination lists are deleted here
 		for _, in := range unreleased {
@@ -75,7 +76,12 @@ func (q *Queue) deleteSession(reason packet.Reason, cause int) {
 	if w != nil { // the end of the session cuts the delay short
 		q.m.publishWill(q.id, w)
 	}
-	for _, d := range groupMessages {
+	q.redispatchFromMemory(groupMessages)
+}
+
+// redispatchFromMemory sends messages that are not stored to other members of their shared groups.
+func (q *Queue) redispatchFromMemory(list []Delivery) {
+	for _, d := range list {
 		q.m.redispatchMessage(q.sessionID(), d, false, func(err error) {
 			if err != nil {
 				q.m.log.Warn("cannot pass an undelivered message to another subscriber of its shared subscription", "error", err)
@@ -116,7 +122,7 @@ func (q *Queue) deleteRecord(unreleased map[uint16]msgstore.Inbound, redispatchI
 // the messages on disk are moved to a queue for other members, whose redispatch reports losses itself.
 // q.mu is held.
 func (q *Queue) endMessages(redispatched bool) (forOthers []Delivery) {
-	for _, e := range slices.Concat(q.inflight.entries(), q.backlog.memory.All()) {
+	for _, e := range slices.Concat(q.inflight.entries(), q.backlog.blocked.listUnstored(), q.backlog.memory.All()) {
 		wasSent := e.qos == 2 && e.state == entrySent
 		switch {
 		case e.state == entryReceived || e.seq != 0 && redispatched:

@@ -8,19 +8,23 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// admitMessage reports whether the limits of the queue admit m. A full lifo queue drops its oldest
+// admitMessage reports whether the limits of the queue admit d. A full lifo queue drops its oldest
 // messages for it. q.mu is held.
-func (q *Queue) admitMessage(m *message.Message, qos byte) (bool, error) {
+func (q *Queue) admitMessage(d *Delivery, qos byte) (bool, error) {
+	m := d.Message
+	if q.backlog.blocked.isForbidden(m.Topic, d.Group, d.Filter) {
+		return qos == 0 || q.admitBlocked(m), nil
+	}
 	limit := q.opts.MaxOffline
 	if q.att != nil {
 		limit = q.opts.MaxOnline
 	}
-	full := limit >= 0 && q.countWaiting() >= limit
+	full := limit >= 0 && q.countUnblocked() >= limit
 	if full && !q.windowLoaded && q.backlog.onDisk > 0 { // messages in flight before a restart do not count, so load them
 		if err := q.loadHead(); err != nil {
 			return false, err
 		}
-		full = q.countWaiting() >= limit
+		full = q.countUnblocked() >= limit
 	}
 	if full && (limit == 0 || !q.backlog.order.dropOldest(q)) {
 		return false, nil
@@ -92,7 +96,7 @@ func (m *Manager) reportByteLimit(id message.SessionID, setting string) {
 func (q *Queue) HasRoom(list ...*message.Packed) bool {
 	q.lock()
 	defer q.mu.Unlock()
-	if limit := q.opts.MaxOnline; limit >= 0 && q.countWaiting()+len(list) > limit {
+	if limit := q.opts.MaxOnline; limit >= 0 && q.countUnblocked()+len(list) > limit {
 		return false
 	}
 	if q.opts.MaxOnlineBytes <= 0 {
@@ -110,14 +114,14 @@ func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
 	q.lock()
 	defer q.mu.Unlock()
 	waitsOnDisk := q.stored && d.outgoingQoS(q.opts.UpgradeQoS) > 0
-	return q.att != nil && (q.opts.MaxOnline < 0 || q.countWaiting() < q.opts.MaxOnline) && (waitsOnDisk || !q.isMemoryFull())
+	return q.att != nil && (q.opts.MaxOnline < 0 || q.countUnblocked() < q.opts.MaxOnline) && (waitsOnDisk || !q.isMemoryFull())
 }
 
 // applyMaxOnline applies max_online_messages to the messages that arrived while the session
 // was offline: a fifo queue keeps the oldest, a lifo queue the newest. q.mu is held.
 func (q *Queue) applyMaxOnline() {
 	b := &q.backlog
-	over := b.len() - q.opts.MaxOnline
+	over := b.len() - b.blocked.len() - q.opts.MaxOnline
 	if q.opts.OverrideMaxOnline || q.opts.MaxOnline < 0 || over <= 0 {
 		return
 	}
@@ -128,7 +132,7 @@ func (q *Queue) applyMaxOnline() {
 		return
 	}
 	b.onDisk -= over
-	b.surplus = surplus{count: b.surplus.count + over, keep: b.onDisk, end: q.transfer.NextSeq()}
+	b.surplus = surplus{count: b.surplus.count + over, keep: b.onDisk - b.blocked.len(), end: q.transfer.NextSeq()}
 }
 
 // dropEntry drops a waiting message that exceeds a limit. q.mu is held.

@@ -126,7 +126,9 @@ func (q *Queue) placePage(page []Stored, skip map[uint64]*entry) {
 	for _, s := range page {
 		b.position = b.order.place(s.Seq)
 		switch {
-		case skip[s.Seq] != nil || q.transfer.IsWithheld(s.Seq):
+		case skip[s.Seq] != nil || q.transfer.IsWithheld(s.Seq) || b.blocked.isSkipped(s.Seq):
+		case b.blocked.remove(s.Seq): // the surplus does not include it
+			q.placeStored(s)
 		case s.Entry.PacketID == 0 && b.surplus.excludeNext(s.Seq):
 			q.dropEntry(entryOf(s))
 		default:
@@ -141,6 +143,9 @@ func (q *Queue) placePage(page []Stored, skip map[uint64]*entry) {
 func (q *Queue) placeStored(s Stored) {
 	e := entryOf(s)
 	q.backlog.uncountStored()
+	if q.blockStored(e) {
+		return
+	}
 	if q.inflight.byID.find(e.pid) != nil { // a late import whose identifier is in use: both halves are
 		e.pid, e.state = 0, entryUnsent
 	}

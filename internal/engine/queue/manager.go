@@ -103,6 +103,7 @@ type Manager struct {
 
 	// Shared groups.
 	redispatcher  redispatcher
+	restricted    sync.Map            // its keys are the attachments on which Restrict was called
 	redispatching *semaphore.Weighted // held by redispatchFrom
 	groupsKnown   atomic.Bool         // the members of all groups are known: RedispatchOffline was called
 

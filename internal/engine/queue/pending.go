@@ -23,6 +23,9 @@ func (q *Queue) deleteStored(seq uint64) {
 	q.pending.deletes = append(q.pending.deletes, seq)
 	b := &q.backlog
 	b.skipUntilSynced(seq)
+	if b.blocked.remove(seq) {
+		b.layoutVersion++ // a reader would no longer skip it
+	}
 	if b.unsyncedDeletes == nil {
 		b.unsyncedDeletes = map[uint64]struct{}{}
 	}

@@ -65,13 +65,17 @@ func (q *Queue) removeUnstored(report func(*message.Message)) {
 			report(e.msg)
 		}
 	}
-	q.backlog.memory.Filter(func(e *entry) bool {
+	keepStored := func(e *entry) bool {
 		if e.seq == 0 {
 			e.deleteCopy()
 			report(e.msg)
 		}
 		return e.seq != 0
-	})
+	}
+	q.backlog.memory.Filter(keepStored)
+	if h := q.backlog.blocked; h != nil {
+		h.memory.Filter(keepStored)
+	}
 }
 
 // takeMessages deletes waiting messages, page by page. accept selects them, and onTaken is called for each,
@@ -156,7 +160,7 @@ func (q *Queue) onTaken(taken []Stored, err error) {
 	q.lock()
 	defer q.mu.Unlock()
 	for _, s := range taken {
-		q.backlog.addStored(s.Seq)
+		q.backlog.insertStored(s.Seq)
 		q.groups.addWaiting(s.Entry.Group, s.Entry.Filter)
 	}
 }
@@ -184,12 +188,15 @@ func (m *Manager) Messages(id message.SessionID, from uint64, how msgstore.Inspe
 	more := true
 	if q.stored {
 		q.lock()
-		window := q.inflight.entriesBySeq()
+		window := map[uint64]entryState{} // the entries change after the lock is released
+		for seq, e := range q.inflight.entriesBySeq() {
+			window[seq] = e.state
+		}
 		q.mu.Unlock()
 		err := m.cfg.Store.InspectQueue(id, from, how, func(s msgstore.Inspected) bool {
 			inFlight := s.Entry.State != msgstore.Queued
-			if e := window[s.Seq]; e != nil {
-				inFlight = e.state != entryPreassigned
+			if state, ok := window[s.Seq]; ok {
+				inFlight = state != entryPreassigned
 			}
 			more = fn(WaitingMessage{Message: s.Message, PayloadSize: s.PayloadSize, Position: s.Seq, QoS: s.Entry.QoS, Retain: s.Entry.Retain, InFlight: inFlight})
 			return more
@@ -223,7 +230,7 @@ func (q *Queue) eachInMemory(from uint64, fn func(WaitingMessage) bool) {
 	for _, e := range q.inflight.entries() {
 		add(e, true)
 	}
-	for _, e := range q.backlog.memory.All() {
+	for _, e := range slices.Concat(q.backlog.blocked.listUnstored(), q.backlog.memory.All()) {
 		add(e, false)
 	}
 	q.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// redispatchOffline sends messages of shared groups that wait for an offline session to
+// redispatchOffline sends messages of shared groups that wait for an offline session, or are blocked, to
 // members that are online. One batch moves them from the session to a redispatch queue, so
 // neither a crash nor the client's return loses or doubles them. Messages for which no other
 // member is online stay.
@@ -31,7 +31,7 @@ func (m *Manager) spawnRedispatch(fn func()) {
 	})
 }
 
-// hasOnlineReceiver reports whether the session is offline and may have messages for which another
+// hasOnlineReceiver reports whether the session is offline or restricted, and may have messages for which another
 // member is online. It avoids reading a long queue after each disconnect, and for each member that comes
 // online.
 func (q *Queue) hasOnlineReceiver() bool {
@@ -40,12 +40,12 @@ func (q *Queue) hasOnlineReceiver() bool {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.att != nil || q.closed {
+	if q.isReceivingAll() || q.closed {
 		return false
 	}
 	waiting, unread := q.readWaitingGroups()
 	return unread || slices.ContainsFunc(waiting, func(g groupKey) bool {
-		return q.m.cfg.HasOnlineMember(q.sessionID(), g.group, g.filter)
+		return !q.isReceiving(g) && q.m.cfg.HasOnlineMember(q.sessionID(), g.group, g.filter)
 	})
 }
 
@@ -104,6 +104,7 @@ func (m *Manager) RedispatchSessions(ids []message.SessionID, done func()) {
 				m.redispatchFrom(q)
 			}
 		}
+		m.redispatchBlocked()
 		done()
 	})
 }
@@ -130,7 +131,7 @@ func (q *Queue) moveGroupMessages() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	q.lock()
-	if q.att != nil || q.backlog.surplus.count > 0 { // surplus messages are about to be dropped
+	if q.isReceivingAll() || q.backlog.surplus.count > 0 { // surplus messages are about to be dropped
 		q.mu.Unlock()
 		return
 	}
@@ -148,7 +149,7 @@ func (q *Queue) moveGroupMessages() {
 		if _, known := online[key]; !known {
 			online[key] = q.m.cfg.HasOnlineMember(q.sessionID(), key.group, key.filter)
 		}
-		if !online[key] || q.transfer.IsWithheld(s.Seq) {
+		if !online[key] || q.isReceiving(key) || q.transfer.IsWithheld(s.Seq) {
 			q.groups.addWaiting(key.group, key.filter)
 			return false
 		}

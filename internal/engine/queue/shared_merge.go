@@ -84,6 +84,7 @@ func (q *Queue) deleteMessages() error {
 		q.inflight.removeEntry(e)
 	}
 	q.backlog.memory.Clear()
+	q.backlog.blocked.clear()
 	q.backlog.onDisk, q.backlog.surplus = 0, surplus{}
 	return err
 }

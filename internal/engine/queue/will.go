@@ -25,6 +25,8 @@ type Will struct {
 	SharePolicy   string
 	// Due is the time of publication in Unix milliseconds; 0 while the client is connected.
 	Due int64
+	// Author is nil for the will of a bridge, and for one that was stored without it.
+	Author *WillAuthor
 
 	// The fields below are not encoded.
 
@@ -50,7 +52,7 @@ func (w *Will) AppendBinary(b []byte) []byte {
 	if w.AllowNetsplit {
 		flags |= willNetsplit
 	}
-	b = append(b, formatWill, flags)
+	b = append(w.Author.appendBinary(b), formatWill, flags)
 	b = append(b, make([]byte, 10)...) // former versions have an epoch here
 	b = binary.AppendUvarint(b, uint64(w.Delay/time.Millisecond))
 	b = binary.AppendUvarint(b, uint64(w.Due))
@@ -64,13 +66,14 @@ var errWill = errors.New("record is truncated")
 
 // DecodeWill decodes a stored will, which must fill b.
 func DecodeWill(b []byte) (Will, error) {
+	author, b := cutWillAuthor(b)
 	if len(b) < 10 {
 		return Will{}, fmt.Errorf("decoding will: %w", errWill)
 	}
 	if b[0] != formatWill {
 		return Will{}, fmt.Errorf("decoding will: %w", message.ErrFormat)
 	}
-	w := Will{HasExpiry: b[1]&willHasExpiry != 0, AllowNetsplit: b[1]&willNetsplit != 0}
+	w := Will{Author: author, HasExpiry: b[1]&willHasExpiry != 0, AllowNetsplit: b[1]&willNetsplit != 0}
 	b = b[10:]
 	var v [6]uint64
 	for i := range v {

@@ -97,6 +97,11 @@ func (m *Manager) Unsubscribe(ctx context.Context, id message.SessionID, filter 
 
 // unsubscribe removes subscriptions and reports for each whether it existed.
 func (m *Manager) unsubscribe(ctx context.Context, s Subject, filters ...string) ([]bool, error) {
+	for _, c := range m.connsOf(s.ID) {
+		if err := c.recordRestriction(); err != nil {
+			return nil, fmt.Errorf("could not record that subscriptions of client %s are suspended: %w", s.ID, err)
+		}
+	}
 	existed, err := m.cfg.Router.Unsubscribe(ctx, s, filters)
 	if err != nil {
 		return nil, fmt.Errorf("could not unsubscribe client %s from %d topic filters: %w", s.ID, len(filters), err)
@@ -116,7 +121,7 @@ func (m *Manager) Purge(ctx context.Context, id message.SessionID) (int, error) 
 }
 
 // Reauthorize authorizes all subscriptions of a session again, for the user username. It removes
-// those that plugins refuse, with their queued messages, and replaces those that plugins change. It
+// those that plugins refuse, whose queued messages are then blocked, and replaces those that plugins change. It
 // returns the former filters of both.
 func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, username string) (removed, replaced []string, err error) {
 	if id.IsBridge() { // its subscriptions come from its rules
@@ -149,9 +154,6 @@ func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, usernam
 		return removed, replaced, err
 	}
 	if len(removed) > 0 {
-		for _, c := range m.connsOf(id) {
-			c.sendFilter.enable()
-		}
 		chain.OnTopicUnsubscribed(id, slices.Clone(removed))
 	}
 	return removed, replaced, nil
@@ -206,7 +208,12 @@ func (m *Manager) chainOf(id message.SessionID) *hook.Chain {
 }
 
 // storeSubscriptions updates the copy of the subscriptions that the queue of a durable session has,
-// after a change of these filters.
+// and the permissions of restricted connections, after a change of these filters.
 func (m *Manager) storeSubscriptions(id message.SessionID, filters ...string) {
 	m.cfg.Queues.SetSubscriptions(id, filters, m.cfg.Router.Subscription)
+	if len(filters) > 0 {
+		for _, c := range m.connsOf(id) {
+			c.updatePermissions()
+		}
+	}
 }

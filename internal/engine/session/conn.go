@@ -80,14 +80,15 @@ type sessionData struct {
 	queue              *queue.Queue                  // nil before the connection is attached
 	attachment         *queue.Attachment
 	will               *queue.Will
-	handoverWait       *HandoverWait // see Registration.HandoverWait
-	sendFilter         sendFilter
+	handoverWait       *HandoverWait               // see Registration.HandoverWait
+	restriction        atomic.Pointer[restriction] // usually nil
 }
 
 // closeReason describes why and how a connection is closed.
 type closeReason struct {
 	code            packet.Reason
 	notify          bool // before closing, send CONNACK if it is due, else DISCONNECT (MQTT 5)
+	isRevoked       bool // the client was banned or its user deleted, so its will is not published
 	text            string
 	cause           string // for the log only, never for the client
 	serverReference string

@@ -235,6 +235,7 @@ func (c *conn) authorizeWill(w *packet.Will) hook.Result {
 			Publisher: c.client.ID.ClientID, Properties: p.Properties,
 		},
 		Delay: delay, Expiry: p.Expiry, HasExpiry: p.HasExpiry, AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy,
+		Author: c.newWillAuthor(p.Topic),
 	}
 	return hook.Allow()
 }

@@ -77,7 +77,7 @@ var (
 // from the start.
 type counters struct {
 	socketOpen, socketClose, socketCloseTimeout, socketError, bytesReceived, bytesSent *metrics.Counter
-	tooLargeForClient, withheld, inboundInterrupted, inboundUnasked, authRounds        *metrics.Counter
+	tooLargeForClient, inboundInterrupted, inboundUnasked, authRounds                  *metrics.Counter
 	userThrottled, slowed                                                              *metrics.Counter
 
 	connectReceived, publishReceived, subscribeReceived, unsubscribeReceived, pingreqReceived perVersion
@@ -129,8 +129,6 @@ func (c *counters) register(r *metrics.Registry) {
 	c.bytesReceived = r.Counter("bytes_received", "Bytes read from clients.")
 	c.bytesSent = r.Counter("bytes_sent", "Bytes written to clients.")
 	c.tooLargeForClient = r.Counter("mqtt_publish_too_large_drop", "Messages not sent because they exceed the maximum packet size of the client.")
-	c.withheld = r.Counter("mqtt_publish_withheld", "Queued messages that were not sent because the client was no longer "+
-		"authorized for the matching subscription. A client can lose a permission when it connects as another user, or when its session is reauthorized.")
 	c.inboundInterrupted = r.Counter("mqtt_publish_resumed", "Incoming QoS 2 messages whose routing was interrupted and later resumed.")
 	c.inboundUnasked = r.Counter("mqtt_publish_unasked", "QoS 2 messages that a client resent after its session moved away from an "+
 		"unreachable node. These messages may be delivered twice, because the unreachable node may already have routed them.")

@@ -81,7 +81,7 @@ func (c *conn) detachSession(e *closeReason) {
 		filters = hook.Filters(c.m.cfg.Router.Subscriptions(c.client.ID))
 	}
 	// Without CONNACK the client has no will (MQTT 5.0 §3.1.2.5).
-	if c.will != nil && (isRefused || e.isNormal() || e.isTakeover() && c.settings.SuppressWillOnTakeover) {
+	if c.will != nil && (isRefused || e.isRevoked || e.isNormal() || e.isTakeover() && c.settings.SuppressWillOnTakeover) {
 		c.withdrawWill()
 	}
 	if c.attachment != nil {
@@ -128,6 +128,7 @@ const (
 	reauthTimer                     // limits a re-authentication
 	lifetimeTimer                   // ends the connection at the time that a plugin has set
 	listenerLifetimeTimer           // the same for max_connection_lifetime of the listener
+	recheckTimer                    // checks suspended subscriptions
 	numTimers
 )
 

@@ -58,7 +58,7 @@ func (m *Manager) CloseBanned() {
 	m.mu.Unlock()
 	for _, c := range list {
 		if res := c.checkBan(); !res.Allowed() {
-			c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: res.Cause})
+			c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: res.Cause, isRevoked: true})
 		}
 	}
 }

@@ -57,6 +57,10 @@ type Settings struct {
 	DeliverMode         queue.DeliverMode // allow_multiple_sessions, queue_deliver_mode
 	SharePolicy         string            // replaces shared_subscription_policy if a plugin has set it
 
+	// Changed permissions.
+	ReauthorizeOnResume bool          // reauthorize_on_resume
+	MaxSuspension       time.Duration // max_subscription_suspension; 0: no limit
+
 	// Wills.
 	MaxLastWillDelay       time.Duration // max_last_will_delay; negative: no limit
 	SuppressWillOnTakeover bool          // suppress_lwt_on_session_takeover
@@ -95,6 +99,8 @@ type Config struct {
 	ConnackProperties func(*hook.Register) []message.UserProperty
 	// WithdrawWill deletes the copy of a will to which the Registrar has given a token.
 	WithdrawWill func(id message.SessionID, w *queue.Will)
+	// StoresWillAuthors reports whether all nodes can read a will with its author; may be nil.
+	StoresWillAuthors func() bool
 	// Notifier notifies plugins of published wills; may be nil.
 	Notifier *hook.Notifier
 	// OnPanic receives a panic of a connection. That connection is closed.
@@ -274,11 +280,15 @@ func (m *Manager) Publish(msg *message.Message, always bool, done func(error)) {
 	m.publishFor(message.SessionID{Mountpoint: msg.Mountpoint, ClientID: msg.Publisher}, &own, o, done)
 }
 
-// PublishWill routes a will. After an error the caller may call it again: the message keeps its id, so that no
+// PublishWill routes a will that is still allowed. After an error the caller may call it again: the message keeps its id, so that no
 // session gets it twice at QoS 2.
 func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(error)) {
 	isRepeated := !w.Message.ID.IsZero()
 	if !isRepeated {
+		if isAllowed, err := m.reauthorizeWill(id, &w); !isAllowed {
+			done(err)
+			return
+		}
 		w.Message.ID = m.nextID()
 	}
 	msg := *w.Message

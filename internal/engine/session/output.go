@@ -261,11 +261,6 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment) {
 		return
 	}
 	m := o.Message
-	if !c.sendFilter.checkTopic(c.m, c.client.ID, m.Topic) {
-		c.m.count.withheld.Inc()
-		c.dropMessage(o, att, loss.NotAuthorized, "not_authorized")
-		return
-	}
 	p := &s.pub
 	*p = packet.Publish{}
 	p.Dup, p.Retain, p.QoS, p.PacketID, p.SubscriptionIDs = o.Dup, o.Retain, o.QoS, o.PacketID, o.SubscriptionIDs
@@ -291,7 +286,7 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment) {
 	if c.isTooLarge(len(s.buf) - start) {
 		s.buf = s.buf[:start]
 		c.m.count.tooLargeForClient.Inc()
-		c.dropMessage(o, att, loss.TooLarge, "max_packet_size_exceeded")
+		c.dropTooLarge(o, att)
 		return
 	}
 	if fresh {
@@ -303,11 +298,11 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment) {
 	}
 }
 
-// dropMessage discards a message that must not or cannot be sent to the client.
-func (c *conn) dropMessage(o *queue.Out, att *queue.Attachment, lossReason loss.Reason, hookReason string) {
-	c.m.cfg.Losses.Add(loss.Loss{Reason: lossReason, Client: c.client.ID, Topic: o.Message.Topic})
+// dropTooLarge discards a message that exceeds the client's maximum packet size.
+func (c *conn) dropTooLarge(o *queue.Out, att *queue.Attachment) {
+	c.m.cfg.Losses.Add(loss.Loss{Reason: loss.TooLarge, Client: c.client.ID, Topic: o.Message.Topic})
 	if c.listener.Chain.Has(hook.PointOnMessageDrop) {
-		c.listener.Chain.OnMessageDrop(&hook.Message{Session: c.client.ID, Message: o.Message, QoS: o.QoS, Reason: hookReason})
+		c.listener.Chain.OnMessageDrop(&hook.Message{Session: c.client.ID, Message: o.Message, QoS: o.QoS, Reason: "max_packet_size_exceeded"})
 	}
 	if o.PacketID != 0 {
 		att.Discard(o.PacketID)

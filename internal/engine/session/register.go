@@ -116,6 +116,7 @@ func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool
 	att, err := c.listener.Internal.attach(c, registration.Queue)
 	if err == nil {
 		c.attachment, c.queue = att, registration.Queue
+		c.startRestriction()
 		err = c.storeWill(registration.Epoch)
 	}
 	if err != nil {

@@ -2,10 +2,10 @@ package session
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -26,21 +26,26 @@ func (m *Manager) clientConns() []*conn {
 func (m *Manager) CloseUsers(names map[string]bool, cause string) {
 	for _, c := range m.clientConns() {
 		if names[c.client.Username] {
-			c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: cause})
+			c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: cause, isRevoked: true})
 		}
 	}
 }
 
-// ReauthorizeConnected authorizes the subscriptions of a connected client again if isRevoked reports one of its
-// filters. A client whose subscriptions cannot be checked or removed is disconnected.
+// ReauthorizeConnected authorizes those subscriptions of connected clients again that are suspended, or that isRevoked
+// reports. isRevoked may be nil.
 func (m *Manager) ReauthorizeConnected(ctx context.Context, isRevoked func(c *hook.Client, filter string) bool) {
 	for _, c := range m.clientConns() {
-		subs := m.cfg.Router.Subscriptions(c.client.ID)
-		if !slices.ContainsFunc(subs, func(s message.Subscription) bool { return isRevoked(&c.client, s.Filter) }) {
-			continue
+		suspended := c.listSuspended()
+		filters := slices.Collect(maps.Keys(suspended))
+		if isRevoked != nil {
+			for _, s := range m.cfg.Router.Subscriptions(c.client.ID) {
+				if suspended[s.Filter].IsZero() && isRevoked(&c.client, s.Filter) {
+					filters = append(filters, s.Filter)
+				}
+			}
 		}
-		if _, _, err := m.Reauthorize(ctx, c.client.ID, c.client.Username); err != nil && ctx.Err() == nil {
-			c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: "removing a revoked subscription failed: " + err.Error()})
+		if len(filters) > 0 {
+			_ = c.recheckSubscriptions(ctx, filters) // an undecided subscription is suspended, and its timer asks again
 		}
 	}
 }

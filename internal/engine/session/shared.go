@@ -74,5 +74,6 @@ func (c *conn) shareSession(other *conn, o queue.Options) (Registration, error) 
 		return Registration{}, err
 	}
 	q, err := other.queue.Join(c.expiry, o)
-	return Registration{Present: true, Epoch: *other.epoch.Load(), Queue: q, SubscriptionsRemoved: other.sendFilter.filters.Load() != nil}, err
+	isRestricted := other.restriction.Load() != nil || other.user() != c.user()
+	return Registration{Present: true, Epoch: *other.epoch.Load(), Queue: q, SubscriptionsRemoved: isRestricted}, err
 }

@@ -42,7 +42,9 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 	if c.ctx.Err() != nil {
 		return
 	}
-	c.m.storeSubscriptions(c.client.ID, hook.Filters(granted)...)
+	names := hook.Filters(granted)
+	c.endSuspension(names...)
+	c.m.storeSubscriptions(c.client.ID, names...)
 	for n, answer := range answers {
 		reasons := answer.(*packet.Suback).Reasons
 		for i := range reasons {
@@ -162,7 +164,7 @@ func (c *conn) processUnsubscribe(p *packet.Unsubscribe) {
 	}
 	h := &hook.Unsubscribe{Client: c.client, Filters: p.Filters, User: p.User}
 	c.listener.Chain.OnUnsubscribe(c.ctx, h)
-	existed, err := c.m.cfg.Router.Unsubscribe(c.ctx, c.subject(c.settings.AllowUnsubscribe), h.Filters)
+	existed, err := c.removeSubscriptions(h.Filters)
 	if c.ctx.Err() != nil {
 		return
 	}

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // This file protects the messages of a session from a client with fewer rights: another user, or the same
@@ -20,14 +19,19 @@ func (c *conn) user() message.User {
 	return message.User{Name: c.client.Username, Named: c.client.HasUsername}
 }
 
-// authorizeResumed authorizes the subscriptions of an existing session again if another user
-// resumes it, or if a plugin asks for that (check). isNew: CONNACK must have session present = 0,
-// because the client may rely on subscriptions that were removed.
+// authorizeResumed authorizes the subscriptions of an existing session again. Refused ones are removed if another user
+// resumes it, or if the credential has its own rights (check). Otherwise they are suspended. isNew: CONNACK must have
+// session present = 0, because the client may rely on subscriptions that were removed.
 func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew bool, res hook.Result) {
-	if registration.SubscriptionsRemoved {
-		c.sendFilter.enable()
+	if registration.SubscriptionsRemoved || registration.OtherUser && !c.mayReadEverything() {
+		c.restrict()
 	}
 	if !registration.OtherUser && !check {
+		if c.settings.ReauthorizeOnResume && c.listener.Internal == nil {
+			if err := c.checkSubscriptions(c.m.cfg.Router.Subscriptions(c.client.ID)); err != nil {
+				return false, deny(packet.ServerUnavailable, "the subscriptions of the session could not be reauthorized: %v", err)
+			}
+		}
 		return false, hook.Allow()
 	}
 	hasRemoved, res := c.removeRefusedSubscriptions(registration.OtherUser)
@@ -45,12 +49,39 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 		return isNew, hook.Allow()
 	}
 	s, user := c.subject(true), c.user()
+	isUnrecorded, isIncomplete := c.restriction.Load() != nil && !isNew, registration.PreviousIncomplete
 	c.spawn(func() { // until this is stored, each CONNECT authorizes the subscriptions again
-		if err := c.m.cfg.Registrar.NoteUser(c.ctx, s, &user, false); err != nil && c.ctx.Err() == nil {
+		narrowed := isUnrecorded && (isIncomplete || c.hasUnsubscribedMessages())
+		if err := c.m.cfg.Registrar.NoteUser(c.ctx, s, &user, narrowed); err != nil && c.ctx.Err() == nil {
 			c.m.log.Debug("cannot store the user name of a session", "client", c.client.ID.String(), "error", err)
 		}
 	})
 	return isNew, hook.Allow()
+}
+
+// mayReadEverything reports whether the client may subscribe to all topics. Webhooks and scripts are not asked about
+// a filter that the client has not requested.
+func (c *conn) mayReadEverything() bool {
+	if c.listener.Internal != nil {
+		return true
+	}
+	if c.listener.Chain.MayWait(hook.PointAuthOnSubscribe) {
+		return false
+	}
+	all := message.Subscription{Filter: "#"}
+	d := authorizeSubscription(c.ctx, c.listener.Chain, c.client, all)
+	return d.isGranted && d.subscription == all
+}
+
+// hasUnsubscribedMessages reports whether the queue may have a message that no subscription matches. A former user
+// leaves such messages by unsubscribing.
+func (c *conn) hasUnsubscribedMessages() (found bool) {
+	p := newPermissions(c.m.cfg.Router.Subscriptions(c.client.ID))
+	err := c.m.cfg.Queues.Messages(c.client.ID, 0, msgstore.Inspection{}, func(w queue.WaitingMessage) bool {
+		found = c.ctx.Err() != nil || !p.AllowsTopic(w.Message.Topic)
+		return !found
+	})
+	return found || err != nil
 }
 
 // authorizeAfterAuth authorizes the subscriptions again after a re-authentication.
@@ -73,16 +104,13 @@ func (c *conn) removeRefusedSubscriptions(replace bool) (hasRemoved bool, _ hook
 	if len(removed) == 0 {
 		return false, hook.Allow()
 	}
-	for _, other := range c.m.connsOf(c.client.ID) {
-		other.sendFilter.enable()
-	}
 	c.m.log.Info("subscriptions were removed, because the client's user or token does not allow them",
 		"client", c.client.ID.String(), "user", c.client.Username, "removed", len(removed))
 	c.spawn(func() { c.listener.Chain.OnTopicUnsubscribed(c.client.ID, removed) })
 	return true, hook.Allow()
 }
 
-// postponeAuthorization makes the next CONNECT of an offline session authorize its subscriptions, by
+// postponeAuthorization makes the next CONNECT of a session authorize its subscriptions, by
 // recording a user that no client has. The client gets no message until then.
 func (m *Manager) postponeAuthorization(ctx context.Context, s Subject) error {
 	if _, imported := m.cfg.Registrar.Find(s.ID); imported { // it has such a user already
@@ -137,52 +165,13 @@ func (m *Manager) reauthorizeSubscriptions(
 			return nil, replaced, fmt.Errorf("could not record that subscriptions of client %s were removed: %w", s.ID, err)
 		}
 	}
+	if len(removed) > 0 {
+		for _, c := range m.connsOf(s.ID) {
+			c.restrict()
+		}
+	}
 	if _, err := m.unsubscribe(ctx, s, obsolete...); err != nil {
 		return nil, replaced, err
 	}
 	return removed, replaced, nil
-}
-
-// sendFilter keeps queued messages from the client whose subscriptions were removed. Without enable
-// it passes all messages.
-type sendFilter struct{ filters atomic.Pointer[filters] }
-
-// enable begins to filter by the current subscriptions.
-func (s *sendFilter) enable() { s.filters.Store(&filters{}) }
-
-// checkTopic returns whether a message may be sent: a subscription must match its topic. If none does, checkTopic reads
-// the subscriptions again, as there may be new ones. Only the writer calls it.
-func (s *sendFilter) checkTopic(m *Manager, id message.SessionID, name string) (isAllowed bool) {
-	f := s.filters.Load()
-	if f == nil || f.matches(name) {
-		return true
-	}
-	now := newFilters(m.cfg.Router.Subscriptions(id))
-	s.filters.CompareAndSwap(f, now)
-	return now.matches(name)
-}
-
-// filters are the topic filters of a session.
-type filters struct {
-	exact map[string]struct{}
-	wild  []string
-}
-
-func newFilters(subs []message.Subscription) *filters {
-	f := &filters{exact: map[string]struct{}{}}
-	for _, s := range subs {
-		if _, inner, _ := topic.SplitShare(s.Filter); topic.HasWildcard(inner) {
-			f.wild = append(f.wild, inner)
-		} else {
-			f.exact[inner] = struct{}{}
-		}
-	}
-	return f
-}
-
-func (f *filters) matches(name string) bool {
-	if _, ok := f.exact[name]; ok {
-		return true
-	}
-	return slices.ContainsFunc(f.wild, func(filter string) bool { return topic.Match(filter, name) })
 }

@@ -82,6 +82,12 @@ func (a *ACL) AuthOnPublish(_ context.Context, p *hook.Publish) (*hook.PublishMo
 	return nil, hook.Pass().Because("no line of the ACL file allows publishing to this topic")
 }
 
+// HasWriteRule implements hook.RuleSource. A file that cannot be used allows nothing.
+func (a *ACL) HasWriteRule(c *hook.Client, topic string) (bool, error) {
+	r := a.file.good.Load()
+	return r != nil && r.allows(accessWrite, c, topic), nil
+}
+
 // AuthOnSubscribe allows a SUBSCRIBE if read lines cover all its filters.
 func (a *ACL) AuthOnSubscribe(_ context.Context, s *hook.Subscribe) (*hook.SubscribeModifiers, hook.Result) {
 	r := a.file.good.Load()

@@ -53,8 +53,7 @@ func (p *Plugin) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.Re
 	if ctx.Err() != nil { // the clean-up may have run before the entry was stored
 		p.logins.Delete(r)
 	}
-	// Rules may have been deleted while the session was offline.
-	return &hook.RegisterModifiers{CheckSubscriptions: true}, hook.Allow()
+	return nil, hook.Allow()
 }
 
 // OnRegister disconnects a client whose user was deleted while its session was being opened. The search for the

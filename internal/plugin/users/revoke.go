@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 )
 
@@ -53,13 +54,17 @@ func (p *Plugin) disconnectDeleted() {
 	p.cfg.Sessions.CloseUsers(names, "the user was deleted")
 }
 
-// removeRevokedSubscriptions has all plugins authorize the subscriptions again that only former rules allow.
-func (p *Plugin) removeRevokedSubscriptions(ctx context.Context) {
+// recheckSubscriptions has all plugins authorize the subscriptions again that are suspended, or that only former rules allow.
+func (p *Plugin) recheckSubscriptions(ctx context.Context) {
 	p.revocations.mu.Lock()
 	former := p.revocations.rules
 	p.revocations.rules = nil
 	p.revocations.mu.Unlock()
-	p.cfg.Sessions.ReauthorizeConnected(ctx, func(c *hook.Client, filter string) bool { return p.isRevoked(c, filter, former...) })
+	var isRevoked func(*hook.Client, string) bool
+	if len(former) > 0 {
+		isRevoked = func(c *hook.Client, filter string) bool { return p.isRevoked(c, filter, former...) }
+	}
+	p.cfg.Sessions.ReauthorizeConnected(ctx, isRevoked)
 }
 
 // isRevoked reports whether former rules allowed a subscription and the current ones do not.
@@ -80,4 +85,19 @@ func (p *Plugin) OnSubscribe(s *hook.Subscribe) {
 			return
 		}
 	}
+}
+
+// HasWriteRule implements hook.RuleSource.
+func (p *Plugin) HasWriteRule(c *hook.Client, topic string) (bool, error) {
+	s := p.currentRules()
+	if s == nil {
+		return false, hook.ErrUndecided
+	}
+	return s.allows(c, true, topic), nil
+}
+
+// NewReadCheck returns a function that reports whether the rules of a table let a client subscribe to a filter.
+func NewReadCheck(t *account.Table) func(c *hook.Client, filter string) bool {
+	s := newRuleSet(t)
+	return func(c *hook.Client, filter string) bool { return s.allows(c, false, filter) }
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -97,6 +98,7 @@ func (p *Plugin) Update(t *account.Table, revoked account.Revoked) {
 	if (t.UserCount() > 0) != (former.table.UserCount() > 0) || (t.RuleCount() > 0) != (former.table.RuleCount() > 0) {
 		p.cfg.OnHooksChanged()
 	}
+	latch.Signal(p.revocations.rulesAdded) // a new rule may end a suspension
 }
 
 // Replace is Update for a table whose changes are not known, such as that of a snapshot.
@@ -128,7 +130,7 @@ func (p *Plugin) Run(ctx context.Context) {
 		cadence.Await(ctx, 5*catchUpInterval, func() bool { p.currentRules(); return p.hasCaughtUp.Load() })
 	})
 	wg.Go(func() { runOnSignal(ctx, p.revocations.usersAdded, p.disconnectDeleted) })
-	runOnSignal(ctx, p.revocations.rulesAdded, func() { p.removeRevokedSubscriptions(ctx) })
+	runOnSignal(ctx, p.revocations.rulesAdded, func() { p.recheckSubscriptions(ctx) })
 }
 
 // runOnSignal calls fn after each signal, until ctx ends.

@@ -61,7 +61,7 @@ func (n *node) CloseUsers(names map[string]bool, _ string) {
 
 func (n *node) ReauthorizeConnected(_ context.Context, isRevoked func(*hook.Client, string) bool) {
 	n.set(func() {
-		n.filters = slices.DeleteFunc(n.filters, func(f string) bool { return isRevoked(new(client("ann")), f) })
+		n.filters = slices.DeleteFunc(n.filters, func(f string) bool { return isRevoked != nil && isRevoked(new(client("ann")), f) })
 	})
 }
 
@@ -126,9 +126,7 @@ func TestLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, false)
 		n.setUser(t, "ann", "one")
-		if r := n.expectLogin(t, "ann", "one", packet.Success); !r.Modifiers.CheckSubscriptions {
-			t.Error("the subscriptions of a resumed session are not checked")
-		}
+		n.expectLogin(t, "ann", "one", packet.Success)
 		n.expectLogin(t, "ann", "", badCredentials)
 		n.expectLogin(t, "aaa", "one", badCredentials) // the decoy is derived from ann's hash
 		n.expectLogin(t, "zoe", "one", badCredentials)
@@ -224,7 +222,7 @@ func TestRules(t *testing.T) {
 	})
 }
 
-func TestDeletedRuleRemovesSubscriptions(t *testing.T) {
+func TestDeletedRuleRevokesSubscriptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, false)
 		n.setRule("ann", "a/#", account.ReadWrite)
