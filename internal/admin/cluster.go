@@ -65,6 +65,7 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 			spools[i] = a.value.GetSpooledBytes()
 			m.Sessions, m.Queued = new(a.value.GetNumOnline()+a.value.GetNumOffline()), new(a.value.GetNumQueued())
 			m.Applied, m.Cordoned, m.Ready = new(a.value.GetApplied()), a.value.GetCordoned(), new(a.value.GetReady())
+			m.NotReadyReasons, m.Autonomy, m.CopyMissing = a.value.GetNotReadyReasons(), a.value.GetAutonomy(), a.value.GetCopyMissing()
 			if a.value.GetStartedAt() != nil { // the member's own start time is more accurate
 				m.Since = a.value.GetStartedAt()
 			}

@@ -74,25 +74,12 @@ func (b *Broker) peers() adapter.Peers {
 	return adapter.Peers{Self: b.id.node, Meta: b.meta, Port: b.port}
 }
 
-func (b *Broker) readiness() adapter.Readiness {
-	return adapter.Readiness{
-		Cluster: b.cluster, Meta: b.meta, Router: b.router, Manager: b.listeners,
-		MayRegister: func() bool { return b.settings.load().AllowRegister },
-	}
-}
-
 func (b *Broker) node() adapter.Node {
 	return adapter.Node{
 		Readiness: b.readiness(), Name: b.name, Started: b.started, Metrics: b.metrics, Queues: b.queues, Sessions: b.sessions,
-		AcceptsPublishes: b.acceptsPublishes, SpooledBytes: b.spool.Size,
+		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.spool.Size,
 		End: func() { b.stop.Do(func() { close(b.stopped) }) },
 	}
-}
-
-// acceptsPublishes reports whether the listeners were opened, and the disk, the second copy and the netsplit settings
-// allow a publish at the moment.
-func (b *Broker) acceptsPublishes() bool {
-	return b.isOpen.Load() && b.store.Err() == nil && b.replica.AcceptsMessages() && (b.settings.load().AllowPublish || b.meta.Status().Quorum)
 }
 
 // configureListener checks a listener of an operator as one of the file.

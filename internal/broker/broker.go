@@ -174,6 +174,7 @@ func New(o Options) (_ *Broker, err error) {
 			return nil, err
 		}
 	}
+	b.readinessChecks().RegisterMetrics(b.metrics)
 	return b, nil
 }
 

@@ -24,7 +24,7 @@ type clusterUsers struct {
 func newClusterUsers(b *Broker) *clusterUsers {
 	return &clusterUsers{b: b, plugin: users.New(users.Config{
 		Metadata: b.meta, Sessions: b.sessions, Metrics: b.metrics,
-		AllowStale:     func() bool { return b.live.Config().Flag("vmq_users.allow_stale") },
+		AllowStale:     b.allowsStaleUsers,
 		OnHooksChanged: func() { b.hooks.Refresh(users.Name) },
 	})}
 }

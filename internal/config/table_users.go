@@ -14,7 +14,8 @@ func userSettings() []Setting {
 			Doc: "Let users that are stored in the cluster log in even when this node's copy of the user list may be out of date. " +
 				"The copy may be out of date if the node cannot reach a majority of the cluster, or is still catching up. " +
 				"A node with an outdated copy may accept a deleted user or an old password. " +
-				"During a netsplit, clients can log in only if allow_register_during_netsplit is also on.",
+				"During a netsplit, clients can log in only if allow_register_during_netsplit is also on. " +
+				"Unless you set it, a cluster of two nodes with allow_register_during_netsplit = on behaves as if it were on.",
 		},
 		{
 			Key: "vmq_users.max_users", Type: TypeInt, Min: 0, Max: atLeast, Default: "1000000", Runtime: true,

@@ -165,7 +165,7 @@ type BackupContents struct {
 	Version string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
 	// The nodes whose messages are in the file.
 	Nodes []string `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// The nodes whose messages are not in the file. The list is empty unless the backup is partial.
+	// The nodes whose own disks could not be read. The list is empty unless the backup is partial.
 	MissingNodes []string `protobuf:"bytes,6,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
 	// True if a node had no quorum during the backup. The file may then lack the latest changes to
 	// sessions, users or settings.
@@ -195,7 +195,10 @@ type BackupContents struct {
 	// The number of cluster-wide settings.
 	Settings uint64 `protobuf:"varint,18,opt,name=settings,proto3" json:"settings,omitempty"`
 	// The size of the file.
-	FileBytes     uint64 `protobuf:"varint,19,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	FileBytes uint64 `protobuf:"varint,19,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	// Those of missing_nodes whose second copy is in the file. A copy lacks whatever its node did
+	// after the two lost contact.
+	CopiedNodes   []string `protobuf:"bytes,20,rep,name=copied_nodes,json=copiedNodes,proto3" json:"copied_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -361,6 +364,13 @@ func (x *BackupContents) GetFileBytes() uint64 {
 		return x.FileBytes
 	}
 	return 0
+}
+
+func (x *BackupContents) GetCopiedNodes() []string {
+	if x != nil {
+		return x.CopiedNodes
+	}
+	return nil
 }
 
 // RestoreBackupRequest has the next part of a backup file.
@@ -545,7 +555,7 @@ const file_mqadmin_v1_backup_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data\x12#\n" +
 	"\rmessages_done\x18\x02 \x01(\x04R\fmessagesDone\x12%\n" +
 	"\x0emessages_total\x18\x03 \x01(\x04R\rmessagesTotal\x126\n" +
-	"\bcontents\x18\x04 \x01(\v2\x1a.mqadmin.v1.BackupContentsR\bcontents\"\xd4\x04\n" +
+	"\bcontents\x18\x04 \x01(\v2\x1a.mqadmin.v1.BackupContentsR\bcontents\"\xf7\x04\n" +
 	"\x0eBackupContents\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x124\n" +
 	"\acreated\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12\x18\n" +
@@ -567,7 +577,8 @@ const file_mqadmin_v1_backup_proto_rawDesc = "" +
 	"\bapi_keys\x18\x11 \x01(\x04R\aapiKeys\x12\x1a\n" +
 	"\bsettings\x18\x12 \x01(\x04R\bsettings\x12\x1d\n" +
 	"\n" +
-	"file_bytes\x18\x13 \x01(\x04R\tfileBytes\"`\n" +
+	"file_bytes\x18\x13 \x01(\x04R\tfileBytes\x12!\n" +
+	"\fcopied_nodes\x18\x14 \x03(\tR\vcopiedNodes\"`\n" +
 	"\x14RestoreBackupRequest\x12\x17\n" +
 	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x16\n" +

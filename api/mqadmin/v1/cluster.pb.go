@@ -695,7 +695,15 @@ type Member struct {
 	// keeps only one copy.
 	CopyHolder string `protobuf:"bytes,16,opt,name=copy_holder,json=copyHolder,proto3" json:"copy_holder,omitempty"`
 	// State of that second copy.
-	CopyState     CopyState `protobuf:"varint,17,opt,name=copy_state,json=copyState,proto3,enum=mqadmin.v1.CopyState" json:"copy_state,omitempty"`
+	CopyState CopyState `protobuf:"varint,17,opt,name=copy_state,json=copyState,proto3,enum=mqadmin.v1.CopyState" json:"copy_state,omitempty"`
+	// Why the node is not ready. A cordon is reported in the field cordoned instead. Older brokers
+	// give no reasons.
+	NotReadyReasons []*NotReadyReason `protobuf:"bytes,18,rep,name=not_ready_reasons,json=notReadyReasons,proto3" json:"not_ready_reasons,omitempty"`
+	// Whether the node can serve clients without the other nodes. The field is absent if that is unknown.
+	Autonomy *Autonomy `protobuf:"bytes,19,opt,name=autonomy,proto3" json:"autonomy,omitempty"`
+	// Whether the node itself reports that it should have a second copy of its messages, but has no
+	// current one.
+	CopyMissing   bool `protobuf:"varint,20,opt,name=copy_missing,json=copyMissing,proto3" json:"copy_missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -847,6 +855,27 @@ func (x *Member) GetCopyState() CopyState {
 		return x.CopyState
 	}
 	return CopyState_COPY_STATE_UNSPECIFIED
+}
+
+func (x *Member) GetNotReadyReasons() []*NotReadyReason {
+	if x != nil {
+		return x.NotReadyReasons
+	}
+	return nil
+}
+
+func (x *Member) GetAutonomy() *Autonomy {
+	if x != nil {
+		return x.Autonomy
+	}
+	return nil
+}
+
+func (x *Member) GetCopyMissing() bool {
+	if x != nil {
+		return x.CopyMissing
+	}
+	return false
 }
 
 // JoinClusterRequest identifies the cluster to join.
@@ -1673,7 +1702,7 @@ var File_mqadmin_v1_cluster_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/cluster.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x15mqadmin/v1/node.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
 	"\x12ShowClusterRequest\"\xfd\x01\n" +
 	"\x13ShowClusterResponse\x12,\n" +
 	"\amembers\x18\x01 \x03(\v2\x12.mqadmin.v1.MemberR\amembers\x12\x12\n" +
@@ -1694,7 +1723,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12%\n" +
-	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xda\x04\n" +
+	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xf7\x05\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12*\n" +
@@ -1715,7 +1744,10 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\vcopy_holder\x18\x10 \x01(\tR\n" +
 	"copyHolder\x124\n" +
 	"\n" +
-	"copy_state\x18\x11 \x01(\x0e2\x15.mqadmin.v1.CopyStateR\tcopyStateB\n" +
+	"copy_state\x18\x11 \x01(\x0e2\x15.mqadmin.v1.CopyStateR\tcopyState\x12F\n" +
+	"\x11not_ready_reasons\x18\x12 \x03(\v2\x1a.mqadmin.v1.NotReadyReasonR\x0fnotReadyReasons\x120\n" +
+	"\bautonomy\x18\x13 \x01(\v2\x14.mqadmin.v1.AutonomyR\bautonomy\x12!\n" +
+	"\fcopy_missing\x18\x14 \x01(\bR\vcopyMissingB\n" +
 	"\n" +
 	"\b_appliedB\x06\n" +
 	"\x04_lagB\v\n" +
@@ -1857,8 +1889,10 @@ var file_mqadmin_v1_cluster_proto_goTypes = []any{
 	(*PlanRecoveryResponse)(nil),  // 20: mqadmin.v1.PlanRecoveryResponse
 	(*LostMember)(nil),            // 21: mqadmin.v1.LostMember
 	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
-	(*Effect)(nil),                // 23: mqadmin.v1.Effect
-	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
+	(*NotReadyReason)(nil),        // 23: mqadmin.v1.NotReadyReason
+	(*Autonomy)(nil),              // 24: mqadmin.v1.Autonomy
+	(*Effect)(nil),                // 25: mqadmin.v1.Effect
+	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
 }
 var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
 	10, // 0: mqadmin.v1.ShowClusterResponse.members:type_name -> mqadmin.v1.Member
@@ -1867,33 +1901,35 @@ var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
 	1,  // 3: mqadmin.v1.Member.role:type_name -> mqadmin.v1.MemberRole
 	22, // 4: mqadmin.v1.Member.since:type_name -> google.protobuf.Timestamp
 	2,  // 5: mqadmin.v1.Member.copy_state:type_name -> mqadmin.v1.CopyState
-	13, // 6: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
-	14, // 7: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
-	3,  // 8: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
-	23, // 9: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
-	24, // 10: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
-	24, // 11: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
-	4,  // 12: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
-	17, // 13: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	18, // 14: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
-	5,  // 15: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
-	6,  // 16: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
-	23, // 17: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
-	21, // 18: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
-	22, // 19: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
-	7,  // 20: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
-	11, // 21: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
-	15, // 22: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
-	19, // 23: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
-	8,  // 24: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
-	12, // 25: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
-	16, // 26: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
-	20, // 27: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
-	24, // [24:28] is the sub-list for method output_type
-	20, // [20:24] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	23, // 6: mqadmin.v1.Member.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
+	24, // 7: mqadmin.v1.Member.autonomy:type_name -> mqadmin.v1.Autonomy
+	13, // 8: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
+	14, // 9: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
+	3,  // 10: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
+	25, // 11: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
+	26, // 12: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
+	26, // 13: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
+	4,  // 14: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
+	17, // 15: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	18, // 16: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
+	5,  // 17: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
+	6,  // 18: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
+	25, // 19: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
+	21, // 20: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
+	22, // 21: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
+	7,  // 22: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
+	11, // 23: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
+	15, // 24: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
+	19, // 25: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
+	8,  // 26: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
+	12, // 27: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
+	16, // 28: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
+	20, // 29: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
+	26, // [26:30] is the sub-list for method output_type
+	22, // [22:26] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_cluster_proto_init() }
@@ -1902,6 +1938,7 @@ func file_mqadmin_v1_cluster_proto_init() {
 		return
 	}
 	file_mqadmin_v1_effect_proto_init()
+	file_mqadmin_v1_node_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_cluster_proto_msgTypes[3].OneofWrappers = []any{}
 	file_mqadmin_v1_cluster_proto_msgTypes[5].OneofWrappers = []any{

@@ -31,7 +31,10 @@ type Effect struct {
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// The number of things that were changed, by kind of change. A key is a plural noun followed by a
 	// participle, such as listeners_stopped.
-	Counts        map[string]uint64 `protobuf:"bytes,3,rep,name=counts,proto3" json:"counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Counts map[string]uint64 `protobuf:"bytes,3,rep,name=counts,proto3" json:"counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Human-readable reasons why the change may not have the intended effect yet, such as a node that
+	// it has not reached.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -87,16 +90,24 @@ func (x *Effect) GetCounts() map[string]uint64 {
 	return nil
 }
 
+func (x *Effect) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 var File_mqadmin_v1_effect_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_effect_proto_rawDesc = "" +
 	"\n" +
 	"\x17mqadmin/v1/effect.proto\x12\n" +
-	"mqadmin.v1\"\xae\x01\n" +
+	"mqadmin.v1\"\xca\x01\n" +
 	"\x06Effect\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x126\n" +
-	"\x06counts\x18\x03 \x03(\v2\x1e.mqadmin.v1.Effect.CountsEntryR\x06counts\x1a9\n" +
+	"\x06counts\x18\x03 \x03(\v2\x1e.mqadmin.v1.Effect.CountsEntryR\x06counts\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x1a9\n" +
 	"\vCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"

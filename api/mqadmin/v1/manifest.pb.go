@@ -62,7 +62,9 @@ func (*ExportManifestRequest) Descriptor() ([]byte, []int) {
 type ExportManifestResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The text of the YAML file.
-	Manifest      string `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
+	Manifest string `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
+	// Human-readable reasons why the manifest may be out of date.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -102,6 +104,13 @@ func (x *ExportManifestResponse) GetManifest() string {
 		return x.Manifest
 	}
 	return ""
+}
+
+func (x *ExportManifestResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // ApplyManifestRequest contains the next chunk of the manifest file.
@@ -315,9 +324,10 @@ const file_mqadmin_v1_manifest_proto_rawDesc = "" +
 	"\n" +
 	"\x19mqadmin/v1/manifest.proto\x12\n" +
 	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/user.proto\"\x17\n" +
-	"\x15ExportManifestRequest\"9\n" +
+	"\x15ExportManifestRequest\"U\n" +
 	"\x16ExportManifestResponse\x12\x1f\n" +
-	"\bmanifest\x18\x01 \x01(\tB\x03\x80\x01\x01R\bmanifest\"f\n" +
+	"\bmanifest\x18\x01 \x01(\tB\x03\x80\x01\x01R\bmanifest\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"f\n" +
 	"\x14ApplyManifestRequest\x12\x1f\n" +
 	"\bmanifest\x18\x01 \x01(\fB\x03\x80\x01\x01R\bmanifest\x12\x14\n" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\x12\x17\n" +

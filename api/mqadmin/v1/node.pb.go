@@ -219,7 +219,15 @@ type GetNodeStatusResponse struct {
 	Listeners []*NodeListener `protobuf:"bytes,18,rep,name=listeners,proto3" json:"listeners,omitempty"`
 	// Size in bytes of the messages that this node has stored on disk for other
 	// nodes. The key of the map is the name of the destination node.
-	SpooledBytes  map[string]int64 `protobuf:"bytes,22,rep,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	SpooledBytes map[string]int64 `protobuf:"bytes,22,rep,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Why the node is not ready. A cordon is reported in the field cordoned instead. Older brokers
+	// give no reasons.
+	NotReadyReasons []*NotReadyReason `protobuf:"bytes,23,rep,name=not_ready_reasons,json=notReadyReasons,proto3" json:"not_ready_reasons,omitempty"`
+	// Whether the node can serve clients without the other nodes. The field is absent if that is unknown.
+	Autonomy *Autonomy `protobuf:"bytes,24,opt,name=autonomy,proto3" json:"autonomy,omitempty"`
+	// Whether the node itself reports that it should have a second copy of its messages, but has no
+	// current one.
+	CopyMissing   bool `protobuf:"varint,25,opt,name=copy_missing,json=copyMissing,proto3" json:"copy_missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -408,6 +416,137 @@ func (x *GetNodeStatusResponse) GetSpooledBytes() map[string]int64 {
 	return nil
 }
 
+func (x *GetNodeStatusResponse) GetNotReadyReasons() []*NotReadyReason {
+	if x != nil {
+		return x.NotReadyReasons
+	}
+	return nil
+}
+
+func (x *GetNodeStatusResponse) GetAutonomy() *Autonomy {
+	if x != nil {
+		return x.Autonomy
+	}
+	return nil
+}
+
+func (x *GetNodeStatusResponse) GetCopyMissing() bool {
+	if x != nil {
+		return x.CopyMissing
+	}
+	return false
+}
+
+// NotReadyReason is one reason why clients cannot connect, publish or receive on a node.
+type NotReadyReason struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Stable name of the reason, such as no_quorum. The metric node_not_ready has the same names.
+	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	// Human-readable description.
+	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// What the operator can do about it.
+	Help          string `protobuf:"bytes,3,opt,name=help,proto3" json:"help,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NotReadyReason) Reset() {
+	*x = NotReadyReason{}
+	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NotReadyReason) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NotReadyReason) ProtoMessage() {}
+
+func (x *NotReadyReason) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NotReadyReason.ProtoReflect.Descriptor instead.
+func (*NotReadyReason) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *NotReadyReason) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *NotReadyReason) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *NotReadyReason) GetHelp() string {
+	if x != nil {
+		return x.Help
+	}
+	return ""
+}
+
+// Autonomy describes whether a node can serve clients while it is the only running one.
+type Autonomy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The settings that prevent it, each as "key = value". The list is empty if the node can serve alone.
+	Obstacles     []string `protobuf:"bytes,1,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Autonomy) Reset() {
+	*x = Autonomy{}
+	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Autonomy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Autonomy) ProtoMessage() {}
+
+func (x *Autonomy) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Autonomy.ProtoReflect.Descriptor instead.
+func (*Autonomy) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Autonomy) GetObstacles() []string {
+	if x != nil {
+		return x.Obstacles
+	}
+	return nil
+}
+
 // NodeListener is the summary of a listener for status pages.
 type NodeListener struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -429,7 +568,7 @@ type NodeListener struct {
 
 func (x *NodeListener) Reset() {
 	*x = NodeListener{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -441,7 +580,7 @@ func (x *NodeListener) String() string {
 func (*NodeListener) ProtoMessage() {}
 
 func (x *NodeListener) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -454,7 +593,7 @@ func (x *NodeListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeListener.ProtoReflect.Descriptor instead.
 func (*NodeListener) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NodeListener) GetType() string {
@@ -508,7 +647,7 @@ type PingNodeRequest struct {
 
 func (x *PingNodeRequest) Reset() {
 	*x = PingNodeRequest{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +659,7 @@ func (x *PingNodeRequest) String() string {
 func (*PingNodeRequest) ProtoMessage() {}
 
 func (x *PingNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +672,7 @@ func (x *PingNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingNodeRequest.ProtoReflect.Descriptor instead.
 func (*PingNodeRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 // PingNodeResponse identifies the node that responded.
@@ -553,7 +692,7 @@ type PingNodeResponse struct {
 
 func (x *PingNodeResponse) Reset() {
 	*x = PingNodeResponse{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +704,7 @@ func (x *PingNodeResponse) String() string {
 func (*PingNodeResponse) ProtoMessage() {}
 
 func (x *PingNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +717,7 @@ func (x *PingNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingNodeResponse.ProtoReflect.Descriptor instead.
 func (*PingNodeResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PingNodeResponse) GetNode() string {
@@ -621,7 +760,7 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\x03R\bsessions\"C\n" +
 	"\x14GetNodeStatusRequest\x12+\n" +
-	"\x11own_subscriptions\x18\x01 \x01(\bR\x10ownSubscriptions\"\xd0\a\n" +
+	"\x11own_subscriptions\x18\x01 \x01(\bR\x10ownSubscriptions\"\xed\b\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -650,13 +789,22 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\bcordoned\x18\x15 \x01(\bR\bcordoned\x12H\n" +
 	"\amembers\x18\x11 \x03(\v2..mqadmin.v1.GetNodeStatusResponse.MembersEntryR\amembers\x126\n" +
 	"\tlisteners\x18\x12 \x03(\v2\x18.mqadmin.v1.NodeListenerR\tlisteners\x12X\n" +
-	"\rspooled_bytes\x18\x16 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntryR\fspooledBytes\x1a:\n" +
+	"\rspooled_bytes\x18\x16 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntryR\fspooledBytes\x12F\n" +
+	"\x11not_ready_reasons\x18\x17 \x03(\v2\x1a.mqadmin.v1.NotReadyReasonR\x0fnotReadyReasons\x120\n" +
+	"\bautonomy\x18\x18 \x01(\v2\x14.mqadmin.v1.AutonomyR\bautonomy\x12!\n" +
+	"\fcopy_missing\x18\x19 \x01(\bR\vcopyMissing\x1a:\n" +
 	"\fMembersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\x1a?\n" +
 	"\x11SpooledBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaf\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"L\n" +
+	"\x0eNotReadyReason\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
+	"\x04help\x18\x03 \x01(\tR\x04help\"(\n" +
+	"\bAutonomy\x12\x1c\n" +
+	"\tobstacles\x18\x01 \x03(\tR\tobstacles\"\xaf\x01\n" +
 	"\fNodeListener\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
@@ -689,36 +837,40 @@ func file_mqadmin_v1_node_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_node_proto_rawDescData
 }
 
-var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_mqadmin_v1_node_proto_goTypes = []any{
 	(*StopNodeRequest)(nil),       // 0: mqadmin.v1.StopNodeRequest
 	(*StopNodeResponse)(nil),      // 1: mqadmin.v1.StopNodeResponse
 	(*GetNodeStatusRequest)(nil),  // 2: mqadmin.v1.GetNodeStatusRequest
 	(*GetNodeStatusResponse)(nil), // 3: mqadmin.v1.GetNodeStatusResponse
-	(*NodeListener)(nil),          // 4: mqadmin.v1.NodeListener
-	(*PingNodeRequest)(nil),       // 5: mqadmin.v1.PingNodeRequest
-	(*PingNodeResponse)(nil),      // 6: mqadmin.v1.PingNodeResponse
-	nil,                           // 7: mqadmin.v1.GetNodeStatusResponse.MembersEntry
-	nil,                           // 8: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*NotReadyReason)(nil),        // 4: mqadmin.v1.NotReadyReason
+	(*Autonomy)(nil),              // 5: mqadmin.v1.Autonomy
+	(*NodeListener)(nil),          // 6: mqadmin.v1.NodeListener
+	(*PingNodeRequest)(nil),       // 7: mqadmin.v1.PingNodeRequest
+	(*PingNodeResponse)(nil),      // 8: mqadmin.v1.PingNodeResponse
+	nil,                           // 9: mqadmin.v1.GetNodeStatusResponse.MembersEntry
+	nil,                           // 10: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
+	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
 }
 var file_mqadmin_v1_node_proto_depIdxs = []int32{
-	9, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
-	7, // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
-	4, // 2: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
-	8, // 3: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
-	9, // 4: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
-	2, // 5: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
-	0, // 6: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
-	5, // 7: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
-	3, // 8: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
-	1, // 9: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
-	6, // 10: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
-	8, // [8:11] is the sub-list for method output_type
-	5, // [5:8] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	11, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	9,  // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
+	6,  // 2: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
+	10, // 3: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
+	4,  // 4: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
+	5,  // 5: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
+	11, // 6: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
+	2,  // 7: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
+	0,  // 8: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
+	7,  // 9: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
+	3,  // 10: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
+	1,  // 11: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
+	8,  // 12: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
+	10, // [10:13] is the sub-list for method output_type
+	7,  // [7:10] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_node_proto_init() }
@@ -733,7 +885,7 @@ func file_mqadmin_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_node_proto_rawDesc), len(file_mqadmin_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -44,6 +44,7 @@ type ReadinessServiceClient interface {
 	// node is safe if the other running nodes form a majority of the Raft voters, and none of them is
 	// still catching up with the cluster. It is not safe while a second copy of queued messages is
 	// missing or still being made, or while the node holds the copy of a node that is down.
+	// A cluster of two needs no majority if the settings let the other node serve clients alone.
 	// The call does not prevent other nodes from being stopped at
 	// the same time, so check and stop only one node at a time.
 	//
@@ -103,6 +104,7 @@ type ReadinessServiceServer interface {
 	// node is safe if the other running nodes form a majority of the Raft voters, and none of them is
 	// still catching up with the cluster. It is not safe while a second copy of queued messages is
 	// missing or still being made, or while the node holds the copy of a node that is down.
+	// A cluster of two needs no majority if the settings let the other node serve clients alone.
 	// The call does not prevent other nodes from being stopped at
 	// the same time, so check and stop only one node at a time.
 	//

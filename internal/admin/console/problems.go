@@ -118,50 +118,6 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []lo
 	return out
 }
 
-func clusterProblems(view *pb.ShowClusterResponse) []problem {
-	var out []problem
-	if !view.GetHasQuorum() {
-		out = append(out, problem{
-			severity: outage, Text: "The cluster has no quorum: a majority of the nodes is unreachable",
-			Help: "Clients with durable sessions cannot connect, and no changes can be made. Start the nodes that are down.", Command: "mqadmin cluster show",
-		})
-	}
-	for _, m := range view.GetMembers() {
-		switch {
-		case !m.GetRunning():
-			out = append(out, problem{
-				severity: unavailable, Text: m.GetNode() + " " + absence(m),
-				Help:    describeQueues(m) + "Start the broker on that node. If the node is permanently lost, remove it from the cluster:",
-				Command: "mqadmin cluster remove node=" + shellWord(m.GetNode()),
-			})
-		case m.GetDiverged():
-			out = append(out, problem{
-				severity: unavailable, Text: m.GetNode() + " continued without the other nodes, and its data has diverged",
-				Help: "docs/guides/clustering.md explains how to rejoin it.",
-			})
-		case m.GetCordoned():
-			out = append(out, problem{
-				Text: m.GetNode() + " is cordoned and accepts no new connections", Help: "To end the cordon:",
-				Command: "mqadmin node uncordon --node " + shellWord(m.GetNode()),
-			})
-		case m.Ready != nil && !m.GetReady():
-			out = append(out, problem{
-				severity: unavailable, Text: m.GetNode() + " is not accepting clients yet",
-				Help: "It is catching up with the other nodes, or cannot reach a majority of them.",
-			})
-		}
-	}
-	for _, p := range view.GetParted() {
-		out = append(out, problem{
-			severity: upcoming,
-			Text:     p.GetNode() + " was removed in a forced recovery",
-			Help:     "It must join the cluster again. Run this on that node:",
-			Command:  "mqadmin cluster join discovery-node=" + shellWord(cmp.Or(p.GetDiscoveryNode(), view.GetNode())),
-		})
-	}
-	return out
-}
-
 func absence(m *pb.Member) string {
 	if m.GetSince() == nil {
 		return "is down"
@@ -190,7 +146,7 @@ func (s state) problems(node string) []problem {
 		out = append(out, problem{
 			severity: faulty, Text: node + " refuses messages for durable sessions, because it has no current second copy",
 			Help:    "Wait until the copy is current, or accept messages that are on one disk only:",
-			Command: "mqadmin set message_store.without_copy=continue --all",
+			Command: "mqadmin set message_store.without_copy=continue --node " + shellWord(node), // --all would need a quorum
 		})
 	}
 	if s.DiskSize > 0 && s.DiskFree*100 < s.DiskSize*littleDisk {

@@ -61,6 +61,8 @@ func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
 	switch {
 	case !resp.GetHasQuorum():
 		return "the node cannot reach a majority of the cluster"
+	case len(resp.GetMembers()) == 2 && remaining == 1:
+		behind = append(findPairProblems(resp), behind...)
 	case remaining <= voters/2:
 		problem := fmt.Sprintf("only %d of %d voters would be running, which is not a majority", remaining, voters)
 		if down != nil {
@@ -69,6 +71,25 @@ func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
 		return problem
 	}
 	return strings.Join(append(behind, findCopyProblems(resp)...), ", ")
+}
+
+// findPairProblems returns why the other node of a cluster of two could not take over from the node that sent resp.
+func findPairProblems(resp *pb.ShowClusterResponse) (problems []string) {
+	for _, m := range resp.GetMembers() {
+		switch obstacles := m.GetAutonomy().GetObstacles(); {
+		case m.GetNode() == resp.GetNode():
+			if HasReason(m, MetadataBehind) { // the changes that it accepted alone may be on its disk only
+				problems = append(problems, m.GetNode()+" is still exchanging metadata changes with the other node")
+			}
+		case m.GetAutonomy() == nil:
+			problems = append(problems, m.GetNode()+" runs an older version that does not report whether it can serve clients alone")
+		case len(obstacles) > 0:
+			problems = append(problems, fmt.Sprintf("%s may not serve clients alone (%s)", m.GetNode(), strings.Join(obstacles, ", ")))
+		case m.GetCordoned():
+			problems = append(problems, m.GetNode()+" is cordoned and accepts no new clients")
+		}
+	}
+	return problems
 }
 
 // findCopyProblems returns the second copies because of which the node that sent resp must not stop. A copy that neither depends
@@ -86,6 +107,8 @@ func findCopyProblems(resp *pb.ShowClusterResponse) (problems []string) {
 		case state == pb.CopyState_COPY_STATE_CURRENT && !m.GetRunning() && holder == resp.GetNode():
 			problems = append(problems, fmt.Sprintf("%s has the only available copy of the queues of %s, which is down "+
 				"(start or remove that node first)", holder, node))
+		case m.GetCopyMissing() && state != pb.CopyState_COPY_STATE_HOLDER_DOWN: // the node knows it before the metadata does
+			problems = append(problems, fmt.Sprintf("the second copy of %s is not current yet", node))
 		}
 	}
 	return problems

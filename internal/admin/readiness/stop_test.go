@@ -26,7 +26,7 @@ func TestSafeToStop(t *testing.T) {
 		want   string
 	}{
 		"one node":            {1, nil, "only 0 of 1 voters would be running, which is not a majority"},
-		"two nodes":           {2, nil, "only 1 of 2 voters would be running, which is not a majority"},
+		"two nodes":           {2, nil, "b runs an older version that does not report whether it can serve clients alone"},
 		"three nodes":         {3, nil, ""},
 		"non-voter by design": {6, nil, ""},
 		"one of three is down": {
@@ -101,5 +101,27 @@ func TestClusterIsHealthyWhileACopyCatchesUp(t *testing.T) {
 	resp.Members[0].CopyHolder, resp.Members[0].CopyState = "b", pb.CopyState_COPY_STATE_CATCHING_UP
 	if got := FindProblems(resp); got != "" {
 		t.Error(got)
+	}
+}
+
+func TestSafeToStopInAPair(t *testing.T) {
+	for want, change := range map[string]func(a, b *pb.Member){
+		"": func(_, _ *pb.Member) {},
+		"b may not serve clients alone (x = off)":  func(_, b *pb.Member) { b.Autonomy.Obstacles = []string{"x = off"} },
+		"b is cordoned and accepts no new clients": func(_, b *pb.Member) { b.Cordoned = true },
+		"b is not ready for clients":               func(_, b *pb.Member) { b.Ready = new(false) },
+		"the second copy of a is not current yet":  func(a, _ *pb.Member) { a.CopyMissing = true },
+		"the second copy of b is not current yet":  func(_, b *pb.Member) { b.CopyMissing, b.CopyState = true, pb.CopyState_COPY_STATE_CURRENT },
+		"a is still exchanging metadata changes with the other node": func(a, _ *pb.Member) {
+			a.NotReadyReasons = []*pb.NotReadyReason{{Code: MetadataBehind}}
+		},
+		"only 0 of 2 voters would be running, which is not a majority (unavailable: b)": func(_, b *pb.Member) { b.Running = false },
+	} {
+		resp := healthy(2, 10)
+		resp.Members[1].Autonomy = &pb.Autonomy{}
+		change(resp.Members[0], resp.Members[1])
+		if got := new(stopCheck).findProblems(resp); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

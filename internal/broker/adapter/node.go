@@ -3,12 +3,16 @@ package adapter
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/base/version"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -24,9 +28,10 @@ type Node struct {
 	Metrics  *metrics.Registry
 	Queues   *queue.Manager
 	Sessions *session.Manager
-	// AcceptsPublishes is the further condition of being ready. It is not part of Readiness.Node, because
-	// subscribers have to reach a node with a full disk to empty its queues.
-	AcceptsPublishes func() bool
+	Meta     *meta.Store
+	Router   *router.Router
+	// Autonomy returns whether this node could serve clients alone.
+	Autonomy func() *pb.Autonomy
 	// SpooledBytes returns how much waits on this node's disk for another one.
 	SpooledBytes func(message.NodeID) int64
 	// End ends the process.
@@ -37,8 +42,10 @@ type Node struct {
 func (n Node) Status() *pb.GetNodeStatusResponse {
 	v := sum(n.Metrics.Samples())
 	online := int64(n.Sessions.Connections())
+	reasons := slices.DeleteFunc(n.Checks.FindReasons(), func(r *pb.NotReadyReason) bool { return r.GetCode() == readiness.Cordoned })
 	st := &pb.GetNodeStatusResponse{
-		Node: n.Name, Version: version.String(), Ready: len(n.Node()) == 0 && n.AcceptsPublishes(), StartedAt: timestamppb.New(n.Started),
+		Node: n.Name, Version: version.String(), Ready: len(reasons) == 0, StartedAt: timestamppb.New(n.Started),
+		NotReadyReasons: reasons, Autonomy: n.Autonomy(), CopyMissing: v["message_store_copy_missing"] > 0,
 		NumOnline: online, NumOffline: max(v["queue_processes"]-online, 0), NumQueued: n.Queues.Waiting(),
 		MsgIn: v["mqtt_publish_received"], MsgOut: v["mqtt_publish_sent"],
 		QueueIn: v["queue_message_in"], QueueOut: v["queue_message_out"],

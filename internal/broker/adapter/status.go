@@ -7,47 +7,25 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/cluster"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta"
-	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
 // Readiness says whether a load balancer should send clients here. It implements web.Readiness.
 type Readiness struct {
+	Checks  readiness.Checks
 	Cluster *cluster.Cluster
-	Meta    *meta.Store
-	Router  *router.Router
 	Manager *listener.Manager
-	// MayRegister reports whether clients may connect without a quorum.
-	MayRegister func() bool
 }
 
-// Node implements web.Readiness: it returns why this node serves no clients. With any reason its State in cluster show is
-// "not ready". A new one also goes into cli-output.md, console/problems.go and cluster.proto (ready).
-func (r Readiness) Node() []string {
-	var why []string
-	if r.Cluster.IsSeeking() {
-		why = append(why, "Cluster is not found yet")
-	}
-	if !r.Router.IsReady() {
-		why = append(why, "Routing tables are not loaded")
-	}
-	switch st := r.Meta.Status(); {
-	case !st.Quorum && !r.MayRegister():
-		why = append(why, "No quorum")
-	case st.Quorum && st.Provisional, r.Meta.IsSlow():
-		why = append(why, "Metadata is not up to date")
-	}
-	if r.Meta.UnfinishedRestore() != 0 {
-		why = append(why, "The restore of a backup has not finished")
-	}
-	if r.Meta.LogError() != nil {
-		why = append(why, "Metadata log cannot be written")
-	}
-	if err := r.Meta.StallError(); err != nil {
-		why = append(why, "A restart is needed")
+// Node implements web.Readiness. It leaves out the listeners, which package web describes in the words of VerneMQ.
+func (r Readiness) Node() (why []string) {
+	for _, reason := range r.Checks.FindReasons() {
+		if code := reason.GetCode(); code != readiness.Cordoned && code != readiness.ListenerStopped {
+			why = append(why, reason.GetText())
+		}
 	}
 	return why
 }

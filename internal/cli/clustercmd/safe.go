@@ -24,8 +24,10 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"A node is safe to stop if a majority of the voting nodes would still be running, and no other\n" +
 			"running node is catching up. A node counts as \"catching up\" until it is ready for clients, can vote,\n" +
 			"and has applied the latest metadata changes. A node also counts as \"catching up\" while other nodes\n" +
-			"still have messages on disk that are waiting to be sent to it. In a cluster of one or two nodes, it\n" +
-			"is never safe to stop a node.\n\n" +
+			"still have messages on disk that are waiting to be sent to it.\n\n" +
+			"In a cluster of two, the other node must be able to serve clients alone instead: it has all four\n" +
+			"allow_*_during_netsplit settings on, has no other setting that makes it refuse clients without this\n" +
+			"node, and is not cordoned. It is never safe to stop the only node of a cluster.\n\n" +
 			"If the cluster keeps two copies of queued messages, stopping is also not safe while the copy of any\n" +
 			"running node is catching up, while this node's copy is on a node that is down, or while this node\n" +
 			"holds the current copy of a node that is down. A large copy can take longer than the default time\n" +

@@ -82,6 +82,9 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		if !m.GetRunning() && m.GetSpooledBytes() > 0 {
 			f.Note("the other nodes are storing %d bytes of messages for node %s until it comes back or is removed", m.GetSpooledBytes(), m.GetNode())
 		}
+		for _, reason := range m.GetNotReadyReasons() {
+			f.Note("warning: %s is not ready: %s", m.GetNode(), reason.GetText())
+		}
 		if line := copyLine(m); line != "" {
 			f.Note("%s", line)
 		}

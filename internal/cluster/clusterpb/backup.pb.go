@@ -43,6 +43,8 @@ const (
 	SnapshotStep_SNAPSHOT_STEP_QUEUES SnapshotStep = 6
 	// Send all spools and redispatch queues.
 	SnapshotStep_SNAPSHOT_STEP_TRANSIT SnapshotStep = 7
+	// Instead of PREPARE: open the second copy of another node, to which all later steps then apply.
+	SnapshotStep_SNAPSHOT_STEP_PREPARE_COPY SnapshotStep = 8
 )
 
 // Enum value maps for SnapshotStep.
@@ -56,6 +58,7 @@ var (
 		5: "SNAPSHOT_STEP_TRANSIT_HEADS",
 		6: "SNAPSHOT_STEP_QUEUES",
 		7: "SNAPSHOT_STEP_TRANSIT",
+		8: "SNAPSHOT_STEP_PREPARE_COPY",
 	}
 	SnapshotStep_value = map[string]int32{
 		"SNAPSHOT_STEP_UNSPECIFIED":   0,
@@ -66,6 +69,7 @@ var (
 		"SNAPSHOT_STEP_TRANSIT_HEADS": 5,
 		"SNAPSHOT_STEP_QUEUES":        6,
 		"SNAPSHOT_STEP_TRANSIT":       7,
+		"SNAPSHOT_STEP_PREPARE_COPY":  8,
 	}
 )
 
@@ -101,8 +105,10 @@ type SnapshotRequest struct {
 	Step  SnapshotStep           `protobuf:"varint,1,opt,name=step,proto3,enum=mqadmin.cluster.v1.SnapshotStep" json:"step,omitempty"`
 	// The rate at which the node reads messages in this step. 0 means no limit.
 	BytesPerSecond uint64 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// PREPARE_COPY: the node whose copy is read.
+	CopyOf        uint64 `protobuf:"fixed64,3,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotRequest) Reset() {
@@ -145,6 +151,13 @@ func (x *SnapshotRequest) GetStep() SnapshotStep {
 func (x *SnapshotRequest) GetBytesPerSecond() uint64 {
 	if x != nil {
 		return x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *SnapshotRequest) GetCopyOf() uint64 {
+	if x != nil {
+		return x.CopyOf
 	}
 	return 0
 }
@@ -319,8 +332,10 @@ func (x *QueuePage) GetEntries() []*Entry {
 type SpooledFrame struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The node that the frame is for.
-	Node          uint64 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
-	Frame         []byte `protobuf:"bytes,2,opt,name=frame,proto3" json:"frame,omitempty"`
+	Node  uint64 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
+	Frame []byte `protobuf:"bytes,2,opt,name=frame,proto3" json:"frame,omitempty"`
+	// The position of the frame in its spool. Older nodes do not send it.
+	Sequence      *uint64 `protobuf:"varint,3,opt,name=sequence,proto3,oneof" json:"sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -367,6 +382,13 @@ func (x *SpooledFrame) GetFrame() []byte {
 		return x.Frame
 	}
 	return nil
+}
+
+func (x *SpooledFrame) GetSequence() uint64 {
+	if x != nil && x.Sequence != nil {
+		return *x.Sequence
+	}
+	return 0
 }
 
 type LoadRequest struct {
@@ -644,6 +666,7 @@ type BackupHeader struct {
 	Nodes         []string `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	MissingNodes  []string `protobuf:"bytes,5,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
 	WithoutQuorum bool     `protobuf:"varint,6,opt,name=without_quorum,json=withoutQuorum,proto3" json:"without_quorum,omitempty"`
+	CopiedNodes   []string `protobuf:"bytes,7,rep,name=copied_nodes,json=copiedNodes,proto3" json:"copied_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -718,6 +741,13 @@ func (x *BackupHeader) GetWithoutQuorum() bool {
 		return x.WithoutQuorum
 	}
 	return false
+}
+
+func (x *BackupHeader) GetCopiedNodes() []string {
+	if x != nil {
+		return x.CopiedNodes
+	}
+	return nil
 }
 
 type BackupSession struct {
@@ -989,10 +1019,11 @@ var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
 	"\n" +
-	"\fbackup.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"q\n" +
+	"\fbackup.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"\x8a\x01\n" +
 	"\x0fSnapshotRequest\x124\n" +
 	"\x04step\x18\x01 \x01(\x0e2 .mqadmin.cluster.v1.SnapshotStepR\x04step\x12(\n" +
-	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\"\xe8\x01\n" +
+	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x17\n" +
+	"\acopy_of\x18\x03 \x01(\x06R\x06copyOf\"\xe8\x01\n" +
 	"\x10SnapshotResponse\x12\x10\n" +
 	"\x03end\x18\x01 \x01(\bR\x03end\x12\x18\n" +
 	"\acurrent\x18\x02 \x01(\bR\acurrent\x12\x1b\n" +
@@ -1006,10 +1037,12 @@ const file_backup_proto_rawDesc = "" +
 	"\x10epoch_generation\x18\x03 \x01(\rR\x0fepochGeneration\x12\x1f\n" +
 	"\vepoch_index\x18\x04 \x01(\x04R\n" +
 	"epochIndex\x123\n" +
-	"\aentries\x18\x05 \x03(\v2\x19.mqadmin.cluster.v1.EntryR\aentries\"8\n" +
+	"\aentries\x18\x05 \x03(\v2\x19.mqadmin.cluster.v1.EntryR\aentries\"f\n" +
 	"\fSpooledFrame\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x14\n" +
-	"\x05frame\x18\x02 \x01(\fR\x05frame\"Q\n" +
+	"\x05frame\x18\x02 \x01(\fR\x05frame\x12\x1f\n" +
+	"\bsequence\x18\x03 \x01(\x04H\x00R\bsequence\x88\x01\x01B\v\n" +
+	"\t_sequence\"Q\n" +
 	"\vLoadRequest\x12\x18\n" +
 	"\arestore\x18\x01 \x01(\x06R\arestore\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -1023,14 +1056,15 @@ const file_backup_proto_rawDesc = "" +
 	"\x05queue\x18\x05 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDH\x00R\x05queue\x12=\n" +
 	"\amessage\x18\x06 \x01(\v2!.mqadmin.cluster.v1.BackupMessageH\x00R\amessage\x12=\n" +
 	"\atrailer\x18\a \x01(\v2!.mqadmin.cluster.v1.BackupTrailerH\x00R\atrailerB\a\n" +
-	"\x05value\"\xbe\x01\n" +
+	"\x05value\"\xe1\x01\n" +
 	"\fBackupHeader\x12\x18\n" +
 	"\acreated\x18\x01 \x01(\x03R\acreated\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12\x14\n" +
 	"\x05nodes\x18\x04 \x03(\tR\x05nodes\x12#\n" +
 	"\rmissing_nodes\x18\x05 \x03(\tR\fmissingNodes\x12%\n" +
-	"\x0ewithout_quorum\x18\x06 \x01(\bR\rwithoutQuorum\"\x97\x02\n" +
+	"\x0ewithout_quorum\x18\x06 \x01(\bR\rwithoutQuorum\x12!\n" +
+	"\fcopied_nodes\x18\a \x03(\tR\vcopiedNodes\"\x97\x02\n" +
 	"\rBackupSession\x12-\n" +
 	"\x02id\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x02id\x12\x16\n" +
 	"\x06expiry\x18\x02 \x01(\rR\x06expiry\x12#\n" +
@@ -1051,7 +1085,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x06filter\x18\a \x01(\tR\x06filterB\x06\n" +
 	"\x04body\":\n" +
 	"\rBackupTrailer\x12)\n" +
-	"\x10omitted_messages\x18\x01 \x01(\x04R\x0fomittedMessages*\xea\x01\n" +
+	"\x10omitted_messages\x18\x01 \x01(\x04R\x0fomittedMessages*\x8a\x02\n" +
 	"\fSnapshotStep\x12\x1d\n" +
 	"\x19SNAPSHOT_STEP_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15SNAPSHOT_STEP_PREPARE\x10\x01\x12\x17\n" +
@@ -1060,7 +1094,8 @@ const file_backup_proto_rawDesc = "" +
 	"\x13SNAPSHOT_STEP_COUNT\x10\x04\x12\x1f\n" +
 	"\x1bSNAPSHOT_STEP_TRANSIT_HEADS\x10\x05\x12\x18\n" +
 	"\x14SNAPSHOT_STEP_QUEUES\x10\x06\x12\x19\n" +
-	"\x15SNAPSHOT_STEP_TRANSIT\x10\a2\xb7\x01\n" +
+	"\x15SNAPSHOT_STEP_TRANSIT\x10\a\x12\x1e\n" +
+	"\x1aSNAPSHOT_STEP_PREPARE_COPY\x10\b2\xb7\x01\n" +
 	"\rBackupService\x12Y\n" +
 	"\bSnapshot\x12#.mqadmin.cluster.v1.SnapshotRequest\x1a$.mqadmin.cluster.v1.SnapshotResponse(\x010\x01\x12K\n" +
 	"\x04Load\x12\x1f.mqadmin.cluster.v1.LoadRequest\x1a .mqadmin.cluster.v1.LoadResponse(\x01BAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
@@ -1124,6 +1159,7 @@ func file_backup_proto_init() {
 		return
 	}
 	file_cluster_proto_init()
+	file_backup_proto_msgTypes[3].OneofWrappers = []any{}
 	file_backup_proto_msgTypes[6].OneofWrappers = []any{
 		(*BackupRecord_Header)(nil),
 		(*BackupRecord_Provision)(nil),

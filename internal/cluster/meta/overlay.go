@@ -83,3 +83,11 @@ func (p *proposer) prependJournalled(ops []*op) {
 	p.ops = append(ops, p.ops...)
 	p.journalledCount += len(ops)
 }
+
+// IsJournalFull reports whether changes are refused because the journal has Config.MaxOverlay commands.
+func (s *Store) IsJournalFull() bool {
+	p := s.proposer
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.cutOff && p.journalledCount >= p.maxOverlay
+}

@@ -1,0 +1,114 @@
+package console
+
+import (
+	"cmp"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+)
+
+// This file describes the problems of the members. Each command that it advises must work in the state that it is advised for.
+
+func clusterProblems(view *pb.ShowClusterResponse) []problem {
+	var out []problem
+	for _, p := range view.GetParted() {
+		parted := problem{
+			severity: upcoming,
+			Text:     p.GetNode() + " was removed in a forced recovery",
+			Help:     "It must join the cluster again. Run this on that node:",
+			Command:  "mqadmin cluster join discovery-node=" + shellWord(cmp.Or(p.GetDiscoveryNode(), view.GetNode())),
+		}
+		if p.GetNode() == view.GetNode() { // its list of members is that of a cluster that no longer exists
+			parted.severity = unavailable
+			return []problem{parted}
+		}
+		out = append(out, parted)
+	}
+	if !view.GetHasQuorum() {
+		out = append(out, quorumProblem(view))
+	}
+	for _, m := range view.GetMembers() {
+		switch {
+		case !m.GetRunning():
+			out = append(out, downProblem(view, m))
+		case m.GetDiverged():
+			out = append(out, problem{
+				severity: unavailable, Text: m.GetNode() + " continued without the other nodes, and its data has diverged",
+				Help: "docs/guides/clustering.md explains how to rejoin it.",
+			})
+		case m.GetCordoned():
+			out = append(append(out, cordonProblem(view, m)), readinessProblems(m)...)
+		default:
+			out = append(out, readinessProblems(m)...)
+		}
+	}
+	return out
+}
+
+func quorumProblem(view *pb.ShowClusterResponse) problem {
+	effect := "Clients are served only as far as the allow_*_during_netsplit settings permit."
+	if self := readiness.FindSelf(view); self.GetReady() && !self.GetCordoned() && len(self.GetAutonomy().GetObstacles()) == 0 {
+		effect = view.GetNode() + " keeps serving clients, including those with durable sessions."
+	}
+	return problem{
+		severity: outage, Text: "The cluster has no quorum: a majority of the nodes is unreachable",
+		Help:    effect + " Users, rules and API keys cannot be added. Start the nodes that are down.",
+		Command: "mqadmin cluster show",
+	}
+}
+
+func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
+	p := problem{severity: unavailable, Text: m.GetNode() + " " + absence(m), Help: describeQueues(m) + "Start the broker on that node."}
+	switch {
+	case hasRunningMajority(view) && !view.GetHasQuorum(): // no removal works during an election
+	case hasRunningMajority(view):
+		p.Help += " If the node is permanently lost, remove it from the cluster:"
+		p.Command = "mqadmin cluster remove node=" + shellWord(m.GetNode())
+	default:
+		p.Help += " If all unreachable nodes are permanently lost, force a recovery without them:"
+		p.Command = "mqadmin cluster leave node=" + shellWord(m.GetNode()) + " --accept-risk=quorum-loss"
+	}
+	return p
+}
+
+func hasRunningMajority(view *pb.ShowClusterResponse) bool {
+	voters, running := 0, 0
+	for _, m := range view.GetMembers() {
+		if m.GetRole() == pb.MemberRole_MEMBER_ROLE_NON_VOTER {
+			continue
+		}
+		if voters++; m.GetRunning() {
+			running++
+		}
+	}
+	return running > voters/2
+}
+
+func cordonProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
+	p := problem{
+		Text: m.GetNode() + " is cordoned and accepts no new connections", Help: "To end the cordon:",
+		Command: "mqadmin node uncordon --node " + shellWord(m.GetNode()),
+	}
+	if len(view.GetMembers()) == 1 { // a node that was removed from its cluster requires the flag
+		p.Help = "If it was removed from a cluster, join it to one first. To let it serve clients on its own:"
+		p.Command += " --standalone"
+	}
+	return p
+}
+
+// readinessProblems returns the reasons why a running member is not ready.
+func readinessProblems(m *pb.Member) (out []problem) {
+	if m.Ready == nil || m.GetReady() {
+		return nil
+	}
+	if len(m.GetNotReadyReasons()) == 0 { // an older version
+		return []problem{{
+			severity: unavailable, Text: m.GetNode() + " is not accepting clients yet",
+			Help: "It is catching up with the other nodes, or cannot reach a majority of them.",
+		}}
+	}
+	for _, r := range m.GetNotReadyReasons() {
+		out = append(out, problem{severity: unavailable, Text: m.GetNode() + " is not ready: " + r.GetText(), Help: r.GetHelp()})
+	}
+	return out
+}

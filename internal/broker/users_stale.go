@@ -1,0 +1,26 @@
+package broker
+
+import (
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/plugin/users"
+)
+
+// allowsStaleUsers reports whether the users and rules on this node apply while no leader confirms them. A cluster of two
+// commits nothing without this node, so there they apply unless the operator has decided otherwise.
+func (b *Broker) allowsStaleUsers() bool {
+	const key = "vmq_users.allow_stale"
+	if cfg := b.live.Config(); cfg.IsSet(key) {
+		return cfg.Flag(key)
+	}
+	return b.settings.load().AllowRegister && len(b.meta.Members()) == 2
+}
+
+// checksLogins reports whether logins on this node depend on the users of the cluster.
+func (u *clusterUsers) checksLogins() bool {
+	return u.plugin.Uses(hook.PointAuthOnRegister) && !u.b.settings.load().AllowAnonymous && u.b.plugins.has(users.Name)
+}
+
+// isRefusingAsStale reports whether clients are refused because the users or rules may be out of date.
+func (u *clusterUsers) isRefusingAsStale() bool {
+	return u.plugin.IsRefusingLogins() && u.checksLogins() || u.plugin.IsIgnoringRules() && u.b.plugins.has(users.Name)
+}
