@@ -61,6 +61,7 @@ type Batch struct {
 	grows bool // adds data: refused while the disk is nearly full
 	// isLazy: see SetLazy.
 	isLazy bool
+	seals  bool // see Store.Seal
 	done   func(error)
 	at     time.Time // of Commit
 }

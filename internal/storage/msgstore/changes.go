@@ -124,10 +124,11 @@ func firstPosition(stored Position) Position { return max(stored+2, Position(tim
 
 // beginGroup returns the Log of the next group, or nil, and the position that its replica has.
 func (in *instance) beginGroup() (log Log, copied Position) {
-	if l := in.s.changeLog.Load(); l != nil {
-		log = *l
+	l := in.s.changeLog.Load()
+	if l == nil { // the changes since a seal are kept for the first Log
+		return nil, 0
 	}
-	if log == nil {
+	if log = *l; log == nil {
 		in.copying = copying{position: in.position}
 		return nil, 0
 	}

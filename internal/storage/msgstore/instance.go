@@ -143,6 +143,10 @@ func (in *instance) run() {
 
 // commit makes one group durable with one wait for the disk.
 func (in *instance) commit(group []*Batch) {
+	if in.s.isSealed.Load() {
+		in.s.finish(group, ErrClosed, nil)
+		return
+	}
 	if !in.own(group) {
 		in.s.finish(group, ErrUnavailable, nil)
 		return
@@ -152,6 +156,7 @@ func (in *instance) commit(group []*Batch) {
 	log, copied := in.beginGroup()
 	in.updateFormat()
 	in.applyGroup(group, errs, log == nil)
+	in.sealIfRequested(group)
 	switch {
 	case in.db.Err() != nil:
 	case log != nil:

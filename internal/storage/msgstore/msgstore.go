@@ -93,8 +93,10 @@ type Config struct {
 	RetryInterval time.Duration
 	// KeepFormat keeps the store readable for versions that do not know redo records. Writes then cost more.
 	KeepFormat bool
-	Logger     *slog.Logger
-	Metrics    *metrics.Registry
+	// ContinuesLog makes a sealed store collect its changes until SetLog, which has to follow soon.
+	ContinuesLog bool
+	Logger       *slog.Logger
+	Metrics      *metrics.Registry
 	// OnFailure is called with the cause when the store becomes unavailable and
 	// with nil when it is back, from a goroutine of the store. Optional.
 	OnFailure func(error)

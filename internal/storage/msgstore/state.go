@@ -85,6 +85,9 @@ func (in *instance) load() (err error) {
 	if err := in.loadLineage(); err != nil {
 		return err
 	}
+	if err := in.unseal(); err != nil {
+		return err
+	}
 	return each(in.records, []byte{keyPurge}, []byte{keyPurge + 1}, func(key, _ []byte) (bool, error) {
 		in.purges = append(in.purges, keySeq(key))
 		return true, nil

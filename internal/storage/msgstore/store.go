@@ -41,6 +41,8 @@ type Store struct {
 	keepsFormat atomic.Bool // see Config.KeepFormat
 	changeLog   atomic.Pointer[Log]
 	lineage     atomic.Pointer[Lineage]
+	sealedAt    Position    // see SealedAt
+	isSealed    atomic.Bool // by this process
 }
 
 // counters are the metrics of the store.

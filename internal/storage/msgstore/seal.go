@@ -1,0 +1,67 @@
+package msgstore
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+)
+
+// A seal is the last group that a process writes. It reaches the replica through the Log like any other group, so a
+// replica that has the seal is equal to the store.
+
+// storeSealed is the record with the position of the seal. It applies only while that is the last position.
+const storeSealed = "sealed"
+
+// Seal writes a last group and waits for it. All later batches fail with ErrClosed. The store must have a Log.
+func (s *Store) Seal(ctx context.Context) error {
+	b := s.NewBatch()
+	b.seals = true
+	return s.CommitAndWait(ctx, b)
+}
+
+// SealedAt returns the position at which the previous process sealed the store, or 0. It requires Config.ContinuesLog. The
+// first Changes of this process then follow that position.
+func (s *Store) SealedAt() Position { return s.sealedAt }
+
+// sealIfRequested adds the seal to a group that asks for it. It leaves no redo record, because the next process would
+// replay it outside the Log.
+func (in *instance) sealIfRequested(group []*Batch) {
+	if !slices.ContainsFunc(group, func(b *Batch) bool { return b.seals }) {
+		return
+	}
+	in.s.isSealed.Store(true)
+	in.format, in.purges = formatStore, nil
+	in.records.Set(appendName(nil, keyStore, storeFormat), []byte{formatStore})
+	if in.changes != nil {
+		in.records.Set(appendName(nil, keyStore, storeSealed), appendNumbers(nil, uint64(in.position)))
+	}
+	in.flushRecords()
+}
+
+// unseal deletes the seal of a store that has just been opened, before anything else is written.
+func (in *instance) unseal() error {
+	position := in.s.Lineage().Position
+	if isSealed, err := hasSeal(in.records, position); !isSealed {
+		return err
+	}
+	if in.s.c.ContinuesLog && in.s.changeLog.Load() == nil {
+		in.s.sealedAt, in.previous, in.changes = position, position, new(pebble.Batch)
+	}
+	in.records.Delete(appendName(nil, keyStore, storeSealed))
+	in.flushRecords()
+	return in.db.Err()
+}
+
+// IsSealed reports whether the replica has the last group that a process of the original has written.
+func (r *Replica) IsSealed() (bool, error) {
+	return hasSeal(writebuf.Direct{Reader: r.db}, r.lineage.Position)
+}
+
+func hasSeal(db writebuf.Reader, last Position) (bool, error) {
+	v, err := value(db, appendName(nil, keyStore, storeSealed))
+	return bytes.Equal(v, appendNumbers(nil, uint64(last))), err
+}
