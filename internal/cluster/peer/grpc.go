@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -134,4 +135,15 @@ func (p *Port) newClient(name string, dial func(context.Context) (net.Conn, erro
 		return nil, fmt.Errorf("preparing calls to %s: %w", name, err)
 	}
 	return c, nil
+}
+
+// WhileUp returns a context that ends when the link to a member is down. A call with it waits for as long as the member
+// is running, and does not hang when the member has lost its power.
+func (p *Port) WhileUp(ctx context.Context, node message.NodeID) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		cadence.Await(ctx, minBackoff, func() bool { return !p.IsUp(node) })
+	}()
+	return ctx, cancel
 }

@@ -140,7 +140,7 @@ const framesPerRound = 512
 // exceed receiveWindow, it waits for answers.
 func (in *inboundLink) acceptFrame(typ byte, seq uint64, b []byte) error {
 	s := in.sender
-	if seq <= s.receivedSeq {
+	if seq <= s.receivedSeq || in.p.ignoresFrames.Load() {
 		return nil
 	}
 	s.receivedSeq = seq

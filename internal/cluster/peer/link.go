@@ -73,6 +73,7 @@ type link struct {
 
 	label           metrics.Label // of the member in metrics
 	otherGeneration atomic.Bool   // in the last handshake; see Port.OtherGeneration
+	isRefused       atomic.Bool   // see Port.IsRefusing
 
 	mu      sync.Mutex
 	member  Member // as in the metadata
@@ -229,6 +230,7 @@ func (l *link) run() {
 	for l.ctx.Err() == nil {
 		began := time.Now()
 		s, err := l.connect()
+		l.isRefused.Store(isRefused(err))
 		if err != nil && lost {
 			// Calls fail at once, and not at the timeout of TCP.
 			l.p.closeConns(func(c *conn) bool { return c.kind == KindGRPC && c.peer.Node == l.node })

@@ -39,6 +39,7 @@ type Port struct {
 	callbacks     serial.Tasks // calls of Config.OnLink and OnRefused, which may be slow
 	receiver      Receiver
 	receiverReady chan struct{} // closed when receiver is set
+	ignoresFrames atomic.Bool   // see StopReceiving
 	// links has the link to each other member. SetMembers replaces the map, so that Send needs no lock.
 	links         atomic.Pointer[map[message.NodeID]*link]
 	formerMembers sync.Map // the addresses of AllowCalls, by node id

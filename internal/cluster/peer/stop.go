@@ -1,0 +1,55 @@
+package peer
+
+import (
+	"context"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file brings the links of a stopping node to rest, so that both sides know the outcome of every frame.
+
+// restPoll is the time between two checks of AwaitRest.
+const restPoll = 5 * time.Millisecond
+
+// StopReceiving makes the port ignore all further frames. Their senders keep them.
+func (p *Port) StopReceiving() { p.ignoresFrames.Store(true) }
+
+// AwaitRest waits until this node has answered all received frames, and its own frames are answered or spooled. It does
+// not wait for the answers of nodes for which isStopping returns true.
+func (p *Port) AwaitRest(ctx context.Context, isStopping func(message.NodeID) bool) error {
+	isBusy := func(l *link) bool { return !isStopping(l.node) && (p.owesAnswers(l) || l.awaitsAnswers()) }
+	if !cadence.Await(ctx, restPoll, func() bool { return len(p.findMembers(isBusy)) == 0 }) {
+		return ctx.Err()
+	}
+	return nil
+}
+
+// owesAnswers reports whether the member of a connected link waits for an answer of this node.
+func (p *Port) owesAnswers(l *link) bool {
+	p.mu.Lock()
+	var in *inboundLink
+	if s := p.senders[l.node]; s != nil {
+		in = s.current
+	}
+	p.mu.Unlock()
+	if in == nil || in.conn.ctx.Err() != nil || !l.isUp() {
+		return false
+	}
+	in.sender.mu.Lock()
+	defer in.sender.mu.Unlock()
+	return in.sender.pending.Len() > 0 || in.ackSent < in.sender.ackedSeq
+}
+
+func (l *link) awaitsAnswers() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.spooling.Len() > 0 || l.state != linkDown && (l.state != linkLive || l.buffer.Len() > 0 || l.ackedSeq < l.sentSeq)
+}
+
+// IsRefusing reports whether the last attempt to connect to a member was refused, which means that its process is not running.
+func (p *Port) IsRefusing(node message.NodeID) bool {
+	l := p.link(node)
+	return l != nil && l.isRefused.Load()
+}
