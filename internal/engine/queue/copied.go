@@ -62,6 +62,7 @@ func (q *Queue) deleteCopiedPage(b *msgstore.Batch, page []Stored, upTo msgstore
 		if s.Position <= upTo && !q.backlog.isDeleted(s.Seq) {
 			q.deleteStored(s.Seq)
 			q.forgetHandedOver(b, s, env)
+			q.addRelease(b, s)
 		}
 	}
 	if q.transfer.HasUnconfirmed() {

@@ -171,10 +171,10 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 		return nil, q.m.refuseDelivery(q.sessionID(), d)
 	}
 	qos, online := d.outgoingQoS(q.opts.UpgradeQoS), q.att != nil
+	if d.RefuseIfOffline && (!online || q.m.isStopping.Load()) {
+		return nil, ErrOffline
+	}
 	if !online {
-		if d.RefuseIfOffline {
-			return nil, ErrOffline
-		}
 		if qos == 0 || q.m.cfg.OnlineOnlyTopic != nil && q.m.cfg.OnlineOnlyTopic(d.Message.Topic) {
 			q.m.unhandled.Inc()
 			if d.Group != "" {

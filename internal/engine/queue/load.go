@@ -63,7 +63,9 @@ func (q *Queue) loadHead() error {
 // is held.
 func (q *Queue) loadInFlight() error {
 	var seqs []uint64
+	uses := map[uint16]int{}
 	err := q.m.cfg.Store.InFlight(q.id, func(pid uint16, seq uint64) {
+		uses[pid]++
 		q.inflight.reserveID(pid)
 		if q.transfer.Stage() != transfer.Importing || seq < transfer.OwnBase { // else imported messages have to be sent before it
 			seqs = append(seqs, seq)
@@ -74,6 +76,11 @@ func (q *Queue) loadInFlight() error {
 	}
 	list, err := q.readMessages(seqs)
 	for _, s := range list {
+		if isRelease(s.Message) && uses[s.Entry.PacketID] > 1 && !q.transfer.IsWithheld(s.Seq) {
+			uses[s.Entry.PacketID]--
+			q.dropRelease(s)
+			continue
+		}
 		if q.inflight.byID.find(s.Entry.PacketID) == nil && !q.transfer.IsWithheld(s.Seq) { // else it waits, see placeStored
 			q.backlog.uncountStored()
 			q.backlog.skipUntilSynced(s.Seq)
@@ -127,6 +134,8 @@ func (q *Queue) placePage(page []Stored, skip map[uint64]*entry) {
 		b.position = b.order.place(s.Seq)
 		switch {
 		case skip[s.Seq] != nil || q.transfer.IsWithheld(s.Seq) || b.blocked.isSkipped(s.Seq):
+		case isRelease(s.Message) && (s.Entry.PacketID == 0 || q.inflight.byID.find(s.Entry.PacketID) != nil):
+			q.dropRelease(s)
 		case b.blocked.remove(s.Seq): // the surplus does not include it
 			q.placeStored(s)
 		case s.Entry.PacketID == 0 && b.surplus.excludeNext(s.Seq):

@@ -32,6 +32,9 @@ type Config struct {
 	// AwaitsRepeats reports whether a node may still hand over messages that the session has received from its replica.
 	// Their dedup keys are kept meanwhile. It is called under the lock of the queue; may be nil.
 	AwaitsRepeats func(id message.SessionID) bool
+	// HasForked reports whether a session was fetched from a replica of this store that may have been outdated. It is called
+	// under the lock of the queue; may be nil.
+	HasForked func(id message.SessionID) bool
 	// OnExpired is called after a durable session has been deleted because its
 	// expiry passed, from a goroutine of its own.
 	OnExpired func(id message.SessionID, epoch message.Epoch)
@@ -53,7 +56,7 @@ type Config struct {
 	OnStored        func(id message.SessionID, m *message.Message, qos byte)
 	Redispatch      func(ended message.SessionID, d Delivery, stored bool, done func(error))
 	HasOnlineMember func(but message.SessionID, group, filter string) bool
-	// NewID returns an unused message id. It is needed if HasOnlineMember is set.
+	// NewID returns an unused message id. It is needed if HasOnlineMember or HasForked is set.
 	NewID func() message.ID
 	// Defaults are the options of sessions that have not connected since the
 	// start; nil means no limits.
@@ -114,6 +117,8 @@ type Manager struct {
 	wills  map[message.SessionID]*Will // the stored wills; a connection deletes only its own
 
 	defaultExpiry atomic.Uint32 // see SetDefaultExpiry; 0 before its first call
+
+	isStopping atomic.Bool // see StopSending
 
 	lastByteWarning atomic.Int64 // when a limit in bytes was last logged, Unix seconds
 }

@@ -34,8 +34,14 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 			q.mu.Unlock()
 			return p.packets, true
 		}
-		q.inflight.sendQueued(&p)
-		unconfirmed := q.sendWaiting(&p)
+		var unconfirmed []*entry
+		isStopping := q.m.isStopping.Load()
+		if isStopping {
+			q.inflight.sendPubrels(&p)
+		} else {
+			q.inflight.sendQueued(&p)
+			unconfirmed = q.sendWaiting(&p)
+		}
 		if p.publishes > 0 {
 			q.m.messagesOut.Add(p.publishes)
 			p.publishes = 0
@@ -46,7 +52,7 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 		}
 		q.startRetryTimer()
 		q.spare.release()
-		read := !p.isFull() && q.backlog.memory.Len() == 0 && q.backlog.hasUnread() && (q.inflight.hasRoom() || q.inflight.canPreassign())
+		read := !isStopping && !p.isFull() && q.backlog.memory.Len() == 0 && q.backlog.hasUnread() && (q.inflight.hasRoom() || q.inflight.canPreassign())
 		hasPending := q.stored && !q.pending.isEmpty()
 		q.mu.Unlock()
 		if len(unconfirmed) > 0 {

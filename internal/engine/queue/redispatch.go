@@ -20,6 +20,8 @@ import (
 // with a name of its own until another member has them, across restarts.
 type redispatcher struct {
 	unfinished atomic.Int32 // redispatch queues that are not empty, and running calls of spawnRedispatch
+	refused    atomic.Int32 // those of the queues that wait for another attempt
+	isHalted   atomic.Bool  // see FinishRedispatch
 	lastName   atomic.Int64 // time in the last queue name, in nanoseconds
 	tasks      serial.Tasks // empties the queues, one after the other
 	mu         sync.Mutex   // guards recent and routed
@@ -158,12 +160,19 @@ func (m *Manager) queueRedispatch(rq redispatchQueue) {
 			m.redispatcher.unfinished.Add(-1)
 			return
 		}
+		if m.redispatcher.isHalted.Load() {
+			return
+		}
 		if !errors.Is(err, ErrFull) {
 			id, _ := splitQueueID(rq.id)
 			m.log.Warn("cannot pass all undelivered shared subscription messages of a session to other subscribers; retrying",
 				"client", id.String(), "error", err)
 		}
-		time.AfterFunc(redispatchRetryPause, func() { m.queueRedispatch(rq) })
+		m.redispatcher.refused.Add(1)
+		time.AfterFunc(redispatchRetryPause, func() {
+			m.redispatcher.refused.Add(-1)
+			m.queueRedispatch(rq)
+		})
 	})
 }
 
@@ -187,6 +196,9 @@ func (m *Manager) emptyRedispatchQueue(rq redispatchQueue) error {
 // redispatchPage offers the messages of a page to other members, and deletes those that are
 // accepted or not needed. It returns when all are answered.
 func (m *Manager) redispatchPage(rq redispatchQueue, page []Stored) error {
+	if m.redispatcher.isHalted.Load() {
+		return ErrClosed
+	}
 	var ended message.SessionID // excluded as a receiver
 	if !isOfflineQueue(rq.id) {
 		ended, _ = splitQueueID(rq.id)

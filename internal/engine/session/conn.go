@@ -53,6 +53,7 @@ type conn struct {
 	sent          atomic.Uint64
 	busy          atomic.Bool // the reader is handling packets, so the keep-alive does not run
 	closed        atomic.Bool
+	intake        atomic.Uint32          // whether PUBLISH packets are accepted; see finish.go
 	finished      latch.Latch            // closed when the connection has left its queue
 	timers        [numTimers]*time.Timer // guarded by out.mu
 }

@@ -31,6 +31,9 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 	if !c.resolveAlias(p) {
 		return false
 	}
+	if c.ignorePublish(p) {
+		return true
+	}
 	c.countReceived(p.Topic)
 	var slot *ackSlot
 	if p.QoS > 0 {

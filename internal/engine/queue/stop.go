@@ -1,0 +1,64 @@
+package queue
+
+import (
+	"context"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+)
+
+// This file has the steps of a planned stop.
+
+// StopSending makes all queues send nothing but PUBREL, and refuse messages that are only for online members of a group.
+func (m *Manager) StopSending() { m.isStopping.Store(true) }
+
+// Exchanges counts the unfinished exchanges of a connection.
+type Exchanges struct {
+	// Outbound is the number of acknowledgements that the client owes, and Inbound that of its PUBREL packets.
+	Outbound, Inbound int
+	// IsFragile: a QoS 2 exchange is open, and no later connection can finish it.
+	IsFragile bool
+}
+
+// CountExchanges returns the unfinished exchanges of the connection.
+func (a *Attachment) CountExchanges() (x Exchanges) {
+	q := a.q
+	q.lock()
+	defer q.mu.Unlock()
+	if q.att != a {
+		return x
+	}
+	x.Inbound = q.inbound.len()
+	hasQoS2 := x.Inbound > 0
+	for _, e := range q.inflight.byID.all() {
+		switch {
+		case e.state == entryReceived:
+			x.Outbound, hasQoS2 = x.Outbound+1, true
+		case e.sentHere:
+			x.Outbound, hasQoS2 = x.Outbound+int(e.qos), hasQoS2 || e.qos == 2
+		}
+	}
+	x.IsFragile = hasQoS2 && (!q.stored || q.expiry == 0)
+	return x
+}
+
+// stopPoll is the time between two checks of FinishRedispatch.
+const stopPoll = 5 * time.Millisecond
+
+// FinishRedispatch waits until each redispatch queue is empty or has been refused, or until ctx ends. No further page
+// is offered afterwards; the next process continues with it.
+func (m *Manager) FinishRedispatch(ctx context.Context) {
+	r := &m.redispatcher
+	cadence.Await(ctx, stopPoll, func() bool { return r.unfinished.Load() == r.refused.Load() })
+	r.isHalted.Store(true)
+}
+
+// SaveChanges passes to the store all changes that are only in memory.
+func (m *Manager) SaveChanges() {
+	m.awaitWills()
+	for _, own := range m.allQueues() {
+		for _, q := range own.queues() {
+			q.saveChanges()
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package session
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// This file finishes the open exchanges of all connections before a planned stop. A connection first gets no new
+// messages. It may publish until it has acknowledged the old ones, because a worker may acknowledge a job only after
+// it has published the result. Its further PUBLISH packets get no answer, so the client sends them again on its next
+// connection. The connection is closed when no exchange is open.
+
+const (
+	finishPoll = 10 * time.Millisecond
+	// finishPatience is how long a stop waits for a silent client whose next connection can finish the exchanges too.
+	finishPatience = time.Second
+)
+
+// Values of conn.intake.
+const (
+	intakeOpen     = iota
+	intakeClosing  // the reader may still be handling a PUBLISH
+	intakeIgnoring // the reader has ignored a PUBLISH
+)
+
+// finishing is the progress of one connection.
+type finishing struct {
+	open      queue.Exchanges
+	changedAt time.Time
+}
+
+// Finish refuses new connections, and closes each of the others with reason when it has no open exchange. It returns the
+// number of connections that are left when ctx ends. Shutdown has to follow.
+func (m *Manager) Finish(ctx context.Context, reason packet.Reason) (unfinished int) {
+	m.cfg.Queues.StopSending()
+	m.mu.Lock()
+	m.shuttingDown.Store(true)
+	left := make(map[*conn]*finishing, len(m.conns))
+	for c := range m.conns {
+		left[c] = &finishing{changedAt: time.Now()}
+	}
+	m.mu.Unlock()
+	cadence.Await(ctx, finishPoll, func() bool {
+		for c, f := range left {
+			if c.closed.Load() || c.advanceFinish(f) {
+				c.Close(reason)
+				delete(left, c)
+			}
+		}
+		return len(left) == 0
+	})
+	return len(left)
+}
+
+// advanceFinish takes the next step, and reports whether the connection can be closed.
+func (c *conn) advanceFinish(f *finishing) bool {
+	intake := c.intake.Load()
+	isClosed := intake == intakeIgnoring || intake == intakeClosing && !c.busy.Load()
+	c.out.mu.Lock()
+	att, isConnecting := c.out.attachment, c.out.connackDue
+	c.out.mu.Unlock()
+	if att == nil {
+		return !isConnecting || time.Since(f.changedAt) >= finishPatience
+	}
+	if open := att.CountExchanges(); open != f.open {
+		f.open, f.changedAt = open, time.Now()
+	}
+	isSilent := !f.open.IsFragile && time.Since(f.changedAt) >= finishPatience
+	if f.open.Outbound > 0 && !isSilent {
+		return false
+	}
+	c.intake.CompareAndSwap(intakeOpen, intakeClosing)
+	return (isClosed && f.open.Inbound == 0 || isSilent && intake != intakeOpen) && !c.out.owesAcks()
+}
+
+// owesAcks reports whether a packet of the client is still being processed.
+func (o *output) owesAcks() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.ContainsFunc(o.acks, func(s *ackSlot) bool { return s.state.Load() != ackDone })
+}
+
+// ignorePublish reports whether a PUBLISH stays unanswered. QoS 0 is routed to the end, because no client sends it again.
+func (c *conn) ignorePublish(p *packet.Publish) bool {
+	if c.intake.Load() == intakeOpen {
+		return false
+	}
+	c.intake.Store(intakeIgnoring)
+	return p.QoS > 0
+}
