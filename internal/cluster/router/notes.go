@@ -1,10 +1,14 @@
 package router
 
 import (
+	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router/copies"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -83,4 +87,15 @@ func (r *Router) receiveNotes(from message.NodeID, b []byte) {
 			r.copies.OnNote(from, n)
 		}
 	}
+}
+
+// AwaitNotes waits until all reachable nodes have their notes, or ctx ends. A node that lacks them takes messages for lost
+// that their clients have received.
+func (r *Router) AwaitNotes(ctx context.Context) {
+	cadence.Await(ctx, notesRetry/10, func() bool {
+		r.notes.mu.Lock()
+		nodes := slices.Collect(maps.Keys(r.notes.waiting))
+		r.notes.mu.Unlock()
+		return !slices.ContainsFunc(nodes, r.cfg.Links.IsUp)
+	})
 }

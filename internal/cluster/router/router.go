@@ -178,6 +178,10 @@ func New(cfg Config) *Router {
 		Redispatch: func(m *message.Message, group, filter string) {
 			r.redispatchUntilStored(undelivered{message: m, key: groupKey{group, filter}}, func(error) {})
 		},
+		IsCutOff: func(node message.NodeID) bool { return !r.quorum.Load() && !r.cfg.Links.IsUp(node) },
+		Resume: func(m *message.Message, c *copies.Remote) {
+			r.Redispatch(message.SessionID{}, queue.Delivery{Message: m, QoS: 2, Group: c.Group, Filter: c.Filter, Copy: c}, false, func(error) {})
+		},
 		OnLost: func(m *message.Message) {
 			r.counters.sharedLost.Inc()
 			r.recordLoss(loss.SessionEnded, message.SessionID{}, m)

@@ -234,4 +234,8 @@ func (t *tables) replace(fresh *tables) {
 }
 
 // Quorum implements meta.Observer: ok reports whether metadata can be written.
-func (r *Router) Quorum(ok bool) { r.quorum.Store(ok) }
+func (r *Router) Quorum(ok bool) {
+	if r.quorum.Store(ok); !ok {
+		r.startTask(r.copies.ParkWaiting)
+	}
+}

@@ -36,6 +36,10 @@ type Config struct {
 	Redispatch func(m *message.Message, group, filter string)
 	// OnLost reports a QoS 2 message that the client may not have received before its node failed.
 	OnLost func(m *message.Message)
+	// IsCutOff reports whether a node is unreachable while there is no majority that could declare it down.
+	IsCutOff func(node message.NodeID) bool
+	// Resume sends a parked message to a member of its group, which takes over r.
+	Resume func(m *message.Message, r *Remote)
 }
 
 // Table has the copies that this node keeps, and those that other nodes keep for members here.

@@ -10,10 +10,13 @@ type Remote struct {
 	table *Table
 	remoteKey
 	incarnation uint32 // of the node with the copy, when it sent the message
+	message     *message.Message
 	// Guarded by Table.mu.
-	onAnswer func(bool) // callback of Ask, until the answer
-	gone     bool       // the node has failed, and the copy with it
-	denied   bool       // the node has given the message to another member
+	onAnswer   func(bool) // callback of Ask, until the answer
+	gone       bool       // the node has failed, and the copy with it
+	denied     bool       // the node has given the message to another member
+	isParked   bool       // no queue has the message; see park.go
+	isReplaced bool       // a parked Remote is responsible for the copy
 }
 
 type remoteKey struct {
@@ -26,7 +29,7 @@ func (t *Table) Track(from peer.Identity, f *peer.Direct) *Remote {
 	if !isCopied(f) {
 		return nil
 	}
-	r := &Remote{table: t, remoteKey: remoteKey{from.Node, keyOf(f)}, incarnation: from.Incarnation}
+	r := &Remote{table: t, remoteKey: remoteKey{from.Node, keyOf(f)}, incarnation: from.Incarnation, message: f.Message}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.remote[r.remoteKey] = r
@@ -34,23 +37,30 @@ func (t *Table) Track(from peer.Identity, f *peer.Direct) *Remote {
 }
 
 // Forget is for a message that no session here has taken. Its sender learns that from the answer.
-func (r *Remote) Forget() {
+func (r *Remote) Forget() { r.remove() }
+
+// remove takes r out of the table, and reports whether it was responsible for the copy.
+func (r *Remote) remove() bool {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
-	delete(r.table.remote, r.remoteKey)
+	if !r.isReplaced {
+		delete(r.table.remote, r.remoteKey)
+	}
+	return !r.isReplaced
 }
 
 // Delete implements queue.Copy: the other node deletes its copy.
 func (r *Remote) Delete() {
-	r.Forget()
-	r.table.cfg.SendNote(r.node, Note{Kind: Delete, Key: r.Key})
+	if r.remove() {
+		r.table.cfg.SendNote(r.node, Note{Kind: Delete, Key: r.Key})
+	}
 }
 
 // Ask implements queue.Copy: it asks the other node for permission to send the message. If that node has
 // failed, its copy is gone, so only this node can deliver the message.
 func (r *Remote) Ask(onAnswer func(bool)) {
 	r.table.mu.Lock()
-	r.onAnswer = onAnswer
+	r.onAnswer, r.isParked = onAnswer, false
 	gone, denied := r.gone, r.denied
 	r.table.mu.Unlock()
 	if gone || denied {
@@ -58,6 +68,7 @@ func (r *Remote) Ask(onAnswer func(bool)) {
 		return
 	}
 	r.table.cfg.SendNote(r.node, Note{AskToSend, r.Key, r.incarnation})
+	r.parkIfCutOff()
 }
 
 // answer calls the callback of Ask, unless it was called before.
