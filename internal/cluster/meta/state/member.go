@@ -95,8 +95,12 @@ func (s *State) nodeUp(c *metapb.Command, r *metapb.NodeUp) Result {
 	return Result{}
 }
 
-// nodeDown fences an incarnation: its later commands are refused.
+// nodeDown fences an incarnation: its later commands are refused. A survivor's command applies only to its own view,
+// because the other node is back when it can be committed.
 func (s *State) nodeDown(c *metapb.Command, r *metapb.NodeDown) Result {
+	if s.isOverlayMerge(c) {
+		return Result{}
+	}
 	id := message.NodeID(r.GetNode())
 	old, ok := s.members.Get(id)
 	if !ok {

@@ -16,6 +16,9 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 		return Result{Err: ErrRestoring}
 	}
 	if e := r.GetIfEpoch(); e != nil && s.level >= LevelWills && (old == nil || !old.HasEpoch(epochFromPB(e))) {
+		if old != nil && s.isOverlayMerge(c) { // a survivor has adopted the session, and may have queued messages for it
+			s.addLosingSource(c, r, old)
+		}
 		return Result{Err: ErrSuperseded}
 	}
 	if s.isOverlayMerge(c) {
