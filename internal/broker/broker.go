@@ -19,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/console"
 	"github.com/mqadmin/mqadmin/internal/admin/trace"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
+	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/base/watch"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
@@ -129,6 +130,7 @@ type Broker struct {
 	fatal        chan error
 	failed       chan struct{} // closed when an error ends Run
 	started      time.Time
+	stalls       stall.Detector
 
 	bridgeSessions *bridgeSessions
 
@@ -227,6 +229,7 @@ func (b *Broker) openData() (err error) {
 		FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode,
 		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.cfg.Bytes("message_store.max_pending_bytes")),
 		OpenFiles: b.limits.store, KeepFormat: true, // until replica.Owner knows that no member is older
+		ContinuesLog: true,
 		MinFreeBytes: minFreeBytes(b.cfg.Bytes("message_store.min_free_space")),
 		Logger:       b.log.With("part", "msgstore"), Metrics: b.metrics,
 	})
@@ -292,6 +295,7 @@ func (b *Broker) openQueues() (err error) {
 		MayExpire:     func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
 		HasMoved:      func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
 		AwaitsRepeats: func(id message.SessionID) bool { return b.cluster.AwaitsRepeats(id) },
+		HasForked:     func(id message.SessionID) bool { return b.cluster.HasForked(id) },
 		OnExpired: func(id message.SessionID, epoch message.Epoch) {
 			b.notifier.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })
 			b.cluster.OnSessionExpired(id, epoch)
@@ -301,7 +305,7 @@ func (b *Broker) openQueues() (err error) {
 		},
 		NewID: func() message.ID { return b.nextIDs(1) },
 		HasOnlineMember: func(but message.SessionID, group, filter string) bool {
-			return b.router.HasOnlineMember(but, group, filter)
+			return b.cluster.MayRedispatch() && b.router.HasOnlineMember(but, group, filter)
 		},
 		OnDropped: func(id message.SessionID, m *message.Message, qos byte, reason string) {
 			b.notifier.MessageDrop(id, m, qos, reason)
@@ -343,7 +347,7 @@ func (b *Broker) openEngine() (err error) {
 		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, HandoverQueues: b.queues, Records: b.store, Router: b.router,
 		Spool: b.spool, Listeners: cordon{b}, Replicas: b.replica, StandIns: b.standIns, StoreID: b.store.Lineage().Store,
-		ReassignAfter:  b.reassignAfter,
+		ReassignAfter: b.reassignAfter, Stalls: &b.stalls, RegistersAlone: func() bool { return b.settings.load().AllowRegister },
 		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,

@@ -57,7 +57,8 @@ func (b *Broker) metadataChecks() readiness.Checks {
 			Code: readiness.MetadataBehind, Text: "Metadata is not up to date", Help: "Wait until the node has caught up with the other nodes.",
 			Fails: func() bool {
 				st := b.meta.Status()
-				return st.Quorum && st.Provisional || b.meta.IsSlow()
+				isSearching := !st.Quorum && st.NetsplitSince.IsZero() // for at most netsplit_grace
+				return st.Quorum && st.Provisional || b.meta.IsSlow() || !isSearching && b.cluster.IsCatchingUp()
 			},
 		},
 		{

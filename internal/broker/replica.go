@@ -23,7 +23,7 @@ func (b *Broker) replicasPath() string {
 func (b *Broker) openReplicas() (err error) {
 	cfg := replica.Config{
 		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: b.replicasPath(),
-		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings,
+		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings, Stalls: &b.stalls,
 		OnFetched: b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
 		Metrics: b.metrics, Logger: b.log.With("part", "replica"),
 	}

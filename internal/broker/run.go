@@ -11,11 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/internal/base/watch"
-	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
-
-// shutdownReason is the reason code for MQTT 5 clients that are disconnected at a stop.
-const shutdownReason packet.Reason = 0x8B
 
 // Run serves until ctx ends or the node has left its cluster, then drains and closes everything. It
 // calls serving with a line for the operator when clients are served, and also before that if the
@@ -29,6 +25,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	defer stop()
 	group, serve := errgroup.WithContext(serve)
 	group.Go(func() error { return b.port.Run(serve, b.clusterPorts...) })
+	group.Go(func() error { b.stalls.Run(serve); return nil })
 	group.Go(func() error { return b.cluster.Run(serve) })
 	group.Go(func() error { b.replica.Run(serve); return nil })
 	group.Go(func() error { b.holder.Run(serve); return nil })
@@ -92,7 +89,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 		}
 		close(b.failed)
 	}
-	b.drain()
+	b.drain(err == nil && serve.Err() == nil && !b.hasLeft())
 	stop()
 	if e := group.Wait(); err == nil && e != nil && !errors.Is(e, context.Canceled) {
 		err = e
@@ -130,7 +127,8 @@ func (b *Broker) watchFiles(ctx context.Context, group *errgroup.Group) {
 }
 
 // awaitQuorum waits for the election of a leader on a new node, or one whose cluster is up, so that
-// its first clients are served at once.
+// its first clients are served at once. The time limit only opens the listeners: each CONNECT still waits until the
+// node has caught up.
 func (b *Broker) awaitQuorum(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -140,7 +138,7 @@ func (b *Broker) awaitQuorum(ctx context.Context) {
 		if len(b.fatal) > 0 || b.replica.IsRecovering() {
 			return
 		}
-		if st := b.meta.Status(); st.Quorum && !st.Provisional && b.router.IsReady() {
+		if st := b.meta.Status(); st.Quorum && !st.Provisional && b.router.IsReady() && !b.cluster.IsCatchingUp() {
 			break
 		}
 		select {
@@ -167,26 +165,6 @@ func (b *Broker) servingText() string {
 		text += "; no quorum yet, so only the operations that the allow_..._during_netsplit settings permit are available"
 	}
 	return text
-}
-
-// drain closes connections and admin calls in the order that disturbs clients least.
-func (b *Broker) drain() {
-	ctx, cancel := context.WithTimeout(context.Background(), b.cfg.Duration("shutdown_timeout"))
-	defer cancel()
-	b.listeners.SuspendAll()
-	if err := b.sessions.Shutdown(ctx, shutdownReason, ""); err != nil {
-		b.log.Warn("some connections did not close before the shutdown timeout", "error", err)
-	}
-	_ = b.listeners.Close(ctx)
-	if err := b.router.AwaitRedispatched(ctx); err != nil {
-		b.log.Warn("some undelivered messages of shared subscriptions could not be passed to other subscribers before the shutdown", "error", err)
-	}
-	b.cluster.AwaitRecordedEnds(ctx)
-	if err := b.meta.Resign(ctx); err != nil && !b.hasLeft() {
-		b.log.Warn("cannot notify the cluster of this shutdown; the other nodes will pause briefly until they notice that this node is down", "error", err)
-	}
-	b.admin.Shutdown(ctx)
-	b.httpAdmin.Shutdown(ctx)
 }
 
 func (b *Broker) hasLeft() bool {

@@ -13,6 +13,8 @@
 //	             locate.go                  members with new addresses
 //	             reassign.go, reroute.go    sessions and messages of a node that leaves
 //	             failover.go                sessions and messages of a node that is down and has a replica
+//	             takeover.go                when its sessions move
+//	restarts     stop.go, catchup.go        a planned stop, and the return of a node
 //	recovery     recover.go, separated.go   a cluster without a majority, and the return of the lost nodes
 //	netsplits    lease.go                   PUBLISHes wait while this node may be missing subscriptions
 //	calls        service.go                 gRPC calls from other nodes
@@ -30,6 +32,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -102,6 +105,8 @@ type Router interface {
 	AwaitRetained(ctx context.Context)
 	// AnnounceAgain announces the routes of this node again.
 	AnnounceAgain()
+	// HasOnlineMember reports whether a member of a shared group other than except is online.
+	HasOnlineMember(except message.SessionID, group, filter string) bool
 	// DiscardSpooled deletes the messages spooled for a node up to index whose sessions have ended, and returns
 	// their number.
 	DiscardSpooled(node message.NodeID, index uint64) int
@@ -135,7 +140,10 @@ type Config struct {
 	Spool                  Spools
 	Listeners              Listeners
 	Replicas               Replicas
-	StandIns               handover.StandIns
+	StandIns               StandIns
+	Stalls                 *stall.Detector
+	// RegistersAlone returns allow_register_during_netsplit.
+	RegistersAlone func() bool
 	// StoreID is the id of the message store.
 	StoreID msgstore.StoreID
 	// ReassignAfter (message_store.reassign_after) returns how long a member with a replica is down before all its sessions move.
@@ -204,6 +212,11 @@ type Cluster struct {
 	quorumSince  monotonic.Atomic // 0 without a quorum
 	separated    separatedState   // nodes that a recovery has separated from the cluster
 
+	// Restarts.
+	catchUp       catchUp
+	stopping      sync.Map    // nodes that have announced their stop, until their link is up again
+	keepsBacklogs atomic.Bool // see MayRedispatch
+
 	counters struct{ downs, ended *metrics.Counter }
 }
 
@@ -215,6 +228,8 @@ func New(cfg Config) *Cluster {
 		separated: separatedState{nodes: map[message.NodeID]separatedNode{}, dueAt: map[message.NodeID]time.Time{}, answeredAt: map[message.NodeID]time.Time{}},
 	}
 	c.seeking.Store(cfg.Seeking)
+	c.catchUp.merged, c.catchUp.woken = map[message.NodeID]bool{}, make(chan struct{}, 1)
+	c.catchUp.fallBehind()
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.initHandover()
 	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
@@ -226,7 +241,7 @@ func New(cfg Config) *Cluster {
 func (c *Cluster) initHandover() {
 	cfg := handover.Config{
 		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.clientOf, Streams: c.cfg.Router, Ending: &c.ending, NameOf: c.nameOf,
-		StandIns: c.cfg.StandIns, Store: c.cfg.StoreID,
+		StandIns: c.cfg.StandIns, Store: c.cfg.StoreID, AwaitSteady: c.awaitSteady,
 		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },
 		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PartSize: queue.PartSize, Go: c.wg.Go, Schedule: c.addTask,
 		Metrics: c.cfg.Metrics, Logger: slog.New(logging.LimitRepeated(c.log.Handler())), // a failed node concerns all its sessions
@@ -246,6 +261,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	c.wg.Go(c.announceStart)
 	c.wg.Go(c.watchMembers)
 	c.wg.Go(c.watchLease)
+	c.wg.Go(c.watchJournals)
 	c.wg.Go(c.removeExpired)
 	c.wg.Go(c.publishOrphans)
 	c.wg.Go(c.watchSeparated)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // This file keeps the sessions of a node that is down in service when its message store has a replica. A client that
@@ -25,6 +23,13 @@ type Replicas interface {
 	AwaitChecked(ctx context.Context) error
 	// Release gives up the replica before this node leaves. resume undoes that.
 	Release(ctx context.Context) (resume func(), err error)
+}
+
+// StandIns serve the queues of nodes that are down. Implemented by standin.Service.
+type StandIns interface {
+	handover.StandIns
+	// Fence reports whether this node has a usable replica of a member, and keeps it usable until the member returns.
+	Fence(node message.NodeID) bool
 }
 
 // failoverInterval is the time between two looks at the nodes that are down.
@@ -54,57 +59,6 @@ func (c *Cluster) markCopied() {
 	}
 }
 
-// outage is the leader's record of a member that is down.
-type outage struct {
-	since time.Time
-	// hasMovedGroups and hasMovedAll report the steps of adoptSessions that are done.
-	hasMovedGroups, hasMovedAll bool
-}
-
-// adoptSessions moves, on the leader, the sessions of a member that is down to other members. Members of shared groups move
-// at once, so that the rest of the group gets their messages. All others move after ReassignAfter, which ends the spooling and
-// puts their messages on two disks again. Moving them earlier would move a whole store at every reboot.
-func (c *Cluster) adoptSessions() {
-	outages := map[incarnation]*outage{}
-	for cadence.Sleep(c.ctx, failoverInterval) {
-		present := map[incarnation]*outage{}
-		for _, m := range c.cfg.Meta.Members() {
-			if key := (incarnation{m.ID, m.Incarnation}); !m.Up {
-				present[key] = cmp.Or(outages[key], &outage{since: time.Now()})
-				c.adoptFrom(m, present[key])
-			}
-		}
-		outages = present
-	}
-}
-
-func (c *Cluster) adoptFrom(m *state.Member, o *outage) {
-	replica, ok := handover.FindReplica(c.cfg.Meta, m.ID)
-	isDue := time.Since(o.since) >= c.cfg.ReassignAfter()
-	if !ok || o.hasMovedAll || o.hasMovedGroups && !isDue || !c.cfg.Meta.Status().Leads ||
-		c.cfg.Port.IsUp(m.ID) || replica.Holder != c.cfg.Self && !c.cfg.Port.IsUp(replica.Holder) {
-		return
-	}
-	v := c.cfg.Meta.View()
-	sessions := findSessions(v, func(s *state.Session) bool {
-		// A node that may go on alone may only be cut off, and still serve the clients that were connected.
-		mayBeServed := replica.MayGoAlone && s.Absence == state.AbsenceOwnerDown
-		return s.Owner == m.ID && s.Durable && (isDue || !mayBeServed && slices.ContainsFunc(v.Subscriptions(s.ID), isShared))
-	})
-	if len(sessions) > 0 {
-		c.log.Warn("moving sessions of a node that is down to other nodes", "node", m.Name, "sessions", len(sessions))
-	}
-	if err := c.reassignSessions(c.ctx, sessions, emptyMoves, time.Minute, func(*pb.LeaveProgress) {}); err != nil {
-		if c.ctx.Err() == nil {
-			c.log.Warn("could not move all sessions of a node that is down; retrying", "node", m.Name, "error", err)
-		}
-		return
-	}
-	o.hasMovedGroups, o.hasMovedAll = true, isDue
-}
-
-func isShared(s message.Subscription) bool { return topic.IsShared(s.Filter) }
-
 // hasReplica reports whether the messages of a node can be fetched from a replica at present.
 func (c *Cluster) hasReplica(node message.NodeID) bool {
 	r, ok := handover.FindReplica(c.cfg.Meta, node)
@@ -118,6 +72,16 @@ func (c *Cluster) AwaitsRepeats(id message.SessionID) bool {
 		_, isMember := c.cfg.Meta.Member(src.Node)
 		return src.Copied && isMember
 	})
+}
+
+// HasForked reports whether a session was fetched from a replica of this node's store that may have been outdated.
+func (c *Cluster) HasForked(id message.SessionID) bool {
+	s, ok := c.cfg.Meta.Session(id)
+	if !ok {
+		return true // this node was given up
+	}
+	q, _ := s.CopiedFrom(c.cfg.Self)
+	return !q.Exact || c.catchUp.hasAcceptedAlone.Load()
 }
 
 // countAtRisk returns the number of durable sessions that may have messages on no other disk than that of a node.

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -527,6 +528,7 @@ func startAt(t *testing.T, name, cookie string, announced func(listens string) s
 		OnLeft: sync.OnceFunc(func() { close(n.left) }), Stop: func() { n.isStopped.Store(true) }, Metrics: reg, Logger: log,
 		RemoveExpired: func(context.Context, time.Time) error { return nil },
 		Replicas:      noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
+		Stalls: new(stall.Detector), RegistersAlone: func() bool { return false },
 	})
 	obs.mu.Lock()
 	obs.c = n.Cluster
@@ -599,3 +601,5 @@ type noReplica struct{}
 func (noReplica) Wake()                                   {}
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
 func (noReplica) Release(context.Context) (func(), error) { return func() {}, nil }
+
+func (*fakeRouter) HasOnlineMember(message.SessionID, string, string) bool { return false }

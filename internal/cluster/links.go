@@ -28,20 +28,29 @@ func (c *Cluster) OnLink(node message.NodeID, up bool) {
 	c.links.mu.Lock()
 	c.links.states[node] = linkState{up: up, since: time.Now()}
 	c.links.mu.Unlock()
+	if up {
+		c.stopping.Delete(node)
+	}
+	c.onContactChanged(node)
 	c.cfg.Meta.OnLinkChange(node, up)
 	c.cfg.Replicas.Wake()
 	if _, hasReplica := c.cfg.Meta.Replica(node); up || hasReplica {
 		c.receiver.Retry()
 	}
 	if up {
-		select {
-		case <-c.reconciled:
-			c.cfg.Queues.RedispatchOffline()
-		default: // announceStart will call RedispatchOffline
-		}
+		c.redispatchOffline()
 	}
 	if !c.deferReport(node) {
 		c.reportLink(c.nameOf(node), up)
+	}
+}
+
+// redispatchOffline gives the backlogs of offline group members to members that can now be reached.
+func (c *Cluster) redispatchOffline() {
+	select {
+	case <-c.reconciled:
+		c.cfg.Queues.RedispatchOffline()
+	default: // announceStart will call RedispatchOffline
 	}
 }
 

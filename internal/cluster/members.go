@@ -64,6 +64,7 @@ func (c *Cluster) onMemberChanged(e state.MemberChanged) {
 		c.cfg.Router.AnnounceAgain()
 		c.syncConnections()
 	case e.Old != nil && !e.Old.Up && e.New.Up:
+		c.onContactChanged(e.New.ID)
 		c.receiver.Retry() // it may have been cut off from the leader only, with the link to this node up
 	}
 }
@@ -113,23 +114,24 @@ func (c *Cluster) onlineSessions() (list []session.Info) {
 	return list
 }
 
-// watchMembers declares members down whose link is down, while this node is the leader.
+// watchMembers declares members down whose link is down, while this node is the leader or the survivor of two.
 func (c *Cluster) watchMembers() {
 	var upSince map[incarnation]time.Time
 	for leads := false; cadence.Sleep(c.ctx, 500*time.Millisecond); {
 		members := c.cfg.Meta.Members()
 		upSince = recordUp(upSince, members, time.Now())
 		led := leads
-		if leads = c.cfg.Meta.Status().Leads; !leads {
-			continue
-		}
-		if !led {
+		if leads = c.cfg.Meta.Status().Leads; leads && !led {
 			c.cfg.Events.Add(event.Event{Type: event.LeaderChanged, Member: c.cfg.Name})
 		}
 		for _, m := range members {
 			since := unlinkedSince(c.linkTo(m.ID), upSince[incarnation{m.ID, m.Incarnation}])
-			if m.ID != c.cfg.Self && m.Up && !since.IsZero() && time.Since(since) >= c.cfg.DownAfter {
-				c.declareDown(m, since)
+			switch {
+			case m.ID == c.cfg.Self || !m.Up || since.IsZero():
+			case c.isSurvivor():
+				c.takeOverIfDown(m, since)
+			case leads && time.Since(since) >= c.cfg.DownAfter:
+				c.declareDown(m, since, c.cfg.Meta.NodeDown)
 			}
 		}
 	}
@@ -164,10 +166,10 @@ func unlinkedSince(link linkState, upSince time.Time) time.Time {
 	return upSince
 }
 
-func (c *Cluster) declareDown(m *state.Member, since time.Time) {
+func (c *Cluster) declareDown(m *state.Member, since time.Time, propose func(context.Context, message.NodeID, uint32) (uint64, error)) {
 	ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
 	defer cancel()
-	if _, err := c.cfg.Meta.NodeDown(ctx, m.ID, m.Incarnation); err != nil {
+	if _, err := propose(ctx, m.ID, m.Incarnation); err != nil {
 		if c.ctx.Err() == nil {
 			c.log.Warn("could not mark an unreachable node as down", "node", m.Name, "error", err)
 		}

@@ -53,6 +53,7 @@ func (c *Cluster) syncWithView() {
 // Quorum implements meta.Observer. It only logs the change and holds publishes if needed; each
 // operation checks the quorum itself.
 func (c *Cluster) Quorum(ok bool) {
+	c.onQuorumChanged(ok)
 	if ok {
 		c.quorumSince.CompareAndSwap(0, monotonic.Now())
 		if c.lease.behind.Load() { // hold before the router accepts messages again
@@ -86,7 +87,7 @@ func (c *Cluster) onSessionChanged(e state.SessionChanged) {
 		c.receiver.Expect(e.New.ID)
 	case e.New.Owner == c.cfg.Self && e.Old.Owner == c.cfg.Self && len(e.New.Sources) > len(e.Old.Sources):
 		// A node with messages of the session is reachable again or has joined.
-		c.addTask(func() { c.receiver.Start(e.New.ID, e.New.Epoch) })
+		c.addTask(func() { c.receiver.Restart(e.New) })
 	case e.Old.Owner == c.cfg.Self && e.New.Owner != c.cfg.Self:
 		isSuperseded := func(epoch message.Epoch) bool {
 			now, ok := c.cfg.Meta.Session(e.New.ID)

@@ -230,7 +230,8 @@ func (c *Cluster) takeOver(ctx context.Context, id message.SessionID) (int64, er
 // adoptRegistration makes this node the owner of an offline session, unless its client connects first. Without that
 // condition the client would lose its connection to a takeover that never happened.
 func (c *Cluster) adoptRegistration(ctx context.Context, old *state.Session) error {
-	reg, err := c.cfg.Meta.Register(ctx, meta.RegisterRequest{ID: old.ID, Durable: true, Expiry: old.Expiry, User: old.User, IfEpoch: old.Epoch}, meta.Options{})
+	reg, err := c.cfg.Meta.Register(ctx, meta.RegisterRequest{ID: old.ID, Durable: true, Expiry: old.Expiry, User: old.User, IfEpoch: old.Epoch},
+		meta.Options{WithoutQuorum: c.isSurvivor() && c.cfg.RegistersAlone()})
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/base/stack"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
@@ -25,6 +24,9 @@ import (
 func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (session.Registration, error) {
 	if c.cfg.Meta.IsGivenUp() {
 		return session.Registration{}, session.ErrNotReady
+	}
+	if err := c.AwaitCaughtUp(ctx); err != nil {
+		return session.Registration{}, err
 	}
 	if err := c.ending.Await(ctx, r.ID); err != nil {
 		return session.Registration{}, err
@@ -44,6 +46,9 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	}, meta.Options{WithoutQuorum: r.AllowNetsplit})
 	if err != nil {
 		return session.Registration{}, sessionError(err)
+	}
+	if reg.WithoutQuorum && reg.Present {
+		c.catchUp.hasAcceptedAlone.Store(true)
 	}
 	if r.OnOwned != nil {
 		r.OnOwned()
@@ -171,18 +176,6 @@ func (c *Cluster) MayExpire(id message.SessionID) bool {
 func (c *Cluster) HasMoved(id message.SessionID) bool {
 	s, ok := c.cfg.Meta.Session(id)
 	return ok && s.Owner != c.cfg.Self
-}
-
-// mergeTime is the time after a netsplit within which the members commit the registrations that they accepted during it.
-const mergeTime = 2 * time.Second
-
-// knowsAllRegistrations reports whether the metadata of this node has the clients that have connected to other members.
-func (c *Cluster) knowsAllRegistrations() bool {
-	if len(c.cfg.Meta.Members()) == 1 {
-		return true
-	}
-	since := c.quorumSince.Load()
-	return since != 0 && monotonic.Now().Sub(since) >= mergeTime && c.cfg.Meta.HasLease() && !c.cfg.Meta.Status().Provisional
 }
 
 // OnSessionExpired deletes a durable session whose expiry has passed on this node.

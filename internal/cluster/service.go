@@ -28,7 +28,9 @@ type service struct {
 
 // RegisterGRPC adds the cluster's calls to the server of the cluster port.
 func (c *Cluster) RegisterGRPC(r grpc.ServiceRegistrar) {
-	clusterpb.RegisterClusterServiceServer(r, &service{c: c})
+	s := &service{c: c}
+	clusterpb.RegisterClusterServiceServer(r, s)
+	clusterpb.RegisterRestartServiceServer(r, restartService{service: s})
 }
 
 // caller returns the identity of the calling node. There is always one: the cluster port refuses
@@ -170,6 +172,9 @@ func (s *service) Leave(req *clusterpb.LeaveRequest, stream grpc.ServerStreaming
 
 // Pull hands over the queue of a session to its new owner.
 func (s *service) Pull(ctx context.Context, req *clusterpb.PullRequest) (*clusterpb.PullResponse, error) {
+	if s.c.isStopping(s.c.cfg.Self) {
+		return nil, status.Errorf(codes.Unavailable, "node %s is stopping", s.c.cfg.Name)
+	}
 	if err := s.c.cfg.Replicas.AwaitChecked(ctx); err != nil {
 		return nil, toStatus(err)
 	}

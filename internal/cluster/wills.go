@@ -218,12 +218,12 @@ type orphan struct {
 	isPublished bool
 }
 
-// publishOrphans publishes the wills of failed nodes while this node is the leader.
+// publishOrphans publishes the wills of failed nodes while this node is the leader, or the survivor of two.
 func (c *Cluster) publishOrphans() {
 	var known map[uint64]*orphan // by token
 	for cadence.Sleep(c.ctx, willPause) {
 		copies := c.cfg.Meta.OrphanedWills()
-		if len(copies) == 0 || !c.cfg.Meta.Status().Leads || !c.knowsAllRegistrations() {
+		if len(copies) == 0 || !c.isSurvivor() && !(c.cfg.Meta.Status().Leads && c.knowsAllRegistrations()) {
 			known = nil
 			continue
 		}
@@ -274,7 +274,10 @@ const orphanRetry = 5 * time.Second
 
 // publishOrphan publishes an orphaned will and then deletes it, unless its client has connected meanwhile.
 func (c *Cluster) publishOrphan(id message.SessionID, o *orphan) {
-	if c.findCopy(id, &o.will) == nil || !c.cfg.Meta.Status().Leads {
+	stored := c.findCopy(id, &o.will)
+	// A member of two that is only cut off publishes its wills itself.
+	isInherited := o.will.AllowNetsplit && c.isSurvivor() && c.hasEnded(message.NodeID(stored.GetNode()))
+	if stored == nil || !isInherited && !c.cfg.Meta.Status().Leads {
 		return
 	}
 	if !o.isPublished {

@@ -110,7 +110,9 @@ type HoldRequest struct {
 	Store  uint64 `protobuf:"fixed64,1,opt,name=store,proto3" json:"store,omitempty"`
 	Copied uint64 `protobuf:"varint,2,opt,name=copied,proto3" json:"copied,omitempty"`
 	// The log that the caller will send. With 0 the call only compares.
-	Log           uint64 `protobuf:"fixed64,3,opt,name=log,proto3" json:"log,omitempty"`
+	Log uint64 `protobuf:"fixed64,3,opt,name=log,proto3" json:"log,omitempty"`
+	// If the log begins at the seal of the caller's previous process, the position of that seal.
+	Seal          uint64 `protobuf:"varint,9,opt,name=seal,proto3" json:"seal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +164,13 @@ func (x *HoldRequest) GetCopied() uint64 {
 func (x *HoldRequest) GetLog() uint64 {
 	if x != nil {
 		return x.Log
+	}
+	return 0
+}
+
+func (x *HoldRequest) GetSeal() uint64 {
+	if x != nil {
+		return x.Seal
 	}
 	return 0
 }
@@ -658,11 +667,12 @@ const file_replica_proto_rawDesc = "" +
 	"\rreplica.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"\x17\n" +
 	"\x15DescribeHolderRequest\",\n" +
 	"\x16DescribeHolderResponse\x12\x12\n" +
-	"\x04zone\x18\x01 \x01(\tR\x04zone\"M\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\"a\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x06R\x05store\x12\x16\n" +
 	"\x06copied\x18\x02 \x01(\x04R\x06copied\x12\x10\n" +
-	"\x03log\x18\x03 \x01(\x06R\x03log\"G\n" +
+	"\x03log\x18\x03 \x01(\x06R\x03log\x12\x12\n" +
+	"\x04seal\x18\t \x01(\x04R\x04seal\"G\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +
 	"\tlog_ended\x18\x02 \x01(\bR\blogEnded\"\x15\n" +

@@ -108,6 +108,9 @@ type Config struct {
 	// NameOf returns the name of a member, for operators.
 	NameOf func(message.NodeID) string
 	Ending *EndingSessions
+	// AwaitSteady waits while a source is stopping, and while this node is catching up. Neither the source nor its replica
+	// can answer then.
+	AwaitSteady func(ctx context.Context, source message.NodeID) Situation
 	// QueueOptions returns the options for the queue of a session without a connection.
 	QueueOptions func() queue.Options
 	// Timeout (remote_enqueue_timeout) returns how long a CONNECT waits for the sources.
@@ -124,3 +127,9 @@ type Config struct {
 // isReachable reports whether a source can be asked. This node is a source of a session that has
 // returned to it.
 func (c *Config) isReachable(node message.NodeID) bool { return node == c.Self || c.IsUp(node) }
+
+// Situation changes when a source stops or returns. A request that has failed meanwhile is made again at once.
+type Situation struct {
+	IsSourceUp bool
+	CatchUps   uint64
+}

@@ -86,7 +86,8 @@ func newWorld(t *testing.T) *world {
 		n.queues.Start()
 		cfg := Config{
 			Self: n.id, Queues: hookedQueues{n.queues, n}, Metadata: w, IsUp: n.IsUp, HasAddress: n.IsUp, Client: n.client, Streams: n, Ending: new(EndingSessions), NameOf: func(id message.NodeID) string { return fmt.Sprintf("n%d", id) }, QueueOptions: unlimited,
-			Timeout: func() time.Duration { return n.timeout }, PartSize: 2, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
+			AwaitSteady: func(context.Context, message.NodeID) Situation { return Situation{} },
+			Timeout:     func() time.Duration { return n.timeout }, PartSize: 2, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
 		}
 		n.receiver, n.sender = NewReceiver(ctx, cfg), NewSender(cfg)
 		t.Cleanup(func() {

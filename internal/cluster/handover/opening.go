@@ -61,6 +61,8 @@ func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state
 	if err == nil && len(missing) > 0 {
 		result.PreviousIncomplete = slices.Contains(missing, reg.Previous)
 		result.ReportAsNew, err = r.choosePacketIDs(ctx, result.Queue, reg, missing)
+	} else if err == nil && r.sharesHalfWithSealed(reg) {
+		err = r.setHalf(ctx, result.Queue, reg.Epoch, !reg.UpperHalf, false)
 	}
 	return err
 }
@@ -268,7 +270,7 @@ func (r *Receiver) FetchAll() {
 				r.openExpected(s.ID)
 			}
 		case len(s.Sources) > 0:
-			r.Start(s.ID, s.Epoch)
+			r.Restart(s)
 		}
 	}
 }

@@ -59,3 +59,15 @@ func (r *Receiver) setHalf(ctx context.Context, q *queue.Queue, epoch message.Ep
 	q.SetUpperHalf(upper)
 	return nil
 }
+
+// sharesHalfWithSealed reports whether a session would use the same packet identifiers as the node from whose sealed
+// replica it comes. That node may start again behind a cut, and use them for other messages.
+func (r *Receiver) sharesHalfWithSealed(reg state.Registration) bool {
+	s, ok := r.cfg.Metadata.Session(reg.ID)
+	if !ok || len(s.Sources) == 0 {
+		return false
+	}
+	last := s.Sources[len(s.Sources)-1]
+	replica, _ := r.cfg.Metadata.Replica(last.Node)
+	return last.Copied && replica.MayGoAlone && last.UpperHalf == reg.UpperHalf
+}

@@ -45,6 +45,8 @@ type transfer struct {
 	drained []message.NodeID
 	// hasAsked: every source was asked once. isAbandoned: the client gave up before that.
 	hasAsked, isAbandoned bool
+	// isOutdated: the metadata or a source has changed while the sources were being asked, so they are asked again.
+	isOutdated bool
 }
 
 // firstAnswers is the result of asking all sources of a session once.
@@ -118,13 +120,17 @@ func (t *transfer) end() {
 func (t *transfer) run(ctx context.Context) {
 	defer t.reportAsked(firstAnswers{})
 	for pause := firstPause; ; pause = backoff.Next(pause, firstPause, maxPause) {
-		s, ok := t.r.cfg.Metadata.Session(t.id)
-		if !ok || s.Owner != t.r.cfg.Self || !s.HasEpoch(t.epoch) {
-			return
+		var nodeBack <-chan struct{}
+		var answers firstAnswers
+		var complete, isConnecting bool // a connecting client attaches, which ends the import
+		for isAsked := false; !isAsked; isAsked, isConnecting = t.finishAsking() {
+			s, ok := t.r.cfg.Metadata.Session(t.id)
+			if !ok || s.Owner != t.r.cfg.Self || !s.HasEpoch(t.epoch) {
+				return
+			}
+			nodeBack = t.r.nextRetry()
+			answers, complete = t.askSources(ctx, s, pause == firstPause)
 		}
-		nodeBack := t.r.nextRetry()
-		answers, complete := t.askSources(ctx, s, pause == firstPause)
-		isConnecting := t.finishAsking() // its client attaches, which ends the import
 		t.reportAsked(answers)
 		if ctx.Err() != nil { // replaced by another transfer, cancelled, or the node stops
 			return
@@ -147,13 +153,37 @@ func (t *transfer) run(ctx context.Context) {
 	}
 }
 
-// finishAsking records that every source was asked, and reports whether a client is waiting for that.
-func (t *transfer) finishAsking() (isConnecting bool) {
+// finishAsking records that every source was asked, unless the answers are outdated. It also reports whether a client is
+// waiting for them.
+func (t *transfer) finishAsking() (isAsked, isConnecting bool) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
+	if t.isOutdated {
+		t.isOutdated = false
+		return false, false
+	}
 	isConnecting = t.r.registrations[t.id] > 0 && !t.isAbandoned
 	t.hasAsked, t.isAbandoned = true, false
-	return isConnecting
+	return true, isConnecting
+}
+
+// outdate has the sources asked again before a waiting client is served. It returns false if it is too late for that.
+func (t *transfer) outdate() bool {
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	t.isOutdated = !t.hasAsked
+	return t.isOutdated
+}
+
+// Restart is Start after a change of a session's sources. It keeps a transfer for which a client may be waiting, because
+// that client would otherwise be served without its messages.
+func (r *Receiver) Restart(s *state.Session) {
+	r.mu.Lock()
+	t := r.transfers[s.ID]
+	r.mu.Unlock()
+	if t == nil || !s.HasEpoch(t.epoch) || !t.outdate() {
+		r.Start(s.ID, s.Epoch)
+	}
 }
 
 // endImportAfterFetching ends the import of a session whose client has given up. If the sources are still being asked,
@@ -218,7 +248,11 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 	complete, a.onlyRemoved, a.onlyCopied = true, true, true
 	for i, src := range s.Sources {
 		t.beginRequest(src.Node)
+		before := t.r.cfg.AwaitSteady(ctx, src.Node)
 		last, err := t.askSource(ctx, s, src, first && i < len(s.Sources)-1)
+		if err != nil && t.r.cfg.AwaitSteady(ctx, src.Node) != before && t.outdate() {
+			return a, false
+		}
 		isDone, isRemoved := err == nil && last == deleted, errors.Is(err, errSourceRemoved) || last == copied && !t.r.isMember(src.Node) && !t.r.cfg.HasAddress(src.Node)
 		complete, a.onlyRemoved = complete && isDone, a.onlyRemoved && (isDone || isRemoved)
 		a.onlyCopied = a.onlyCopied && (isDone || last == copied)

@@ -123,10 +123,11 @@ type gateState struct {
 	appended, accepted msgstore.Position
 	isOpen, isLate     bool
 	changed            <-chan struct{}
+	stream             *stream
 }
 
 func (g *gate) state() gateState {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return gateState{g.appended, g.accepted, g.isOpen, g.isLate, g.changed.Next()}
+	return gateState{g.appended, g.accepted, g.isOpen, g.isLate, g.changed.Next(), g.stream}
 }

@@ -31,8 +31,9 @@ type held struct {
 
 	disk    *semaphore.Weighted
 	replica *msgstore.Replica // nil while it is not open
-	// followedLog is the last log whose owner this process has been in contact with.
-	followedLog atomic.Uint64
+	// reopenedAt is the position of the replica when its node last started. A seal at this position has been broken.
+	reopenedAt msgstore.Position
+	contact    atomic.Pointer[contact] // the last one
 	// isRemoved: the replica was deleted, and no log has begun since.
 	isRemoved atomic.Bool
 }
@@ -100,8 +101,9 @@ func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error)
 	case copied < progress.Copied:
 		return &clusterpb.HoldResponse{Required: uint64(progress.Copied)}, nil
 	case req.GetLog() == 0:
+		h.breakSeal()
 		return &clusterpb.HoldResponse{}, nil
-	case req.GetLog() == h.endedLog:
+	case req.GetLog() == h.endedLog || h.isFenced(req.GetLog()):
 		return &clusterpb.HoldResponse{LogEnded: true}, nil
 	}
 	if err := h.cfg.Store.Err(); err != nil {
@@ -109,11 +111,14 @@ func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error)
 	}
 	h.endFreeze()
 	h.stopFollower()
+	if err := h.followSeal(req); err != nil {
+		return nil, err
+	}
 	if _, progress, err = h.describe(); err != nil { // the former follower may have advanced meanwhile
 		return nil, err
 	}
 	if progress.Log == req.GetLog() {
-		h.followedLog.Store(progress.Log)
+		h.recordContact(progress.Log)
 	} else {
 		progress.Index = 0
 	}
@@ -168,7 +173,7 @@ func (h *held) install(dir string, p msgstore.Progress) error {
 	if err := replaceDirectory(h.cfg, replicaPath(h.cfg, h.node), dir); err != nil {
 		return err
 	}
-	h.followedLog.Store(p.Log)
+	h.recordContact(p.Log)
 	return h.open()
 }
 
@@ -196,19 +201,9 @@ var ErrNoReplica = errors.New("this node has no current copy of the message stor
 // freeze implements Holder.Freeze.
 func (h *held) freeze(accept func(Contents) bool) (Frozen, error) {
 	defer lock(h.control)()
-	store, progress, err := h.describe()
-	if err != nil {
+	if err := h.fence(accept); err != nil {
 		return Frozen{}, err
 	}
-	if store == 0 || !accept(Contents{uint64(store), progress.Log, h.followedLog.Load() == progress.Log}) {
-		return Frozen{}, ErrNoReplica
-	}
-	if f := h.follower.Load(); f != nil {
-		h.endedLog = f.id
-	} else if h.endedLog == 0 {
-		h.endedLog = progress.Log
-	}
-	h.stopFollower()
 	defer lock(h.disk)()
 	if err := h.open(); err != nil {
 		return Frozen{}, err
@@ -221,14 +216,6 @@ func (h *held) freeze(accept func(Contents) bool) (Frozen, error) {
 		return Frozen{}, errors.Join(err, h.cfg.FS.RemoveAll(f.Dir))
 	}
 	return f, nil
-}
-
-// Contents describes a replica.
-type Contents struct {
-	// Store and Log are as in state.Replica.
-	Store, Log uint64
-	// WasInContact: this process has followed the log. Otherwise the node may have gone on alone for any length of time.
-	WasInContact bool
 }
 
 // close stops the follower and closes the replica.
@@ -250,6 +237,7 @@ func (h *held) removeIf(isUnused func() bool) error {
 	h.stopFollower()
 	defer lock(h.disk)()
 	h.closeReplica()
+	_ = h.cfg.FS.Remove(h.fencePath()) // if it stays, it names a log that has ended
 	err := removeDirectory(h.cfg, replicaPath(h.cfg, h.node))
 	h.isRemoved.Store(err == nil)
 	return err

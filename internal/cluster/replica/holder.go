@@ -88,6 +88,7 @@ func (h *Holder) Freeze(node message.NodeID, accept func(Contents) bool) (f Froz
 // Run follows the logs of other nodes until ctx ends, and then closes the replicas.
 func (h *Holder) Run(ctx context.Context) {
 	var wg sync.WaitGroup
+	wg.Go(func() { h.watchStalls(ctx) })
 	listener := h.cfg.Port.ListenReplicas()
 	wg.Go(func() {
 		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {

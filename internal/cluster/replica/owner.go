@@ -31,6 +31,7 @@ type Owner struct {
 	// isOutdated: the holder has messages that the store has lost. The store answers no further batch.
 	isOutdated atomic.Bool
 	pauses     *metrics.Counter
+	snapshots  *metrics.Counter
 
 	// The fields below belong to Run.
 	stream     *stream
@@ -56,11 +57,15 @@ func NewOwner(cfg Config) *Owner {
 	o := &Owner{cfg: cfg, woken: make(chan struct{}, 1)}
 	o.gate.timeout, o.gate.wake = func() time.Duration { return cfg.Settings().Timeout }, o.Wake
 	o.placement.cfg = &o.cfg
+	o.snapshots = cfg.Metrics.Counter("message_store_copy_snapshots", "Number of times that this node sent its whole message store to "+
+		"the node that holds the second copy. That happens after a crash, but not after a planned restart.")
 	_, err := cfg.FS.Stat(cfg.FS.PathJoin(cfg.Dir, aloneFile))
 	o.isMarkedAlone = !errors.Is(err, fs.ErrNotExist)
-	if _, ok := cfg.Metadata.Replica(cfg.Self); ok {
+	if record, ok := cfg.Metadata.Replica(cfg.Self); ok {
+		o.continueLog(record.Holder)
 		o.attach()
 	} else {
+		cfg.Store.SetLog(nil)
 		o.openWithoutReplica()
 		closeOnce(&o.checked)
 	}
@@ -174,7 +179,7 @@ func (o *Owner) update(ctx context.Context) {
 	if holder == 0 {
 		return
 	}
-	if s := o.stream; s == nil || s.hasEnded.Load() || s.holder != holder || s.id != record.Log {
+	if s := o.stream; s == nil || s.hasEnded.Load() || s.holder != holder || s.id != record.Log || !s.isRecorded.Load() {
 		o.beginLog(ctx, record, holder)
 	} else {
 		o.followLog(ctx, record)
@@ -213,20 +218,32 @@ func (o *Owner) giveUpReplica(ctx context.Context, record state.Replica, hasReco
 // beginLog replaces the log. The holder keeps its replica until it has the snapshot of the new log.
 func (o *Owner) beginLog(ctx context.Context, record state.Replica, holder message.NodeID) {
 	o.goAloneIfAllowed()
-	o.stopStream()
-	record.Holder, record.Log = holder, rand.Uint64()|1
-	if !o.recordBehind(ctx, record) {
+	record.Holder, record.Log = holder, newLogID()
+	if s := o.stream; s != nil && s.holder == holder && !s.isRecorded.Load() && !s.hasEnded.Load() { // see continueLog
+		record.Log = s.id
+	} else {
+		o.stopStream()
+	}
+	if !o.recordBehind(ctx, record) || o.stream == nil && !o.startStream(holder, record.Log, 0) {
 		return
 	}
-	s, err := startStream(&o.cfg, &o.gate, holder, record.Log)
+	o.stream.isRecorded.Store(true)
+	o.attach()
+	o.writeEmptyGroup()
+}
+
+func newLogID() uint64 { return rand.Uint64() | 1 }
+
+// startStream connects a new log to the gate, and reports whether that has succeeded.
+func (o *Owner) startStream(holder message.NodeID, log uint64, seal msgstore.Position) bool {
+	s, err := startStream(&o.cfg, &o.gate, o.snapshots.Inc, holder, log, seal)
 	if err != nil {
 		o.cfg.Logger.Error("could not begin to copy the message store", "error", err)
-		return
+		return false
 	}
 	o.stream = s
 	o.gate.update(func() { o.gate.stream = s })
-	o.attach()
-	o.writeEmptyGroup()
+	return true
 }
 
 // followLog opens the gate when the holder fails, and closes it when the holder has caught up.
@@ -372,7 +389,7 @@ func (o *Owner) stopStream() {
 func (o *Owner) flushPosition() {
 	g := o.gate.state()
 	switch {
-	case o.stream == nil:
+	case o.stream == nil || !o.stream.isRecorded.Load():
 	case !isClosed(&o.stream.begun):
 		o.writeEmptyGroup() // the store was unavailable when the log began
 	case g.accepted < g.appended:

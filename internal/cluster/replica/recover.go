@@ -60,7 +60,7 @@ func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, 
 	if !o.cfg.Port.IsUp(holder) {
 		return false, errHolderDown
 	}
-	resp, err := callHold(ctx, &o.cfg, holder, 0)
+	resp, err := callHold(ctx, &o.cfg, holder, 0, 0)
 	return isOutdated(o.cfg.Store, resp), err
 }
 

@@ -9,6 +9,7 @@
 //	gate.go                  when a batch is answered
 //	stream.go, transport.go  the Raft instance of the owner, with log.go and snapshot.go
 //	holder.go, follower.go   the other side, with directory.go
+//	seal.go, fence.go        a planned restart, and whether a replica may be used
 //	recover.go               an empty or outdated store is replaced by its replica
 package replica
 
@@ -23,6 +24,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
+	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -40,6 +42,7 @@ type Metadata interface {
 	// WasMember reports whether a node is or has ever been a member.
 	WasMember(id message.NodeID) bool
 	SupportsReplicas() (now, fromStart bool)
+	SupportsSeals() bool
 	Replica(node message.NodeID) (state.Replica, bool)
 	Replicas() []state.Replica
 	PutReplica(ctx context.Context, r state.Replica) error
@@ -82,6 +85,7 @@ type Config struct {
 	Store    *msgstore.Store
 	Metadata Metadata
 	Port     Port
+	Stalls   *stall.Detector
 	Settings func() Settings
 	// OnFetched is called when the replica has been fetched because Store has lost messages. The node has to be opened again
 	// with FetchedDir as the replacement of its store. Unless isExact is set, the replica may lack messages too.

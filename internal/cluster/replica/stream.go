@@ -24,6 +24,11 @@ type stream struct {
 	gate   *gate
 	id     uint64 // of the log
 	holder message.NodeID
+	// seal is the position that the first entry follows. With 0 the log begins with a snapshot.
+	seal msgstore.Position
+	// isRecorded: the metadata names the log, so the holder accepts it.
+	isRecorded atomic.Bool
+	onSnapshot func()
 
 	layer     *layer
 	transport *transport
@@ -35,7 +40,7 @@ type stream struct {
 	last msgstore.Position
 	// begun is closed with the first changes. No snapshot is taken before, because the store may not have a position.
 	begun latch.Latch
-	// hasSnapshot: the holder has accepted a snapshot of this log.
+	// hasSnapshot: the holder has the content that the entries follow.
 	hasSnapshot atomic.Bool
 	// failure is why the holder does not follow the log at present, or nil.
 	failure atomic.Pointer[error]
@@ -46,10 +51,11 @@ type stream struct {
 }
 
 // startStream starts a log. The caller connects it to the gate.
-func startStream(cfg *Config, g *gate, holder message.NodeID, id uint64) (_ *stream, err error) {
-	s := &stream{cfg: cfg, gate: g, id: id, holder: holder}
+func startStream(cfg *Config, g *gate, onSnapshot func(), holder message.NodeID, id uint64, seal msgstore.Position) (_ *stream, err error) {
+	s := &stream{cfg: cfg, gate: g, onSnapshot: onSnapshot, id: id, holder: holder, seal: seal, last: seal}
 	s.log = &ownerLog{
 		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: func() int64 { return cfg.Settings().MaxLogBytes }, logger: cfg.Logger, last: 1,
+		isKeeping: seal != 0,
 	}
 	s.layer = newLayer(ownerID, s.dial)
 	s.transport = &transport{NetworkTransport: newTransport(s.layer, cfg.Logger), s: s, requests: make(chan raft.RPC, 1)}

@@ -70,6 +70,9 @@ func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *
 		}
 	}
 	t.succeed()
+	if !t.s.hasSnapshot.Swap(true) { // the replica was at the seal
+		t.s.gate.wake()
+	}
 	return nil
 }
 
@@ -79,6 +82,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, req
 	err := t.NetworkTransport.InstallSnapshot(id, at, req, resp, data)
 	if a, ok := data.(archive); ok && err == nil && resp.Success {
 		t.s.hasSnapshot.Store(true)
+		t.s.onSnapshot()
 		t.s.gate.accept(a.position)
 		t.succeed()
 		t.s.gate.wake()
@@ -132,11 +136,11 @@ func (t *transport) awaitHolder() error {
 		case <-ctx.Done():
 		}
 		cadence.Pause(ctx, time.Duration(t.pause.Load()))
-		if !cadence.Await(ctx, 2*minRetry, func() bool { return s.cfg.Port.IsUp(s.holder) && !s.hasEnded.Load() }) {
+		if !cadence.Await(ctx, 2*minRetry, func() bool { return s.cfg.Port.IsUp(s.holder) && s.isRecorded.Load() && !s.hasEnded.Load() }) {
 			break
 		}
 		t.CloseStreams() // they may lead to a former process of the holder
-		switch resp, err := callHold(ctx, s.cfg, s.holder, s.id); {
+		switch resp, err := callHold(ctx, s.cfg, s.holder, s.id, s.seal); {
 		case err != nil:
 			t.fail(errors.New(status.Convert(err).Message()))
 		case isOutdated(s.cfg.Store, resp):
@@ -157,7 +161,7 @@ func isOutdated(store *msgstore.Store, resp *clusterpb.HoldResponse) bool {
 }
 
 // callHold asks a node to compare the store with its replica, and unless log is 0, to follow that log.
-func callHold(ctx context.Context, cfg *Config, holder message.NodeID, log uint64) (*clusterpb.HoldResponse, error) {
+func callHold(ctx context.Context, cfg *Config, holder message.NodeID, log uint64, seal msgstore.Position) (*clusterpb.HoldResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	conn, err := cfg.Port.Conn(ctx, holder)
@@ -165,5 +169,5 @@ func callHold(ctx context.Context, cfg *Config, holder message.NodeID, log uint6
 		return nil, err
 	}
 	l := cfg.Store.Lineage()
-	return clusterpb.NewReplicaServiceClient(conn).Hold(ctx, &clusterpb.HoldRequest{Store: uint64(l.Store), Copied: uint64(l.Copied), Log: log})
+	return clusterpb.NewReplicaServiceClient(conn).Hold(ctx, &clusterpb.HoldRequest{Store: uint64(l.Store), Copied: uint64(l.Copied), Log: log, Seal: uint64(seal)})
 }

@@ -130,7 +130,7 @@ func (s *Service) handOver(ctx context.Context, owner message.NodeID, req *clust
 		return nil, err
 	}
 	resp.Store, resp.Log = record.Store, record.Log
-	resp.Exact = record.IsExact() && record.Log == in.frozen.Log && epoch < state.OverlayIndex(0)
+	resp.Exact = record.Log == in.frozen.Log && (record.IsExact() && epoch < state.OverlayIndex(0) || !record.Behind && s.cfg.Holder.IsSealed(node))
 	return resp, nil
 }
 
@@ -152,9 +152,7 @@ func (s *Service) find(ctx context.Context, node message.NodeID) (*standIn, stat
 	if in := s.standIns[node]; in != nil && (in.frozen.Log == record.Log || !isMember) && in.acquire() {
 		return in, record, nil
 	}
-	frozen, err := s.cfg.Holder.Freeze(node, func(c replica.Contents) bool {
-		return c.Store == record.Store && (!isMember || c.Log == record.Log && (c.WasInContact || !record.MayGoAlone))
-	})
+	frozen, err := s.cfg.Holder.Freeze(node, isUsable(record, isMember))
 	if errors.Is(err, replica.ErrNoReplica) {
 		return nil, record, errNoReplica
 	} else if err != nil {
@@ -165,6 +163,20 @@ func (s *Service) find(ctx context.Context, node message.NodeID) (*standIn, stat
 		s.standIns[node] = in
 	}
 	return in, record, err
+}
+
+// isUsable returns the test of a replica against its record.
+func isUsable(record state.Replica, isMember bool) func(replica.Contents) bool {
+	return func(c replica.Contents) bool {
+		return c.Store == record.Store && (!isMember || c.Log == record.Log && (c.IsRecent || !record.MayGoAlone))
+	}
+}
+
+// Fence reports whether this node has a usable replica of a member that is down. If so, the replica stays usable until the
+// member returns.
+func (s *Service) Fence(node message.NodeID) bool {
+	record, ok := s.cfg.Meta.Replica(node)
+	return ok && record.Holder == s.cfg.Self && !record.Behind && s.cfg.Holder.Fence(node, isUsable(record, true)) == nil
 }
 
 // errNoReplica has the code by which the owner of a session knows that asking again is of no use.

@@ -26,10 +26,6 @@ const (
 	// A page of a spool has up to pageFrames frames, and ends after pageBytes.
 	pageFrames = 512
 	pageBytes  = 2 << 20
-	// pageTimeout limits the wait for one page.
-	pageTimeout = 2 * time.Second
-	// skipTime is how long a member is not asked after a failure, so that not every client waits for it.
-	skipTime = 2 * time.Second
 )
 
 // spoolReaders has the progress in the spool of each member.
@@ -86,12 +82,12 @@ func (in *standIn) readSpools(ctx context.Context, index uint64) {
 }
 
 func (in *standIn) readSpool(ctx context.Context, member *state.Member, index uint64) {
-	r := in.spools.find(member.ID)
+	r, began := in.spools.find(member.ID), time.Now()
 	if r.reading.Acquire(ctx, 1) != nil {
 		return
 	}
 	defer r.reading.Release(1)
-	if index != 0 && r.complete >= index || time.Since(r.failedAt) < skipTime {
+	if index != 0 && r.complete >= index || r.failedAt.After(began) { // clients that wait together share a failure
 		return
 	}
 	var complete uint64
@@ -118,13 +114,11 @@ func (in *standIn) readSpool(ctx context.Context, member *state.Member, index ui
 // other sessions need the page too.
 func (in *standIn) readPage(member message.NodeID, from, index uint64) (page *clusterpb.ReadSpoolResponse, err error) {
 	cfg := &in.s.cfg
-	ctx, cancel := context.WithTimeout(in.ctx, pageTimeout)
-	defer cancel()
 	req := &clusterpb.ReadSpoolRequest{Node: uint64(in.node), From: from, Index: index}
 	if member == cfg.Self {
-		page, err = in.s.readOwnSpool(ctx, req)
+		page, err = in.s.readOwnSpool(in.ctx, req)
 	} else {
-		page, err = in.s.readRemoteSpool(ctx, member, req)
+		page, err = in.s.readRemoteSpool(in.ctx, member, req)
 	}
 	if err != nil || len(page.GetFrames()) == 0 {
 		return page, err
@@ -137,6 +131,8 @@ func (in *standIn) readPage(member message.NodeID, from, index uint64) (page *cl
 }
 
 func (s *Service) readRemoteSpool(ctx context.Context, member message.NodeID, req *clusterpb.ReadSpoolRequest) (*clusterpb.ReadSpoolResponse, error) {
+	ctx, cancel := s.cfg.Port.WhileUp(ctx, member)
+	defer cancel()
 	conn, err := s.cfg.Port.Conn(ctx, member)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
+	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -202,6 +203,7 @@ func (s *stack) openEngine() {
 		PublishWill: s.sessions.PublishWill, Records: s.store, Router: s.router, Spool: noSpool{}, Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
 		JoinTimeout: time.Second, QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
 		Replicas: noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
+		Stalls: new(stall.Detector), RegistersAlone: func() bool { return false },
 		OnLeft: func() {}, Metrics: s.registry, Logger: log,
 	})
 	plugins := hook.New(hook.Options{})

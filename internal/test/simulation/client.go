@@ -264,6 +264,13 @@ func (cl *Client) Resets() int {
 	return cl.resets
 }
 
+// CountUnreleased returns the number of received QoS 2 messages for which no PUBREL has arrived.
+func (cl *Client) CountUnreleased() int {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	return len(cl.have)
+}
+
 // Got returns all that came so far.
 func (cl *Client) Got() []Received {
 	cl.mu.Lock()

@@ -140,7 +140,7 @@ func TestExpiredWithoutItsNode(t *testing.T) {
 // TestEndedElsewhere: messages for a dead node are deleted also if their session has ended on
 // another one.
 func TestEndedElsewhere(t *testing.T) {
-	bubble(t, simulation.Options{Seed: 5, Nodes: 3}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 5, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		cl := connect(c, "c", 5, true, c.Nodes[2])
 		subscribe(c, cl, "t", 1)
 		pub := connect(c, "pub", 5, false, c.Nodes[0])

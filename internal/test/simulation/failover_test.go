@@ -303,7 +303,7 @@ func TestCopyAtALowRateCompletes(t *testing.T) {
 		incompressible := make([]byte, 400<<10)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(incompressible)
 		publish(c, f.pub, "large", string(incompressible), 1, false)
-		f.home.Stop() // a node that restarts sends its whole store
+		f.home.Kill() // after a crash a node sends its whole store
 		startNode(c, f.home)
 		time.Sleep(time.Second)
 		if f.home.Parts().Replica.IsCurrent() {

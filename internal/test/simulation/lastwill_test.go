@@ -78,15 +78,17 @@ func TestWillIsPublishedOnce(t *testing.T) {
 			s.expectWills(time.Minute, 1)
 		}},
 		{"one of two dies and returns", two, 0, func(s willScene) {
-			s.node.PowerOff()
-			s.expectWills(20*time.Second, 0)
+			s.node.Kill()
+			s.expectWills(20*time.Second, 1)
 			mustStart(s.Cluster, s.node)
 			s.expectWills(time.Minute, 1)
 		}},
 		{"the client is back before one of two returns", two, 0, func(s willScene) {
+			s.Split(s.Nodes[:1], s.Nodes[1:]) // the survivor cannot tell that the node has ended
 			s.node.PowerOff()
 			time.Sleep(5 * time.Second)
 			mustResume(s.Cluster, s.device, s.Nodes[0])
+			s.Heal()
 			mustStart(s.Cluster, s.node)
 			s.expectWills(time.Minute, 0)
 		}},

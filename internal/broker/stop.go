@@ -1,0 +1,77 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// shutdownReason is the reason code for MQTT 5 clients that are disconnected at a stop.
+const shutdownReason packet.Reason = 0x8B
+
+// drain closes connections and admin calls in the order that disturbs clients least. A planned stop also finishes the open
+// exchanges and seals the second copy, so that no message is lost or repeated.
+func (b *Broker) drain(isPlanned bool) {
+	timeout := b.cfg.Duration("shutdown_timeout")
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	b.listeners.SuspendAll()
+	if isPlanned {
+		b.finishExchanges(ctx, timeout/3)
+	}
+	if err := b.sessions.Shutdown(ctx, shutdownReason, ""); err != nil {
+		b.log.Warn("some connections did not close before the shutdown timeout", "error", err)
+	}
+	_ = b.listeners.Close(ctx)
+	if err := b.router.AwaitRedispatched(ctx); err != nil {
+		b.log.Warn("some undelivered messages of shared subscriptions could not be passed to other subscribers before the shutdown", "error", err)
+	}
+	b.cluster.AwaitRecordedEnds(ctx)
+	if isPlanned && len(b.meta.Members()) > 1 {
+		switch err := b.sealStore(ctx, timeout/6); {
+		case err == nil:
+			b.log.Info("the second copy of the message store is sealed")
+		case !errors.Is(err, replica.ErrNoCopy):
+			b.log.Warn("could not seal the second copy of the message store, so other nodes handle this stop like a crash", "reason", err)
+		}
+	}
+	if err := b.meta.Resign(ctx); err != nil && !b.hasLeft() {
+		b.log.Warn("cannot notify the cluster of this shutdown; the other nodes will pause briefly until they notice that this node is down", "error", err)
+	}
+	b.admin.Shutdown(ctx)
+	b.httpAdmin.Shutdown(ctx)
+}
+
+func (b *Broker) finishExchanges(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	b.cluster.BeginStop()
+	if n := b.sessions.Finish(ctx, shutdownReason); n > 0 {
+		b.log.Warn("some clients did not finish their messages in flight within a third of shutdown_timeout; "+
+			"raise it, or lower max_inflight_messages", "clients", n)
+	}
+}
+
+// sealStore brings the links to rest and seals the store. The waits before the seal each get the time limit, so that
+// none of them can prevent it.
+func (b *Broker) sealStore(ctx context.Context, limit time.Duration) error {
+	catchingUp, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	b.queues.FinishRedispatch(catchingUp)
+	notCurrent := b.replica.AwaitCurrent(catchingUp)
+
+	resting, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	b.router.AwaitNotes(resting)
+	if err := b.cluster.StopExchanging(resting); err != nil {
+		b.log.Warn("some messages between this node and others were still unanswered at the shutdown", "error", err)
+	}
+	if notCurrent != nil {
+		return notCurrent
+	}
+	b.queues.SaveChanges()
+	return b.replica.Seal(ctx)
+}

@@ -1,0 +1,96 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// This file ends a log at a planned stop, and continues it after the restart.
+
+// ErrNoCopy means that there is no replica that could be sealed.
+var ErrNoCopy = errors.New("the message store has no second copy")
+
+// AwaitCurrent waits until the replica is current. It fails if the holder does not follow the log.
+func (o *Owner) AwaitCurrent(ctx context.Context) error {
+	for {
+		record, ok := o.cfg.Metadata.Replica(o.cfg.Self)
+		s := o.gate.state().stream
+		switch {
+		case !ok || !o.cfg.Metadata.SupportsSeals():
+			return ErrNoCopy
+		case !o.cfg.Port.IsUp(record.Holder):
+			return fmt.Errorf("node %s: %w", o.cfg.nameOf(record.Holder), errHolderDown)
+		case s != nil && s.id == record.Log && s.isWorking() && o.IsCurrent():
+			return nil
+		case !cadence.Pause(ctx, commitPoll):
+			return fmt.Errorf("the copy on node %s is not current: %w", o.cfg.nameOf(record.Holder), ctx.Err())
+		}
+	}
+}
+
+// Seal ends all writes to the store, and returns when the holder knows that its replica is final.
+func (o *Owner) Seal(ctx context.Context) error {
+	if err := o.cfg.Store.Seal(ctx); err != nil {
+		return err
+	}
+	// The gate may have opened for a slow holder.
+	for err := o.AwaitCurrent(ctx); ; err = o.AwaitCurrent(ctx) {
+		if g := o.gate.state(); err != nil || g.accepted >= g.appended {
+			return err
+		}
+		if !cadence.Pause(ctx, commitPoll) {
+			return ctx.Err()
+		}
+	}
+}
+
+// continueLog begins a log that follows the seal of the previous process. It collects all changes until beginLog has
+// recorded it, so the holder needs no snapshot.
+func (o *Owner) continueLog(holder message.NodeID) {
+	if seal := o.cfg.Store.SealedAt(); seal != 0 {
+		o.startStream(holder, newLogID(), seal)
+	}
+}
+
+// followSeal lets a replica follow a log that begins at its seal. control is held.
+func (h *held) followSeal(req *clusterpb.HoldRequest) error {
+	defer lock(h.disk)()
+	r := h.replica
+	if r == nil || r.Progress().Log == req.GetLog() || uint64(r.Store()) != req.GetStore() || uint64(r.Position()) != req.GetSeal() {
+		return nil
+	}
+	return r.Apply(nil, msgstore.Progress{Log: req.GetLog(), Index: 1, Copied: r.Progress().Copied})
+}
+
+// isSealed reports whether the replica is final, as far as this node knows. An unreadable seal does not count.
+func (h *held) isSealed() bool {
+	defer lock(h.disk)()
+	if h.replica == nil || h.reopenedAt == h.replica.Position() {
+		return false
+	}
+	isSealed, err := h.replica.IsSealed()
+	return isSealed && err == nil
+}
+
+// breakSeal records that the node runs again, and may acknowledge messages that the replica lacks.
+func (h *held) breakSeal() {
+	defer lock(h.disk)()
+	if h.replica != nil {
+		h.reopenedAt = h.replica.Position()
+	}
+}
+
+// IsSealed reports whether a node has sealed its replica here, and has not been heard of since.
+func (h *Holder) IsSealed(node message.NodeID) (isSealed bool) {
+	_ = h.use(node, func(replica *held) error { // fails only when this node stops
+		isSealed = replica.isSealed()
+		return nil
+	})
+	return isSealed
+}
