@@ -104,4 +104,9 @@ func (p *snapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 // Release implements raft.FSMSnapshot. Raft calls it for a refused snapshot too.
-func (p *snapshot) Release() { p.node.snapshotting.Store(false) }
+func (p *snapshot) Release() {
+	defer p.node.snapshotting.Store(false)
+	if err := p.node.trimLog(); err != nil {
+		p.node.store.log.Warn("could not delete old entries of the metadata log", "error", err)
+	}
+}

@@ -98,6 +98,8 @@ type Config struct {
 	// MaxPending bounds the commands that wait for the leader, MaxOverlay those in the overlay journal,
 	// and MaxTombstones the deletions that are remembered for an unreachable member.
 	MaxPending, MaxOverlay, MaxTombstones int
+	// TrailingBytes limits the entries that stay in the log behind a snapshot; see trimLog.
+	TrailingBytes int64
 	// SnapshotBytes is the size of the log after which a snapshot is due, unless the last snapshot was
 	// more than twice as large.
 	SnapshotBytes int64

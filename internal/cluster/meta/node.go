@@ -78,10 +78,7 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 	if err := dropOutdatedLog(n.log, n.snaps); err != nil {
 		return nil, fmt.Errorf("reading metadata log: %w", err)
 	}
-	cache, err := raft.NewLogCache(cachedEntries, n.log)
-	if err != nil {
-		return nil, fmt.Errorf("opening metadata log: %w", err)
-	}
+	cache := &logCache{Log: n.log}
 	if n.trans, err = newTransport(s.cfg.Transport); err != nil {
 		return nil, err
 	}
