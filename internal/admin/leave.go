@@ -41,7 +41,12 @@ func (c clusterService) planLeave(ctx context.Context, req *pb.LeaveClusterReque
 		return result(pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN, counts{"nodes_removed": len(lost)}, lost...)
 	case !view.GetHasQuorum() && (!isRunning || req.GetKillSessions()):
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "a node cannot be removed without a majority of the cluster")
-	case !isRunning:
+	case req.GetDryRun() && !req.GetCancel() && (!isRunning || req.GetKillSessions()) && len(view.GetMembers()) > 1: // Leave checks by itself
+		if err := c.s.cfg.Jobs.Remover.CheckRemoval(ctx, req.GetNode(), false); err != nil {
+			return nil, err
+		}
+	}
+	if !isRunning {
 		return result(pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN, counts{"nodes_removed": 1, "sessions_moved": durable}, node.GetNode())
 	}
 	status, err := c.s.readStatus(ctx, node.GetNode())

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -13,6 +12,9 @@ import (
 
 // Remover removes nodes from the cluster. *cluster.Cluster implements it.
 type Remover interface {
+	// CheckRemoval fails if the cluster needs the node for its majority, or, unless acceptsLoss is set, for the last copy of
+	// another node's messages.
+	CheckRemoval(ctx context.Context, node string, acceptsLoss bool) error
 	// Remove is Leave with kill_sessions. It fails if the node is not in the expected state, running or down.
 	Remove(ctx context.Context, r *pb.LeaveClusterRequest, isRunning bool, progress func(*pb.LeaveProgress)) error
 }
@@ -47,27 +49,23 @@ func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeR
 				"start the other nodes, or see \"cluster leave --accept-risk\" if they are permanently lost")
 	}
 	plan := &pb.RemoveResult{Node: req.GetNode(), DurableSessions: uint64(durable), DryRun: req.GetDryRun()}
-	voters, running := 0, 0
 	for _, member := range view.GetMembers() {
 		if member.GetNodeId() == id {
 			plan.Node, plan.Changed, plan.Running = member.GetNode(), true, member.GetRunning() && !member.GetDiverged()
 			continue
 		}
 		plan.Members = append(plan.Members, member.GetNode())
-		if member.GetRole() != pb.MemberRole_MEMBER_ROLE_NON_VOTER {
-			if voters++; member.GetRunning() && !member.GetDiverged() {
-				running++
-			}
-		}
 	}
 	switch {
 	case !plan.GetChanged():
 		return plan, nil
 	case len(plan.GetMembers()) == 0:
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_LAST_NODE, plan.GetNode()+" is the only node of its cluster", "node", plan.GetNode())
-	case running <= voters/2:
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, fmt.Sprintf(
-			"if %s were removed, only %d of %d voters would be running, which is not a majority; first start or remove the nodes that are down", plan.GetNode(), running, voters))
+	}
+	if err := m.s.cfg.Jobs.Remover.CheckRemoval(ctx, req.GetNode(), !plan.GetRunning()); err != nil { // prepareRemoval asks for accept_loss
+		return nil, err
+	}
+	switch {
 	case !plan.GetRunning():
 		return plan, nil
 	case slices.Contains(plan.GetMembers(), plan.GetNode()): // calls between nodes are addressed by name

@@ -53,7 +53,7 @@ func (c *Cluster) Leave(ctx context.Context, r *pb.LeaveClusterRequest, progress
 	case c.cfg.Port.IsUp(target.ID):
 		return outcome, c.leaveRemote(ctx, target, r, progress)
 	}
-	return pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN, c.removeUnreachable(ctx, target, r, progress)
+	return pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN, c.removeUnreachable(ctx, target, r, false, progress)
 }
 
 // memberNames returns the sorted names of the members except one, for a sentence.
@@ -108,8 +108,8 @@ func relayProgress(node string, stream grpc.ServerStreamingClient[clusterpb.Leav
 
 // removeUnreachable moves the durable sessions of an unreachable member to other members, and then removes
 // it. In this order no publish is refused, because messages are spooled only for members. If the disk of the member
-// returns, the messages on it are fetched.
-func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r *pb.LeaveClusterRequest, progress func(*pb.LeaveProgress)) error {
+// returns, the messages on it are fetched. For acceptsLoss, see CheckRemoval.
+func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r *pb.LeaveClusterRequest, acceptsLoss bool, progress func(*pb.LeaveProgress)) error {
 	if !c.membershipMu.TryLock() {
 		return c.changeRunningError()
 	}
@@ -121,6 +121,9 @@ func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r
 		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("node %s cannot be reached, and the remaining "+
 			"nodes lack the majority needed to remove a member. Start that node again. "+
 			"If the node is permanently lost, force its removal: mqadmin cluster leave node=%s --accept-risk=quorum-loss", target.Name, target.Name))
+	}
+	if err := c.checkRemoval(ctx, target.ID, acceptsLoss); err != nil {
+		return err
 	}
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: target.Name + " cannot be reached; removing it"})
 	if err := c.changeMembers(waiting, func() error { return c.endConnectionsOf(ctx, target.ID) }); err != nil {
@@ -217,8 +220,13 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 		c.cfg.Stop()
 		return nil
 	}
-	if r.GetKillSessions() && !c.cfg.Meta.Status().Quorum {
-		return errNoLeader
+	if r.GetKillSessions() {
+		if !c.cfg.Meta.Status().Quorum {
+			return errNoLeader
+		}
+		if err := c.checkRemoval(ctx, c.cfg.Self, false); err != nil {
+			return err
+		}
 	}
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_CORDON, Text: "refusing new connections"})
 	if !c.cordoned.Swap(true) {
@@ -247,6 +255,9 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 		return err
 	}
 	if err := c.awaitEmpty(ctx, timeout); err != nil {
+		return err
+	}
+	if err := c.checkRemoval(ctx, c.cfg.Self, false); err != nil { // a node may have failed while the queues moved
 		return err
 	}
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: "removing the node from the cluster"})

@@ -99,5 +99,5 @@ func (c *Cluster) Remove(ctx context.Context, r *pb.LeaveClusterRequest, isRunni
 		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "node "+target.Name+" has just become reachable again; "+
 			"repeat the command to move its queues")
 	}
-	return c.removeUnreachable(ctx, target, r, progress)
+	return c.removeUnreachable(ctx, target, r, true, progress)
 }

@@ -167,7 +167,7 @@ func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error 
 	c.log.Warn("a node has restarted with an empty data directory and replaces the previous member of the same name",
 		"node", m.Name, "former", m.ID, "new", by.Node)
 	r := &pb.LeaveClusterRequest{SummaryInterval: durationpb.New(time.Second), Timeout: durationpb.New(admitWait)}
-	return c.removeUnreachable(ctx, m, r, func(*pb.LeaveProgress) {})
+	return c.removeUnreachable(ctx, m, r, true, func(*pb.LeaveProgress) {}) // its copies were lost with its disk
 }
 
 // findSameName returns another member with the name of a node, nil without one.

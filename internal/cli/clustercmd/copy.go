@@ -3,6 +3,8 @@ package clustercmd
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -79,4 +81,14 @@ func describeRescue(m *pb.Member, sessions uint64) string {
 			messages, m.GetCopyHolder())
 	}
 	return ""
+}
+
+// describeHeldCopies returns a further sentence for the removal of a node that holds the copies of nodes that are down, or "".
+func describeHeldCopies(node string, down map[string]*pb.Member) (text string) {
+	for _, name := range slices.Sorted(maps.Keys(down)) {
+		if down[name].GetCopyHolder() == node {
+			text += fmt.Sprintf(". The removal also gives up the second copy of the queues of %s, which is down too", name)
+		}
+	}
+	return text
 }

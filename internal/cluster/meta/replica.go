@@ -50,6 +50,12 @@ func (s *Store) DropReplica(ctx context.Context, r state.Replica) error {
 	return err
 }
 
+// ReturnReplica passes a record back to its former holder, because the present one has not received the replica.
+func (s *Store) ReturnReplica(ctx context.Context, r state.Replica) error {
+	_, err := s.propose(ctx, &metapb.DropReplica{Node: uint64(r.Node), Log: r.Log, EmptyHolder: uint64(r.Holder)}, Options{})
+	return err
+}
+
 // CopySource records that the messages of a source, up to its stay with the given epoch, were fetched from its replica.
 func (s *Store) CopySource(ctx context.Context, id message.SessionID, stay message.Epoch, q state.CopiedQueue) error {
 	_, err := s.propose(ctx, state.NewCopySource(id, stay, q), Options{WithoutQuorum: true})

@@ -36,7 +36,9 @@ func (s *Service) finishRemoved(emptied map[state.Replica]bool) {
 			err = s.emptyReplica(r.Node)
 		}
 		isLost := !hasHolder || errors.Is(err, errNoReplica)
-		if emptied[r] = err == nil; isLost || err == nil && !s.isNeeded(r) {
+		if emptied[r] = err == nil; isLost && r.FormerHolder != 0 {
+			err = s.cfg.Meta.ReturnReplica(s.ctx, r)
+		} else if isLost || err == nil && !s.isNeeded(r) {
 			err = s.cfg.Meta.DropReplica(s.ctx, r)
 		}
 		if err != nil && s.ctx.Err() == nil {

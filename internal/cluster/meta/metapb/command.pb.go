@@ -4012,6 +4012,7 @@ type Replica struct {
 	Copied        uint64                 `protobuf:"varint,5,opt,name=copied,proto3" json:"copied,omitempty"`
 	Behind        bool                   `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`
 	MayGoAlone    bool                   `protobuf:"varint,7,opt,name=may_go_alone,json=mayGoAlone,proto3" json:"may_go_alone,omitempty"`
+	FormerHolder  uint64                 `protobuf:"fixed64,12,opt,name=former_holder,json=formerHolder,proto3" json:"former_holder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4095,6 +4096,13 @@ func (x *Replica) GetMayGoAlone() bool {
 	return false
 }
 
+func (x *Replica) GetFormerHolder() uint64 {
+	if x != nil {
+		return x.FormerHolder
+	}
+	return 0
+}
+
 // PutReplica replaces the record of the proposing node.
 type PutReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4142,9 +4150,11 @@ func (x *PutReplica) GetReplica() *Replica {
 
 // DropReplica deletes the record of a node if it still names this log.
 type DropReplica struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          uint64                 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
-	Log           uint64                 `protobuf:"fixed64,2,opt,name=log,proto3" json:"log,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  uint64                 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
+	Log   uint64                 `protobuf:"fixed64,2,opt,name=log,proto3" json:"log,omitempty"`
+	// If set, this holder has no replica, and the record passes to its former holder instead of being deleted.
+	EmptyHolder   uint64 `protobuf:"fixed64,3,opt,name=empty_holder,json=emptyHolder,proto3" json:"empty_holder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4189,6 +4199,13 @@ func (x *DropReplica) GetNode() uint64 {
 func (x *DropReplica) GetLog() uint64 {
 	if x != nil {
 		return x.Log
+	}
+	return 0
+}
+
+func (x *DropReplica) GetEmptyHolder() uint64 {
+	if x != nil {
+		return x.EmptyHolder
 	}
 	return 0
 }
@@ -4741,7 +4758,7 @@ const file_command_proto_rawDesc = "" +
 	"\bnarrowed\x18\x16 \x01(\bR\bnarrowed\x12%\n" +
 	"\x0ewithout_quorum\x18\x1e \x01(\bR\rwithoutQuorum\x12#\n" +
 	"\rreset_pending\x18\x1f \x01(\bR\fresetPending\x121\n" +
-	"\x06copied\x18  \x03(\v2\x19.mqadmin.meta.CopiedQueueR\x06copied\"\xaf\x01\n" +
+	"\x06copied\x18  \x03(\v2\x19.mqadmin.meta.CopiedQueueR\x06copied\"\xd4\x01\n" +
 	"\aReplica\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\x06R\x06holder\x12\x14\n" +
@@ -4750,13 +4767,15 @@ const file_command_proto_rawDesc = "" +
 	"\x06copied\x18\x05 \x01(\x04R\x06copied\x12\x16\n" +
 	"\x06behind\x18\x06 \x01(\bR\x06behind\x12 \n" +
 	"\fmay_go_alone\x18\a \x01(\bR\n" +
-	"mayGoAlone\"=\n" +
+	"mayGoAlone\x12#\n" +
+	"\rformer_holder\x18\f \x01(\x06R\fformerHolder\"=\n" +
 	"\n" +
 	"PutReplica\x12/\n" +
-	"\areplica\x18\x01 \x01(\v2\x15.mqadmin.meta.ReplicaR\areplica\"3\n" +
+	"\areplica\x18\x01 \x01(\v2\x15.mqadmin.meta.ReplicaR\areplica\"V\n" +
 	"\vDropReplica\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x10\n" +
-	"\x03log\x18\x02 \x01(\x06R\x03log\"\xf1\x01\n" +
+	"\x03log\x18\x02 \x01(\x06R\x03log\x12!\n" +
+	"\fempty_holder\x18\x03 \x01(\x06R\vemptyHolder\"\xf1\x01\n" +
 	"\vCopiedQueue\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\x12\x10\n" +

@@ -55,6 +55,9 @@ func LevelOf(c *metapb.Command) uint32 {
 	case *metapb.Command_SetRestore:
 		return LevelRestores
 	case *metapb.Command_PutReplica, *metapb.Command_DropReplica, *metapb.Command_CopySource:
+		if c.GetDropReplica().GetEmptyHolder() != 0 {
+			return LevelSeals
+		}
 		return LevelReplicas
 	case *metapb.Command_SetHalf:
 		if c.GetSetHalf().GetConfirmed() {

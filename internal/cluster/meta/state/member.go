@@ -69,6 +69,7 @@ func (s *State) dropMember(c *metapb.Command, id message.NodeID) Result {
 	s.origins.Set(id, o)
 	s.endIncarnations(id, o.Fenced, c.GetWall(), true)
 	s.members.Delete(id)
+	s.dropHolder(id)
 	s.emit(MemberChanged{Old: old})
 	return Result{}
 }

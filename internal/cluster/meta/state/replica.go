@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
@@ -11,6 +12,9 @@ import (
 // the membership of its node, until no session needs the replica.
 type Replica struct {
 	Node, Holder message.NodeID
+	// FormerHolder keeps its replica from a change of holder until the new replica is current; otherwise it is 0.
+	// The state machine sets it, from LevelSeals on.
+	FormerHolder message.NodeID
 	// Store identifies the message store, and Log the Raft log that carries its changes to Holder.
 	Store, Log uint64
 	// Copied is a position of the store that its node and a holder have both had. A store that lacks it is outdated.
@@ -96,12 +100,46 @@ func (v *View) WasCreatedWithReplicas() bool { return v.firstLevel >= LevelRepli
 func (s *State) putReplica(c *metapb.Command, p *metapb.Replica) {
 	r := replicaFromPB(p)
 	r.Node = message.NodeID(c.GetOrigin())
+	r.FormerHolder = s.chooseFormerHolder(r)
 	s.replicas.Set(r.Node, r)
 }
 
+// chooseFormerHolder returns the FormerHolder of a new record. After several changes in a row, it is the holder that was current last.
+func (s *State) chooseFormerHolder(r Replica) message.NodeID {
+	old, _ := s.replicas.Get(r.Node)
+	former := cmp.Or(old.FormerHolder, old.Holder)
+	if _, isMember := s.members.Get(former); !isMember || former == r.Holder || !r.Behind || s.level < LevelSeals {
+		return 0
+	}
+	return former
+}
+
+// returnToFormerHolder undoes a change of holder that cannot be completed. The replica stays behind.
+func (s *State) returnToFormerHolder(r Replica) {
+	r.Holder, r.FormerHolder = r.FormerHolder, 0
+	s.replicas.Set(r.Node, r)
+}
+
+// dropHolder ends the changes of holder in which a removed member takes part.
+func (s *State) dropHolder(node message.NodeID) {
+	for _, r := range s.replicas.Values() {
+		if r.FormerHolder == node {
+			r.FormerHolder = 0
+			s.replicas.Set(r.Node, r)
+		} else if r.Holder == node && r.FormerHolder != 0 {
+			s.returnToFormerHolder(r)
+		}
+	}
+}
+
 func (s *State) dropReplica(d *metapb.DropReplica) {
-	if r, ok := s.replicas.Get(message.NodeID(d.GetNode())); ok && r.Log == d.GetLog() {
+	r, ok := s.replicas.Get(message.NodeID(d.GetNode()))
+	switch empty := message.NodeID(d.GetEmptyHolder()); {
+	case !ok || r.Log != d.GetLog():
+	case empty == 0:
 		s.replicas.Delete(r.Node)
+	case empty == r.Holder && r.FormerHolder != 0:
+		s.returnToFormerHolder(r)
 	}
 }
 
@@ -148,13 +186,14 @@ func (s *State) copySource(c *metapb.Command, r *metapb.CopySource) Result {
 func ReplicaToPB(r Replica) *metapb.Replica {
 	return &metapb.Replica{
 		Node: uint64(r.Node), Holder: uint64(r.Holder), Store: r.Store, Log: r.Log, Copied: r.Copied, Behind: r.Behind, MayGoAlone: r.MayGoAlone,
+		FormerHolder: uint64(r.FormerHolder),
 	}
 }
 
 func replicaFromPB(p *metapb.Replica) Replica {
 	return Replica{
 		Node: message.NodeID(p.GetNode()), Holder: message.NodeID(p.GetHolder()), Store: p.GetStore(), Log: p.GetLog(), Copied: p.GetCopied(),
-		Behind: p.GetBehind(), MayGoAlone: p.GetMayGoAlone(),
+		Behind: p.GetBehind(), MayGoAlone: p.GetMayGoAlone(), FormerHolder: message.NodeID(p.GetFormerHolder()),
 	}
 }
 

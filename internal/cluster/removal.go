@@ -1,0 +1,88 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file has the one check that precedes every removal of a member, and its dry run.
+
+// deliveryWait is how long the check waits for a member to deliver the copy of a removed node before it refuses. A script
+// can thus remove one node after another.
+const deliveryWait = 5 * time.Second
+
+// CheckRemoval fails if the removal of a member would cost the majority, or the last copy of another node's messages.
+// acceptsLoss permits the latter.
+func (c *Cluster) CheckRemoval(ctx context.Context, node string, acceptsLoss bool) error {
+	target, err := findMember(c.cfg.Meta.Members(), node)
+	if err != nil {
+		return err
+	}
+	return c.checkRemoval(ctx, target.ID, acceptsLoss)
+}
+
+func (c *Cluster) checkRemoval(ctx context.Context, node message.NodeID, acceptsLoss bool) error {
+	if err := c.checkRemainingVoters(node); err != nil || acceptsLoss {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, deliveryWait)
+	defer cancel()
+	for {
+		err := c.checkHeldCopies(node)
+		if apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING || !cadence.Sleep(ctx, electionPoll) {
+			return err
+		}
+	}
+}
+
+func (c *Cluster) isRunning(node message.NodeID) bool {
+	return node == c.cfg.Self || c.cfg.Port.IsUp(node)
+}
+
+// checkRemainingVoters fails unless a majority of the other voters is running.
+func (c *Cluster) checkRemainingVoters(node message.NodeID) error {
+	voters, running := 0, 0
+	for _, id := range c.cfg.Meta.Status().Voters {
+		if id == node {
+			continue
+		}
+		if voters++; c.isRunning(id) {
+			running++
+		}
+	}
+	if running > voters/2 {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, fmt.Sprintf("if %s were removed, only %d of %d voters would be running, "+
+		"which is not a majority; first start or remove the nodes that are down", c.nameOf(node), running, voters))
+}
+
+// checkHeldCopies fails if a member holds the replica of a node that is not running, and so cannot make another one.
+func (c *Cluster) checkHeldCopies(holder message.NodeID) error {
+	replicas := c.cfg.Meta.Replicas()
+	i := slices.IndexFunc(replicas, func(r state.Replica) bool {
+		return (r.Holder == holder || r.FormerHolder == holder) && !c.isRunning(r.Node)
+	})
+	if i < 0 {
+		return nil
+	}
+	name := c.nameOf(holder)
+	owner, isMember := c.cfg.Meta.Member(replicas[i].Node)
+	switch {
+	case !c.isRunning(holder):
+		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s holds the second copy of the queues of %s, and both are down; "+
+			"start one of them, or accept the loss: mqadmin cluster remove node=%s", name, c.nameOf(replicas[i].Node), name))
+	case isMember:
+		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s has the only available copy of the queues of %s, which is down; "+
+			"first start that node, or remove it: mqadmin cluster remove node=%s", name, owner.Name, owner.Name))
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, name+" is still delivering the only copy of the queues of a removed node; repeat the command later")
+}
