@@ -20,6 +20,7 @@ func (l *Ledger) AddDisk(node string, sessions int) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.changes.Add(1)
 	l.disks = append(l.disksSince(MaxSince), Disk{Node: node, Sessions: sessions, At: time.Now()})
 }
 

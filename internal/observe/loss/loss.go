@@ -103,6 +103,7 @@ type Ledger struct {
 	// topicLevels is the number of levels of a topic that make a row.
 	topicLevels int
 	observer    atomic.Pointer[func(Loss)]
+	changes     atomic.Uint64
 
 	mu      sync.Mutex // guards the fields below
 	all     series
@@ -139,6 +140,7 @@ func (l *Ledger) Add(x Loss) {
 	now := minuteOf(time.Now())
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.changes.Add(1)
 	l.thin(now)
 	l.all.add(now, x.Reason, n)
 	if x.Client.ClientID != "" {
