@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -34,6 +35,7 @@ type login struct {
 	filter     string // subscribed to with qos, unless empty
 	qos        byte
 	buffer     int
+	patience   time.Duration // replaces handshakeTime, unless 0
 }
 
 // forever is the session expiry interval of persistent sessions.
@@ -43,7 +45,7 @@ const forever = 0xFFFFFFFF
 const handshakeTime = 20 * time.Second
 
 func dial(ctx context.Context, l login) (*connection, error) {
-	d := net.Dialer{Timeout: handshakeTime}
+	d := net.Dialer{Timeout: cmp.Or(l.patience, handshakeTime)}
 	nc, err := d.DialContext(ctx, "tcp", l.address)
 	if err != nil {
 		return nil, err
@@ -66,7 +68,7 @@ func (c *connection) abort() {
 }
 
 func (c *connection) handshake(l login) error {
-	c.SetDeadline(time.Now().Add(handshakeTime))
+	c.SetDeadline(time.Now().Add(cmp.Or(l.patience, handshakeTime)))
 	defer c.SetDeadline(time.Time{})
 	hello := &packet.Connect{
 		Version: l.version, ClientID: l.id, CleanStart: !l.persistent, ReceiveMaximum: 65535, RequestProblem: true,

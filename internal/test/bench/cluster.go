@@ -23,6 +23,8 @@ type ClusterSizes struct {
 	Rounds int
 	// Rate is how long SUBSCRIBEs and connects are counted.
 	Rate time.Duration
+	// Storm is how long a connection storm is measured; 0 leaves it out.
+	Storm time.Duration
 	// Sessions are durable, with ten subscriptions each.
 	Sessions int
 	// Queued messages wait for the session that moves.
@@ -34,10 +36,10 @@ type ClusterSizes struct {
 // The sizes of an ordinary and of a quick measurement.
 var (
 	OrdinaryCluster = ClusterSizes{
-		Times: OrdinaryTimes, Rounds: 5, Rate: 5 * time.Second, Sessions: 100_000, Queued: 10_000, Nodes: []int{1, 3, 5},
+		Times: OrdinaryTimes, Rounds: 5, Rate: 5 * time.Second, Storm: 20 * time.Second, Sessions: 100_000, Queued: 10_000, Nodes: []int{1, 3, 5},
 	}
 	QuickCluster = ClusterSizes{
-		Times: QuickTimes, Rounds: 3, Rate: 2 * time.Second, Sessions: 10_000, Queued: 10_000, Nodes: []int{1, 3},
+		Times: QuickTimes, Rounds: 3, Rate: 2 * time.Second, Storm: 8 * time.Second, Sessions: 10_000, Queued: 10_000, Nodes: []int{1, 3},
 	}
 )
 
@@ -70,6 +72,7 @@ func (c *Cluster) Run(ctx context.Context, want func(name string) bool) ([]Clust
 		{"subacks", c.subacks},
 		{"subscribes", c.subscribes},
 		{"connects", c.connects},
+		{"storm", c.storm},
 		{"killed", c.leaderKilled},
 		{"stopped", c.leaderStopped},
 		{"size", c.large},
