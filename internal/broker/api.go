@@ -79,6 +79,8 @@ func (b *Broker) node() adapter.Node {
 		Readiness: b.readiness(), Name: b.name, Started: b.started, Metrics: b.metrics, Queues: b.queues, Sessions: b.sessions,
 		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.spool.Size,
 		End: func() { b.stop.Do(func() { close(b.stopped) }) },
+
+		Budget: b.budget,
 	}
 }
 

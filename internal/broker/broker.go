@@ -19,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/console"
 	"github.com/mqadmin/mqadmin/internal/admin/trace"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/base/watch"
@@ -72,6 +73,7 @@ type Broker struct {
 	limits  openFiles
 	metrics *metrics.Registry
 	losses  *loss.Ledger
+	budget  *budget.Budget
 	history *metrics.History
 	charts  *console.Recorder
 	events  *event.Log
@@ -167,6 +169,7 @@ func New(o Options) (_ *Broker, err error) {
 	b.settings.store(sessionSettings(o.Config))
 	b.onlineOnly.store(o.Config.String("online_only_topics"))
 	registerRuntime(b.metrics, b.started)
+	b.openBudget()
 	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since startup because syslog did not accept them in time.", b.log.SyslogDropped)
 	for _, step := range []func() error{
 		b.openData, b.openClusterPort, b.openStates, b.checkNotCopy, b.openReplicas, b.openAccess,
@@ -216,6 +219,7 @@ func (b *Broker) openData() (err error) {
 	}
 	b.onClose(func() { _ = lock.Close() })
 	b.markStopped(false)
+	b.openLosses()
 	if b.id, err = openIdentity(b.sys.Disk.FS(), data, len(seeds(b.cfg)) > 0); err != nil {
 		return err
 	}
@@ -227,7 +231,7 @@ func (b *Broker) openData() (err error) {
 	b.store, err = msgstore.Open(msgstore.Config{
 		Dir: b.cfg.String("message_store.directory"), Replacement: filepath.Join(b.replicasPath(), replica.FetchedDir),
 		FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode,
-		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.cfg.Bytes("message_store.max_pending_bytes")),
+		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.sizeBuffer("message_store.max_pending_bytes")),
 		OpenFiles: b.limits.store, KeepFormat: true, // until replica.Owner knows that no member is older
 		ContinuesLog: true,
 		MinFreeBytes: minFreeBytes(b.cfg.Bytes("message_store.min_free_space")),
@@ -290,6 +294,7 @@ func (b *Broker) openStates() error {
 func (b *Broker) openQueues() (err error) {
 	b.queues, err = queue.New(queue.Config{
 		Store: b.store, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "queue"),
+		Budget:        b.budget,
 		Dedup:         b.dedupLimits(),
 		Defaults:      func() queue.Options { return b.settings.load().Options },
 		MayExpire:     func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
@@ -336,6 +341,7 @@ func (b *Broker) openEngine() (err error) {
 	b.sessions = session.New(session.Config{
 		Settings: b.settings.load, Queues: b.queues, Router: b.router, Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
 		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, Notifier: b.notifier, Chain: b.chain, ConnackProperties: b.greetBridge,
+		Budget:       b.budget,
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.WithdrawWill(id, w) },
 		Banned:       b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 		StoresWillAuthors: b.meta.KeepsWillAuthors,

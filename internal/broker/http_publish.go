@@ -61,7 +61,7 @@ func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
 		return fmt.Errorf("%w: %w", web.ErrRate, err)
 	case errors.Is(err, session.ErrRetainFull):
 		return fmt.Errorf("%w: %w", web.ErrRetainFull, err)
-	case errors.Is(err, session.ErrNotReady):
+	case errors.Is(err, session.ErrNotReady), errors.Is(err, session.ErrNoMemory):
 		return fmt.Errorf("%w: %w", web.ErrUnavailable, err)
 	default:
 		return err

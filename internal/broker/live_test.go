@@ -145,6 +145,8 @@ func probes(dir string) map[string]probe {
 		"max_last_will_delay":                   atConnect("1h", "MaxLastWillDelay"),
 		"max_message_rate":                      atConnect("9", "MaxMessageRate"),
 		"max_message_rate_per_user":             atConnect("9", "MaxUserMessageRate"),
+		"max_concurrent_connects":               atConnect("7", "MaxConcurrentConnects"),
+		"max_connect_wait":                      atConnect("7s", "MaxConnectWait"),
 		"max_connect_rate":                      atConnect("9", "MaxConnectRate"),
 		"max_connect_rate_pause":                atConnect("9s", "ConnectPause"),
 		"max_bans":                              {"9", func(b *Broker) any { return b.live.Config().Int("max_bans") }},

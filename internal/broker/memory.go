@@ -1,27 +1,86 @@
 package broker
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"io/fs"
+	"log/slog"
+	"os"
+	"path"
+	"runtime/debug"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
+
+// autoBudgetPercent leaves room for the program's code, the kernel's socket buffers and short peaks.
+const autoBudgetPercent = 80
+
+// chooseBudget returns memory_budget in bytes.
+func chooseBudget(c *config.Config) int64 {
+	if n := c.Bytes("memory_budget"); n > 0 {
+		return min(n, budget.Unlimited)
+	}
+	return max(min(readMemoryLimit(os.DirFS("/")), debug.SetMemoryLimit(-1))*autoBudgetPercent/100, config.MinMemoryBudget)
+}
+
+func (b *Broker) openBudget() {
+	b.budget = budget.New(chooseBudget(b.cfg))
+	b.metrics.Gauge("memory_budget_bytes", "The value of memory_budget, in bytes.", b.budget.Bytes)
+	b.metrics.Gauge("memory_used_bytes", "Memory that counts against memory_budget, in bytes. It is measured at each garbage collection.", b.budget.Used)
+	b.metrics.Gauge("memory_pressure", "How close the node is to memory_budget: 0 is normal, 1 is a warning, at 2 the largest queues drop messages, "+
+		"and at 3 the node also refuses new sessions and large messages.", func() int64 { return int64(b.budget.Pressure()) })
+}
+
+// sizeBuffer returns the value of a setting that limits a buffer. Its default is lowered to fit a small budget.
+func (b *Broker) sizeBuffer(key string) int64 {
+	if b.cfg.IsSet(key) {
+		return b.cfg.Bytes(key)
+	}
+	return min(b.cfg.Bytes(key), b.budget.BufferBytes())
+}
+
+// watchMemory applies the budget until ctx ends.
+func (b *Broker) watchMemory(ctx context.Context) {
+	if b.sys.Heap != nil {
+		b.budget.Watch(ctx, b.sys.Heap, b.queues, slog.New(logging.LimitRepeated(b.log.With("part", "memory").Handler())))
+	}
+}
+
+// listCgroupLimits returns the files that may limit the memory of this process. A container has them at the top, and a
+// service of systemd in its own group or a parent.
+func listCgroupLimits(root fs.FS) []string {
+	files := []string{"sys/fs/cgroup/memory.max", "sys/fs/cgroup/memory/memory.limit_in_bytes"} // cgroup v2 and v1
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup")                                          // only Linux has it
+	for line := range strings.Lines(string(groups)) {
+		group, ok := strings.CutPrefix(strings.TrimSpace(line), "0::")
+		for ; ok && len(group) > 1; group = path.Dir(group) {
+			files = append(files, path.Join("sys/fs/cgroup", group, "memory.max"))
+		}
+	}
+	return files
+}
 
 // readMemoryLimit returns the bytes of memory that this process may use: those of the machine, or the limit of its
 // container if that is lower. It assumes 4 GiB if the system reports neither.
 func readMemoryLimit(root fs.FS) int64 {
-	limit := int64(4 << 30)
+	limit := cmp.Or(readMachineMemory(), 4<<30)
 	if kib, ok := scanNumber(root, "proc/meminfo", "MemTotal: %d kB"); ok {
 		limit = kib << 10
 	}
-	for _, path := range []string{"sys/fs/cgroup/memory.max", "sys/fs/cgroup/memory/memory.limit_in_bytes"} { // cgroup v2 and v1
-		if bytes, ok := scanNumber(root, path, "%d"); ok { // without a limit, v2 has the word "max"
+	for _, file := range listCgroupLimits(root) {
+		if bytes, ok := scanNumber(root, file, "%d"); ok { // without a limit, v2 has the word "max"
 			limit = min(limit, bytes)
 		}
 	}
 	return limit
 }
 
-func scanNumber(root fs.FS, path, format string) (n int64, ok bool) {
-	text, err := fs.ReadFile(root, path)
+func scanNumber(root fs.FS, file, format string) (n int64, ok bool) {
+	text, err := fs.ReadFile(root, file)
 	if err == nil {
 		_, err = fmt.Sscanf(string(text), format, &n)
 	}

@@ -88,7 +88,7 @@ func (b *Broker) openClusterPort() error {
 		OnDuplicate:      b.fail,
 		HandshakeTimeout: b.cfg.Duration("outgoing_cluster_handshake_ack_timeout"),
 		Spool:            b.spool, AckTimeout: b.cfg.Duration("link_ack_timeout"),
-		MaxFrame: int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: int(b.cfg.Bytes("outgoing_clustering_buffer_size")),
+		MaxFrame: int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: int(b.sizeBuffer("outgoing_clustering_buffer_size")),
 		Logger: b.log.With("part", "peer"), Metrics: b.metrics,
 	})
 	if err != nil {
@@ -150,6 +150,7 @@ func (b *Broker) openMetadata() error {
 		IsHeard:     func(node message.NodeID) bool { return b.port.IsHeard(node) },
 		IsLoading:   func() bool { return !b.isLoaded.Load() },
 		JoinTimeout: b.cfg.Duration("max_joining_time"), MaxPending: b.cfg.Int("metadata.max_pending_commands"),
+		TrailingBytes: max(b.cfg.Bytes("metadata.max_trailing_bytes"), 1),
 		SnapshotBytes: b.cfg.Bytes("metadata.snapshot_min_bytes"), MaxOverlay: b.cfg.Int("metadata.max_overlay_commands"),
 		MaxTombstones: b.cfg.Int("metadata.max_tombstones"),
 		Caller: func(ctx context.Context) (message.NodeID, bool) {

@@ -5,6 +5,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
@@ -36,6 +37,10 @@ func (b *Broker) clientChecks() readiness.Checks {
 		{
 			Code: readiness.ListenerStopped, Text: "A listener is not running", Help: "Restart or delete it. To find it, run on that node: mqadmin listener show",
 			Fails: func() bool { return b.hasStoppedListener() && !b.cluster.IsCordoned() },
+		},
+		{
+			Code: "memory_exhausted", Text: "The memory budget is used up", Help: "Disconnect stalled clients, or raise memory_budget and restart this node.",
+			Fails: func() bool { return b.budget.Pressure() == budget.Exhausted },
 		},
 		{
 			Code: "users_stale", Text: "Users and ACL rules may be out of date", Help: "Start the nodes that are down, or turn vmq_users.allow_stale on.",

@@ -54,6 +54,8 @@ func sessionSettings(c *config.Config) *session.Settings {
 			OverrideMaxOnline: c.Flag("override_max_online_messages"),
 			RetryInterval:     c.Duration("retry_interval"),
 		},
+		MaxConcurrentConnects:    c.Int("max_concurrent_connects"),
+		MaxConnectWait:           c.Duration("max_connect_wait"),
 		DeliverMode:              deliverMode(c),
 		PersistentExpiry:         expirySeconds(c.Duration("persistent_client_expiration")),
 		MaxLastWillDelay:         willDelay(c.Duration("max_last_will_delay")),
@@ -180,5 +182,5 @@ func storeCache(c *config.Config) int64 {
 	if c.IsSet("leveldb.maximum_memory") {
 		return max(c.Bytes("leveldb.maximum_memory"), smallest)
 	}
-	return max(readMemoryLimit(os.DirFS("/"))/8/100*int64(c.Int("leveldb.maximum_memory.percent")), smallest)
+	return max(min(readMemoryLimit(os.DirFS("/")), chooseBudget(c)/autoBudgetPercent*100)/8/100*int64(c.Int("leveldb.maximum_memory.percent")), smallest)
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/gctune"
 	"github.com/mqadmin/mqadmin/internal/base/stopmark"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
@@ -55,6 +56,8 @@ type System struct {
 	// Tend manages the memory of the process while it serves, until ctx ends. messages returns the
 	// number of messages so far. It is nil if the process is not the broker's own.
 	Tend func(ctx context.Context, messages func() uint64)
+	// Heap is measured for the memory budget. It is nil if the process is not the broker's own.
+	Heap budget.Heap
 	// Watch is set if files outside Disk are read again when they change.
 	Watch bool
 	// Observers see each change of the metadata after the parts of the broker. Tests record the moves of sessions with them.
@@ -83,6 +86,7 @@ func operatingSystem() *System {
 		Secret:      peer.NewSecret,
 		DialBridge:  (&net.Dialer{}).DialContext,
 		Tend:        gctune.Start(),
+		Heap:        budget.ProcessHeap{},
 		Watch:       true,
 	}
 }

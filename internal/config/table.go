@@ -238,6 +238,22 @@ func flowControlSettings() []Setting {
 				"The delay applies even if the broker then refuses the connection.",
 		},
 		{
+			Key: "max_concurrent_connects", Type: TypeInt, Min: 0, Max: atLeast, Default: "1024", Runtime: true,
+			Doc: "The maximum number of connecting clients that a node registers in the cluster at the same time; 0 means no limit. " +
+				"Further clients wait, and the one that arrived last is served first.",
+		},
+		{
+			Key: "max_connect_wait", Type: TypeDuration, Default: "10s", Runtime: true,
+			Doc: "How long a client may wait because of max_concurrent_connects. " +
+				"The broker refuses a client as soon as it finds that the client's turn would come later.",
+		},
+		{
+			Key: "memory_budget", Type: TypeBytes, Words: []string{"auto"}, Default: "auto", Form: "auto, or a size of at least 128MB", check: checkMemoryBudget,
+			Doc: "The memory that the node may use. The value `auto` is 80 % of GOMEMLIMIT, the cgroup's limit or the machine's memory, " +
+				"whichever is lowest. Close to the budget, the node slows down publishers, drops waiting messages that are not on disk " +
+				"from its largest queues, and finally refuses new sessions and large messages. No packet may exceed a sixteenth of the budget.",
+		},
+		{
 			Key: "max_bans", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
 			Doc: "The maximum total number of banned client ids, users and addresses. Every node keeps all bans in memory.",
 		},

@@ -132,6 +132,12 @@ func metadataSettings() []Setting {
 			Doc:    "The storage engine of the metadata log.",
 		},
 		{
+			Key: "metadata.max_trailing_bytes", Type: TypeBytes, Default: "32MB",
+			Doc: "The maximum size of the old entries that stay in the metadata log after a snapshot. " +
+				"The actual limit is this value or half the size of the snapshot, whichever is larger. " +
+				"A node that has missed more changes receives the whole snapshot.",
+		},
+		{
 			Key: "metadata.snapshot_min_bytes", Type: TypeBytes, Default: "16MB",
 			Doc: "How much the metadata log must grow before a node takes a snapshot. " +
 				"The actual threshold is this value or half the size of the last snapshot, whichever is larger. " +
@@ -299,4 +305,12 @@ func leveldbSettings() []Setting {
 		})
 	}
 	return out
+}
+
+// MinMemoryBudget is the lowest memory_budget. The buffers of the stores take a large part of it.
+const MinMemoryBudget = 128 << 20
+
+func checkMemoryBudget(v any) bool {
+	size, _ := v.(int64)
+	return size <= 0 || size >= MinMemoryBudget // auto has no size
 }

@@ -65,10 +65,17 @@ func (b *readBuffer) moveTo(buf []byte) {
 	b.buf, b.w = buf, n
 }
 
-// releaseIfEmpty returns the buffer to its pool unless it has a part of a packet.
-func (b *readBuffer) releaseIfEmpty() {
-	if b.r == b.w {
+// room returns the memory for the next read. It is limited, so that the Handler can pause in the middle of a large packet.
+func (b *readBuffer) room() []byte { return b.buf[b.w:min(len(b.buf), b.w+largeBuffer)] }
+
+// releaseHandled returns the buffer to its pool unless it has a part of a packet. The buffer of a very large packet is
+// not kept for the beginning of the next one.
+func (b *readBuffer) releaseHandled() {
+	switch rest := b.w - b.r; {
+	case rest == 0:
 		b.releaseBuffer()
+	case len(b.buf) > 4*largeBuffer && rest <= largeBuffer:
+		b.moveToPooled(&largeBuffers)
 	}
 }
 

@@ -30,7 +30,7 @@ func TestReadBufferKeepsItsBytesAndStaysSmall(t *testing.T) {
 			"handle": func(t *rapid.T) {
 				n := rapid.IntRange(0, len(want)).Draw(t, "handled")
 				r.r, want = r.r+n, want[n:]
-				r.releaseIfEmpty()
+				r.releaseHandled()
 			},
 			"wait": func(t *rapid.T) {
 				if r.shrink(); len(r.buf) == largeBuffer && len(want) < largeBuffer/4 {

@@ -146,7 +146,7 @@ func (r *Reader) Run() {
 			if r.r += size; size > 0 { // handling may have taken long, which must not count as silence
 				r.lastPacket.Store(monotonic.Now())
 			}
-			r.releaseIfEmpty()
+			r.releaseHandled()
 			r.Share.Use(1 + n>>8) // much data is more than one step
 		}
 		if err != nil {
@@ -223,7 +223,7 @@ func (r *Reader) read() (int, error) {
 		return r.bufferSmall(n), err
 	}
 	r.ensureRoom(r.raw != nil)
-	n, err := r.readConn(r.buf[r.w:])
+	n, err := r.readConn(r.room())
 	r.w += n
 	return n, err
 }
@@ -254,7 +254,7 @@ func (r *Reader) bufferSmall(n int) int {
 // if there was none.
 func (r *Reader) attempt(fd uintptr) (done bool) {
 	r.ensureRoom(r.raw != nil)
-	n, e := readFD(fd, r.buf[r.w:])
+	n, e := readFD(fd, r.room())
 	done, r.err = resultOf(n, e)
 	r.n = n
 	if r.w += n; n == 0 {

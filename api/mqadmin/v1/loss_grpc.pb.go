@@ -30,8 +30,8 @@ const (
 type LossServiceClient interface {
 	// ShowLosses counts the messages that the cluster has recently lost. The cause of a loss can be a
 	// limit, message expiry, a full queue, a refused publish or the end of a session. The response
-	// lists the nodes that did not respond. Each node keeps its counts in memory for one day, and a
-	// restart resets them.
+	// lists the nodes that did not respond. Each node keeps its counts for one day, also across
+	// restarts.
 	//
 	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowLosses(ctx context.Context, in *ShowLossesRequest, opts ...grpc.CallOption) (*ShowLossesResponse, error)
@@ -63,8 +63,8 @@ func (c *lossServiceClient) ShowLosses(ctx context.Context, in *ShowLossesReques
 type LossServiceServer interface {
 	// ShowLosses counts the messages that the cluster has recently lost. The cause of a loss can be a
 	// limit, message expiry, a full queue, a refused publish or the end of a session. The response
-	// lists the nodes that did not respond. Each node keeps its counts in memory for one day, and a
-	// restart resets them.
+	// lists the nodes that did not respond. Each node keeps its counts for one day, also across
+	// restarts.
 	//
 	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowLosses(context.Context, *ShowLossesRequest) (*ShowLossesResponse, error)

@@ -215,6 +215,8 @@ type GetNodeStatusResponse struct {
 	Cordoned bool `protobuf:"varint,21,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
 	// The names of all members, and whether this node can reach each of them.
 	Members map[string]bool `protobuf:"bytes,17,rep,name=members,proto3" json:"members,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The node's memory budget and its use. Older versions do not report it.
+	Memory *NodeMemory `protobuf:"bytes,30,opt,name=memory,proto3" json:"memory,omitempty"`
 	// Listeners of the node, excluding the cluster port.
 	Listeners []*NodeListener `protobuf:"bytes,18,rep,name=listeners,proto3" json:"listeners,omitempty"`
 	// Size in bytes of the messages that this node has stored on disk for other
@@ -402,6 +404,13 @@ func (x *GetNodeStatusResponse) GetMembers() map[string]bool {
 	return nil
 }
 
+func (x *GetNodeStatusResponse) GetMemory() *NodeMemory {
+	if x != nil {
+		return x.Memory
+	}
+	return nil
+}
+
 func (x *GetNodeStatusResponse) GetListeners() []*NodeListener {
 	if x != nil {
 		return x.Listeners
@@ -547,6 +556,115 @@ func (x *Autonomy) GetObstacles() []string {
 	return nil
 }
 
+// NodeMemory shows how a node uses its memory budget. All values are in bytes. The parts are estimates.
+type NodeMemory struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The value of the setting memory_budget.
+	Budget int64 `protobuf:"varint,1,opt,name=budget,proto3" json:"budget,omitempty"`
+	// Memory that was in use after the last garbage collection.
+	Used int64 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
+	// Waiting and in-flight messages that queues hold in memory. A message counts once for each queue that holds it.
+	Queues int64 `protobuf:"varint,3,opt,name=queues,proto3" json:"queues,omitempty"`
+	// Large packets that are being received, and messages whose publishers wait for an acknowledgement.
+	Incoming int64 `protobuf:"varint,4,opt,name=incoming,proto3" json:"incoming,omitempty"`
+	// Messages that are buffered for other nodes.
+	Links int64 `protobuf:"varint,5,opt,name=links,proto3" json:"links,omitempty"`
+	// The cache of the message store, and writes that wait for the disk.
+	Store int64 `protobuf:"varint,6,opt,name=store,proto3" json:"store,omitempty"`
+	// The routing tables.
+	Routes int64 `protobuf:"varint,7,opt,name=routes,proto3" json:"routes,omitempty"`
+	// Everything else, mainly connections, sessions, retained messages and the second copies of other nodes.
+	Other         int64 `protobuf:"varint,8,opt,name=other,proto3" json:"other,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeMemory) Reset() {
+	*x = NodeMemory{}
+	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeMemory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeMemory) ProtoMessage() {}
+
+func (x *NodeMemory) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeMemory.ProtoReflect.Descriptor instead.
+func (*NodeMemory) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *NodeMemory) GetBudget() int64 {
+	if x != nil {
+		return x.Budget
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetUsed() int64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetQueues() int64 {
+	if x != nil {
+		return x.Queues
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetIncoming() int64 {
+	if x != nil {
+		return x.Incoming
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetLinks() int64 {
+	if x != nil {
+		return x.Links
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetStore() int64 {
+	if x != nil {
+		return x.Store
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetRoutes() int64 {
+	if x != nil {
+		return x.Routes
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetOther() int64 {
+	if x != nil {
+		return x.Other
+	}
+	return 0
+}
+
 // NodeListener is the summary of a listener for status pages.
 type NodeListener struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -568,7 +686,7 @@ type NodeListener struct {
 
 func (x *NodeListener) Reset() {
 	*x = NodeListener{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -580,7 +698,7 @@ func (x *NodeListener) String() string {
 func (*NodeListener) ProtoMessage() {}
 
 func (x *NodeListener) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -593,7 +711,7 @@ func (x *NodeListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeListener.ProtoReflect.Descriptor instead.
 func (*NodeListener) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NodeListener) GetType() string {
@@ -647,7 +765,7 @@ type PingNodeRequest struct {
 
 func (x *PingNodeRequest) Reset() {
 	*x = PingNodeRequest{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -659,7 +777,7 @@ func (x *PingNodeRequest) String() string {
 func (*PingNodeRequest) ProtoMessage() {}
 
 func (x *PingNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -672,7 +790,7 @@ func (x *PingNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingNodeRequest.ProtoReflect.Descriptor instead.
 func (*PingNodeRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 // PingNodeResponse identifies the node that responded.
@@ -692,7 +810,7 @@ type PingNodeResponse struct {
 
 func (x *PingNodeResponse) Reset() {
 	*x = PingNodeResponse{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -704,7 +822,7 @@ func (x *PingNodeResponse) String() string {
 func (*PingNodeResponse) ProtoMessage() {}
 
 func (x *PingNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -717,7 +835,7 @@ func (x *PingNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingNodeResponse.ProtoReflect.Descriptor instead.
 func (*PingNodeResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PingNodeResponse) GetNode() string {
@@ -760,7 +878,7 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\x03R\bsessions\"C\n" +
 	"\x14GetNodeStatusRequest\x12+\n" +
-	"\x11own_subscriptions\x18\x01 \x01(\bR\x10ownSubscriptions\"\xed\b\n" +
+	"\x11own_subscriptions\x18\x01 \x01(\bR\x10ownSubscriptions\"\x9d\t\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -787,7 +905,8 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"num_queued\x18\x13 \x01(\x03R\tnumQueued\x12\x18\n" +
 	"\aapplied\x18\x14 \x01(\x04R\aapplied\x12\x1a\n" +
 	"\bcordoned\x18\x15 \x01(\bR\bcordoned\x12H\n" +
-	"\amembers\x18\x11 \x03(\v2..mqadmin.v1.GetNodeStatusResponse.MembersEntryR\amembers\x126\n" +
+	"\amembers\x18\x11 \x03(\v2..mqadmin.v1.GetNodeStatusResponse.MembersEntryR\amembers\x12.\n" +
+	"\x06memory\x18\x1e \x01(\v2\x16.mqadmin.v1.NodeMemoryR\x06memory\x126\n" +
 	"\tlisteners\x18\x12 \x03(\v2\x18.mqadmin.v1.NodeListenerR\tlisteners\x12X\n" +
 	"\rspooled_bytes\x18\x16 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntryR\fspooledBytes\x12F\n" +
 	"\x11not_ready_reasons\x18\x17 \x03(\v2\x1a.mqadmin.v1.NotReadyReasonR\x0fnotReadyReasons\x120\n" +
@@ -804,7 +923,17 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
 	"\x04help\x18\x03 \x01(\tR\x04help\"(\n" +
 	"\bAutonomy\x12\x1c\n" +
-	"\tobstacles\x18\x01 \x03(\tR\tobstacles\"\xaf\x01\n" +
+	"\tobstacles\x18\x01 \x03(\tR\tobstacles\"\xc6\x01\n" +
+	"\n" +
+	"NodeMemory\x12\x16\n" +
+	"\x06budget\x18\x01 \x01(\x03R\x06budget\x12\x12\n" +
+	"\x04used\x18\x02 \x01(\x03R\x04used\x12\x16\n" +
+	"\x06queues\x18\x03 \x01(\x03R\x06queues\x12\x1a\n" +
+	"\bincoming\x18\x04 \x01(\x03R\bincoming\x12\x14\n" +
+	"\x05links\x18\x05 \x01(\x03R\x05links\x12\x14\n" +
+	"\x05store\x18\x06 \x01(\x03R\x05store\x12\x16\n" +
+	"\x06routes\x18\a \x01(\x03R\x06routes\x12\x14\n" +
+	"\x05other\x18\b \x01(\x03R\x05other\"\xaf\x01\n" +
 	"\fNodeListener\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
@@ -837,7 +966,7 @@ func file_mqadmin_v1_node_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_node_proto_rawDescData
 }
 
-var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_mqadmin_v1_node_proto_goTypes = []any{
 	(*StopNodeRequest)(nil),       // 0: mqadmin.v1.StopNodeRequest
 	(*StopNodeResponse)(nil),      // 1: mqadmin.v1.StopNodeResponse
@@ -845,32 +974,34 @@ var file_mqadmin_v1_node_proto_goTypes = []any{
 	(*GetNodeStatusResponse)(nil), // 3: mqadmin.v1.GetNodeStatusResponse
 	(*NotReadyReason)(nil),        // 4: mqadmin.v1.NotReadyReason
 	(*Autonomy)(nil),              // 5: mqadmin.v1.Autonomy
-	(*NodeListener)(nil),          // 6: mqadmin.v1.NodeListener
-	(*PingNodeRequest)(nil),       // 7: mqadmin.v1.PingNodeRequest
-	(*PingNodeResponse)(nil),      // 8: mqadmin.v1.PingNodeResponse
-	nil,                           // 9: mqadmin.v1.GetNodeStatusResponse.MembersEntry
-	nil,                           // 10: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
-	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+	(*NodeMemory)(nil),            // 6: mqadmin.v1.NodeMemory
+	(*NodeListener)(nil),          // 7: mqadmin.v1.NodeListener
+	(*PingNodeRequest)(nil),       // 8: mqadmin.v1.PingNodeRequest
+	(*PingNodeResponse)(nil),      // 9: mqadmin.v1.PingNodeResponse
+	nil,                           // 10: mqadmin.v1.GetNodeStatusResponse.MembersEntry
+	nil,                           // 11: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
 }
 var file_mqadmin_v1_node_proto_depIdxs = []int32{
-	11, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
-	9,  // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
-	6,  // 2: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
-	10, // 3: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
-	4,  // 4: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
-	5,  // 5: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
-	11, // 6: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
-	2,  // 7: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
-	0,  // 8: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
-	7,  // 9: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
-	3,  // 10: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
-	1,  // 11: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
-	8,  // 12: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
-	10, // [10:13] is the sub-list for method output_type
-	7,  // [7:10] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	12, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	10, // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
+	6,  // 2: mqadmin.v1.GetNodeStatusResponse.memory:type_name -> mqadmin.v1.NodeMemory
+	7,  // 3: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
+	11, // 4: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
+	4,  // 5: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
+	5,  // 6: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
+	12, // 7: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
+	2,  // 8: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
+	0,  // 9: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
+	8,  // 10: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
+	3,  // 11: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
+	1,  // 12: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
+	9,  // 13: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
+	11, // [11:14] is the sub-list for method output_type
+	8,  // [8:11] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_node_proto_init() }
@@ -885,7 +1016,7 @@ func file_mqadmin_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_node_proto_rawDesc), len(file_mqadmin_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

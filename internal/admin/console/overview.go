@@ -141,7 +141,7 @@ type state struct {
 }
 
 func (s *Console) stateOf(ctx context.Context, r *request, name string) (st state, err error) {
-	names := append(factMetrics(), copyMissingMetric)
+	names := append(factMetrics(), copyMissingMetric, memoryPressureMetric, memoryUsedMetric, memoryBudgetMetric)
 	for _, a := range alarms() {
 		names = append(names, a.metric)
 	}

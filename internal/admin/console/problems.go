@@ -149,6 +149,7 @@ func (s state) problems(node string) []problem {
 			Command: "mqadmin set message_store.without_copy=continue --node " + shellWord(node), // --all would need a quorum
 		})
 	}
+	out = append(out, s.findMemoryProblems(node)...)
 	if s.DiskSize > 0 && s.DiskFree*100 < s.DiskSize*littleDisk {
 		rank := upcoming
 		if s.DiskFree*100 < s.DiskSize*veryLittleDisk {

@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
@@ -28,6 +29,7 @@ type Node struct {
 	Metrics  *metrics.Registry
 	Queues   *queue.Manager
 	Sessions *session.Manager
+	Budget   *budget.Budget
 	Meta     *meta.Store
 	Router   *router.Router
 	// Autonomy returns whether this node could serve clients alone.
@@ -54,6 +56,7 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 		MatchesLocal: v["router_matches_local"], MatchesRemote: v["router_matches_remote"],
 		Applied: n.Meta.Applied(), Cordoned: n.Cluster.IsCordoned(), Members: map[string]bool{}, SpooledBytes: map[string]int64{},
 	}
+	st.Memory = n.describeMemory(v)
 	for _, m := range n.Meta.Members() {
 		if bytes := n.SpooledBytes(m.ID); bytes > 0 {
 			st.SpooledBytes[m.Name] = bytes
@@ -68,6 +71,16 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 		})
 	}
 	return st
+}
+
+// describeMemory divides the used memory into its parts. v has the metrics.
+func (n Node) describeMemory(v map[string]int64) *pb.NodeMemory {
+	m := &pb.NodeMemory{
+		Budget: n.Budget.Bytes(), Used: n.Budget.Used(), Queues: n.Queues.MemoryBytes(), Incoming: n.Budget.Incoming.Used(),
+		Links: v["cluster_link_buffered_bytes"], Store: v["message_store_cache_bytes"] + v["message_store_pending_bytes"], Routes: v["router_memory"],
+	}
+	m.Other = max(m.GetUsed()-m.GetQueues()-m.GetIncoming()-m.GetLinks()-m.GetStore()-m.GetRoutes(), 0)
+	return m
 }
 
 // Ping implements admin.Node.

@@ -46,7 +46,7 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesReques
 		Long: "Counts the messages that were lost anywhere in the cluster during the last hour. Use --since to\n" +
 			"choose another period, up to 24h. The output ranks clients or topics by their number of lost\n" +
 			"messages. The last row shows the total of the losses that are not listed in the rows above it. The\n" +
-			"counts are kept in memory, so they are reset when a node restarts.",
+			"counts survive a restart of a node.",
 		Example: "  mqadmin losses show\n" +
 			"  mqadmin losses show --by client --since 24h\n" +
 			"  mqadmin losses show by=topic since=10m --limit=10\n" +

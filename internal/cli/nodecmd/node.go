@@ -31,7 +31,7 @@ func newStatus(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 		Short: "Print the main statistics of a node",
 		Long: "Prints how many sessions and subscriptions the node has. The command also prints the node's message and\n" +
 			"queue counters, which count from the start of the node. Every node has a copy of all retained messages,\n" +
-			"so num_retained is the same on all nodes.",
+			"so num_retained is the same on all nodes. The last rows show the memory budget and what uses it, in bytes.",
 		Example: "  mqadmin node status",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -52,7 +52,7 @@ func status(ctx context.Context, f *command.Factory) error {
 		return err
 	}
 	t := f.Table("Status", "Value")
-	for _, row := range [][]any{
+	for _, row := range append([][]any{
 		{"num_online", s.GetNumOnline()},
 		{"num_offline", s.GetNumOffline()},
 		{"msg_in", s.GetMsgIn()},
@@ -69,12 +69,29 @@ func status(ctx context.Context, f *command.Factory) error {
 		{"node", s.GetNode()},
 		{"ready", s.GetReady()},
 		{"started_at", output.Time(s.GetStartedAt())},
-	} {
+	}, listMemoryRows(s.GetMemory())...) {
 		if err := t.Row(row...); err != nil {
 			return err
 		}
 	}
 	return t.Close()
+}
+
+// listMemoryRows returns no rows for a broker that is too old to report its memory.
+func listMemoryRows(m *pb.NodeMemory) [][]any {
+	if m == nil {
+		return nil
+	}
+	return [][]any{
+		{"memory_budget", m.GetBudget()},
+		{"memory_used", m.GetUsed()},
+		{"memory_queues", m.GetQueues()},
+		{"memory_incoming", m.GetIncoming()},
+		{"memory_links", m.GetLinks()},
+		{"memory_store", m.GetStore()},
+		{"memory_routes", m.GetRoutes()},
+		{"memory_other", m.GetOther()},
+	}
 }
 
 func newPing(f *command.Factory, runF func(context.Context) error) *cobra.Command {

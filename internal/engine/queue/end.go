@@ -59,6 +59,7 @@ func (q *Queue) deleteSession(reason packet.Reason, cause int) {
 	}
 	q.backlog.memory.Clear()
 	q.backlog.blocked.clear()
+	q.inflight.leavePool()
 	q.mu.Unlock()
 	if cause == endMoved { // the client may repeat these messages on its new node, after their destination lists are deleted here
 		for _, in := range unreleased {

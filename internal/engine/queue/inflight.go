@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -32,6 +33,8 @@ type inflight struct {
 	maxMessages    int   // Options.MaxInflight; 0 means no limit
 	maxPreassigned int   // bounds preassigned
 	maxBytes       int64 // from this size on, further messages wait; 0 means no limit
+
+	pool *budget.Pool // counts the windows of all queues; nil without a budget, and after the end of the session
 }
 
 // tally is a number of messages and their size.
@@ -121,7 +124,9 @@ func (w *inflight) hasRoom() bool {
 }
 
 // isHeavy reports whether the messages have reached the limit in bytes.
-func (w *inflight) isHeavy() bool { return w.maxBytes > 0 && int64(w.bytes) >= w.maxBytes }
+func (w *inflight) isHeavy() bool {
+	return w.maxBytes > 0 && int64(w.bytes) >= w.maxBytes || w.isOverBudget()
+}
 
 // canPreassign reports whether one more waiting message may get its packet identifier early.
 func (w *inflight) canPreassign() bool {
@@ -193,7 +198,7 @@ func (w *inflight) addEntry(e *entry) {
 	delete(w.reservedIDs, e.pid)
 	w.byID.set(e.pid, e)
 	wasHeavy := w.isHeavy()
-	w.bytes += int(e.size)
+	w.addBytes(int(e.size))
 	if !wasHeavy && w.isHeavy() {
 		w.timesHeavy++
 	}
@@ -229,7 +234,7 @@ func (w *inflight) removeEntry(e *entry) {
 		return
 	}
 	w.byID.remove(e.pid)
-	w.bytes -= int(e.size)
+	w.addBytes(-int(e.size))
 	if e.sentHere {
 		w.sentHere.subtract(e)
 	}

@@ -55,7 +55,11 @@ func (q *Queue) admitBytes(m *message.Message, qos byte) bool {
 // it is. q.mu is held.
 func (q *Queue) freeMemory() bool {
 	for q.isMemoryFull() {
-		q.m.reportByteLimit(q.sessionID(), "max_online_bytes")
+		if q.isOverBudget() {
+			q.m.droppedMemory.Inc()
+		} else {
+			q.m.reportByteLimit(q.sessionID(), "max_online_bytes")
+		}
 		if q.stored || !q.backlog.order.dropOldest(q) {
 			return false
 		}
@@ -63,9 +67,9 @@ func (q *Queue) freeMemory() bool {
 	return true
 }
 
-// isMemoryFull reports whether the messages in memory have reached MaxOnlineBytes. q.mu is held.
+// isMemoryFull reports whether the messages in memory have reached MaxOnlineBytes or the memory budget. q.mu is held.
 func (q *Queue) isMemoryFull() bool {
-	return q.opts.MaxOnlineBytes > 0 && int64(q.backlog.memory.bytes+q.inflight.bytes) >= q.opts.MaxOnlineBytes
+	return q.opts.MaxOnlineBytes > 0 && int64(q.backlog.memory.bytes+q.inflight.bytes) >= q.opts.MaxOnlineBytes || q.isOverBudget()
 }
 
 // checkDiskLimit reports whether the messages on disk have reached MaxOfflineBytes. It reads their
@@ -91,23 +95,29 @@ func (m *Manager) reportByteLimit(id message.SessionID, setting string) {
 	}
 }
 
-// HasRoom reports whether the queue of an online client accepts all messages of list without
-// dropping any. It is for callers that can wait with them; admitMessage decides when they come.
+// HasRoom reports whether the queue of an online client stays within half of each limit with all messages of list.
+// It is for callers that can wait with them, and leaves the other half to messages that cannot. An empty queue has
+// room for one message of any size.
 func (q *Queue) HasRoom(list ...*message.Packed) bool {
 	q.lock()
 	defer q.mu.Unlock()
-	if limit := q.opts.MaxOnline; limit >= 0 && q.countUnblocked()+len(list) > limit {
+	if limit := q.opts.MaxOnline; limit >= 0 && q.countUnblocked()+len(list) > limit-limit/2 {
 		return false
 	}
-	if q.opts.MaxOnlineBytes <= 0 {
-		return true
+	added := 0
+	for _, m := range list {
+		added += m.Size()
 	}
-	size := q.backlog.memory.bytes + q.inflight.bytes
-	for _, m := range list[:max(len(list)-1, 0)] { // the last one may exceed the limit
-		size += m.Size()
+	fits := func(held int, limit int64) bool {
+		return limit <= 0 || held == 0 && len(list) == 1 || int64(held+added) <= limit/2
 	}
-	return int64(size) < q.opts.MaxOnlineBytes
+	waiting := q.backlog.memory.bytes
+	return fits(waiting+q.inflight.bytes, q.opts.MaxOnlineBytes) && fits(waiting, q.m.maxBacklogBytes.Load()) && fits(waiting, maxPacedBytes)
 }
+
+// maxPacedBytes is a further limit of HasRoom. A longer backlog would not make a client faster, and the memory budget might
+// have to drop it.
+const maxPacedBytes = 4 << 20
 
 // isOnlineWithRoom reports whether the queue has a connection, and admits d without dropping a message.
 func (q *Queue) isOnlineWithRoom(d *Delivery) bool {

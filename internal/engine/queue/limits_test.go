@@ -222,7 +222,7 @@ func TestBytesInFlight(t *testing.T) {
 func TestHasRoom(t *testing.T) {
 	r := newRig(t, false)
 	defer r.stop()
-	a, _ := r.attach(Options{MaxOnline: 3, MaxOffline: -1, MaxOnlineBytes: 2 * largeSize})
+	a, _ := r.attach(Options{MaxOnline: 6, MaxOffline: -1, MaxOnlineBytes: 5 * largeSize})
 	m := new(message.Pack(&message.Message{Payload: make([]byte, largeSize)}, nil))
 	small := new(message.Pack(&message.Message{}, nil))
 	for _, c := range []struct {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -68,6 +69,8 @@ type Config struct {
 	// offline. It is asked for each message for such a session; nil means for none.
 	OnlineOnlyTopic func(name string) bool
 	Dedup           DedupLimits
+	// Budget is the memory budget of the node; nil means no limit.
+	Budget *budget.Budget
 	// Losses counts every message that a client does not get; may be nil.
 	Losses  *loss.Ledger
 	Metrics *metrics.Registry
@@ -120,6 +123,8 @@ type Manager struct {
 
 	isStopping atomic.Bool // see StopSending
 
+	windows         *budget.Pool // nil without a budget
+	maxBacklogBytes atomic.Int64 // limits the waiting messages in the memory of each queue while memory is short; otherwise 0
 	lastByteWarning atomic.Int64 // when a limit in bytes was last logged, Unix seconds
 }
 
@@ -129,6 +134,9 @@ func New(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, pageSize: defaultPageSize, dedupTime: defaultDedupTime, started: time.Now(), seed: maphash.MakeSeed(), wills: map[message.SessionID]*Will{}}
 	m.redispatching = semaphore.NewWeighted(1)
 	m.log = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	if cfg.Budget != nil {
+		m.windows = &cfg.Budget.Windows
+	}
 	m.cfg.Dedup.Messages = cmp.Or(cfg.Dedup.Messages, defaultDedupMessages)
 	m.cfg.Dedup.Nodes = cmp.Or(cfg.Dedup.Nodes, defaultDedupNodes)
 	if m.cfg.Defaults == nil {

@@ -11,7 +11,7 @@ import (
 )
 
 func (m *Manager) newQueue(r OpenRequest) *Queue {
-	q := &Queue{m: m, contents: &contents{}, id: r.ID, stored: r.Durable && m.cfg.Store != nil, startedAt: time.Now().UnixNano()}
+	q := &Queue{m: m, contents: &contents{inflight: inflight{pool: m.windows}}, id: r.ID, stored: r.Durable && m.cfg.Store != nil, startedAt: time.Now().UnixNano()}
 	q.applyRequest(r)
 	return q
 }

@@ -49,7 +49,7 @@ func (q *Queue) unpack() {
 	p := &q.packed
 	q.contents = &contents{
 		backlog:  backlog{order: orderOf(*q.opts), onDisk: p.onDisk, position: p.position, unorderedEnd: p.unorderedEnd, diskBytes: p.diskBytes},
-		inflight: inflight{lastID: p.lastID, idOffset: p.idOffset, upperHalf: p.upperHalf},
+		inflight: inflight{lastID: p.lastID, idOffset: p.idOffset, upperHalf: p.upperHalf, pool: q.m.windows},
 		transfer: transfer.Unpack(p.nextSeq, p.hadConnection),
 		groups:   groups{unread: p.groupsUnread, received: p.groupsReceived},
 	}

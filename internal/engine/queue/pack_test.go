@@ -101,7 +101,7 @@ func TestUnpackReversesPack(t *testing.T) {
 func TestPackKnowsAllFields(t *testing.T) {
 	var c contents
 	for part, known := range map[reflect.Type]int{
-		reflect.TypeOf(c): 9, reflect.TypeOf(c.backlog): 12, reflect.TypeOf(c.inflight): 14, reflect.TypeOf(c.inbound): 1,
+		reflect.TypeOf(c): 9, reflect.TypeOf(c.backlog): 12, reflect.TypeOf(c.inflight): 15, reflect.TypeOf(c.inbound): 1,
 		reflect.TypeOf(c.transfer): 9, reflect.TypeOf(c.pending): 3, reflect.TypeOf(c.groups): 4,
 	} {
 		if part.NumField() != known {

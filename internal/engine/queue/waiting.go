@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,6 +24,8 @@ type waitingCache struct {
 	messages int64
 	longest  []queueLength // the longest first; replaced as a whole
 	until    time.Time     // end of its validity
+
+	memoryBytes atomic.Int64
 }
 
 type queueLength struct {
@@ -59,12 +62,15 @@ func (c *waitingCache) read(m *Manager) (messages int64, longest []queueLength) 
 		return c.messages, c.longest
 	}
 	var list []queueLength
+	var memory int64
 	c.messages = 0
 	queues := m.allQueues()
 	for _, q := range queues {
 		l := queueLength{q: q}
 		for _, q := range q.queues() {
 			l.waiting += q.Waiting()
+			waiting, inflight := q.measureMemory()
+			memory += waiting + inflight
 		}
 		c.messages += int64(l.waiting)
 		if l.waiting == 0 || len(list) == maxLongest && l.waiting <= list[maxLongest-1].waiting {
@@ -75,6 +81,7 @@ func (c *waitingCache) read(m *Manager) (messages int64, longest []queueLength) 
 		list = list[:min(maxLongest, len(list))]
 	}
 	c.longest = list
+	c.memoryBytes.Store(memory)
 	if len(queues) > minCachedQueues {
 		now := time.Now()
 		c.until = now.Add(max(time.Second, maxCountShare*now.Sub(began)))

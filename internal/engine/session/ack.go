@@ -31,6 +31,7 @@ type ackSlot struct {
 	reason   packet.Reason
 	text     string
 	id       message.ID
+	size     int // of the message; counted in Budget.Incoming during ackWaiting
 	state    atomic.Uint32
 	silent   bool // write no acknowledgement
 	repeated bool // the PUBLISH has the DUP flag
@@ -107,12 +108,16 @@ func (c *conn) queueAck(s *ackSlot) {
 	if s.kind == packet.TypePuback {
 		o.pubacks++
 	}
+	if !done && s.size > 0 {
+		c.chargeAck(s)
+	}
 	o.mu.Unlock()
 }
 
 // reset prepares the slot for another packet.
 func (s *ackSlot) reset() {
 	s.c, s.queue, s.reason, s.text, s.id, s.silent, s.repeated = nil, nil, 0, "", message.ID{}, false, false
+	s.size = 0
 	s.state.Store(ackOpen)
 }
 
@@ -145,6 +150,7 @@ func (s *ackSlot) setResult(r packet.Reason, text string, silent bool, by wake.W
 	}
 	c := s.c
 	c.out.mu.Lock()
+	c.m.cfg.Budget.Incoming.Add(-s.size)
 	s.state.Store(ackDone)
 	first := len(c.out.acks) > 0 && c.out.acks[0] == s
 	c.out.mu.Unlock()
@@ -230,7 +236,7 @@ func (c *conn) chooseAckReason(res PublishResult, kind packet.Type) (r packet.Re
 		return packet.ImplementationSpecificError, false
 	case errors.Is(err, ErrNotReady):
 		return packet.UnspecifiedError, false
-	case errors.Is(err, ErrRetainTooLarge):
+	case errors.Is(err, ErrRetainTooLarge), errors.Is(err, ErrNoMemory):
 		return packet.QuotaExceeded, false
 	}
 	c.m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: c.client.ID})

@@ -38,9 +38,10 @@ type conn struct {
 	sessionData
 	settings *Settings // those at the begin of the connection, with the modifiers of plugins
 	client   hook.Client
-	auth     *authExchange // enhanced authentication; nil without
-	batch    *publishBatch // nil unless PUBLISHes are being handled
-	rate     *rateLimit    // nil until a limit applies
+	auth     *authExchange  // enhanced authentication; nil without
+	batch    *publishBatch  // nil unless PUBLISHes are being handled
+	partial  *partialPacket // nil unless a large packet is being received
+	rate     *rateLimit     // nil until a limit applies
 
 	// Writing, and work that must not block the reader.
 	netio.Writer  // of out
@@ -157,6 +158,8 @@ func (c *conn) onReadError(err error) {
 	case !c.isAttached() && errors.Is(err, os.ErrDeadlineExceeded):
 		c.m.count.socketCloseTimeout.Inc()
 		c.fail(packet.NotAuthorized, "authentication took too long") // the client gets this only if it has sent CONNECT
+	case c.partial != nil && errors.Is(err, os.ErrDeadlineExceeded):
+		c.fail(packet.QuotaExceeded, "a large packet arrived too slowly while the node was short of memory")
 	case !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, io.ErrClosedPipe):
 		c.m.count.socketError.Inc()
 	}

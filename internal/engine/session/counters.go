@@ -78,6 +78,7 @@ var (
 type counters struct {
 	socketOpen, socketClose, socketCloseTimeout, socketError, bytesReceived, bytesSent *metrics.Counter
 	tooLargeForClient, inboundInterrupted, inboundUnasked, authRounds                  *metrics.Counter
+	connectsShed, refusedForMemory, pausedForMemory                                    *metrics.Counter
 	userThrottled, slowed                                                              *metrics.Counter
 
 	connectReceived, publishReceived, subscribeReceived, unsubscribeReceived, pingreqReceived perVersion
@@ -162,6 +163,11 @@ func (c *counters) register(r *metrics.Registry) {
 		"more levels than topic_max_depth allows.")
 	c.userThrottled = r.Counter("mqtt_publish_throttled_user", "Number of times that the broker paused reading from a client because "+
 		"of max_message_rate_per_user.")
+	c.connectsShed = r.Counter("mqtt_connect_shed", "Waiting CONNECT packets that were refused because of max_connect_wait, "+
+		"or whose clients closed the connection.")
+	c.refusedForMemory = r.Counter("memory_refusals", "CONNECT and PUBLISH packets that were refused because memory_budget was used up.")
+	c.pausedForMemory = r.Counter("memory_read_pauses", "Number of times that the broker paused reading from a publisher, because incoming "+
+		"messages had reached their share of memory_budget.")
 	c.slowed = r.Counter("mqtt_connect_slowed", "Number of times that the broker delayed a CONNECT because of max_connect_rate.")
 	c.throttled = byVersion(r, "mqtt_publish_throttled", "Number of times that the broker paused reading from a client because of max_message_rate.")
 	c.subscriptionsRefused = byVersion(r, "mqtt_subscribe_quota_exceeded", "Subscriptions refused because the client had reached "+

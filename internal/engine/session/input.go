@@ -7,6 +7,11 @@ func (c *conn) OnData(b []byte, n int) (size int, open bool) {
 	c.m.count.bytesReceived.Add(n)
 	c.busy.Store(true)
 	c.m.runGuarded(c, func() { size, open = c.handlePackets(b) })
+	if size > 0 {
+		c.releasePartial()
+	} else if open {
+		open = c.chargePartial(b)
+	}
 	c.busy.Store(false)
 	return size, open
 }
@@ -26,6 +31,7 @@ func (c *conn) OnEnd(err error) {
 			c.onReadError(err)
 		}
 	})
+	c.releasePartial()
 	c.m.runGuarded(c, c.finish)
 	c.m.removeConn(c)
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/maphash"
@@ -13,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -38,6 +40,10 @@ type Settings struct {
 	ResponseInformation string        // response_information, with the placeholders %c, %u and %m
 	AuthMethods         []string      // authentication_methods; others are refused with 0x8C
 	AuthMaxRounds       int           // authentication_max_rounds
+
+	// Connection storms. Changes apply at once.
+	MaxConcurrentConnects int           // max_concurrent_connects; 0: no limit
+	MaxConnectWait        time.Duration // max_connect_wait
 
 	// Packets from the client.
 	MaxMessageSize           int  // max_message_size, limit for the remaining length of all packets; 0: only the protocol's limit
@@ -82,6 +88,8 @@ type Config struct {
 	Queues    *queue.Manager
 	Router    Router
 	Registrar Registrar
+	// Budget is the memory budget of the node; nil means no limit.
+	Budget *budget.Budget
 	// AcceptDelay is the time for which the operating system withholds a TCP connection without
 	// data from the listener; 0 if it does not.
 	AcceptDelay time.Duration
@@ -130,6 +138,8 @@ type Manager struct {
 
 	// Limits that apply to several connections together.
 	connects     connectCounter
+	admission    admission
+	readTurn     chan struct{} // full while a connection reads a large packet although Budget.Incoming is full
 	users        userRates
 	requestRates userRates // max_message_rate of clients without a connection
 
@@ -159,7 +169,10 @@ func New(cfg Config) *Manager {
 		m.onRoutedQoS0[v] = m.countNotReady(v)
 	}
 	m.nextID = func() message.ID { return cfg.NextIDs(1) }
+	m.cfg.Budget, m.readTurn = cmp.Or(cfg.Budget, budget.New(budget.Unlimited)), make(chan struct{}, 1)
+	m.admission.settings = cfg.Settings
 	m.count.register(cfg.Metrics)
+	cfg.Metrics.Gauge("mqtt_connect_waiting", "CONNECT packets that are waiting because of max_concurrent_connects.", m.admission.countWaiting)
 	cfg.Metrics.Gauge("active_mqtt_connections", "Open connections over TCP, TLS and unix sockets.", func() int64 {
 		return int64(m.Connections()) - m.webSockets.Load()
 	})

@@ -22,7 +22,8 @@ const maxAnswers = 64 << 10
 // output is the data for the client: answers to its packets, acknowledgements in the order of its
 // PUBLISHes, and messages of its queue.
 type output struct {
-	pulled atomic.Pointer[chan struct{}] // signals each pull from the queue to feedRetained; nil without
+	pulled  atomic.Pointer[chan struct{}] // signals each pull from the queue to feedRetained; nil without
+	payload *[]byte                       // the unwritten rest of a large PUBLISH; nil without. Only the writer uses it
 
 	mu          sync.Mutex // guards the fields below
 	space       sync.Cond  // signals room in answers and acks
@@ -108,6 +109,8 @@ type scratch struct {
 	outs []queue.Out
 	pub  packet.Publish
 	sent int // number of PUBLISHes in buf
+	// payload belongs to the last PUBLISH in buf, and is written after buf.
+	payload []byte
 }
 
 var scratchPool = sync.Pool{New: func() any { return &scratch{outs: make([]queue.Out, 0, pullSize)} }}
@@ -132,12 +135,15 @@ func (c *conn) appendOutput(b []byte, mayWait bool) ([]byte, netio.Next) {
 	if !mayWait && c.hasToWaitForOutput() {
 		return b, netio.More
 	}
+	if c.out.payload != nil {
+		return c.out.appendPayloadPart(b), netio.More
+	}
 	s := scratchPool.Get().(*scratch)
 	s.buf, s.sent = b, 0
 	used := 0 // of s.outs
 	defer func() {
 		clear(s.outs[:used])
-		s.buf, s.pub = nil, packet.Publish{}
+		s.buf, s.payload, s.pub = nil, nil, packet.Publish{}
 		scratchPool.Put(s)
 	}()
 	att, reason := c.gatherAnswers(s)
@@ -151,7 +157,11 @@ func (c *conn) appendOutput(b []byte, mayWait bool) ([]byte, netio.Next) {
 		}
 		used = max(used, len(s.outs))
 		for i := range s.outs {
-			c.encodeMessage(s, &s.outs[i], att)
+			c.encodeMessage(s, &s.outs[i], att, i == len(s.outs)-1)
+		}
+		if s.payload != nil {
+			c.out.payload = new(s.payload)
+			break
 		}
 		if len(s.outs) < pullSize {
 			hasMore = !isComplete
@@ -254,7 +264,7 @@ func (c *conn) encodeEnd(s *scratch, e *closeReason, connected bool) {
 }
 
 // encodeMessage appends one packet from the queue to s.buf.
-func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment) {
+func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, isLast bool) {
 	if o.Pubrel {
 		c.m.count.sent[packet.TypePubrel].inc(c.version, packet.Success)
 		s.buf = packet.AppendAck(s.buf, c.version, packet.TypePubrel, o.PacketID, packet.Success)
@@ -278,13 +288,14 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment) {
 	}
 	start := len(s.buf)
 	fresh := c.outboundAliases.assign(p)
-	s.buf = packet.AppendPublish(s.buf, c.version, p)
-	if fresh && c.isTooLarge(len(s.buf)-start) { // perhaps it fits without the new alias
+	c.appendPublish(s, p, isLast)
+	if fresh && c.isTooLarge(len(s.buf)+len(s.payload)-start) { // perhaps it fits without the new alias
 		p.TopicAlias, fresh = 0, false
-		s.buf = packet.AppendPublish(s.buf[:start], c.version, p)
-	}
-	if c.isTooLarge(len(s.buf) - start) {
 		s.buf = s.buf[:start]
+		c.appendPublish(s, p, isLast)
+	}
+	if c.isTooLarge(len(s.buf) + len(s.payload) - start) {
+		s.buf, s.payload = s.buf[:start], nil
 		c.m.count.tooLargeForClient.Inc()
 		c.dropTooLarge(o, att)
 		return

@@ -126,6 +126,9 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot) {
 	if h.HasExpiry {
 		m.Expires = expiryTime(h.Expiry)
 	}
+	if slot != nil {
+		slot.size = m.Size()
+	}
 	if slot != nil && slot.kind == packet.TypePubrec {
 		c.routeQoS2(m, o, slot)
 	} else {
@@ -134,7 +137,11 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot) {
 		if slot != nil {
 			done = slot.routedFn
 		}
-		c.m.cfg.Router.Publish(m, o, done)
+		if err := c.m.checkMemory(m); err != nil {
+			done(PublishResult{Err: err})
+		} else {
+			c.m.cfg.Router.Publish(m, o, done)
+		}
 	}
 	if c.listener.Chain.Has(hook.PointOnPublish) {
 		c.yieldBeforeHook(hook.PointOnPublish)
@@ -170,6 +177,10 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 	}
 	if state == queue.InboundResumed {
 		c.resumeRouting(m, o, slot)
+		return
+	}
+	if err := c.m.checkMemory(m); err != nil { // only now, because a repetition of an accepted message must succeed
+		slot.routedFn(PublishResult{Err: err})
 		return
 	}
 	if slot.repeated && c.previousIncomplete { // the former owner may have routed it, so it may arrive twice

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -43,6 +44,9 @@ func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present boo
 	}
 	var former []*conn
 	registration, err := c.openQueue(r, p, other, func() { former = append(former, c.endFormer()...) })
+	if errors.Is(err, errBusy) || errors.Is(err, ErrNoMemory) {
+		return false, deny(packet.ServerBusy, "%v", err)
+	}
 	if err != nil {
 		return false, deny(packet.ServerUnavailable, "the session could not be registered: %v", err)
 	}
@@ -90,9 +94,18 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	if other != nil {
 		return c.shareSession(other, o)
 	}
+	release, err := c.awaitAdmission()
+	if err != nil {
+		return Registration{}, err
+	}
+	defer release()
 	registration, err := c.m.cfg.Registrar.Register(c.ctx, RegisterRequest{
 		ID: c.client.ID, CleanStart: r.CleanStart, Expiry: c.expiry, Durable: c.durable, Will: c.will, AllowNetsplit: c.settings.AllowRegister,
-		User: c.user(), Options: o, OnOwned: onOwned,
+		User: c.user(), Options: o,
+		OnOwned: func() {
+			release() // fetching the queue from a slow node must not delay other clients
+			onOwned()
+		},
 	})
 	if err == nil {
 		c.previousIncomplete, c.handoverWait = registration.PreviousIncomplete, registration.HandoverWait

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -116,6 +117,9 @@ func (m *Manager) OnMessageDropped(id message.SessionID, reason string) {
 	if c := m.newestConn(id); c != nil {
 		i.user, i.peer = c.client.Username, c.listener.Peer
 		i.detail = slog.String("setting", "max_online_messages, max_online_bytes")
+		if m.cfg.Budget.Pressure() >= budget.Shedding {
+			i.detail = slog.String("setting", "max_online_messages, max_online_bytes, memory_budget")
+		}
 	}
 	m.journal.write(i)
 }

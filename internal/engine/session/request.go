@@ -136,6 +136,9 @@ func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, s *Settings
 	if h.HasExpiry {
 		msg.Expires = expiryTime(h.Expiry)
 	}
+	if err := m.checkMemory(msg); err != nil {
+		return err
+	}
 	done := make(chan error, 1)
 	o := PublishOptions{AllowNetsplit: s.AllowPublish, SharePolicy: s.SharePolicy, MustRetain: h.QoS > 0}
 	m.publishFor(h.Client.ID, msg, o, func(err error) { done <- err })

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/serial"
@@ -18,9 +19,12 @@ func wantsRetained(sub message.Subscription, existed bool) bool {
 	return !topic.IsShared(sub.Filter) && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !existed)
 }
 
-// maxRetainedTasks limits the subscriptions whose retained messages wait for room in the queue.
-// Those of further subscriptions are delivered at once, and may be dropped.
-const maxRetainedTasks = 256
+// maxFeedBytes limits the subscriptions whose retained messages wait for room in the queue. Each counts with its filter and
+// feedOverhead. The messages of further subscriptions are delivered at once, and may be dropped.
+const (
+	maxFeedBytes = 2 << 20
+	feedOverhead = 128
+)
 
 // retainedWait limits how long a SUBACK waits for retained messages that are not yet in the
 // metadata. Unless a leader is being elected, that takes milliseconds.
@@ -33,8 +37,9 @@ const maxReadAhead = 10_000
 
 // retainedTasks deliver retained messages that do not follow their SUBACK at once.
 type retainedTasks struct {
-	late  sync.WaitGroup // messages that were not available before SUBACK; an UNSUBSCRIBE must not overtake them
-	feeds serial.Tasks   // messages that wait for room in the queue
+	late      sync.WaitGroup // messages that were not available before SUBACK; an UNSUBSCRIBE must not overtake them
+	feeds     serial.Tasks   // messages that wait for room in the queue
+	feedBytes atomic.Int64   // see maxFeedBytes
 }
 
 // retainedDelivery has the retained messages for new subscriptions. They are read before SUBACK, so
@@ -95,7 +100,7 @@ func (r *retainedDelivery) deliver() {
 // deliverAvailable puts the messages into the queue. If they exceed its room, feedRetained delivers them as
 // the client takes them, so that acknowledgements and further SUBSCRIBEs are handled meanwhile.
 func (r *retainedDelivery) deliverAvailable() {
-	c, feeds := r.c, &r.c.retainedTasks.feeds
+	c, tasks := r.c, r.c.retainedTasks
 	for i, sub := range r.subs {
 		var list []*message.Packed
 		if i < len(r.lists) {
@@ -106,9 +111,13 @@ func (r *retainedDelivery) deliverAvailable() {
 		if len(list) == 0 {
 			continue
 		}
-		waiting := feeds.Len()
-		if c.settings.MaxOnline != 0 && waiting < maxRetainedTasks && (waiting > 0 || !c.queue.HasRoom(list...)) {
-			feeds.Add(func() { c.feedRetained(sub) })
+		waiting, size := tasks.feedBytes.Load(), int64(len(sub.Filter)+feedOverhead)
+		if c.settings.MaxOnline != 0 && waiting < maxFeedBytes && (waiting > 0 || !c.queue.HasRoom(list...)) {
+			tasks.feedBytes.Add(size)
+			tasks.feeds.Add(func() {
+				defer tasks.feedBytes.Add(-size)
+				c.feedRetained(sub)
+			})
 			continue
 		}
 		for _, m := range list {

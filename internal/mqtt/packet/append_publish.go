@@ -17,6 +17,13 @@ func AppendPublish(b []byte, version byte, p *Publish) []byte {
 	return append(b, p.Payload...)
 }
 
+// AppendPublishHead encodes a PUBLISH up to its payload, which the caller has to send next. It appends nothing and returns
+// false if the packet is too large for the protocol.
+func AppendPublishHead(b []byte, version byte, p *Publish) ([]byte, bool) {
+	b, _, _, ok := appendPublishHead(b, version, p)
+	return b, ok
+}
+
 // appendPublishHead appends all but the payload and returns where in b the
 // packet id and the expiry stand, 0 when they do not. It appends nothing and
 // returns false when the remaining length would be beyond MaxRemaining.

@@ -141,6 +141,7 @@ func (s *Store) register(m *metrics.Registry) {
 		return 0
 	})
 	m.Gauge("message_store_pending_bytes", "Bytes waiting to be written to disk.", s.pending.size)
+	m.Gauge("message_store_cache_bytes", "Memory used by the cache of the message store, in bytes.", s.cache.Size)
 	m.Gauge("message_store_disk_bytes", "Disk space used by the message store.", s.diskBytes)
 }
 

@@ -1,0 +1,33 @@
+package console
+
+import (
+	"fmt"
+
+	"github.com/mqadmin/mqadmin/internal/base/budget"
+)
+
+// The metrics of the memory budget.
+const (
+	memoryPressureMetric = "memory_pressure"
+	memoryUsedMetric     = "memory_used_bytes"
+	memoryBudgetMetric   = "memory_budget_bytes"
+)
+
+// findMemoryProblems reports a node that is close to its memory budget.
+func (s state) findMemoryProblems(node string) []problem {
+	var p problem
+	switch budget.Pressure(s.gauges[memoryPressureMetric]) {
+	case budget.High:
+		p.severity, p.Help = upcoming, "If the use grows further, the largest queues drop messages."
+	case budget.Shedding:
+		p.severity, p.Help = losing, "The largest queues drop waiting messages that are not on disk."
+	case budget.Exhausted:
+		p.severity, p.Help = faulty, "It refuses new sessions, and large or retained messages."
+	default:
+		return nil
+	}
+	p.Text = fmt.Sprintf("%s is short of memory: it uses %s of %s", node, size(s.gauges[memoryUsedMetric]), size(s.gauges[memoryBudgetMetric]))
+	p.Help += " Disconnect stalled clients, or raise memory_budget. To see what uses the memory:"
+	p.Command = "mqadmin node status --node " + shellWord(node)
+	return []problem{p}
+}

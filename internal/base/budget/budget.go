@@ -1,0 +1,74 @@
+// Package budget keeps a node within one memory budget.
+//
+// Memory that cannot be freed on demand is counted in a Pool before it grows. Everything else is measured: Watch reads
+// the size of the heap after each garbage collection, because queues share messages, and their sizes do not add up.
+package budget
+
+import "sync/atomic"
+
+// Pressure says how close a node is to its budget. The values are those of a metric.
+type Pressure int32
+
+// The levels of pressure.
+const (
+	// Normal means that there is enough memory.
+	Normal Pressure = iota
+	// High is only a warning.
+	High
+	// Shedding means that the largest queues have to free memory.
+	Shedding
+	// Exhausted means that shedding was not enough, so the node refuses work that needs more memory.
+	Exhausted
+)
+
+// Budget is the memory that a node may use. Its methods may be called from any goroutine.
+type Budget struct {
+	// Windows counts messages that are in flight to clients.
+	Windows Pool
+	// Incoming counts partly received packets, and messages that are not acknowledged to their publishers yet.
+	Incoming Pool
+
+	bytes    int64
+	used     atomic.Int64
+	pressure atomic.Int32
+}
+
+// Unlimited is a budget that no node reaches.
+const Unlimited = 1 << 55
+
+// New returns a Budget of the given size.
+func New(bytes int64) *Budget {
+	b := &Budget{bytes: min(bytes, Unlimited)}
+	b.Windows.limit, b.Incoming.limit = b.bytes/8, b.BufferBytes()
+	return b
+}
+
+// Bytes returns the size of the budget.
+func (b *Budget) Bytes() int64 { return b.bytes }
+
+// BufferBytes returns the share of one buffer on the path of a message.
+func (b *Budget) BufferBytes() int64 { return b.bytes / 32 }
+
+// MaxPacket returns the size of the largest packet. A message is copied several times on its way to two disks.
+func (b *Budget) MaxPacket() int64 { return b.bytes / 16 }
+
+// Used returns the memory that was in use at the last measurement.
+func (b *Budget) Used() int64 { return b.used.Load() }
+
+// Pressure returns the result of the last measurement.
+func (b *Budget) Pressure() Pressure { return Pressure(b.pressure.Load()) }
+
+// Pool counts the bytes of one share of the budget. It refuses nothing, because each user needs a minimum to make progress.
+type Pool struct {
+	limit int64
+	used  atomic.Int64
+}
+
+// Add counts n bytes, or releases them if n is negative.
+func (p *Pool) Add(n int) { p.used.Add(int64(n)) }
+
+// Used returns the counted bytes.
+func (p *Pool) Used() int64 { return p.used.Load() }
+
+// IsFull reports whether the share is used up.
+func (p *Pool) IsFull() bool { return p.used.Load() >= p.limit }

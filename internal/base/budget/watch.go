@@ -1,0 +1,149 @@
+package budget
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+)
+
+// Shares of the budget, in percent. The garbage collector needs the room above the memory that is in use.
+const (
+	normalPercent    = 55 // High ends below it
+	highPercent      = 60
+	targetPercent    = 65 // shedding aims for it
+	sheddingPercent  = 75
+	exhaustedPercent = 90
+	// queuesPercent is left to the queues whatever else uses the memory. Emptying them would not help.
+	queuesPercent = 5
+)
+
+// settleTime is how long a level lasts after the memory was last that high. Shedding itself lowers the use, which
+// therefore does not show that the overload has ended.
+const settleTime = 5 * time.Second
+
+// Heap is the memory of the process.
+type Heap interface {
+	// Used returns the bytes in use, without the garbage that the last collection has found.
+	Used() int64
+	// Collect runs a garbage collection.
+	Collect()
+	// NextCollection returns a channel that is closed after the next collection.
+	NextCollection() <-chan struct{}
+	// SetLimit makes the collector keep the memory, including garbage, below the given size, and returns the former
+	// limit. A negative size changes nothing.
+	SetLimit(bytes int64) int64
+}
+
+// Queues hold the memory that can be freed. Implemented by queue.Manager.
+type Queues interface {
+	// ShedMemory reduces the waiting messages in memory from their total size to keep(total), and stops the largest queues
+	// from growing again. It reports whether it has freed anything.
+	ShedMemory(keep func(total int64) int64) bool
+	// EndShedding lets the queues grow again.
+	EndShedding()
+}
+
+type watcher struct {
+	*Budget
+	heap   Heap
+	queues Queues
+	log    *slog.Logger
+
+	limit     int64     // of the heap
+	maxLimit  int64     // GOMEMLIMIT
+	reachedAt time.Time // when the use was last as high as the pressure says
+	collectAt time.Time // when the next collection may be forced only to renew the measurement
+}
+
+// Watch measures the memory and applies the budget until ctx ends.
+func (b *Budget) Watch(ctx context.Context, heap Heap, queues Queues, log *slog.Logger) {
+	w := watcher{Budget: b, heap: heap, queues: queues, log: log, maxLimit: heap.SetLimit(-1)}
+	defer heap.SetLimit(w.maxLimit) // a broker that restarts within its process derives its budget from it again
+	for collected := heap.NextCollection(); ; {
+		w.applyBudget()
+		select {
+		case <-collected:
+			collected = heap.NextCollection()
+		case <-time.After(cadence.Until(time.Second)):
+			if b.Pressure() > Normal && time.Now().After(w.collectAt) { // an idle node collects only every two minutes
+				w.collectGarbage()
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (w *watcher) shareOf(percent int64) int64 { return w.bytes * percent / 100 }
+
+func (w *watcher) collectGarbage() {
+	began := time.Now()
+	w.heap.Collect()
+	w.collectAt = time.Now().Add(50 * time.Since(began))
+}
+
+// applyBudget acts on one measurement.
+func (w *watcher) applyBudget() {
+	used, pressure := w.heap.Used(), Normal
+	switch {
+	case used >= w.shareOf(sheddingPercent):
+		used, pressure = w.shedMemory(used)
+	case used >= w.shareOf(highPercent), used >= w.shareOf(normalPercent) && w.Pressure() > Normal:
+		pressure = High
+	}
+	w.used.Store(used)
+	w.setPressure(pressure)
+	// Without room for garbage, the collector would run all the time.
+	if limit := min(max(w.shareOf(exhaustedPercent), used+used/12), w.maxLimit); limit != w.limit {
+		w.limit = limit
+		w.heap.SetLimit(limit)
+	}
+}
+
+// shedMemory frees memory of the queues, and returns the use and the pressure afterwards.
+func (w *watcher) shedMemory(used int64) (int64, Pressure) {
+	hasFreed := w.queues.ShedMemory(func(total int64) int64 {
+		// If queues share their messages, total exceeds the memory that they take.
+		part := float64(used-w.shareOf(targetPercent)) / float64(max(min(total, used), 1))
+		return max(total-int64(part*float64(total)), w.shareOf(queuesPercent))
+	})
+	// A collection counts everything as used that was allocated while it ran, so one measurement is no reason to refuse.
+	if hasFreed || used >= w.shareOf(exhaustedPercent) && w.Pressure() != Exhausted {
+		w.collectGarbage()
+		used = w.heap.Used()
+	}
+	if used >= w.shareOf(exhaustedPercent) && (!hasFreed || w.Pressure() >= Shedding) {
+		return used, Exhausted
+	}
+	return used, Shedding
+}
+
+// setPressure raises the pressure at once, and lowers it after settleTime. Refusals end without that delay.
+func (w *watcher) setPressure(next Pressure) {
+	former := w.Pressure()
+	if former == Exhausted {
+		next = max(next, Shedding)
+	} else if next < former && time.Since(w.reachedAt) < settleTime {
+		return
+	}
+	if w.reachedAt = time.Now(); next == former {
+		return
+	}
+	w.pressure.Store(int32(next))
+	if next < Shedding {
+		w.queues.EndShedding()
+	}
+	log := w.log.With("used", w.Used(), "memory_budget", w.bytes)
+	switch next {
+	case Normal:
+		log.Info("memory use is back to normal")
+	case High:
+		log.Warn("memory use is close to the budget; mqadmin node status shows what uses the memory")
+	case Shedding:
+		log.Warn("memory is short; the largest queues drop waiting messages that are not on disk")
+	case Exhausted:
+		log.Error("the memory budget is used up; the node refuses new sessions, and large or retained messages")
+	}
+}

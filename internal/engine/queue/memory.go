@@ -1,0 +1,147 @@
+package queue
+
+import (
+	"cmp"
+	"slices"
+)
+
+// This file applies the memory budget of the node to the queues.
+
+// windowUnit is the size up to which a window may always grow. Only whole units are counted in the pool, so small windows
+// never touch that shared counter.
+const windowUnit = 64 << 10
+
+// addBytes changes the size of the window.
+func (w *inflight) addBytes(n int) {
+	before := w.bytes / windowUnit
+	w.bytes += n
+	if units := w.bytes/windowUnit - before; units != 0 && w.pool != nil {
+		w.pool.Add(units * windowUnit)
+	}
+}
+
+// leavePool releases the share of a window whose session has ended.
+func (w *inflight) leavePool() {
+	if w.pool != nil {
+		w.pool.Add(-w.bytes / windowUnit * windowUnit)
+		w.pool = nil
+	}
+}
+
+// isOverBudget reports whether the window has to wait because all windows together are too large. Such a window is not
+// empty, so an acknowledgement will wake its connection.
+func (w *inflight) isOverBudget() bool {
+	return w.bytes >= windowUnit && w.pool != nil && w.pool.IsFull()
+}
+
+// isOverBudget reports whether the waiting messages have reached the size that ShedMemory allows. q.mu is held.
+func (q *Queue) isOverBudget() bool {
+	limit := q.m.maxBacklogBytes.Load()
+	return limit > 0 && int64(q.backlog.memory.bytes) >= limit
+}
+
+// measureMemory returns the size of the waiting and of the in-flight messages in memory, without unpacking the queue.
+func (q *Queue) measureMemory() (waiting, inflight int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.contents == nil {
+		return 0, 0
+	}
+	return int64(q.backlog.memory.bytes), int64(q.inflight.bytes)
+}
+
+// MemoryBytes returns the size of the messages that the queues hold in memory. It is as old as the result of Waiting.
+func (m *Manager) MemoryBytes() int64 {
+	m.waitingCache.read(m)
+	return m.waitingCache.memoryBytes.Load()
+}
+
+type backlogSize struct {
+	q     *Queue
+	bytes int64
+}
+
+// listBacklogs returns the queues that have waiting messages in memory, the largest first, and their total size.
+func (m *Manager) listBacklogs() (list []backlogSize, total int64) {
+	for _, own := range m.allQueues() {
+		for _, q := range own.queues() {
+			if bytes, _ := q.measureMemory(); bytes > 0 {
+				list, total = append(list, backlogSize{q, bytes}), total+bytes
+			}
+		}
+	}
+	slices.SortFunc(list, func(a, b backlogSize) int { return cmp.Compare(b.bytes, a.bytes) })
+	return list, total
+}
+
+// ShedMemory implements budget.Queues. It first unloads messages that are also on disk. If that is not enough, it cuts the
+// largest queues down to one common size, so a client that keeps up loses nothing.
+func (m *Manager) ShedMemory(keep func(total int64) int64) (hasFreed bool) {
+	list, total := m.listBacklogs()
+	allowed := keep(total)
+	for _, b := range list {
+		if b.q.stored && total > allowed {
+			freed := b.q.unloadPage()
+			total, hasFreed = total-freed, hasFreed || freed > 0
+		}
+	}
+	if hasFreed {
+		list, _ = m.listBacklogs()
+	}
+	limit := findCommonLimit(list, allowed)
+	m.maxBacklogBytes.Store(limit)
+	for _, b := range list {
+		if b.bytes > limit && b.q.cutBacklog(limit) {
+			hasFreed = true
+		}
+	}
+	return hasFreed
+}
+
+// EndShedding implements budget.Queues.
+func (m *Manager) EndShedding() { m.maxBacklogBytes.Store(0) }
+
+// findCommonLimit returns the highest limit for each queue under which all of list fit into allowed.
+func findCommonLimit(list []backlogSize, allowed int64) int64 {
+	n := len(list)
+	for ; n > 1 && list[n-1].bytes*int64(n) <= allowed; n-- {
+		allowed -= list[n-1].bytes
+	}
+	return max(allowed/int64(max(n, 1)), 1)
+}
+
+// unloadPage removes the waiting messages from memory that can be read from disk again, and returns their size.
+func (q *Queue) unloadPage() int64 {
+	q.lock()
+	b, a := &q.backlog, q.att
+	before := b.memory.bytes
+	b.unorderedEnd = max(b.unorderedEnd, b.position)
+	b.unloadMemory()
+	b.layoutVersion++
+	freed := before - b.memory.bytes
+	q.mu.Unlock()
+	a.wake()
+	return int64(freed)
+}
+
+// cutBacklog drops the messages that the queue would not have kept under the limit, and reports whether there were any.
+// Messages that are on disk are never dropped.
+func (q *Queue) cutBacklog(limit int64) bool {
+	q.lock()
+	defer q.mu.Unlock()
+	memory := &q.backlog.memory
+	count, total, older := memory.Len(), int64(memory.bytes), int64(0)
+	memory.Filter(func(e *entry) bool {
+		ahead := older // the size of the messages that are sent before e
+		if older += int64(e.size); q.opts.LIFO {
+			ahead = total - older
+		}
+		if ahead < limit || e.seq != 0 {
+			return true
+		}
+		q.m.droppedMemory.Inc()
+		q.dropEntry(e)
+		return false
+	})
+	return memory.Len() < count
+}

@@ -1,0 +1,148 @@
+package session
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+// This file applies the memory budget of the node to connections.
+
+// ErrNoMemory is the reason for refusing a session or a message while the memory budget is used up.
+var ErrNoMemory = errors.New("the node has used up its memory_budget")
+
+const (
+	// smallMessage is the size up to which messages are routed whatever the memory. The limits of the queues bound them, and
+	// a node whose sessions alone fill its budget must still work.
+	smallMessage = 4 << 10
+	// largePacket is the size from which the received part of a packet counts against the budget.
+	largePacket = 64 << 10
+	// readTurnTimeout is the time in which the holder of Manager.readTurn has to send another largePacket bytes.
+	readTurnTimeout = 10 * time.Second
+	// readPoll is the time between two checks for free memory by a paused reader.
+	readPoll = 100 * time.Millisecond
+	// largePayload is the size from which a payload is written in parts instead of being copied for each subscriber.
+	// The memory of such a payload is never reused, so it stays valid after its message is released.
+	largePayload = 256 << 10
+	// payloadPart is the size of those parts.
+	payloadPart = 128 << 10
+)
+
+// checkMemory returns ErrNoMemory if a client's message has to be refused.
+func (m *Manager) checkMemory(msg *message.Message) error {
+	if m.cfg.Budget.Pressure() != budget.Exhausted || len(msg.Payload) == 0 || !msg.Retain && msg.Size() <= smallMessage {
+		return nil
+	}
+	m.count.refusedForMemory.Inc()
+	m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: message.SessionID{Mountpoint: msg.Mountpoint, ClientID: msg.Publisher}, Topic: msg.Topic})
+	return ErrNoMemory
+}
+
+// chargeAck counts the message of an acknowledgement that waits for its result. While such messages take too much memory, it
+// pauses the reader until this client's own are answered. No answer depends on further packets of a client. c.out.mu is held.
+func (c *conn) chargeAck(s *ackSlot) {
+	pool := &c.m.cfg.Budget.Incoming
+	if pool.Add(s.size); !pool.IsFull() {
+		return
+	}
+	c.m.count.pausedForMemory.Inc()
+	for o := &c.out; pool.IsFull() && len(o.acks) > 0 && o.closeReason == nil; {
+		c.round.Yield()
+		o.space.Wait()
+	}
+}
+
+// partialPacket is a large packet that is being received.
+type partialPacket struct {
+	charged int // bytes in Budget.Incoming
+	// renewedAt is the value of charged when the timeout was last set. It is 0 unless the connection holds Manager.readTurn.
+	renewedAt int
+}
+
+// chargePartial counts the received part of a large packet, and reports whether the connection stays open. Only bytes
+// that have arrived count, so a false length reserves nothing. While the pool is full, one connection at a time reads on,
+// because otherwise no packet would ever be complete.
+func (c *conn) chargePartial(part []byte) bool {
+	if len(part) < largePacket || !c.isAttached() || c.listener.Internal != nil {
+		return true
+	}
+	if c.partial == nil {
+		size, _ := c.dec.Size(part) // Decode has accepted the header
+		if limit := c.m.cfg.Budget.MaxPacket(); int64(size) > limit {
+			c.refuseInvalidPacket(&packet.Error{
+				Type: packet.Type(part[0] >> 4), Reason: packet.PacketTooLarge,
+				Msg: fmt.Sprintf("size %d exceeds the limit of %d bytes that follows from memory_budget", size, limit),
+			})
+			return false
+		}
+		c.partial = &partialPacket{}
+	}
+	p := c.partial
+	c.m.cfg.Budget.Incoming.Add(len(part) - p.charged)
+	p.charged = len(part)
+	if (p.renewedAt > 0 || c.awaitReadTurn()) && p.charged-p.renewedAt >= largePacket {
+		p.renewedAt = p.charged
+		c.in.SetTimeout(readTurnTimeout)
+	}
+	return !c.closed.Load()
+}
+
+// awaitReadTurn waits while the pool is full, and reports whether the connection has taken Manager.readTurn.
+func (c *conn) awaitReadTurn() bool {
+	pool := &c.m.cfg.Budget.Incoming
+	if pool.IsFull() {
+		c.m.count.pausedForMemory.Inc()
+	}
+	for pool.IsFull() {
+		select {
+		case c.m.readTurn <- struct{}{}:
+			return true
+		case <-time.After(readPoll):
+		case <-c.ctx.Done():
+			return false
+		}
+	}
+	return false
+}
+
+// releasePartial is called when a packet was handled, or the connection has ended.
+func (c *conn) releasePartial() {
+	p := c.partial
+	if p == nil {
+		return
+	}
+	c.partial = nil
+	c.m.cfg.Budget.Incoming.Add(-p.charged)
+	if p.renewedAt > 0 {
+		c.in.SetTimeout(0)
+		<-c.m.readTurn
+	}
+}
+
+// appendPublish encodes p. If it is the last packet of a write, a large payload is left in s.payload.
+func (c *conn) appendPublish(s *scratch, p *packet.Publish, isLast bool) {
+	s.payload = nil
+	if len(p.Payload) < largePayload || !isLast || c.m.tracer.Load() != nil { // a trace needs whole packets
+		s.buf = packet.AppendPublish(s.buf, c.version, p)
+		return
+	}
+	var ok bool
+	if s.buf, ok = packet.AppendPublishHead(s.buf, c.version, p); ok {
+		s.payload = p.Payload
+	}
+}
+
+// appendPayloadPart appends the next part of the payload that is being written.
+func (o *output) appendPayloadPart(b []byte) []byte {
+	rest := *o.payload
+	n := min(len(rest), payloadPart)
+	if *o.payload = rest[n:]; n == len(rest) {
+		o.payload = nil
+	}
+	return append(b, rest[:n]...)
+}

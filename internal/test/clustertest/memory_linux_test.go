@@ -1,0 +1,196 @@
+package clustertest_test
+
+import (
+	"bufio"
+	"encoding/binary"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+var (
+	memoryBudget = flag.Int("memory-budget", 192, "memory_budget of TestMemoryBudget, in MiB")
+	memoryLoad   = flag.Float64("memory-load", 1.5, "how many times its budget TestMemoryBudget offers to a node")
+)
+
+// plainClient reads only when it is told to, and sends without a window, which no client library does.
+type plainClient struct {
+	net.Conn
+	in *bufio.Reader
+}
+
+func dialPlain(t *testing.T, n *clustertest.Node, id string, isDurable bool, filter string) *plainClient {
+	t.Helper()
+	nc, err := net.Dial("tcp", n.MQTT)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { nc.Close() })
+	c := &plainClient{nc, bufio.NewReader(nc)}
+	hello := &packet.Connect{Version: packet.V5, ClientID: id, CleanStart: true, ReceiveMaximum: 65535}
+	if isDurable {
+		hello.SessionExpiry, hello.HasSessionExpiry = 3600, true
+	}
+	c.send(hello)
+	if _, err = c.receive(); err == nil && filter != "" {
+		c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: filter, QoS: 2}}})
+		_, err = c.receive()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// send leaves errors to the next receive.
+func (c *plainClient) send(p packet.Packet) { c.Write(packet.Append(nil, packet.V5, p)) }
+
+// receive returns the body of the next packet.
+func (c *plainClient) receive() ([]byte, error) {
+	c.SetReadDeadline(time.Now().Add(5 * time.Minute))
+	c.in.ReadByte()
+	size, err := binary.ReadUvarint(c.in)
+	if err != nil {
+		return nil, err
+	}
+	body := make([]byte, size)
+	_, err = io.ReadFull(c.in, body)
+	return body, err
+}
+
+// flood publishes p count times, and counts the messages that the broker accepts.
+func (c *plainClient) flood(p packet.Publish, count int, accepted *atomic.Int64) error {
+	go func() {
+		var head []byte
+		for i := range count {
+			p.PacketID = uint16(i + 1)
+			head, _ = packet.AppendPublishHead(head[:0], packet.V5, &p)
+			(&net.Buffers{head, p.Payload}).WriteTo(c.Conn)
+		}
+	}()
+	for range count {
+		ack, err := c.receive()
+		if err != nil {
+			return fmt.Errorf("a publisher: %w", err)
+		}
+		if len(ack) == 2 || !packet.Reason(ack[2]).Failed() {
+			accepted.Add(1)
+		}
+	}
+	return nil
+}
+
+// overload has one subscriber and one publisher for each topic. The subscribers never read, and are all on the first node.
+type overload struct {
+	name                 string
+	topics, size         int
+	qos                  byte
+	isDurable, isOffline bool
+	share                string
+}
+
+// The full measurement is: go test ./internal/test/clustertest -v -run TestMemoryBudget -memory-load 10.
+func TestMemoryBudget(t *testing.T) {
+	if skipShort(t); clustertest.RaceEnabled {
+		t.Skip("the race detector multiplies the use of memory")
+	}
+	t.Parallel()
+	for _, o := range []overload{
+		{name: "stalled subscribers", topics: 16, size: 60_000, qos: 1},
+		{name: "stalled durable subscribers", topics: 16, size: 60_000, qos: 2, isDurable: true},
+		{name: "large packets", topics: 16, size: 4 << 20, qos: 1},
+		{name: "offline group", topics: 4, size: 60_000, qos: 2, isDurable: true, isOffline: true, share: "$share/workers/"},
+	} {
+		t.Run(o.name, o.run)
+	}
+}
+
+func (o overload) run(t *testing.T) {
+	nodes := startCluster(t, 2, fmt.Sprintf("memory_budget = %dMB", *memoryBudget),
+		"max_online_messages = -1", "max_offline_messages = -1", "max_inflight_messages = 1000",
+		"allow_register_during_netsplit = on", "allow_publish_during_netsplit = on", "allow_subscribe_during_netsplit = on")
+	await(t, func() error { return clustertest.CheckCopies(t.Context(), clustertest.CopyCurrent, nodes...) })
+	var publishers []*plainClient
+	for i := range o.topics {
+		id := fmt.Sprint("sub", i)
+		if sub := dialPlain(t, nodes[0], id, o.isDurable, fmt.Sprint(o.share, "t/", i)); o.isOffline {
+			sub.Close()
+			awaitSession(t, nodes[0], id, offline(nodes[0], 0))
+		}
+		publishers = append(publishers, dialPlain(t, nodes[i%2], fmt.Sprint("pub", i), o.isDurable, ""))
+	}
+	good := dialPlain(t, nodes[0], "good", false, "echo")
+	count, payload := int(*memoryLoad*float64(*memoryBudget<<20))/o.topics/o.size+1, make([]byte, o.size)
+	var accepted atomic.Int64
+	var floods errgroup.Group
+	for i, c := range publishers {
+		floods.Go(func() error {
+			return c.flood(packet.Publish{Topic: fmt.Sprint("t/", i), QoS: o.qos, Payload: payload}, count, &accepted)
+		})
+	}
+	done := make(chan error, 1)
+	go func() { done <- floods.Wait() }()
+	for isOver := false; !isOver; time.Sleep(100 * time.Millisecond) {
+		isOver = len(done) > 0
+		good.send(&packet.Publish{Topic: "echo", Payload: []byte("hello")})
+		if _, err := good.receive(); err != nil {
+			t.Fatal("the well-behaved client:", err)
+		}
+		if _, err := nodes[0].Copies(t.Context()); err != nil {
+			t.Fatal("cluster show:", err)
+		}
+	}
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range nodes {
+		checkPeakMemory(t, n)
+	}
+	await(t, func() error { return o.checkAccounts(t, nodes, int64(count*o.topics), accepted.Load()) })
+}
+
+func checkPeakMemory(t *testing.T, n *clustertest.Node) {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
+	var kib float64
+	fmt.Sscanf(oneLine(t, string(status), "VmHWM:"), "VmHWM: %f", &kib)
+	ratio := kib / 1024 / float64(*memoryBudget)
+	if t.Logf("%s took %.2f times its budget", n.Name, ratio); ratio == 0 || ratio >= 1.3 {
+		t.Errorf("want less than 1.3 times:\n%s", n.Admin(t.Context(), "node", "status").Stdout)
+	}
+}
+
+// checkAccounts fails unless every message is in a queue, or counted as dropped or refused.
+func (o overload) checkAccounts(t *testing.T, nodes []*clustertest.Node, offered, accepted int64) error {
+	sessions, err := nodes[0].Sessions(t.Context())
+	if err != nil {
+		return err
+	}
+	var queued, dropped, refused int64
+	for _, s := range sessions {
+		queued += int64(s.OfflineMessages + s.OnlineMessages + s.WaitingAcks)
+	}
+	for _, n := range nodes {
+		counters, err := n.Counters(t.Context())
+		if err != nil {
+			return err
+		}
+		dropped, refused = dropped+counters["queue_message_drop"], refused+counters["memory_refusals"]
+	}
+	accounts := fmt.Errorf("offered %d, refused %d, accepted %d, queued %d, dropped %d", offered, refused, accepted, queued, dropped)
+	if accepted+refused != offered || queued+dropped != accepted || o.isDurable && dropped > 0 {
+		return accounts
+	}
+	t.Log(accounts)
+	return nil
+}
