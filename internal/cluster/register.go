@@ -83,8 +83,8 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		onResetSeen = func() { c.confirmReset(r.ID, opened.Queue, reg.Epoch) }
 	}
 	return session.Registration{
-		OnResetSeen: onResetSeen,
-		Present:     reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, PreviousIncomplete: opened.PreviousIncomplete, ReportAsNew: opened.ReportAsNew,
+		OnResetSeen: onResetSeen, WithoutQuorum: reg.WithoutQuorum,
+		Present: reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, PreviousIncomplete: opened.PreviousIncomplete, ReportAsNew: opened.ReportAsNew,
 		OtherUser: reg.Present && reg.User == nil, SubscriptionsRemoved: reg.SubscriptionsRemoved,
 		HandoverWait: (*session.HandoverWait)(opened.Wait),
 	}, nil

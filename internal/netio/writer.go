@@ -32,6 +32,8 @@ const (
 	More
 	// End makes the Writer close the connection.
 	End
+	// Last ends the Writer, and leaves the connection open for Linger.
+	Last
 )
 
 // Writer writes the data of a Source to a connection. At most one goroutine does so, and only while
@@ -173,8 +175,10 @@ func (w *Writer) run(b *batch, mayWait bool) {
 		b.rest = b.data
 		w.write(b)
 		switch {
-		case next == End:
-			w.nc.Close()
+		case next == End, next == Last:
+			if next == End {
+				w.nc.Close()
+			}
 			w.finished.Close()
 			b.free()
 			return

@@ -73,7 +73,7 @@ func (e *entry) identifies() bool {
 func (e *entry) refuseSecured(c net.Conn) {
 	conn, info, err := e.prepare(c)
 	if err == nil && e.refuseKnown(conn, info) {
-		linger(conn)
+		netio.Linger(conn, maxRefusedRequest)
 	}
 	if err != nil {
 		e.logRejection(errNoRoom, "peer", c.RemoteAddr().String())
@@ -140,7 +140,7 @@ func (e *entry) dismiss(c net.Conn) {
 		// Not on c: the reader of the PROXY header replaces deadlines that were not set on it.
 		_ = conn.SetDeadline(time.Now().Add(refusalTime))
 		answer(conn)
-		linger(c)
+		netio.Linger(c, maxRefusedRequest)
 	}()
 }
 
@@ -208,16 +208,6 @@ func refuseRequest(c net.Conn) {
 	}
 	r.Body.Close()
 	_, _ = io.WriteString(c, busy)
-}
-
-// linger lets the other side read the answer: closing a socket with unread
-// bytes would cut it off. It waits for the other side to close.
-func linger(c net.Conn) {
-	w, ok := c.(interface{ CloseWrite() error })
-	if !ok || w.CloseWrite() != nil {
-		return
-	}
-	_, _ = io.CopyN(io.Discard, c, maxRefusedRequest)
 }
 
 // proxyConn expects a PROXY header on c.

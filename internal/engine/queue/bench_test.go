@@ -102,7 +102,7 @@ func BenchmarkInbound(b *testing.B) {
 	ignore := func(error) {}
 	b.ReportAllocs()
 	for b.Loop() {
-		id, _ := a.ReceivePublish(1, newID, ignore)
+		id, _ := a.ReceivePublish(Incoming{PacketID: 1}, newID, ignore)
 		q.StoreInbound(1, id, ignore)
 		q.FinishRouting(1, id, RoutingResult{})
 		a.Pubrel(1, func(bool, error) {})

@@ -14,7 +14,7 @@ import (
 // receive records a QoS 2 PUBLISH and stores its identifier.
 func (r *rig) receive(a *Attachment, pid uint16) (message.ID, InboundState) {
 	r.t.Helper()
-	id, state := a.ReceivePublish(pid, func() message.ID {
+	id, state := a.ReceivePublish(Incoming{PacketID: pid}, func() message.ID {
 		r.seq++
 		return message.ID{Origin: 1, Sequence: r.seq}
 	}, func(error) {})
@@ -78,7 +78,7 @@ func TestRefusedPublishIsNew(t *testing.T) {
 	r := newRig(t, true)
 	defer r.stop()
 	a, _ := r.attach(unlimited())
-	id, _ := a.ReceivePublish(7, func() message.ID { return message.ID{Origin: 1, Sequence: 1} }, nil)
+	id, _ := a.ReceivePublish(Incoming{PacketID: 7}, func() message.ID { return message.ID{Origin: 1, Sequence: 1} }, nil)
 	a.q.FinishRouting(7, id, RoutingResult{Err: errors.New("disk is full")})
 	if got, state := r.receive(a, 7); got != id || state != InboundNew {
 		t.Errorf("%v %v", got, state)

@@ -30,7 +30,7 @@ func testForget(t *testing.T, elsewhere, lifo bool) {
 	o.LIFO = lifo
 	a, c := r.attach(o)
 	stored := make(chan error, 1)
-	id, _ := a.ReceivePublish(7, func() message.ID { return message.ID{Origin: 1, Sequence: 100} }, nil)
+	id, _ := a.ReceivePublish(Incoming{PacketID: 7}, func() message.ID { return message.ID{Origin: 1, Sequence: 100} }, nil)
 	a.q.StoreInbound(7, id, func(err error) { stored <- err })
 	r.must(<-stored)
 	for range 2 {

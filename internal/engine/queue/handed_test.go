@@ -39,7 +39,7 @@ func TestNotHandedOverAnyMore(t *testing.T) {
 
 // inboundState returns the state with which ReceivePublish answers a PUBLISH with that identifier.
 func inboundState(a *Attachment, pid uint16) InboundState {
-	_, s := a.ReceivePublish(pid, func() message.ID { return message.ID{Origin: 8, Sequence: uint64(pid)} }, nil)
+	_, s := a.ReceivePublish(Incoming{PacketID: pid}, func() message.ID { return message.ID{Origin: 8, Sequence: uint64(pid)} }, nil)
 	return s
 }
 
@@ -85,7 +85,7 @@ func TestInboundIdentifiersOfAFormerStay(t *testing.T) {
 	r := newRig(t, true)
 	defer r.stop()
 	a, _ := r.attach(unlimited())
-	id, _ := a.ReceivePublish(7, func() message.ID { return message.ID{Origin: 1, Sequence: 1} }, nil)
+	id, _ := a.ReceivePublish(Incoming{PacketID: 7}, func() message.ID { return message.ID{Origin: 1, Sequence: 1} }, nil)
 	stored := make(chan error, 1)
 	a.q.StoreInbound(7, id, func(err error) { stored <- err })
 	r.must(<-stored)

@@ -16,11 +16,13 @@ type inbound struct {
 
 // inboundMessage is a QoS 2 message between PUBLISH and PUBREL.
 type inboundMessage struct {
-	pid     uint16
-	id      message.ID
-	state   InboundState  // InboundRouting, InboundRouted, or InboundResumed if the routing was interrupted
-	stored  bool          // the identifier has reached the disk
-	waiters []func(error) // callbacks of repeated PUBLISHes, which await the result of the routing
+	pid        uint16
+	id         message.ID
+	state      InboundState  // InboundRouting, InboundRouted, or InboundResumed if the routing was interrupted
+	stored     bool          // the identifier has reached the disk
+	isDoubtful bool          // see DoubtInbound
+	sum        uint32        // of the content; 0 if the record was read from a store
+	waiters    []func(error) // callbacks of repeated PUBLISHes, which await the result of the routing
 }
 
 // inboundPool has empty messages. Only inbound.byID refers to one that is in use.
@@ -55,14 +57,23 @@ func (in *inbound) restoreID(pid uint16, stored msgstore.Inbound) {
 	in.byID.set(pid, m)
 }
 
+// removeIfReused deletes a doubtful record if p is another message, and returns the id of the former one.
+func (in *inbound) removeIfReused(p Incoming, sum uint32) (id message.ID, isReused bool) {
+	m := in.byID.find(p.PacketID)
+	if m == nil || !m.isDoubtful || len(m.waiters) > 0 || p.Dup && (m.sum == 0 || m.sum == sum) {
+		return message.ID{}, false
+	}
+	return in.removeID(p.PacketID)
+}
+
 // receivePublish records a PUBLISH and returns its message id and progress. durable: the
 // identifier has to be on disk before the message is routed. wait is kept only with
 // InboundRouting.
-func (in *inbound) receivePublish(pid uint16, newID func() message.ID, durable bool, wait func(error)) (message.ID, InboundState) {
+func (in *inbound) receivePublish(pid uint16, sum uint32, newID func() message.ID, durable bool, wait func(error)) (message.ID, InboundState) {
 	m := in.byID.find(pid)
 	if m == nil {
 		m = inboundPool.Get().(*inboundMessage)
-		m.pid, m.id, m.state = pid, newID(), InboundRouting
+		m.pid, m.id, m.state, m.sum = pid, newID(), InboundRouting, sum
 		in.byID.set(pid, m)
 		return m.id, InboundNew
 	}

@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"fmt"
+	"hash/maphash"
 
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/engine/transfer"
@@ -10,16 +11,47 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
+// Incoming is a QoS 2 PUBLISH of the client.
+type Incoming struct {
+	PacketID uint16
+	Dup      bool
+	// Message is nil if the content is not known.
+	Message *message.Message
+}
+
+// hashContent never returns 0.
+func (m *Manager) hashContent(msg *message.Message) uint32 {
+	return uint32(31*maphash.String(m.seed, msg.Topic)+maphash.Bytes(m.seed, msg.Payload)) | 1
+}
+
+// DoubtInbound reports that the client may have released its open packet identifiers on a node that this one cannot
+// reach. A PUBLISH with one of them then counts as a repetition only if it has the DUP flag and the same content.
+func (a *Attachment) DoubtInbound() {
+	a.q.lock()
+	defer a.q.mu.Unlock()
+	for _, m := range a.q.inbound.byID.all() {
+		m.isDoubtful = true
+	}
+}
+
 // ReceivePublish records a QoS 2 PUBLISH of the client and returns its message id and progress.
 // wait is called once, and only with InboundRouting.
-func (a *Attachment) ReceivePublish(pid uint16, newID func() message.ID, wait func(error)) (message.ID, InboundState) {
+func (a *Attachment) ReceivePublish(p Incoming, newID func() message.ID, wait func(error)) (message.ID, InboundState) {
 	q := a.q
+	var sum uint32
+	if q.stored && p.Message != nil {
+		sum = q.m.hashContent(p.Message)
+	}
 	q.lock()
-	id, state := q.inbound.receivePublish(pid, newID, q.stored, wait)
+	stale, isReused := q.inbound.removeIfReused(p, sum)
+	id, state := q.inbound.receivePublish(p.PacketID, sum, newID, q.stored, wait)
 	if state == InboundNew && q.stored && !q.closed { // a closed queue has closed its destination lists
 		q.m.destinations.openList(id)
 	}
 	q.mu.Unlock()
+	if isReused && q.stored {
+		q.deleteEndedInbound(p.PacketID, stale)
+	}
 	if state == InboundResumed {
 		q.m.rememberDelivered(id)
 	}
@@ -99,7 +131,7 @@ func (q *Queue) FinishRouting(pid uint16, id message.ID, r RoutingResult) {
 		q.saveRouted(pid, id)
 	case r.Err != nil && r.DeleteID:
 		// In another goroutine: the caller may be inside a commit of this queue.
-		q.m.spawn(func() { q.deleteRefusedInbound(pid, id) })
+		q.m.spawn(func() { q.deleteEndedInbound(pid, id) })
 	}
 	for _, w := range waiters {
 		w(r.Err)
@@ -116,9 +148,9 @@ func (q *Queue) saveRouted(pid uint16, id message.ID) {
 	})
 }
 
-// deleteRefusedInbound deletes the packet identifier of a message that was answered with an
-// error, unless the client has used it again.
-func (q *Queue) deleteRefusedInbound(pid uint16, id message.ID) {
+// deleteEndedInbound deletes the packet identifier of a message that was answered with an
+// error or released elsewhere, unless the client has used it again.
+func (q *Queue) deleteEndedInbound(pid uint16, id message.ID) {
 	q.commit(func(b *msgstore.Batch) func(error) {
 		q.m.destinations.closeList(id, b)
 		if q.inbound.byID.find(pid) == nil && !q.closed {

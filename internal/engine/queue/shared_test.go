@@ -250,7 +250,7 @@ func TestShareForgetsInbound(t *testing.T) {
 		r := sharedRig(t, Fanout)
 		a, _ := r.attach(wide)
 		id := func() message.ID { r.seq++; return message.ID{Origin: 1, Sequence: r.seq} }
-		first, _ := a.ReceivePublish(5, id, nil)
+		first, _ := a.ReceivePublish(Incoming{PacketID: 5}, id, nil)
 		done := make(chan error, 1)
 		a.q.StoreInbound(5, first, func(err error) { done <- err })
 		r.must(<-done)
@@ -262,7 +262,7 @@ func TestShareForgetsInbound(t *testing.T) {
 			detachDurable(a)
 		}
 		b, _ := r.attach(wide)
-		if got, state := b.ReceivePublish(5, id, nil); state != InboundNew || got == first {
+		if got, state := b.ReceivePublish(Incoming{PacketID: 5}, id, nil); state != InboundNew || got == first {
 			t.Errorf("crash %v: state %d", crash, state)
 		}
 		if n := r.metric("queue_inbound_forgotten"); n != 1 {

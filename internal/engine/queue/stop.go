@@ -16,7 +16,7 @@ func (m *Manager) StopSending() { m.isStopping.Store(true) }
 type Exchanges struct {
 	// Outbound is the number of acknowledgements that the client owes, and Inbound that of its PUBREL packets.
 	Outbound, Inbound int
-	// IsFragile: a QoS 2 exchange is open, and no later connection can finish it.
+	// IsFragile: an outbound QoS 2 exchange is open, and no later connection can finish it.
 	IsFragile bool
 }
 
@@ -29,7 +29,7 @@ func (a *Attachment) CountExchanges() (x Exchanges) {
 		return x
 	}
 	x.Inbound = q.inbound.len()
-	hasQoS2 := x.Inbound > 0
+	hasQoS2 := false
 	for _, e := range q.inflight.byID.all() {
 		switch {
 		case e.state == entryReceived:

@@ -146,6 +146,8 @@ type Registration struct {
 	// PreviousIncomplete: the previous owner has not handed over everything in time, so its record of routed QoS 2
 	// messages of the client may be missing.
 	PreviousIncomplete bool
+	// WithoutQuorum: the client may have been connected to another node since its last connection here, unknown to this node.
+	WithoutQuorum bool
 	// ReportAsNew: CONNACK has session present = 0, so that the client discards its messages in
 	// flight. The session itself continues.
 	ReportAsNew bool

@@ -2,12 +2,14 @@ package session
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
 // closeTimeout limits the time for writing the last packet.
@@ -69,6 +71,10 @@ func (c *conn) finish() {
 	}
 	c.finished.Close()
 	<-c.Finished()
+	if c.mustLinger() {
+		c.nc.SetReadDeadline(time.Now().Add(closeTimeout))
+		netio.Linger(c.nc, math.MaxInt64)
+	}
 	c.nc.Close()
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -17,7 +16,7 @@ import (
 
 const (
 	finishPoll = 10 * time.Millisecond
-	// finishPatience is how long a stop waits for a silent client whose next connection can finish the exchanges too.
+	// finishPatience is how long a stop waits for a silent subscriber whose next connection can finish the exchanges too.
 	finishPatience = time.Second
 )
 
@@ -30,7 +29,7 @@ const (
 
 // finishing is the progress of one connection.
 type finishing struct {
-	open      queue.Exchanges
+	outbound  int // see queue.Exchanges
 	changedAt time.Time
 }
 
@@ -67,15 +66,16 @@ func (c *conn) advanceFinish(f *finishing) bool {
 	if att == nil {
 		return !isConnecting || time.Since(f.changedAt) >= finishPatience
 	}
-	if open := att.CountExchanges(); open != f.open {
-		f.open, f.changedAt = open, time.Now()
+	open := att.CountExchanges()
+	if open.Outbound != f.outbound {
+		f.outbound, f.changedAt = open.Outbound, time.Now()
 	}
-	isSilent := !f.open.IsFragile && time.Since(f.changedAt) >= finishPatience
-	if f.open.Outbound > 0 && !isSilent {
+	if open.Outbound > 0 && (open.IsFragile || time.Since(f.changedAt) < finishPatience) {
 		return false
 	}
 	c.intake.CompareAndSwap(intakeOpen, intakeClosing)
-	return (isClosed && f.open.Inbound == 0 || isSilent && intake != intakeOpen) && !c.out.owesAcks()
+	// Even a durable publisher gets all the time: some libraries publish a message again if they reconnect before its PUBCOMP.
+	return isClosed && open.Inbound == 0 && !c.out.owesAcks()
 }
 
 // owesAcks reports whether a packet of the client is still being processed.
@@ -93,3 +93,7 @@ func (c *conn) ignorePublish(p *packet.Publish) bool {
 	c.intake.Store(intakeIgnoring)
 	return p.QoS > 0
 }
+
+// mustLinger reports whether the client may still be writing while its last acknowledgements are unread. Some libraries
+// discard those when a write fails, and publish the messages again.
+func (c *conn) mustLinger() bool { return c.intake.Load() != intakeOpen && c.received.Load() > 0 }

@@ -177,6 +177,9 @@ func (c *conn) appendOutput(b []byte, mayWait bool) ([]byte, netio.Next) {
 	}
 	if reason != nil {
 		c.encodeEnd(s, reason, att != nil)
+		if c.mustLinger() {
+			return s.buf, netio.Last
+		}
 		return s.buf, netio.End
 	}
 	if t := c.m.tracer.Load(); t != nil {

@@ -166,7 +166,7 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 	if c.queue.IsStored() {
 		c.round.Yield()
 	}
-	id, state := att.ReceivePublish(slot.pid, c.m.nextID, slot.formerRoutedFn)
+	id, state := att.ReceivePublish(queue.Incoming{PacketID: slot.pid, Dup: slot.repeated, Message: m}, c.m.nextID, slot.formerRoutedFn)
 	if state == queue.InboundRouting { // onFormerRouted completes the slot, perhaps already has
 		return
 	}

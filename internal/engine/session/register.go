@@ -129,6 +129,9 @@ func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool
 	att, err := c.listener.Internal.attach(c, registration.Queue)
 	if err == nil {
 		c.attachment, c.queue = att, registration.Queue
+		if registration.WithoutQuorum {
+			att.DoubtInbound()
+		}
 		c.startRestriction()
 		err = c.storeWill(registration.Epoch)
 	}

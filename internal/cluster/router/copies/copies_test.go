@@ -12,8 +12,8 @@ import (
 // tested with them.)
 func TestNothingIsLeft(t *testing.T) {
 	var one, two *Table
-	one = New(Config{SendNote: func(_ message.NodeID, n Note) { two.OnNote(1, n) }})
-	two = New(Config{SendNote: func(_ message.NodeID, n Note) { one.OnNote(2, n) }})
+	one = New(Config{IsCutOff: func(message.NodeID) bool { return false }, SendNote: func(_ message.NodeID, n Note) { two.OnNote(1, n) }})
+	two = New(Config{IsCutOff: func(message.NodeID) bool { return false }, SendNote: func(_ message.NodeID, n Note) { one.OnNote(2, n) }})
 	f := peer.Direct{Clean: true, QoS: 2, Group: "g", Filter: "t", Message: &message.Message{ID: message.ID{Sequence: 1}, QoS: 2, Payload: []byte("1")}}
 	if _, err := one.Keep(2, &f); err != nil {
 		t.Fatal(err)
