@@ -195,7 +195,10 @@ const redacted = "***"
 func hideSecrets(m protoreflect.Message) {
 	switch x := m.Interface().(type) {
 	case *pb.SettingChange:
-		x.Value = redact.URL(x.GetValue())
+		x.Key, x.Value = redact.Key(x.GetKey()), redact.URL(x.GetValue())
+		if strings.HasSuffix(x.GetKey(), "endpoint") || strings.HasSuffix(x.GetKey(), "url") {
+			x.Value = redact.Endpoint(x.GetValue())
+		}
 		if s, ok := config.Lookup(x.GetKey()); !ok || s.Secret {
 			x.Value = redacted
 		}
@@ -212,6 +215,8 @@ func hideSecrets(m protoreflect.Message) {
 		case opts.GetDebugRedact():
 			m.Clear(fd)
 		case fd.IsMap():
+		case fd.Kind() == protoreflect.StringKind && !fd.IsList() && fd.Name() == "endpoint":
+			m.Set(fd, protoreflect.ValueOfString(redact.Endpoint(v.String())))
 		case fd.Kind() == protoreflect.StringKind && !fd.IsList():
 			m.Set(fd, protoreflect.ValueOfString(redact.URLs(v.String())))
 		case fd.IsList() && fd.Message() != nil:

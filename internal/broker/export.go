@@ -79,7 +79,7 @@ func (b *Broker) graphiteSettings() graphite.Settings {
 	return graphite.Settings{
 		Enabled: c.Flag("graphite_enabled"), Host: c.String("graphite_host"), Port: c.Int("graphite_port"),
 		Interval: c.Duration("graphite_interval"), ConnectTimeout: c.Duration("graphite_connect_timeout"),
-		ReconnectTimeout: c.Duration("graphite_reconnect_timeout"), APIKey: c.String("graphite_api_key"), Prefix: c.String("graphite_prefix"),
+		ReconnectTimeout: c.Duration("graphite_reconnect_timeout"), APIKey: c.Secret("graphite_api_key"), Prefix: c.String("graphite_prefix"),
 		IncludeLabels: c.Flag("graphite_include_labels"),
 	}
 }

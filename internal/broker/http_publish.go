@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/mqadmin/mqadmin/internal/admin/web"
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -70,14 +71,14 @@ func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
 
 // newRegisterHook describes the client of a message.
 func (p httpPublisher) newRegisterHook(ctx context.Context, m *web.Publication) *hook.Register {
-	who := cmp.Or(p.Predefined, &httppub.Credentials{ClientID: m.ClientID, Username: m.Username, Password: m.Password})
+	who := cmp.Or(p.Predefined, &httppub.Credentials{ClientID: m.ClientID, Username: m.Username, Password: redact.Secret(m.Password)})
 	peer, _ := netip.ParseAddrPort(m.Remote) // a unix socket has none
 	return &hook.Register{
 		Client: hook.Client{
 			ID:       message.SessionID{Mountpoint: p.Mountpoint, ClientID: cmp.Or(who.ClientID, noClientID)},
 			Username: who.Username, HasUsername: who.Username != "", Version: packet.V311, Connection: &hook.Connection{Peer: peer},
 		},
-		Password: []byte(who.Password), HasPassword: who.Password != "", CleanStart: true,
+		Password: []byte(who.Password.Reveal()), HasPassword: who.Password != "", CleanStart: true,
 		Gone: func() bool { return ctx.Err() != nil },
 	}
 }

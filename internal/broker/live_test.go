@@ -77,7 +77,7 @@ func bridgeProbes() map[string]probe {
 	seen := func(b *Broker) any {
 		var out []string
 		for _, s := range b.bridgeSet().List() {
-			out = append(out, fmt.Sprint(s.Config.Name, s.Config.Network, s.Config.Address, s.Config.Mountpoint, s.Config.ClientID, s.Config.CleanStart, s.Config.KeepAlive, s.Config.Username, s.Config.Password, s.Config.Version, s.Config.Private, s.Config.Retry, s.Config.MaxWaiting, s.Config.Rules))
+			out = append(out, fmt.Sprint(s.Config.Name, s.Config.Network, s.Config.Address, s.Config.Mountpoint, s.Config.ClientID, s.Config.CleanStart, s.Config.KeepAlive, s.Config.Username, s.Config.Password.Reveal(), s.Config.Version, s.Config.Private, s.Config.Retry, s.Config.MaxWaiting, s.Config.Rules))
 			out = append(out, fmt.Sprint(s.Config.MaxInflight, s.Config.MaxRate, s.Config.AnswerTimeout, s.Config.MaxAttempts))
 			if s.Config.TLS != nil {
 				out = append(out, fmt.Sprintf("%+v", *s.Config.TLS))

@@ -64,7 +64,7 @@ func loginProbes(dir string) map[string]probe {
 			text := fmt.Sprint(s.MaxAge, s.MaxACL, s.Limits)
 			for _, d := range s.Databases {
 				d.TLS = nil // Certificates has the difference
-				text += fmt.Sprintf("\n%+v", d)
+				text += fmt.Sprintf("\n%+v %s", d, d.Password.Reveal())
 			}
 			return text
 		}}

@@ -3,6 +3,7 @@ package broker
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"os"
 	"path/filepath"
@@ -91,5 +92,30 @@ func TestRevokedNodesAreRefused(t *testing.T) {
 	}
 	if _, err := own.Leaf.Verify(x509.VerifyOptions{Roots: p.CA(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestListenerSendsIntermediatesOfCAFile(t *testing.T) {
+	root := newAuthority(t)
+	middle := *root
+	middle.cert, middle.key = root.sign(&x509.Certificate{
+		Subject: pkix.Name{CommonName: "middle"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+	})
+	cert, key, _ := middle.keyPair(t.TempDir(), "broker")
+	var bundle []byte
+	for _, c := range []*x509.Certificate{root.cert, newAuthority(t).cert, middle.cert} {
+		bundle = append(bundle, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+	}
+	b := serveBroker(t, "listener.ssl.a = 127.0.0.1:0", "listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key,
+		"listener.ssl.cafile = "+tempFile(t, "ca.pem", string(bundle)))
+	roots := x509.NewCertPool()
+	roots.AddCert(root.cert)
+	conn, err := tls.Dial("tcp", addressOf(t, b, "listener.ssl.a"), &tls.Config{RootCAs: roots, ServerName: "broker"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if n := len(conn.ConnectionState().PeerCertificates); n != 2 {
+		t.Errorf("the listener sent %d certificates, want its own and the intermediate", n)
 	}
 }

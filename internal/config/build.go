@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/base/spelling"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
@@ -160,25 +159,13 @@ func (b *builder) parse(e *entry) {
 	}
 	if err != nil {
 		e.bad = true
-		b.report.add(e.valueAt, "%s: expected %s, found %s%s", e.key, err, e.shown(), e.hint())
+		b.report.add(e.valueAt, "%s: expected %s%s%s", e.key, err, e.describeFound(), e.hint())
 		return
 	}
 	if path, ok := v.(string); ok && (e.set.Type == TypeFile || e.set.Type == TypeDir) {
 		v = b.resolvePath(e, path)
 	}
 	e.parsed = b.c.expandDirectories(e.set, v)
-}
-
-// shown is the value for an error message.
-func (e *entry) shown() string {
-	switch {
-	case e.set.Secret || e.secret:
-		return "another value (not shown, because it is a secret)"
-	case e.value == "":
-		return "nothing"
-	default:
-		return `"` + shorten(redact.URL(e.value)) + `"`
-	}
 }
 
 // hint returns a likely correction of a wrong value.
@@ -230,7 +217,7 @@ func (b *builder) applyStatus(e *entry) {
 		}
 	case Refused:
 		if e.value != s.Default && !reflect.DeepEqual(e.parsed, b.c.defaultOf(s)) {
-			b.report.add(e.valueAt, "%s = %s is not supported: %s%s", e.key, e.shown(), s.Reason, e.nameHint())
+			b.report.add(e.valueAt, "%s is not supported: %s%s", e.describeChoice(), s.Reason, e.nameHint())
 		}
 	case Works:
 	}

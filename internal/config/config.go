@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
 // Config is one checked set of settings. It is immutable.
@@ -180,6 +182,9 @@ func (c *Config) String(key string) string {
 	}
 	return s.Default
 }
+
+// Secret returns a setting that must not be shown.
+func (c *Config) Secret(key string) redact.Secret { return redact.Secret(c.String(key)) }
 
 // Origin says where the value of key comes from.
 func (c *Config) Origin(key string) Origin {

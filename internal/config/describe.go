@@ -19,7 +19,9 @@ const redacted = "<redacted>"
 func (c *Config) Show(key string) string {
 	s, _, e := c.value(key)
 	text := c.String(key)
-	if text != "" && (s.Secret || e != nil && e.secret) {
+	// An ignored setting with a free name may be a secret under a mistyped key.
+	isUnknown := s.Status == NoEffect && s.Type == TypeString && !isWholeKey(key)
+	if text != "" && (s.Secret || isUnknown || e != nil && e.secret) {
 		return redacted
 	}
 	return redact.URL(text)

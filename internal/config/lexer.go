@@ -102,9 +102,9 @@ func (l *lexer) statement() (statement, bool) {
 	}
 	if l.peek() != '=' {
 		if l.endOfLine() {
-			l.report.add(l.here(), "expected %q and a value after %q", "=", s.key)
+			l.report.add(l.here(), "expected %q and a value after %s", "=", describeKey(s.key))
 		} else {
-			l.report.add(l.here(), "expected %q after %q, found %q", "=", s.key, l.restOfLine())
+			l.report.add(l.here(), "expected %q after %s", "=", describeKey(s.key))
 		}
 		return s, false
 	}
@@ -143,7 +143,7 @@ func (l *lexer) key() (string, bool) {
 func (l *lexer) keyEnd(start int, at Origin, wordEmpty bool) (string, bool) {
 	switch {
 	case wordEmpty && l.pos == start:
-		l.report.add(at, "expected a setting (key = value), found %q", l.restOfLine())
+		l.report.add(at, "expected a setting (key = value)")
 	case wordEmpty:
 		l.report.add(l.here(), "expected a name made of A-Z a-z 0-9 _ - after %q", ".")
 	case l.pos-start > maxKey:
@@ -157,13 +157,16 @@ func (l *lexer) keyEnd(start int, at Origin, wordEmpty bool) (string, bool) {
 // value reads the value behind "=".
 func (l *lexer) value(s *statement) bool {
 	if l.endOfLine() {
-		l.report.add(l.here(), "expected a value after %q; write '' for an empty value", s.key+" =")
+		l.report.add(l.here(), "expected a value for %s; write '' for an empty value", describeKey(s.key))
 		return false
 	}
 	rest := l.text[l.pos:]
 	switch {
 	case strings.HasPrefix(rest, "'''"):
 		return l.multiLine(s)
+	case strings.TrimSpace(strings.SplitN(rest, "\n", 2)[0]) == "=" && !isWholeKey(s.key): // the end of a wrapped secret in Base64
+		l.report.add(s.at, "expected a setting (key = value)")
+		return false
 	case rest[0] == '\'':
 		end := strings.IndexAny(rest[1:], "'\n")
 		if end < 0 || rest[1+end] == '\n' {
@@ -198,7 +201,7 @@ func (l *lexer) afterQuote() bool {
 	if l.endOfLine() {
 		return true
 	}
-	l.report.add(l.here(), "expected the end of the line after the quoted value, found %q", l.restOfLine())
+	l.report.add(l.here(), "expected the end of the line after the quoted value")
 	return false
 }
 
@@ -221,15 +224,6 @@ func unquote(s string) string {
 		return s[1 : n-1]
 	}
 	return s
-}
-
-// restOfLine returns the rest of the line for an error message, shortened.
-func (l *lexer) restOfLine() string {
-	rest := l.text[l.pos:]
-	if i := strings.IndexAny(rest, "\r\n"); i >= 0 {
-		rest = rest[:i]
-	}
-	return shorten(rest)
 }
 
 func shorten(s string) string {

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
 // Listener is one listener with its options resolved: those of the name, else
@@ -69,7 +71,7 @@ type Forwarded struct {
 // TLS holds the files and rules of a TLS listener.
 type TLS struct {
 	CAFile, CertFile, KeyFile, CRLFile string
-	KeyPassword                        string
+	KeyPassword                        redact.Secret
 	MinVersion, MaxVersion             uint16 // tls.VersionTLS12 …
 	Ciphers                            []string
 	Curves                             []tls.CurveID // empty: Go's choice
@@ -255,7 +257,7 @@ func (c *Config) tls(key string) *TLS {
 	t := &TLS{
 		CAFile: c.String(key + ".cafile"), CertFile: c.String(key + ".certfile"),
 		KeyFile: c.String(key + ".keyfile"), CRLFile: c.String(key + ".crlfile"),
-		KeyPassword: c.String(key + ".keypasswd"), Ciphers: c.List(key + ".ciphers"),
+		KeyPassword: c.Secret(key + ".keypasswd"), Ciphers: c.List(key + ".ciphers"),
 		Depth:              c.Int(key + ".depth"),
 		RequireCertificate: c.Flag(key + ".require_certificate"),
 		HandshakeTimeout:   c.Duration(key + ".tls_handshake_timeout"),

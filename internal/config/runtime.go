@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
 // Why a value is not taken at run time; each comes wrapped in text that names
@@ -59,7 +61,7 @@ func (c *Config) With(key, value string, everywhere bool) (*Config, error) {
 }
 
 func newUnknownError(key string) error {
-	return &runtimeError{fmt.Sprintf("unknown setting %q%s", key, didYouMean(key)), ErrUnknown}
+	return &runtimeError{fmt.Sprintf("unknown setting %q%s", redact.Key(key), didYouMean(key)), ErrUnknown}
 }
 
 func (c *Config) clone() *Config {

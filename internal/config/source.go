@@ -228,7 +228,7 @@ func (s *substitution) reference(e *entry, ref string) (string, bool) {
 	if !ok {
 		set, known := lookup(key)
 		if !known {
-			s.reader.report.add(e.valueAt, "%s: $(%s): unknown setting%s", e.key, ref, didYouMean(key))
+			s.reader.report.add(e.valueAt, "%s: %s: unknown setting%s", e.key, e.describeReference(ref), didYouMean(key))
 			return "", false
 		}
 		if set.Default == "" {

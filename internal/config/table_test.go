@@ -160,7 +160,7 @@ listener.ws.c.proxy_xff_support = off
 		"listener.ws.b = 127.0.0.1:2\nlistener.ws.b.proxy_xff_support = on": "x.conf:2:1: listener.ws.b accepts X-Forwarded-For, but no proxy is trusted: " +
 			"set listener.ws.b.proxy_xff_trusted_intermediate to the addresses of the proxies",
 		"listener.ws.proxy_xff_trusted_intermediate = proxy": `x.conf:2:46: listener.ws.proxy_xff_trusted_intermediate: ` +
-			`expected IP addresses or networks (10.0.0.0/8) separated by commas, found "proxy"`,
+			`expected IP addresses or networks (10.0.0.0/8) separated by commas`,
 	} {
 		_, err := Parse("x.conf", []byte("listener.tcp.a = 127.0.0.1:1\n"+line), Options{})
 		if err == nil || !strings.HasPrefix(err.Error(), want) {

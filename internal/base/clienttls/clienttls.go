@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
@@ -22,7 +23,8 @@ type Options struct {
 	// SystemCAs trusts those of the operating system, too.
 	SystemCAs bool
 	// CertFile and KeyFile are the client's certificate and key, if the server wants one.
-	CertFile, KeyFile, KeyPassword string
+	CertFile, KeyFile string
+	KeyPassword       redact.Secret
 	// ServerName is the name in the server's certificate; empty for the host that is dialled.
 	ServerName string
 	// ALPN is the application protocol that the client asks for; empty for none.
@@ -117,13 +119,19 @@ func (o Options) keyPair() (tls.Certificate, error) {
 	if data, err = os.ReadFile(o.KeyFile); err != nil {
 		return tls.Certificate{}, err
 	}
-	key, err := textfile.PrivateKey(data, o.KeyPassword)
+	key, err := textfile.PrivateKey(data, o.KeyPassword.Reveal())
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("%s: %w", o.KeyFile, err)
 	}
 	pair, ok := textfile.KeyPair(chain, key)
 	if !ok {
 		return tls.Certificate{}, fmt.Errorf("no certificate in %s matches the private key in %s", o.CertFile, o.KeyFile)
+	}
+	if o.CAFile != "" {
+		if data, err = os.ReadFile(o.CAFile); err != nil {
+			return tls.Certificate{}, err
+		}
+		textfile.CompleteChain(&pair, data)
 	}
 	return pair, nil
 }

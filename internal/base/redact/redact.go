@@ -1,6 +1,6 @@
-// Package redact hides the secrets in URLs, for logs and for the output of commands.
+// Package redact hides passwords, keys and the secrets in URLs, for logs and for the output of commands.
 //
-// A secret may be the password, the user name (services take API keys there), any value of the query, or a
+// In a URL, a secret may be the password, the user name (services take API keys there), any value of the query, or a
 // segment of an HTTP path. The host and those segments that consist of ordinary words and short numbers stay
 // visible, so that people can tell URLs apart. A secret that looks like such a word is not recognized.
 package redact

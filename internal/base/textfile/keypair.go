@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/youmark/pkcs8"
 )
@@ -26,6 +27,25 @@ func KeyPair(certificates []*x509.Certificate, key crypto.Signer) (tls.Certifica
 		pair.Certificate = append(pair.Certificate, c.Raw)
 	}
 	return pair, true
+}
+
+// CompleteChain appends the intermediate certificates that pair lacks from the content of a CA file, as OpenSSL and
+// Erlang do. It omits the root, which the other side must have, and expired certificates.
+func CompleteChain(pair *tls.Certificate, caFile []byte) {
+	candidates, _ := Certificates(caFile) // the caller reports errors when it reads the file for verification
+	last, err := x509.ParseCertificate(pair.Certificate[len(pair.Certificate)-1])
+	for err == nil && !bytes.Equal(last.RawSubject, last.RawIssuer) {
+		i := slices.IndexFunc(candidates, func(c *x509.Certificate) bool {
+			isSent := slices.ContainsFunc(pair.Certificate, func(raw []byte) bool { return bytes.Equal(raw, c.Raw) })
+			return !isSent && bytes.Equal(c.RawSubject, last.RawIssuer) && time.Now().Before(c.NotAfter) && last.CheckSignatureFrom(c) == nil
+		})
+		if i < 0 {
+			return
+		}
+		if last = candidates[i]; !bytes.Equal(last.RawSubject, last.RawIssuer) {
+			pair.Certificate = append(pair.Certificate, last.Raw)
+		}
+	}
 }
 
 // PrivateKey reads the private key of a PEM file, and decrypts it if necessary. Other blocks, such

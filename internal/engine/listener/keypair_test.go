@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/youmark/pkcs8"
+
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
 // load reads the TLS files of a listener.
@@ -70,7 +72,7 @@ func TestKeyPairFiles(t *testing.T) {
 		"damaged certificate":   {cert: append(bytes.Clone(cert), chain[:40]...), key: key, err: "l.certfile: cert: the PEM block that begins at line"},
 		"key in the other file": {cert: append(bytes.Clone(key), cert...), key: key},
 	} {
-		got, err := load(TLS{CertFile: "cert", KeyFile: "key", KeyPassword: c.password}, map[string][]byte{"cert": c.cert, "key": c.key})
+		got, err := load(TLS{CertFile: "cert", KeyFile: "key", KeyPassword: redact.Secret(c.password)}, map[string][]byte{"cert": c.cert, "key": c.key})
 		switch {
 		case c.err != "":
 			if err == nil || !strings.Contains(err.Error(), c.err) {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
@@ -19,7 +20,7 @@ type TLS struct {
 	// CertFile and KeyFile are PEM; the first may hold a chain.
 	CertFile, KeyFile string
 	// KeyPassword decrypts the key.
-	KeyPassword string
+	KeyPassword redact.Secret
 	// CAFile has the PEM certificates of the authorities for client certificates, CRLFile their
 	// revocation lists, PEM or DER.
 	CAFile, CRLFile string

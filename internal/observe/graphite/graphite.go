@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -29,7 +30,8 @@ type Settings struct {
 	// with each attempt that fails, up to maxDoublings.
 	ReconnectTimeout time.Duration
 	// APIKey and Prefix go before every path, in that order.
-	APIKey, Prefix string
+	APIKey redact.Secret
+	Prefix string
 	// IncludeLabels adds a line for each value of a label.
 	IncludeLabels bool
 }
@@ -181,7 +183,7 @@ func alive(c net.Conn) bool {
 // IncludeLabels each sample follows with its labels in the path.
 func lines(samples []metrics.Sample, s Settings, now time.Time) []byte {
 	var prefix strings.Builder
-	for _, part := range []string{s.APIKey, s.Prefix} {
+	for _, part := range []string{s.APIKey.Reveal(), s.Prefix} {
 		if part != "" {
 			prefix.WriteString(part + ".")
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -28,7 +29,7 @@ type Config struct {
 	CleanStart bool
 	KeepAlive  time.Duration
 	Username   string
-	Password   string
+	Password   redact.Secret
 	// Version is the protocol level: 3, 4 or 5. Private asks a remote broker that knows
 	// it for the level of bridges, with which it sends no message back.
 	Version byte
@@ -216,7 +217,7 @@ func (c *Config) newConnect(l level, cluster string) *packet.Connect {
 	p := &packet.Connect{
 		Version: l.version(), Bridge: l.isBridge(), ClientID: c.ClientID, CleanStart: c.CleanStart,
 		KeepAlive: uint16(min(c.KeepAlive/time.Second, 65535)), Username: c.Username, HasUsername: c.Username != "",
-		Password: []byte(c.Password), HasPassword: c.Password != "",
+		Password: []byte(c.Password.Reveal()), HasPassword: c.Password != "",
 	}
 	if p.Version == packet.V5 {
 		p.ReceiveMaximum, p.RequestProblem = maxIncoming, true

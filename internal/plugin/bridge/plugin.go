@@ -97,7 +97,7 @@ func readConfig(c *config.Config, key, name string) (*Config, error) {
 	out := &Config{
 		Name: name, Network: "tcp4", Address: c.String(key), Mountpoint: c.String(key + ".mountpoint"),
 		ClientID: c.String(key + ".client_id"), CleanStart: c.Flag(key + ".cleansession"), KeepAlive: c.Duration(key + ".keepalive_interval"),
-		Username: c.String(key + ".username"), Password: c.String(key + ".password"),
+		Username: c.String(key + ".username"), Password: c.Secret(key + ".password"),
 		Version: c.Enum(key + ".mqtt_version")[0] - '0', Private: c.Flag(key + ".try_private"),
 		Retry: c.Duration(key + ".restart_timeout"), MaxWaiting: readQueueLimit(c, key),
 		MaxInflight: c.Int(key + ".max_inflight_messages"), MaxRate: c.Int(key + ".max_message_rate"),

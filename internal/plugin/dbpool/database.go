@@ -9,13 +9,16 @@ import (
 	"net"
 	"strconv"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
 // Settings are how a database is reached.
 type Settings struct {
-	Host           string
-	Port           int
-	User, Password string
+	Host     string
+	Port     int
+	User     string
+	Password redact.Secret
 	// Database is the name, or for Redis the number.
 	Database string
 	// PoolSize is how many connections there are at most, 0 for 5.

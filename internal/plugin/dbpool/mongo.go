@@ -54,7 +54,7 @@ func OpenMongo(s Settings) (*Mongo, error) {
 		o.SetHosts([]string{s.Address()}).SetDirect(true)
 	}
 	if s.User != "" {
-		o.SetAuth(options.Credential{Username: s.User, Password: s.Password, AuthSource: s.Mongo.AuthSource})
+		o.SetAuth(options.Credential{Username: s.User, Password: s.Password.Reveal(), AuthSource: s.Mongo.AuthSource})
 	}
 	if s.Mongo.ReadPreference != "" {
 		mode, err := readpref.ModeFromString(s.Mongo.ReadPreference)

@@ -14,7 +14,7 @@ import (
 // OpenMySQL returns a pool for MySQL or MariaDB. It does not connect yet.
 func OpenMySQL(s Settings) (*SQL, error) {
 	c := mysql.NewConfig()
-	c.Net, c.Addr, c.User, c.Passwd, c.DBName = "tcp", s.Address(), s.User, s.Password, s.Database
+	c.Net, c.Addr, c.User, c.Passwd, c.DBName = "tcp", s.Address(), s.User, s.Password.Reveal(), s.Database
 	c.Timeout, c.TLS = s.timeout(), s.config()
 	c.InterpolateParams = true // saves a round trip
 	c.Logger = mysqlLogger{}

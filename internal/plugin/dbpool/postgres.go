@@ -22,7 +22,7 @@ func OpenPostgres(s Settings) (*SQL, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Host, c.Port, c.User, c.Password, c.Database = s.Host, uint16(s.Port), s.User, s.Password, s.Database
+	c.Host, c.Port, c.User, c.Password, c.Database = s.Host, uint16(s.Port), s.User, s.Password.Reveal(), s.Database
 	c.ConnectTimeout, c.TLSConfig = s.timeout(), s.config()
 	db := newSQL(s, &postgresConnector{config: c}, explainPostgres, runPostgres)
 	db.together = runPostgresTogether

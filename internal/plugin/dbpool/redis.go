@@ -39,7 +39,7 @@ func OpenRedis(s Settings) (*Redis, error) {
 		}
 	}
 	options := []redis.DialOption{
-		redis.DialUsername(s.User), redis.DialPassword(s.Password), redis.DialDatabase(number),
+		redis.DialUsername(s.User), redis.DialPassword(s.Password.Reveal()), redis.DialDatabase(number),
 		redis.DialReadTimeout(s.timeout()), redis.DialWriteTimeout(s.timeout()),
 	}
 	if t := s.config(); t != nil {

@@ -58,7 +58,7 @@ func databaseSettings(c *config.Config, kind string) (dbpool.Settings, error) {
 	}
 	prefix := "vmq_diversity." + kind + "."
 	s := dbpool.Settings{
-		Host: c.String(prefix + "host"), Port: c.Int(prefix + "port"), Password: c.String(prefix + "password"),
+		Host: c.String(prefix + "host"), Port: c.Int(prefix + "port"), Password: c.Secret(prefix + "password"),
 		PoolSize: c.Int(prefix + "pool_size"), Timeout: c.Duration("vmq_diversity.database_timeout"), Database: c.String(prefix + "database"),
 	}
 	switch kind {

@@ -5,6 +5,7 @@ package httppub
 import (
 	"context"
 
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/plugin"
 )
@@ -26,7 +27,10 @@ func (instance) Check(_, _ *config.Config) error { return nil }
 func (instance) Configure(_, _ *config.Config)   {}
 
 // Credentials identify the MQTT client in whose name a message is published.
-type Credentials struct{ ClientID, Username, Password string }
+type Credentials struct {
+	ClientID, Username string
+	Password           redact.Secret
+}
 
 // Settings are the plugin's settings for one HTTP listener.
 type Settings struct {
@@ -51,7 +55,7 @@ func ReadSettings(c *config.Config, listenerKey string) Settings {
 		s.AuthPlugins = []string{name}
 	}
 	if read("mqtt_auth.mode") == "predefined" {
-		s.Predefined = &Credentials{ClientID: read("mqtt_auth.client_id"), Username: read("mqtt_auth.user"), Password: read("mqtt_auth.password")}
+		s.Predefined = &Credentials{ClientID: read("mqtt_auth.client_id"), Username: read("mqtt_auth.user"), Password: redact.Secret(read("mqtt_auth.password"))}
 	}
 	return s
 }

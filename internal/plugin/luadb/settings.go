@@ -61,7 +61,7 @@ func (d *Databases) settings(kind string, t *lua.LTable) (dbpool.Settings, error
 	o.readNumber("port", &s.Port)
 	o.readText("user", &s.User)
 	o.readText("login", &s.User)
-	o.readText("password", &s.Password)
+	o.readText("password", (*string)(&s.Password))
 	o.readText("database", &s.Database)
 	o.readNumber("size", &s.PoolSize)
 	o.readText("auth_source", &s.Mongo.AuthSource)

@@ -43,7 +43,7 @@ func readConfig(c *config.Config) Config {
 		MaxConnections: c.Int("vmq_webhooks.pool_max_connections"), IdleTimeout: c.Duration("vmq_webhooks.pool_timeout"),
 		TLS: clienttls.Options{
 			CAFile: c.String("vmq_webhooks.cafile"), CertFile: cmp.Or(cert, key), KeyFile: cmp.Or(key, cert),
-			KeyPassword: c.String("vmq_webhooks.keyfile_password"), MinVersion: clienttls.ParseVersion(c.Enum("vmq_webhooks.tls_version")),
+			KeyPassword: c.Secret("vmq_webhooks.keyfile_password"), MinVersion: clienttls.ParseVersion(c.Enum("vmq_webhooks.tls_version")),
 			MaxIntermediates: c.Int("vmq_webhooks.depth"), LimitChain: true, Insecure: !c.Flag("vmq_webhooks.verify_peer"),
 		},
 		CheckRevoked: c.Flag("vmq_webhooks.use_crls"), MaxResponseSize: c.Bytes("vmq_webhooks.max_response_size"),

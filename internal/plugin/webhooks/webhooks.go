@@ -279,4 +279,4 @@ func parseURL(address string) (*url.URL, error) {
 }
 
 // Redact hides the credentials and the query of a URL.
-func Redact(address string) string { return redact.URL(address) }
+func Redact(address string) string { return redact.Endpoint(address) }
