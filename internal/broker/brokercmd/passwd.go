@@ -53,6 +53,7 @@ func (c *command) passwdCommand() *cobra.Command {
 	f.BoolVarP(&remove, "delete", "D", false, "delete the user")
 	f.BoolVarP(&hash, "hash", "U", false, "hash the plain text passwords in the file")
 	f.BoolVar(&o.SCRAM, "scram", false, "store the password in the SCRAM-SHA-256 format")
+	f.BoolVar(&o.AssumePlain, "assume-plain", false, "with -U: also hash passwords that look like hashes")
 	cmd.MarkFlagsMutuallyExclusive("delete", "scram")
 	cmd.MarkFlagsMutuallyExclusive("create", "delete", "hash")
 	return cmd

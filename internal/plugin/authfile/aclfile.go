@@ -16,6 +16,8 @@ type ACLLine struct {
 	Read, Write bool
 	// IsPattern reports whether the levels %u, %c and %m of the filter are substituted.
 	IsPattern bool
+	// Doubts are the reasons why the line may not have the intended effect.
+	Doubts []string
 }
 
 // parseRules parses an ACL file and prepares its lines for matching.
@@ -82,6 +84,7 @@ func ParseACL(path string, data []byte) ([]ACLLine, error) {
 			if l.IsPattern = keyword == "pattern"; !l.IsPattern {
 				l.User = user
 			}
+			l.Doubts = l.findDoubts(user, rest)
 			lines = append(lines, l)
 			return nil
 		}

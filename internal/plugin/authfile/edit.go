@@ -104,8 +104,12 @@ func (f *PasswordFile) HashAll(o HashOptions) (int, error) {
 		if _, err := parseHash(strings.TrimSpace(password)); err == nil {
 			continue
 		}
-		if password == "" || looksHashed(password) {
+		if password == "" || looksHashed(strings.TrimSpace(password)) {
 			return n, &ParseError{File: f.path, Line: i + 1, Msg: "the entry is neither a plain text password nor a hash in a known format"}
+		}
+		if !o.AssumePlain && foreignHash.MatchString(strings.TrimSpace(cutComment(password))) {
+			return n, &ParseError{File: f.path, Line: i + 1, Msg: "the entry looks like a hash of another program, so the file was not changed; " +
+				"set a new password for this user, or add --assume-plain if the entry is the password itself"}
 		}
 		h, err := newHash([]byte(password), o)
 		if err != nil {
@@ -117,7 +121,7 @@ func (f *PasswordFile) HashAll(o HashOptions) (int, error) {
 	return n, nil
 }
 
-// looksHashed reports a damaged or foreign hash, which must not be hashed as if
+// looksHashed reports a damaged hash of a known format, which must not be hashed as if
 // it were the password.
 func looksHashed(s string) bool {
 	return strings.HasPrefix(s, "$6$") || strings.HasPrefix(s, "$7$") || strings.HasPrefix(s, "$argon2") ||

@@ -40,11 +40,17 @@ type HashOptions struct {
 	// SCRAM writes a verifier with which the client can also authenticate with
 	// SCRAM-SHA-256. mosquitto does not read it.
 	SCRAM bool
+	// AssumePlain makes HashAll take entries that look like the hashes of other programs for passwords.
+	AssumePlain bool
 }
 
 // errHash says that a hash has no form that is known. It names no part of the
 // text, which may be a password that was never hashed.
 var errHash = errors.New("not a password hash in the format $6$, $7$, $argon2id$ or SCRAM-SHA-256$ (to hash plain text passwords, run broker passwd -U)")
+
+// errForeignHash does not suggest broker passwd -U, which would make the hash the password.
+var errForeignHash = errors.New("not a password hash in the format $6$, $7$, $argon2id$ or SCRAM-SHA-256$; " +
+	"it looks like a hash of another program, so set a new password for this user")
 
 // hash verifies passwords against one entry of the password file.
 type hash struct {
@@ -77,6 +83,9 @@ func parseHash(s string) (hash, error) {
 		return h, h.decode(base64.StdEncoding, f[3], f[4], 0)
 	case len(f) == 6 && f[0] == "" && f[1] == "argon2id" && f[2] == "v="+strconv.Itoa(argon2.Version):
 		return parseArgon(f[3], f[4], f[5])
+	}
+	if foreignHash.MatchString(s) && !looksHashed(s) {
+		return hash{}, errForeignHash
 	}
 	return hash{}, errHash
 }
