@@ -5,6 +5,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 )
@@ -63,7 +64,7 @@ func (v banService) AddBan(ctx context.Context, req *pb.AddBanRequest) (*pb.AddB
 		return nil, err
 	}
 	effect := newEffect(req, counts{"bans_added": oneIf(!replaced), "bans_replaced": oneIf(replaced && !isSame)})
-	return &pb.AddBanResponse{Ban: banToProto(b), Replaced: replaced, Effect: effect}, nil
+	return &pb.AddBanResponse{Ban: banToProto(b), Replaced: replaced, Effect: effect, Warnings: impact.DescribeBan(ctx, v.s.lists, t)}, nil
 }
 
 // find returns the active ban of these clients.

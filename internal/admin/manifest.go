@@ -10,7 +10,7 @@ import (
 
 // Manifests exports and applies the entries of the cluster as a YAML file. *provision.Service implements it.
 type Manifests interface {
-	ExportManifest(ctx context.Context) (string, error)
+	ExportManifest(ctx context.Context, r *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error)
 	ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest, caller string) (*pb.ApplyManifestResponse, error)
 }
 
@@ -19,9 +19,8 @@ type manifestService struct {
 	s                              *Server
 }
 
-func (v manifestService) ExportManifest(ctx context.Context, _ *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
-	text, err := v.s.cfg.Manifests.ExportManifest(ctx)
-	return &pb.ExportManifestResponse{Manifest: text}, err
+func (v manifestService) ExportManifest(ctx context.Context, req *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
+	return v.s.cfg.Manifests.ExportManifest(ctx, req)
 }
 
 func (v manifestService) ApplyManifest(stream grpc.ClientStreamingServer[pb.ApplyManifestRequest, pb.ApplyManifestResponse]) error {

@@ -179,6 +179,9 @@ func New(cfg Config) (*Server, error) {
 		Node: cfg.Name, Sessions: cfg.Sessions, Queues: cfg.Queues, Retained: cfg.Retained, Routes: cfg.Routes,
 		Peers: cfg.Peers, PeerTimeout: cfg.PeerTimeout, Recover: s.recoverPanic,
 	}
+	if cfg.Users != nil {
+		cfg.Users.SetSessions(s.lists)
+	}
 	s.capacity = map[class]capacity{}
 	for _, c := range allClasses() {
 		s.capacity[c] = capacity{calls: make(pool, cfg.MaxCalls), streams: make(pool, cfg.MaxStreams)}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -19,6 +20,8 @@ import (
 type Users interface {
 	// Accounts returns this node's copy of the users and rules.
 	Accounts() *account.Table
+	// SetSessions is called once, before all other methods.
+	SetSessions(impact.Sessions)
 	AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.ChangeReport, error)
 	SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.ChangeReport, error)
 	DeleteUser(ctx context.Context, r *pb.DeleteUserRequest) (*pb.ChangeReport, error)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"strings"
 	"testing"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -184,4 +185,27 @@ func TestWillNeedsCurrentRights(t *testing.T) {
 	}
 	allowed.nc.Close()
 	watcher.consume("open")
+}
+
+func TestDryRunsWarnOfConsequences(t *testing.T) {
+	b := serveRuledBroker(t)
+	runAdmin(t, b.Broker, "one", "user", "add", "ann", "--password-stdin")
+	offline, _ := b.join("offline", "ann", 60, "jobs", "$share/g/jobs")
+	offline.hangUp()
+	b.join("online", "ann", 0, "open")
+	b.join("other", "eve", 60, "jobs")
+	b.produce("jobs")
+	for command, want := range map[string]string{
+		"acl delete user=ann topic=jobs":                "lose the rule for a subscription: 1 (queued messages: 2)",
+		"acl add --all-clients topic=open access=write": "lose the rule for a subscription: 1 (queued messages: 0)",
+		"user delete ann":                               "keep collecting messages: 1 (queued messages: 2)",
+		"user passwd ann --password-stdin":              "with the old password: 1 ",
+		"ban add user=ann":                              "keep collecting messages: 1 (queued messages: 2)",
+		"ban add user=ann mountpoint=m":                 "in other mountpoints: 1 ",
+		"user import acl-file=-":                        "line 1 of the ACL file: the topic lines before the first user line apply to all clients",
+	} {
+		if _, stderr := runAdmin(t, b.Broker, "topic #", strings.Fields(command+" --dry-run")...); !strings.Contains(stderr, want) {
+			t.Errorf("%s: %q, want %q", command, stderr, want)
+		}
+	}
 }

@@ -244,7 +244,9 @@ type AddBanResponse struct {
 	// Whether an existing ban of the same clients was replaced.
 	Replaced bool `protobuf:"varint,2,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	// What the call changed. It counts bans_added or bans_replaced.
-	Effect        *Effect `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
+	Effect *Effect `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
+	// Human-readable descriptions of the sessions and connections that the ban does not end.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -296,6 +298,13 @@ func (x *AddBanResponse) GetReplaced() bool {
 func (x *AddBanResponse) GetEffect() *Effect {
 	if x != nil {
 		return x.Effect
+	}
+	return nil
+}
+
+func (x *AddBanResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -544,11 +553,12 @@ const file_mqadmin_v1_ban_proto_rawDesc = "" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x129\n" +
 	"\n" +
 	"expires_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x1d\n" +
-	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"{\n" +
+	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x97\x01\n" +
 	"\x0eAddBanResponse\x12!\n" +
 	"\x03ban\x18\x01 \x01(\v2\x0f.mqadmin.v1.BanR\x03ban\x12\x1a\n" +
 	"\breplaced\x18\x02 \x01(\bR\breplaced\x12*\n" +
-	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x9c\x01\n" +
+	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x9c\x01\n" +
 	"\x10DeleteBanRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +

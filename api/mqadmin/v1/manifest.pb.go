@@ -21,9 +21,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ExportManifestRequest has no arguments.
+// ExportManifestRequest has the options of an export.
 type ExportManifestRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If true, each setting that contains a secret has the value `{keep: true}`, which ApplyManifest
+	// neither changes nor deletes. The hashes of passwords and API keys are still exported.
+	OmitSecrets   bool `protobuf:"varint,1,opt,name=omit_secrets,json=omitSecrets,proto3" json:"omit_secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -58,15 +61,24 @@ func (*ExportManifestRequest) Descriptor() ([]byte, []int) {
 	return file_mqadmin_v1_manifest_proto_rawDescGZIP(), []int{0}
 }
 
+func (x *ExportManifestRequest) GetOmitSecrets() bool {
+	if x != nil {
+		return x.OmitSecrets
+	}
+	return false
+}
+
 // ExportManifestResponse has the manifest.
 type ExportManifestResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The text of the YAML file.
 	Manifest string `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
-	// Human-readable reasons why the manifest may be out of date.
-	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Human-readable reasons why the manifest may be out of date, or must be kept private.
+	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Confirms `omit_secrets`, which an older broker ignores.
+	SecretsOmitted bool `protobuf:"varint,3,opt,name=secrets_omitted,json=secretsOmitted,proto3" json:"secrets_omitted,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ExportManifestResponse) Reset() {
@@ -111,6 +123,13 @@ func (x *ExportManifestResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *ExportManifestResponse) GetSecretsOmitted() bool {
+	if x != nil {
+		return x.SecretsOmitted
+	}
+	return false
 }
 
 // ApplyManifestRequest contains the next chunk of the manifest file.
@@ -323,11 +342,13 @@ var File_mqadmin_v1_manifest_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_manifest_proto_rawDesc = "" +
 	"\n" +
 	"\x19mqadmin/v1/manifest.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/user.proto\"\x17\n" +
-	"\x15ExportManifestRequest\"U\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/user.proto\":\n" +
+	"\x15ExportManifestRequest\x12!\n" +
+	"\fomit_secrets\x18\x01 \x01(\bR\vomitSecrets\"~\n" +
 	"\x16ExportManifestResponse\x12\x1f\n" +
 	"\bmanifest\x18\x01 \x01(\tB\x03\x80\x01\x01R\bmanifest\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"f\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12'\n" +
+	"\x0fsecrets_omitted\x18\x03 \x01(\bR\x0esecretsOmitted\"f\n" +
 	"\x14ApplyManifestRequest\x12\x1f\n" +
 	"\bmanifest\x18\x01 \x01(\fB\x03\x80\x01\x01R\bmanifest\x12\x14\n" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\x12\x17\n" +

@@ -40,7 +40,10 @@ type ChangeReport struct {
 	// Cluster-wide settings.
 	Settings *ChangeCount `protobuf:"bytes,7,opt,name=settings,proto3" json:"settings,omitempty"`
 	// Human-readable reasons why the change may not have the intended effect.
-	Warnings      []string `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The sessions that the change affects. It is absent if the change takes no permission away, or
+	// if it affects no session.
+	Affected      *AffectedSessions `protobuf:"bytes,20,opt,name=affected,proto3" json:"affected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -131,6 +134,78 @@ func (x *ChangeReport) GetWarnings() []string {
 	return nil
 }
 
+func (x *ChangeReport) GetAffected() *AffectedSessions {
+	if x != nil {
+		return x.Affected
+	}
+	return nil
+}
+
+// AffectedSessions counts the sessions that lose the rule for a subscription, whose user is
+// deleted, or that are connected with a former password.
+type AffectedSessions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Number of sessions.
+	Clients uint64 `protobuf:"varint,1,opt,name=clients,proto3" json:"clients,omitempty"`
+	// Number of messages in their queues, for all topics.
+	Messages uint64 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
+	// Some nodes did not answer, so the numbers may be too low.
+	Incomplete    bool `protobuf:"varint,3,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AffectedSessions) Reset() {
+	*x = AffectedSessions{}
+	mi := &file_mqadmin_v1_user_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AffectedSessions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AffectedSessions) ProtoMessage() {}
+
+func (x *AffectedSessions) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_user_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AffectedSessions.ProtoReflect.Descriptor instead.
+func (*AffectedSessions) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *AffectedSessions) GetClients() uint64 {
+	if x != nil {
+		return x.Clients
+	}
+	return 0
+}
+
+func (x *AffectedSessions) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *AffectedSessions) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
 // ChangeCount counts the entries of one kind.
 type ChangeCount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -148,7 +223,7 @@ type ChangeCount struct {
 
 func (x *ChangeCount) Reset() {
 	*x = ChangeCount{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[1]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -160,7 +235,7 @@ func (x *ChangeCount) String() string {
 func (*ChangeCount) ProtoMessage() {}
 
 func (x *ChangeCount) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[1]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -173,7 +248,7 @@ func (x *ChangeCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCount.ProtoReflect.Descriptor instead.
 func (*ChangeCount) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{1}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ChangeCount) GetAdded() uint32 {
@@ -217,7 +292,7 @@ type MqttUser struct {
 
 func (x *MqttUser) Reset() {
 	*x = MqttUser{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -229,7 +304,7 @@ func (x *MqttUser) String() string {
 func (*MqttUser) ProtoMessage() {}
 
 func (x *MqttUser) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -242,7 +317,7 @@ func (x *MqttUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MqttUser.ProtoReflect.Descriptor instead.
 func (*MqttUser) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{2}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *MqttUser) GetName() string {
@@ -278,7 +353,7 @@ type AclRule struct {
 
 func (x *AclRule) Reset() {
 	*x = AclRule{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -290,7 +365,7 @@ func (x *AclRule) String() string {
 func (*AclRule) ProtoMessage() {}
 
 func (x *AclRule) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -303,7 +378,7 @@ func (x *AclRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AclRule.ProtoReflect.Descriptor instead.
 func (*AclRule) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AclRule) GetUser() string {
@@ -349,7 +424,7 @@ type AddUserRequest struct {
 
 func (x *AddUserRequest) Reset() {
 	*x = AddUserRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -361,7 +436,7 @@ func (x *AddUserRequest) String() string {
 func (*AddUserRequest) ProtoMessage() {}
 
 func (x *AddUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -374,7 +449,7 @@ func (x *AddUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddUserRequest.ProtoReflect.Descriptor instead.
 func (*AddUserRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AddUserRequest) GetName() string {
@@ -409,7 +484,7 @@ type AddUserResponse struct {
 
 func (x *AddUserResponse) Reset() {
 	*x = AddUserResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -421,7 +496,7 @@ func (x *AddUserResponse) String() string {
 func (*AddUserResponse) ProtoMessage() {}
 
 func (x *AddUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -434,7 +509,7 @@ func (x *AddUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddUserResponse.ProtoReflect.Descriptor instead.
 func (*AddUserResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AddUserResponse) GetReport() *ChangeReport {
@@ -459,7 +534,7 @@ type SetPasswordRequest struct {
 
 func (x *SetPasswordRequest) Reset() {
 	*x = SetPasswordRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -471,7 +546,7 @@ func (x *SetPasswordRequest) String() string {
 func (*SetPasswordRequest) ProtoMessage() {}
 
 func (x *SetPasswordRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -484,7 +559,7 @@ func (x *SetPasswordRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPasswordRequest.ProtoReflect.Descriptor instead.
 func (*SetPasswordRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SetPasswordRequest) GetName() string {
@@ -519,7 +594,7 @@ type SetPasswordResponse struct {
 
 func (x *SetPasswordResponse) Reset() {
 	*x = SetPasswordResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -531,7 +606,7 @@ func (x *SetPasswordResponse) String() string {
 func (*SetPasswordResponse) ProtoMessage() {}
 
 func (x *SetPasswordResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -544,7 +619,7 @@ func (x *SetPasswordResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPasswordResponse.ProtoReflect.Descriptor instead.
 func (*SetPasswordResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{7}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SetPasswordResponse) GetReport() *ChangeReport {
@@ -567,7 +642,7 @@ type DeleteUserRequest struct {
 
 func (x *DeleteUserRequest) Reset() {
 	*x = DeleteUserRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -579,7 +654,7 @@ func (x *DeleteUserRequest) String() string {
 func (*DeleteUserRequest) ProtoMessage() {}
 
 func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -592,7 +667,7 @@ func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserRequest.ProtoReflect.Descriptor instead.
 func (*DeleteUserRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{8}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DeleteUserRequest) GetName() string {
@@ -620,7 +695,7 @@ type DeleteUserResponse struct {
 
 func (x *DeleteUserResponse) Reset() {
 	*x = DeleteUserResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -632,7 +707,7 @@ func (x *DeleteUserResponse) String() string {
 func (*DeleteUserResponse) ProtoMessage() {}
 
 func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -645,7 +720,7 @@ func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserResponse.ProtoReflect.Descriptor instead.
 func (*DeleteUserResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{9}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeleteUserResponse) GetReport() *ChangeReport {
@@ -671,7 +746,7 @@ type ShowUsersRequest struct {
 
 func (x *ShowUsersRequest) Reset() {
 	*x = ShowUsersRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -683,7 +758,7 @@ func (x *ShowUsersRequest) String() string {
 func (*ShowUsersRequest) ProtoMessage() {}
 
 func (x *ShowUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -696,7 +771,7 @@ func (x *ShowUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowUsersRequest.ProtoReflect.Descriptor instead.
 func (*ShowUsersRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{10}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ShowUsersRequest) GetName() string {
@@ -733,7 +808,7 @@ type ShowUsersResponse struct {
 
 func (x *ShowUsersResponse) Reset() {
 	*x = ShowUsersResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -745,7 +820,7 @@ func (x *ShowUsersResponse) String() string {
 func (*ShowUsersResponse) ProtoMessage() {}
 
 func (x *ShowUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -758,7 +833,7 @@ func (x *ShowUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowUsersResponse.ProtoReflect.Descriptor instead.
 func (*ShowUsersResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{11}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ShowUsersResponse) GetUsers() []*MqttUser {
@@ -791,7 +866,7 @@ type ImportUsersRequest struct {
 
 func (x *ImportUsersRequest) Reset() {
 	*x = ImportUsersRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -803,7 +878,7 @@ func (x *ImportUsersRequest) String() string {
 func (*ImportUsersRequest) ProtoMessage() {}
 
 func (x *ImportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -816,7 +891,7 @@ func (x *ImportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ImportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{12}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ImportUsersRequest) GetPasswordFile() []byte {
@@ -851,7 +926,7 @@ type ImportUsersResponse struct {
 
 func (x *ImportUsersResponse) Reset() {
 	*x = ImportUsersResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +938,7 @@ func (x *ImportUsersResponse) String() string {
 func (*ImportUsersResponse) ProtoMessage() {}
 
 func (x *ImportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +951,7 @@ func (x *ImportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ImportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{13}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ImportUsersResponse) GetReport() *ChangeReport {
@@ -909,7 +984,7 @@ type AddRuleRequest struct {
 
 func (x *AddRuleRequest) Reset() {
 	*x = AddRuleRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -921,7 +996,7 @@ func (x *AddRuleRequest) String() string {
 func (*AddRuleRequest) ProtoMessage() {}
 
 func (x *AddRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -934,7 +1009,7 @@ func (x *AddRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRuleRequest.ProtoReflect.Descriptor instead.
 func (*AddRuleRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{14}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AddRuleRequest) GetUser() string {
@@ -983,7 +1058,7 @@ type AddRuleResponse struct {
 
 func (x *AddRuleResponse) Reset() {
 	*x = AddRuleResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1070,7 @@ func (x *AddRuleResponse) String() string {
 func (*AddRuleResponse) ProtoMessage() {}
 
 func (x *AddRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1083,7 @@ func (x *AddRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRuleResponse.ProtoReflect.Descriptor instead.
 func (*AddRuleResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{15}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AddRuleResponse) GetReport() *ChangeReport {
@@ -1036,7 +1111,7 @@ type DeleteRuleRequest struct {
 
 func (x *DeleteRuleRequest) Reset() {
 	*x = DeleteRuleRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[16]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1048,7 +1123,7 @@ func (x *DeleteRuleRequest) String() string {
 func (*DeleteRuleRequest) ProtoMessage() {}
 
 func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[16]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1061,7 +1136,7 @@ func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRuleRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{16}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteRuleRequest) GetUser() string {
@@ -1103,7 +1178,7 @@ type DeleteRuleResponse struct {
 
 func (x *DeleteRuleResponse) Reset() {
 	*x = DeleteRuleResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[17]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1115,7 +1190,7 @@ func (x *DeleteRuleResponse) String() string {
 func (*DeleteRuleResponse) ProtoMessage() {}
 
 func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[17]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1128,7 +1203,7 @@ func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRuleResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{17}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeleteRuleResponse) GetReport() *ChangeReport {
@@ -1154,7 +1229,7 @@ type ShowRulesRequest struct {
 
 func (x *ShowRulesRequest) Reset() {
 	*x = ShowRulesRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[18]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1166,7 +1241,7 @@ func (x *ShowRulesRequest) String() string {
 func (*ShowRulesRequest) ProtoMessage() {}
 
 func (x *ShowRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[18]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1179,7 +1254,7 @@ func (x *ShowRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowRulesRequest.ProtoReflect.Descriptor instead.
 func (*ShowRulesRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{18}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ShowRulesRequest) GetUser() string {
@@ -1216,7 +1291,7 @@ type ShowRulesResponse struct {
 
 func (x *ShowRulesResponse) Reset() {
 	*x = ShowRulesResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[19]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1303,7 @@ func (x *ShowRulesResponse) String() string {
 func (*ShowRulesResponse) ProtoMessage() {}
 
 func (x *ShowRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[19]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1316,7 @@ func (x *ShowRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowRulesResponse.ProtoReflect.Descriptor instead.
 func (*ShowRulesResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{19}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ShowRulesResponse) GetRules() []*AclRule {
@@ -1277,7 +1352,7 @@ type CheckAccessRequest struct {
 
 func (x *CheckAccessRequest) Reset() {
 	*x = CheckAccessRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[20]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1364,7 @@ func (x *CheckAccessRequest) String() string {
 func (*CheckAccessRequest) ProtoMessage() {}
 
 func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[20]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1377,7 @@ func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessRequest.ProtoReflect.Descriptor instead.
 func (*CheckAccessRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{20}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CheckAccessRequest) GetUser() string {
@@ -1365,7 +1440,7 @@ type CheckAccessResponse struct {
 
 func (x *CheckAccessResponse) Reset() {
 	*x = CheckAccessResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[21]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1452,7 @@ func (x *CheckAccessResponse) String() string {
 func (*CheckAccessResponse) ProtoMessage() {}
 
 func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[21]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1465,7 @@ func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessResponse.ProtoReflect.Descriptor instead.
 func (*CheckAccessResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{21}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CheckAccessResponse) GetAllowed() bool {
@@ -1440,7 +1515,7 @@ var File_mqadmin_v1_user_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/user.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"\xd1\x02\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"\x8b\x03\n" +
 	"\fChangeReport\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12-\n" +
@@ -1449,7 +1524,14 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\x04bans\x18\x05 \x01(\v2\x17.mqadmin.v1.ChangeCountR\x04bans\x122\n" +
 	"\bapi_keys\x18\x06 \x01(\v2\x17.mqadmin.v1.ChangeCountR\aapiKeys\x123\n" +
 	"\bsettings\x18\a \x01(\v2\x17.mqadmin.v1.ChangeCountR\bsettings\x12\x1a\n" +
-	"\bwarnings\x18\b \x03(\tR\bwarnings\"u\n" +
+	"\bwarnings\x18\b \x03(\tR\bwarnings\x128\n" +
+	"\baffected\x18\x14 \x01(\v2\x1c.mqadmin.v1.AffectedSessionsR\baffected\"h\n" +
+	"\x10AffectedSessions\x12\x18\n" +
+	"\aclients\x18\x01 \x01(\x04R\aclients\x12\x1a\n" +
+	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x03 \x01(\bR\n" +
+	"incomplete\"u\n" +
 	"\vChangeCount\x12\x14\n" +
 	"\x05added\x18\x01 \x01(\rR\x05added\x12\x18\n" +
 	"\aupdated\x18\x02 \x01(\rR\aupdated\x12\x18\n" +
@@ -1561,69 +1643,71 @@ func file_mqadmin_v1_user_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_user_proto_rawDescData
 }
 
-var file_mqadmin_v1_user_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_mqadmin_v1_user_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_mqadmin_v1_user_proto_goTypes = []any{
 	(*ChangeReport)(nil),        // 0: mqadmin.v1.ChangeReport
-	(*ChangeCount)(nil),         // 1: mqadmin.v1.ChangeCount
-	(*MqttUser)(nil),            // 2: mqadmin.v1.MqttUser
-	(*AclRule)(nil),             // 3: mqadmin.v1.AclRule
-	(*AddUserRequest)(nil),      // 4: mqadmin.v1.AddUserRequest
-	(*AddUserResponse)(nil),     // 5: mqadmin.v1.AddUserResponse
-	(*SetPasswordRequest)(nil),  // 6: mqadmin.v1.SetPasswordRequest
-	(*SetPasswordResponse)(nil), // 7: mqadmin.v1.SetPasswordResponse
-	(*DeleteUserRequest)(nil),   // 8: mqadmin.v1.DeleteUserRequest
-	(*DeleteUserResponse)(nil),  // 9: mqadmin.v1.DeleteUserResponse
-	(*ShowUsersRequest)(nil),    // 10: mqadmin.v1.ShowUsersRequest
-	(*ShowUsersResponse)(nil),   // 11: mqadmin.v1.ShowUsersResponse
-	(*ImportUsersRequest)(nil),  // 12: mqadmin.v1.ImportUsersRequest
-	(*ImportUsersResponse)(nil), // 13: mqadmin.v1.ImportUsersResponse
-	(*AddRuleRequest)(nil),      // 14: mqadmin.v1.AddRuleRequest
-	(*AddRuleResponse)(nil),     // 15: mqadmin.v1.AddRuleResponse
-	(*DeleteRuleRequest)(nil),   // 16: mqadmin.v1.DeleteRuleRequest
-	(*DeleteRuleResponse)(nil),  // 17: mqadmin.v1.DeleteRuleResponse
-	(*ShowRulesRequest)(nil),    // 18: mqadmin.v1.ShowRulesRequest
-	(*ShowRulesResponse)(nil),   // 19: mqadmin.v1.ShowRulesResponse
-	(*CheckAccessRequest)(nil),  // 20: mqadmin.v1.CheckAccessRequest
-	(*CheckAccessResponse)(nil), // 21: mqadmin.v1.CheckAccessResponse
+	(*AffectedSessions)(nil),    // 1: mqadmin.v1.AffectedSessions
+	(*ChangeCount)(nil),         // 2: mqadmin.v1.ChangeCount
+	(*MqttUser)(nil),            // 3: mqadmin.v1.MqttUser
+	(*AclRule)(nil),             // 4: mqadmin.v1.AclRule
+	(*AddUserRequest)(nil),      // 5: mqadmin.v1.AddUserRequest
+	(*AddUserResponse)(nil),     // 6: mqadmin.v1.AddUserResponse
+	(*SetPasswordRequest)(nil),  // 7: mqadmin.v1.SetPasswordRequest
+	(*SetPasswordResponse)(nil), // 8: mqadmin.v1.SetPasswordResponse
+	(*DeleteUserRequest)(nil),   // 9: mqadmin.v1.DeleteUserRequest
+	(*DeleteUserResponse)(nil),  // 10: mqadmin.v1.DeleteUserResponse
+	(*ShowUsersRequest)(nil),    // 11: mqadmin.v1.ShowUsersRequest
+	(*ShowUsersResponse)(nil),   // 12: mqadmin.v1.ShowUsersResponse
+	(*ImportUsersRequest)(nil),  // 13: mqadmin.v1.ImportUsersRequest
+	(*ImportUsersResponse)(nil), // 14: mqadmin.v1.ImportUsersResponse
+	(*AddRuleRequest)(nil),      // 15: mqadmin.v1.AddRuleRequest
+	(*AddRuleResponse)(nil),     // 16: mqadmin.v1.AddRuleResponse
+	(*DeleteRuleRequest)(nil),   // 17: mqadmin.v1.DeleteRuleRequest
+	(*DeleteRuleResponse)(nil),  // 18: mqadmin.v1.DeleteRuleResponse
+	(*ShowRulesRequest)(nil),    // 19: mqadmin.v1.ShowRulesRequest
+	(*ShowRulesResponse)(nil),   // 20: mqadmin.v1.ShowRulesResponse
+	(*CheckAccessRequest)(nil),  // 21: mqadmin.v1.CheckAccessRequest
+	(*CheckAccessResponse)(nil), // 22: mqadmin.v1.CheckAccessResponse
 }
 var file_mqadmin_v1_user_proto_depIdxs = []int32{
-	1,  // 0: mqadmin.v1.ChangeReport.users:type_name -> mqadmin.v1.ChangeCount
-	1,  // 1: mqadmin.v1.ChangeReport.rules:type_name -> mqadmin.v1.ChangeCount
-	1,  // 2: mqadmin.v1.ChangeReport.bans:type_name -> mqadmin.v1.ChangeCount
-	1,  // 3: mqadmin.v1.ChangeReport.api_keys:type_name -> mqadmin.v1.ChangeCount
-	1,  // 4: mqadmin.v1.ChangeReport.settings:type_name -> mqadmin.v1.ChangeCount
-	0,  // 5: mqadmin.v1.AddUserResponse.report:type_name -> mqadmin.v1.ChangeReport
-	0,  // 6: mqadmin.v1.SetPasswordResponse.report:type_name -> mqadmin.v1.ChangeReport
-	0,  // 7: mqadmin.v1.DeleteUserResponse.report:type_name -> mqadmin.v1.ChangeReport
-	2,  // 8: mqadmin.v1.ShowUsersResponse.users:type_name -> mqadmin.v1.MqttUser
-	0,  // 9: mqadmin.v1.ImportUsersResponse.report:type_name -> mqadmin.v1.ChangeReport
-	0,  // 10: mqadmin.v1.AddRuleResponse.report:type_name -> mqadmin.v1.ChangeReport
-	0,  // 11: mqadmin.v1.DeleteRuleResponse.report:type_name -> mqadmin.v1.ChangeReport
-	3,  // 12: mqadmin.v1.ShowRulesResponse.rules:type_name -> mqadmin.v1.AclRule
-	3,  // 13: mqadmin.v1.CheckAccessResponse.rule:type_name -> mqadmin.v1.AclRule
-	4,  // 14: mqadmin.v1.UserService.AddUser:input_type -> mqadmin.v1.AddUserRequest
-	6,  // 15: mqadmin.v1.UserService.SetPassword:input_type -> mqadmin.v1.SetPasswordRequest
-	8,  // 16: mqadmin.v1.UserService.DeleteUser:input_type -> mqadmin.v1.DeleteUserRequest
-	10, // 17: mqadmin.v1.UserService.ShowUsers:input_type -> mqadmin.v1.ShowUsersRequest
-	12, // 18: mqadmin.v1.UserService.ImportUsers:input_type -> mqadmin.v1.ImportUsersRequest
-	14, // 19: mqadmin.v1.UserService.AddRule:input_type -> mqadmin.v1.AddRuleRequest
-	16, // 20: mqadmin.v1.UserService.DeleteRule:input_type -> mqadmin.v1.DeleteRuleRequest
-	18, // 21: mqadmin.v1.UserService.ShowRules:input_type -> mqadmin.v1.ShowRulesRequest
-	20, // 22: mqadmin.v1.UserService.CheckAccess:input_type -> mqadmin.v1.CheckAccessRequest
-	5,  // 23: mqadmin.v1.UserService.AddUser:output_type -> mqadmin.v1.AddUserResponse
-	7,  // 24: mqadmin.v1.UserService.SetPassword:output_type -> mqadmin.v1.SetPasswordResponse
-	9,  // 25: mqadmin.v1.UserService.DeleteUser:output_type -> mqadmin.v1.DeleteUserResponse
-	11, // 26: mqadmin.v1.UserService.ShowUsers:output_type -> mqadmin.v1.ShowUsersResponse
-	13, // 27: mqadmin.v1.UserService.ImportUsers:output_type -> mqadmin.v1.ImportUsersResponse
-	15, // 28: mqadmin.v1.UserService.AddRule:output_type -> mqadmin.v1.AddRuleResponse
-	17, // 29: mqadmin.v1.UserService.DeleteRule:output_type -> mqadmin.v1.DeleteRuleResponse
-	19, // 30: mqadmin.v1.UserService.ShowRules:output_type -> mqadmin.v1.ShowRulesResponse
-	21, // 31: mqadmin.v1.UserService.CheckAccess:output_type -> mqadmin.v1.CheckAccessResponse
-	23, // [23:32] is the sub-list for method output_type
-	14, // [14:23] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	2,  // 0: mqadmin.v1.ChangeReport.users:type_name -> mqadmin.v1.ChangeCount
+	2,  // 1: mqadmin.v1.ChangeReport.rules:type_name -> mqadmin.v1.ChangeCount
+	2,  // 2: mqadmin.v1.ChangeReport.bans:type_name -> mqadmin.v1.ChangeCount
+	2,  // 3: mqadmin.v1.ChangeReport.api_keys:type_name -> mqadmin.v1.ChangeCount
+	2,  // 4: mqadmin.v1.ChangeReport.settings:type_name -> mqadmin.v1.ChangeCount
+	1,  // 5: mqadmin.v1.ChangeReport.affected:type_name -> mqadmin.v1.AffectedSessions
+	0,  // 6: mqadmin.v1.AddUserResponse.report:type_name -> mqadmin.v1.ChangeReport
+	0,  // 7: mqadmin.v1.SetPasswordResponse.report:type_name -> mqadmin.v1.ChangeReport
+	0,  // 8: mqadmin.v1.DeleteUserResponse.report:type_name -> mqadmin.v1.ChangeReport
+	3,  // 9: mqadmin.v1.ShowUsersResponse.users:type_name -> mqadmin.v1.MqttUser
+	0,  // 10: mqadmin.v1.ImportUsersResponse.report:type_name -> mqadmin.v1.ChangeReport
+	0,  // 11: mqadmin.v1.AddRuleResponse.report:type_name -> mqadmin.v1.ChangeReport
+	0,  // 12: mqadmin.v1.DeleteRuleResponse.report:type_name -> mqadmin.v1.ChangeReport
+	4,  // 13: mqadmin.v1.ShowRulesResponse.rules:type_name -> mqadmin.v1.AclRule
+	4,  // 14: mqadmin.v1.CheckAccessResponse.rule:type_name -> mqadmin.v1.AclRule
+	5,  // 15: mqadmin.v1.UserService.AddUser:input_type -> mqadmin.v1.AddUserRequest
+	7,  // 16: mqadmin.v1.UserService.SetPassword:input_type -> mqadmin.v1.SetPasswordRequest
+	9,  // 17: mqadmin.v1.UserService.DeleteUser:input_type -> mqadmin.v1.DeleteUserRequest
+	11, // 18: mqadmin.v1.UserService.ShowUsers:input_type -> mqadmin.v1.ShowUsersRequest
+	13, // 19: mqadmin.v1.UserService.ImportUsers:input_type -> mqadmin.v1.ImportUsersRequest
+	15, // 20: mqadmin.v1.UserService.AddRule:input_type -> mqadmin.v1.AddRuleRequest
+	17, // 21: mqadmin.v1.UserService.DeleteRule:input_type -> mqadmin.v1.DeleteRuleRequest
+	19, // 22: mqadmin.v1.UserService.ShowRules:input_type -> mqadmin.v1.ShowRulesRequest
+	21, // 23: mqadmin.v1.UserService.CheckAccess:input_type -> mqadmin.v1.CheckAccessRequest
+	6,  // 24: mqadmin.v1.UserService.AddUser:output_type -> mqadmin.v1.AddUserResponse
+	8,  // 25: mqadmin.v1.UserService.SetPassword:output_type -> mqadmin.v1.SetPasswordResponse
+	10, // 26: mqadmin.v1.UserService.DeleteUser:output_type -> mqadmin.v1.DeleteUserResponse
+	12, // 27: mqadmin.v1.UserService.ShowUsers:output_type -> mqadmin.v1.ShowUsersResponse
+	14, // 28: mqadmin.v1.UserService.ImportUsers:output_type -> mqadmin.v1.ImportUsersResponse
+	16, // 29: mqadmin.v1.UserService.AddRule:output_type -> mqadmin.v1.AddRuleResponse
+	18, // 30: mqadmin.v1.UserService.DeleteRule:output_type -> mqadmin.v1.DeleteRuleResponse
+	20, // 31: mqadmin.v1.UserService.ShowRules:output_type -> mqadmin.v1.ShowRulesResponse
+	22, // 32: mqadmin.v1.UserService.CheckAccess:output_type -> mqadmin.v1.CheckAccessResponse
+	24, // [24:33] is the sub-list for method output_type
+	15, // [15:24] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_user_proto_init() }
@@ -1638,7 +1722,7 @@ func file_mqadmin_v1_user_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_user_proto_rawDesc), len(file_mqadmin_v1_user_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -58,6 +58,8 @@ type APIKey struct {
 type Setting struct {
 	Line       int
 	Key, Value string
+	// Keep stands for the value that the cluster has. It is written as {keep: true}.
+	Keep bool
 }
 
 // field connects a key of an entry to its value. Exactly one of the pointers is set.
@@ -105,21 +107,37 @@ func (k *APIKey) fields() (*int, []field) {
 	}
 }
 
+// Most beginnings of a YAML file are valid files, so the first line of an export announces its last line. Both are
+// comments, which other programs and older versions ignore.
+const (
+	firstLine = `# mqadmin export. The file is incomplete without the line "end of export".`
+	lastLine  = "# end of export"
+)
+
+const keepKey = "keep"
+
 // entriesPerEncoder limits the memory of the YAML encoder, which keeps about 2 KB for each entry that it has written.
 const entriesPerEncoder = 1000
 
 // Marshal returns the file with all sections, in the order of the entries.
 func (m *Manifest) Marshal() (string, error) {
 	w := &writer{}
+	w.out.WriteString(firstLine + "\n")
 	writeList(w, "users", m.Users)
 	writeList(w, "rules", m.Rules)
 	writeList(w, "bans", m.Bans)
 	writeList(w, "api_keys", m.APIKeys)
 	settings := &yaml.Node{Kind: yaml.MappingNode}
 	for _, s := range m.Settings {
-		settings.Content = append(settings.Content, newString(s.Key), newString(s.Value))
+		value := newString(s.Value)
+		if s.Keep {
+			value = newMapping([]field{{key: keepKey, flag: &s.Keep}})
+			value.Style = yaml.FlowStyle
+		}
+		settings.Content = append(settings.Content, newString(s.Key), value)
 	}
 	w.encode(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{newString("settings"), settings}})
+	w.out.WriteString(lastLine + "\n")
 	return w.out.String(), w.err
 }
 

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -72,6 +73,10 @@ func TestMistakesHaveTheirLine(t *testing.T) {
 		ann + "---\nbans: []\n":                  "line 6: a second YAML document",
 		"rules:\n- user: a\n  topic: #\n":        "line 3: topic has no value",
 		"rules:\n- user: a\n  topic: %u/#\n":     "line 3: invalid YAML: found character that cannot start any token; put a value",
+		"bans:\n- &a {<<: *a}\n":                 "line 2: the merge key",
+		"settings:\n  a: *secret\n":              "line 2: invalid YAML: unknown anchor",
+		"settings: {a:secret}\n":                 `line 1: "a:…" is not the name`,
+		"users: [{password_hash=secret}]\n":      "line 1: unknown key",
 		"rules:\n- all_clients: maybe\n":         "line 2: all_clients must be true or false",
 		"bans:\n- expires_at: 2030-01-02\n":      "line 2: expires_at must be a time",
 		"settings:\n  a: 1\n  methods: [x, y]\n": "line 3: methods must be a single value",
@@ -79,6 +84,38 @@ func TestMistakesHaveTheirLine(t *testing.T) {
 		_, err := Parse([]byte(text))
 		if _, ok := errors.AsType[*Error](err); !ok || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: %v, want %s", text, err, want)
+		}
+	}
+}
+
+func TestTruncatedExportIsRefused(t *testing.T) {
+	text, _ := (&Manifest{Users: []User{{Name: "ann", PasswordHash: "h"}, {Name: "bob"}}, Settings: []Setting{{Key: "a", Keep: true}}}).Marshal()
+	for size := range len(text) - 1 {
+		if _, err := Parse([]byte(text[:size])); err == nil {
+			t.Errorf("accepted %q", text[:size])
+		}
+	}
+	quoted, _ := json.Marshal(text)
+	for _, whole := range []string{
+		text + "  appended: 1\n", strings.ReplaceAll(text, "\n", " \r\n"), `{"type":"text","text":` + string(quoted) + `}`, `{"manifest":` + string(quoted) + `}`,
+	} {
+		if m, err := Parse([]byte(whole)); err != nil || len(m.Users) != 2 || !m.Settings[0].Keep {
+			t.Errorf("%q: %+v, %v", whole, m, err)
+		}
+	}
+}
+
+func TestOtherSpellings(t *testing.T) {
+	noon := time.Date(2030, 1, 31, 12, 0, 0, 0, time.UTC)
+	for text, want := range map[string]Ban{
+		"{\"bans\"\n:[\n\t" + `{"user": "a\/\ud83d\udca1", "reason": 1.0}]}`: {Line: 3, User: "a/\U0001F4A1", Reason: "1.0"},
+		"bans:\n- &a {user: a, reason: r}\n- <<: *a\n  user: b":              {Line: 3, User: "b", Reason: "r"},
+		"bans:\n- <<: [{user: a}, {user: b, reason: r}]":                     {Line: 2, User: "a", Reason: "r"},
+		"bans:\n- expires_at: 2030-01-31T13:00:00+0100":                      {Line: 2, ExpiresAt: noon},
+		"bans:\n- expires_at: 2030-01-31 13:00:00 +01":                       {Line: 2, ExpiresAt: noon},
+	} {
+		if m, err := Parse([]byte(text)); err != nil || !cmp.Equal(m.Bans[len(m.Bans)-1], want) {
+			t.Errorf("%q: %+v, %v", text, m, err)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
@@ -34,6 +35,11 @@ func Parse(data []byte) (*Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
+	if text, ok := findWrapped(root); ok {
+		if root, err = parseDocument([]byte(text)); err != nil {
+			return nil, err
+		}
+	}
 	if root.Kind != yaml.MappingNode || len(root.Content) == 0 {
 		return nil, errorAt(root, "the file must have at least one of the sections %s", sectionNames)
 	}
@@ -51,23 +57,40 @@ func Parse(data []byte) (*Manifest, error) {
 		case "settings":
 			m.Settings, err = parseSettings(key, value)
 		default:
-			err = errorAt(key, "unknown section %.40q; the sections are %s", key.Value, sectionNames)
+			err = errorAt(key, "unknown section %.40q; the sections are %s", redact.Key(key.Value), sectionNames)
 		}
 		return err
 	})
 }
 
-// eachPair calls fn for each key and value of a mapping, and refuses a repeated key.
+// maxMerged limits the mappings that merge keys add to one entry. A mapping may merge itself.
+const maxMerged = 32
+
+// eachPair calls fn for each key and value of a mapping, and refuses a repeated key. Mappings under the merge key <<
+// supply the keys that are missing, and the first one takes precedence.
 func eachPair(mapping *yaml.Node, fn func(key, value *yaml.Node) error) error {
-	seen := make(map[string]int, 8)
-	for pair := range slices.Chunk(mapping.Content, 2) {
-		key := resolveAlias(pair[0])
-		if first, ok := seen[key.Value]; ok {
-			return errorAt(key, "the key %.40q is already in line %d", key.Value, first)
+	type place struct{ mapping, line int }
+	seen := make(map[string]place, 8)
+	for i, pending := 0, []*yaml.Node{mapping}; len(pending) > 0; i++ {
+		current := resolveAlias(pending[0])
+		if pending = pending[1:]; current.Kind != yaml.MappingNode || i > maxMerged {
+			return errorAt(mapping, "the merge key << must refer to at most %d entries that consist of \"key: value\" lines", maxMerged)
 		}
-		seen[key.Value] = key.Line
-		if err := fn(key, resolveAlias(pair[1])); err != nil {
-			return err
+		for pair := range slices.Chunk(current.Content, 2) {
+			key, value := resolveAlias(pair[0]), resolveAlias(pair[1])
+			switch first, isSeen := seen[key.Value]; {
+			case key.Tag == "!!merge" && value.Kind == yaml.SequenceNode:
+				pending = slices.Concat(value.Content, pending)
+			case key.Tag == "!!merge":
+				pending = slices.Insert(pending, 0, value)
+			case isSeen && first.mapping == i:
+				return errorAt(key, "the key %.40q is already in line %d", key.Value, first.line)
+			case !isSeen:
+				seen[key.Value] = place{i, key.Line}
+				if err := fn(key, value); err != nil {
+					return err
+				}
+			}
 		}
 	}
 	return nil
@@ -96,7 +119,7 @@ func parseList[T any, P entry[T]](section, list *yaml.Node) ([]T, error) {
 		err := eachPair(n, func(key, value *yaml.Node) error {
 			j := slices.IndexFunc(fields, func(f field) bool { return f.key == key.Value })
 			if j < 0 {
-				return errorAt(key, "unknown key %.40q in %s; the keys are %s", key.Value, section.Value, listKeys(fields))
+				return errorAt(key, "unknown key %.40q in %s; the keys are %s", redact.Key(key.Value), section.Value, listKeys(fields))
 			}
 			return fields[j].set(key, value)
 		})
@@ -139,9 +162,16 @@ func (f field) set(key, value *yaml.Node) (err error) {
 	return nil
 }
 
-// parseTime accepts RFC 3339, also with a space before the time, as PyYAML writes it.
-func parseTime(s string) (time.Time, error) {
-	t, err := time.Parse(time.RFC3339, strings.Replace(s, " ", "T", 1))
+// parseTime accepts RFC 3339, also with spaces before the time and the zone, and with the shorter zones of ISO 8601.
+func parseTime(s string) (t time.Time, err error) {
+	if day := len(time.DateOnly); len(s) > day && s[day] == ' ' {
+		s = s[:day] + "T" + s[day+1:]
+	}
+	for _, zone := range []string{"Z07:00", "Z0700", "Z07", "UTC"} {
+		if t, err = time.Parse("2006-01-02T15:04:05"+zone, strings.ToUpper(strings.Replace(s, " ", "", 1))); err == nil {
+			break
+		}
+	}
 	if err == nil && t.UnixMilli() <= 0 { // the metadata stores 0 for "never"
 		err = errors.New("too early")
 	}
@@ -155,7 +185,16 @@ func parseSettings(section, mapping *yaml.Node) ([]Setting, error) {
 	out := []Setting{}
 	err := eachPair(mapping, func(key, value *yaml.Node) error {
 		s := Setting{Line: key.Line, Key: key.Value}
-		err := field{text: &s.Value}.set(key, value)
+		if name := redact.Key(s.Key); name != s.Key {
+			return errorAt(key, "%q is not the name of a setting; write \"key: value\", with a space after the colon", name)
+		}
+		if value.Kind == yaml.MappingNode && len(value.Content) == 2 && value.Content[0].Value == keepKey {
+			s.Keep, _ = parseBool(value.Content[1].Value)
+		}
+		var err error
+		if !s.Keep {
+			err = field{text: &s.Value}.set(key, value)
+		}
 		out = append(out, s)
 		return err
 	})

@@ -2,6 +2,8 @@ package manifest
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/json"
 	"errors"
 	"io"
 	"regexp"
@@ -16,7 +18,10 @@ import (
 
 // parseDocument returns the root of the only YAML document of a text.
 func parseDocument(text []byte) (*yaml.Node, error) {
-	if err := checkCharacters(text); err != nil {
+	if utf8.Valid(text) && json.Valid(text) {
+		return parseJSON(text)
+	}
+	if err := cmp.Or(checkComplete(text), checkCharacters(text)); err != nil {
 		return nil, err
 	}
 	documents, err := decodeAll(text)
@@ -29,6 +34,25 @@ func parseDocument(text []byte) (*yaml.Node, error) {
 		return nil, errorAt(documents[1], "a second YAML document begins here; the file must contain only one")
 	}
 	return documents[0], nil
+}
+
+// checkComplete refuses an export that lacks its last line. Entries that an editor has appended may follow that line.
+func checkComplete(text []byte) error {
+	n, isOpen := 0, false
+	for line := range bytes.Lines(text) {
+		n++
+		switch string(bytes.TrimSpace(line)) {
+		case firstLine:
+			isOpen = true
+		case lastLine:
+			isOpen = false
+		}
+	}
+	if isOpen {
+		return &Error{Line: n, Message: `the export is truncated: the line "` + lastLine + `" is missing; ` +
+			"export the file again, or add that line if you have shortened the file on purpose"}
+	}
+	return nil
 }
 
 // decodeAll returns the roots of the documents that are not empty.
@@ -87,6 +111,8 @@ func explainSyntax(text []byte, err error) *Error {
 		e.Message += "; indent with spaces, not with tabs"
 	case bytes.HasPrefix(content, []byte("```")):
 		e.Message += "; remove the Markdown code fence"
+	case strings.HasPrefix(problem, "unknown anchor"): // the parser quotes the value
+		e.Message = "invalid YAML: unknown anchor; put a value that begins with * in quotes"
 	case isIndentation:
 		e.Message += "; check the indentation"
 	case strings.Contains(problem, "cannot start any token"):

@@ -204,6 +204,13 @@ func (a *applier) planSettings() error {
 			return err
 		}
 		former, exists := stored[key]
+		if e.Keep && !exists {
+			a.report.Warnings = append(a.report.Warnings, fmt.Sprintf("the file omits the value of %s, and the cluster has none; set it with \"set --all\"", key))
+			continue
+		}
+		if e.Keep {
+			e.Value = former
+		}
 		if act := chooseAction(exists, former == e.Value); a.count(a.report.GetSettings(), act) {
 			a.command.Settings.Set = append(a.command.Settings.Set, &metapb.Setting{Key: key, Value: e.Value})
 			a.list(act, "setting", key, describeUpdate(act, describeSetting(key, former), describeSetting(key, e.Value)))
@@ -221,10 +228,10 @@ func (a *applier) planSettings() error {
 // checkSetting checks a setting as "mqadmin set" does, and returns its canonical key. It accepts what the cluster
 // already has, because a newer node may have stored a setting that this one does not know.
 func (a *applier) checkSetting(e manifest.Setting, stored map[string]string) (key string, err error) {
-	if value, ok := stored[e.Key]; ok && value == e.Value {
+	if value, ok := stored[e.Key]; ok && (value == e.Value || e.Keep) {
 		return e.Key, nil
 	}
-	if key, err = config.CanonicalKey(e.Key); err == nil {
+	if key, err = config.CanonicalKey(e.Key); err == nil && !e.Keep {
 		_, _, err = a.service.Settings.Set([]config.Override{{Key: key, Value: e.Value, Everywhere: true}}, true)
 	}
 	return key, err

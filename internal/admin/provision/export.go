@@ -5,8 +5,10 @@ import (
 	"encoding/hex"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
@@ -15,9 +17,9 @@ import (
 
 // ExportManifest returns the manifest of the cluster. It omits when and by whom entries were created, so clusters
 // with the same entries have the same manifest.
-func (s *Service) ExportManifest(ctx context.Context) (string, error) {
+func (s *Service) ExportManifest(ctx context.Context, r *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
 	if err := s.Meta.Sync(ctx); err != nil { // an outdated file would undo changes when it is applied
-		return "", err
+		return nil, err
 	}
 	v, m := s.Meta.View(), &manifest.Manifest{}
 	for u := range v.Accounts().Users("") {
@@ -34,11 +36,30 @@ func (s *Service) ExportManifest(ctx context.Context) (string, error) {
 			SHA256: hex.EncodeToString(k.GetHash()), Name: k.GetName(), Scope: k.GetScope(), Role: k.GetRole(), ExpiresAt: fromMillis(k.GetExpires()),
 		})
 	}
-	settings := v.Settings()
+	resp := &pb.ExportManifestResponse{SecretsOmitted: r.GetOmitSecrets()}
+	m.Settings, resp.Warnings = exportSettings(v.Settings(), r.GetOmitSecrets())
+	text, err := m.Marshal()
+	resp.Manifest = text
+	return resp, err
+}
+
+// exportSettings treats every value as a secret that "diff" would not show in full.
+func exportSettings(settings map[string]string, omitSecrets bool) (list []manifest.Setting, warnings []string) {
+	var exposed []string
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		m.Settings = append(m.Settings, manifest.Setting{Key: key, Value: settings[key]})
+		s := manifest.Setting{Key: key, Value: settings[key]}
+		switch isSecret := s.Value != "" && describeSetting(key, s.Value) != s.Value; {
+		case isSecret && omitSecrets:
+			s = manifest.Setting{Key: key, Keep: true}
+		case isSecret:
+			exposed = append(exposed, key)
+		}
+		list = append(list, s)
 	}
-	return m.Marshal()
+	if len(exposed) > 0 {
+		warnings = []string{"the export contains secrets in clear text: " + strings.Join(exposed, ", ") + "; to leave them out, add --omit-secrets"}
+	}
+	return list, warnings
 }
 
 func exportBan(b *ban.Ban) manifest.Ban {

@@ -22,11 +22,12 @@ const (
 
 // ImportUsers adds the entries of a password file and an ACL file.
 func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*pb.ChangeReport, error) {
-	users, err := readPasswordFile(r.GetPasswordFile())
+	var aboutUsers, aboutRules doubts
+	users, err := readPasswordFile(r.GetPasswordFile(), &aboutUsers)
 	if err != nil {
 		return nil, err
 	}
-	rules, err := readACLFile(r.GetAclFile())
+	rules, err := readACLFile(r.GetAclFile(), &aboutRules)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +42,7 @@ func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*p
 		for _, rule := range rules {
 			p.putRule(rule)
 		}
-		p.report.Warnings = s.findWarnings(len(users) > 0, len(rules) > 0)
+		p.report.Warnings = slices.Concat(s.findWarnings(len(users) > 0, len(rules) > 0), aboutUsers.list(), aboutRules.list())
 		if slices.ContainsFunc(users, isSCRAM) {
 			p.report.Warnings = append(p.report.Warnings,
 				"users with SCRAM entries can log in with their password, but to use the method SCRAM-SHA-256 they must also remain in the password file")
@@ -64,7 +65,7 @@ func (s *Service) findWarnings(hasUsers, hasRules bool) (warnings []string) {
 func isSCRAM(u account.User) bool { return strings.HasPrefix(u.Hash, authfile.SCRAMMethod+"$") }
 
 // readPasswordFile returns the users by name. Of two entries for one user the last applies, as in the file.
-func readPasswordFile(data []byte) ([]account.User, error) {
+func readPasswordFile(data []byte, d *doubts) ([]account.User, error) {
 	lines, err := authfile.ParsePasswords(passwordFile, data)
 	if err != nil {
 		return nil, convertParseError(err)
@@ -74,17 +75,19 @@ func readPasswordFile(data []byte) ([]account.User, error) {
 		if err := checkName(l.Name); err != nil {
 			return nil, invalidFile(passwordFile, l.Number, err.Error())
 		}
+		d.addUser(passwordFile, l.Number, l.Name, l.Hash)
 		byName[l.Name] = account.User{Name: l.Name, Hash: l.Hash}
 	}
 	return sortedValues(byName), nil
 }
 
 // readACLFile returns the rules by key. The lines for one user and filter become one rule.
-func readACLFile(data []byte) ([]account.Rule, error) {
+func readACLFile(data []byte, d *doubts) ([]account.Rule, error) {
 	lines, err := authfile.ParseACL(aclFile, data)
 	if err != nil {
 		return nil, convertParseError(err)
 	}
+	d.addACLLines(lines)
 	byKey := make(map[string]account.Rule, len(lines))
 	for _, l := range lines {
 		if err := checkRuleKey(l.User, l.User == "", l.Filter); err != nil {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
@@ -37,12 +38,14 @@ type Node interface {
 	ApplySettings()
 }
 
-// Service makes the changes. All fields are required.
+// Service makes the changes. All exported fields are required.
 type Service struct {
 	Meta     Metadata
 	Settings *config.Live
 	Node     Node
 	Log      *slog.Logger
+
+	sessions impact.Sessions // nil before SetSessions
 }
 
 // plan is the difference between the metadata and the requested entries.
@@ -52,9 +55,22 @@ type plan struct {
 	report  *pb.ChangeReport
 }
 
-// change plans and commits a change, and returns when it is in effect on every reachable node. It calls fill again
-// if another call has changed the user that the plan depends on.
+// change is planAndCommit with a count of the affected sessions. It counts afterwards, so that no revocation waits for it.
 func (s *Service) change(ctx context.Context, dryRun bool, fill func(*plan) error) (*pb.ChangeReport, error) {
+	var last *plan
+	report, err := s.planAndCommit(ctx, dryRun, func(p *plan) error {
+		last = p
+		return fill(p)
+	})
+	if err == nil {
+		s.reportAffected(ctx, last)
+	}
+	return report, err
+}
+
+// planAndCommit plans and commits a change, and returns when it is in effect on every reachable node. It calls fill again
+// if another call has changed the user that the plan depends on.
+func (s *Service) planAndCommit(ctx context.Context, dryRun bool, fill func(*plan) error) (*pb.ChangeReport, error) {
 	for {
 		if err := s.Meta.Sync(ctx); err != nil { // otherwise "nothing changed" could be wrong
 			return nil, err

@@ -80,6 +80,9 @@ func (s *Service) AddRule(ctx context.Context, r *pb.AddRuleRequest) (*pb.Change
 	}
 	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		p.report.Rules, p.report.Warnings = &pb.ChangeCount{}, s.Node.RuleWarnings()
+		if doubt := authfile.DoubtAboutFilter(rule.Topic); doubt != "" {
+			p.report.Warnings = append(p.report.Warnings, doubt)
+		}
 		if p.putRule(rule) == actionAdd && rule.User != "" && p.view.Accounts().Hash(rule.User) == "" {
 			p.report.Warnings = append(p.report.Warnings,
 				fmt.Sprintf("the cluster has no user %q; "+

@@ -66,7 +66,7 @@ func newAdd(f *command.Factory, runF func(context.Context, addOptions) error) *c
 			"MQTT 5 clients get the reason code Banned, and MQTT 3 clients get Not authorized. If the client id,\n" +
 			"user or address is already banned, the new ban replaces the old one.\n\n" +
 			"The sessions and queued messages of banned clients are kept. To delete a session, use \"session\n" +
-			"disconnect -c\".",
+			"disconnect -c\". The wills of banned clients are not published.",
 		Example: "  mqadmin ban add client-id=alpha --for 2h --reason=flood\n" +
 			"  mqadmin ban add user=guest\n" +
 			"  mqadmin ban add address=192.0.2.0/24 --for 24h",
@@ -97,7 +97,13 @@ func add(ctx context.Context, f *command.Factory, o addOptions) error {
 	if o.duration > 0 {
 		req.ExpiresAt = timestamppb.New(time.Now().Add(o.duration))
 	}
-	return command.Do(ctx, f, "Done", pb.NewBanServiceClient, pb.BanServiceClient.AddBan, req)
+	resp, err := command.Ask(ctx, f, pb.NewBanServiceClient, pb.BanServiceClient.AddBan, req)
+	if f.IO.ErrTTY || f.DryRun { // scripts rely on a silent success
+		for _, w := range resp.GetWarnings() {
+			f.Note("warning: %s", w)
+		}
+	}
+	return f.PrintEffect("Done", resp.GetEffect(), err)
 }
 
 func newDelete(f *command.Factory, runF func(context.Context, target) error) *cobra.Command {

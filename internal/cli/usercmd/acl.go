@@ -69,15 +69,16 @@ func newDeleteRule(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete",
 		Short: "Delete a rule",
-		Long: "Deletes the rule with exactly this user and topic filter. Connected clients lose the subscriptions\n" +
-			"that the rule allowed, unless another rule or plugin also allows them. If there is no such rule,\n" +
-			"nothing changes.",
+		Long: "Deletes the rule with exactly this user and topic filter. The subscriptions that the rule allowed\n" +
+			"are suspended, unless another rule or plugin also allows them. Their messages are withheld until a\n" +
+			"rule allows them again, or go to other members of a shared group. With --dry-run, the command counts\n" +
+			"the affected clients. If there is no such rule, nothing changes.",
 		Example: "  mqadmin acl delete user=ann topic=plant/#\n  mqadmin acl delete --all-clients topic=devices/%u/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkSubject(req.GetUser(), req.GetAllClients()); err != nil {
 				return err
 			}
-			question := fmt.Sprintf("Delete the rule for %s on %s? Subscriptions that need it will be removed.", describeSubject(req.GetUser()), req.GetTopic())
+			question := fmt.Sprintf("Delete the rule for %s on %s? Subscriptions that need it will be suspended.", describeSubject(req.GetUser()), req.GetTopic())
 			if err := f.Confirm(question); err != nil {
 				return err
 			}

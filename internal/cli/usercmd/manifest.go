@@ -2,6 +2,7 @@ package usercmd
 
 import (
 	"context"
+	"errors"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -13,28 +14,43 @@ import (
 )
 
 func newExport(f *command.Factory) *cobra.Command {
-	return &cobra.Command{
+	req := &pb.ExportManifestRequest{}
+	cmd := &cobra.Command{
 		Use:   "export",
 		Short: "Print the users, rules, bans, API keys and settings as YAML",
 		Long: "Prints the users, ACL rules, bans, API keys and cluster-wide settings as a YAML file. The commands\n" +
 			"\"diff\" and \"apply\" read this file format. The file contains the hashes of passwords and API keys, so\n" +
-			"keep it private. The command needs the admin role.",
+			"keep it private. The command needs the admin role.\n\n" +
+			"Secret settings, such as database passwords, are printed in clear text, with a warning. With\n" +
+			"--omit-secrets they get the value {keep: true}, which \"apply\" neither changes nor prunes.",
 		Example: "  mqadmin export",
 		Args:    kv.NoWords,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return export(cmd.Context(), f) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return export(cmd.Context(), f, req) },
 	}
+	cmd.Flags().BoolVar(&req.OmitSecrets, "omit-secrets", false, "leave out the values of secret settings")
+	return cmd
 }
 
-func export(ctx context.Context, f *command.Factory) error {
+func export(ctx context.Context, f *command.Factory, req *pb.ExportManifestRequest) error {
 	ctx, cancel := fileContext(ctx, f)
 	defer cancel()
 	conn, err := f.Conn(ctx)
 	if err != nil {
 		return err
 	}
-	resp, err := pb.NewManifestServiceClient(conn).ExportManifest(ctx, &pb.ExportManifestRequest{})
+	resp, err := pb.NewManifestServiceClient(conn).ExportManifest(ctx, req)
 	if err != nil {
 		return err
+	}
+	if req.GetOmitSecrets() && !resp.GetSecretsOmitted() {
+		f.SetField("manifest", "")
+		return errors.New("the node runs an older version that cannot omit secrets; upgrade the node first")
+	}
+	for _, warning := range resp.GetWarnings() {
+		f.Note("warning: %s", warning)
+	}
+	if f.OutputFormat() == output.CSV {
+		f.Note("warning: an export cannot be written as CSV; use the format yaml or json")
 	}
 	if format := f.OutputFormat(); format != output.Human && format != output.YAML {
 		return f.Done(resp.GetManifest())
@@ -50,7 +66,7 @@ type applyOptions struct {
 }
 
 func (o *applyOptions) addFlags(cmd *cobra.Command, pruneUsage string) {
-	cmd.Flags().StringVarP(&o.file, "file", "f", "", "the YAML file, or - for standard input")
+	cmd.Flags().StringVarP(&o.file, "file", "f", "", "the YAML or JSON file, or - for standard input")
 	cmd.Flags().BoolVar(&o.prune, "prune", false, pruneUsage)
 	cmd.Args = func(cmd *cobra.Command, words []string) error {
 		if o.file == "" {
