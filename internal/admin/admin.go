@@ -32,7 +32,8 @@ type Cluster interface {
 	// CheckJoin makes the checks of Join without joining, and returns the members of the other cluster.
 	CheckJoin(ctx context.Context, discovery string) (members []string, err error)
 	// DescribeMember returns the id of a node, which may be given in any form that Leave accepts, and
-	// the number of durable sessions that may have messages on it. The id is empty if there is no such node.
+	// the number of durable sessions that may have messages on it. The id is empty if the node has left the cluster.
+	// A node that was never a member is an error.
 	DescribeMember(node string) (id string, durable int, err error)
 	// Leave takes a member out of service. progress may be called at any time
 	// until Leave returns; with kill_sessions about once per summary_interval.

@@ -70,7 +70,7 @@ func (c *Cluster) DeleteIf(ctx context.Context, ids []message.SessionID, epochs 
 }
 
 // DescribeMember returns the id of a member, and the number of durable sessions that may have messages on it.
-// The id is empty if there is no such member.
+// The id is empty if the node has left the cluster. A node that was never a member is an error.
 func (c *Cluster) DescribeMember(node string) (id string, durable int, err error) {
 	members := c.cfg.Meta.Members()
 	m, err := findMember(members, node)
@@ -81,7 +81,12 @@ func (c *Cluster) DescribeMember(node string) (id string, durable int, err error
 	if slices.ContainsFunc(members, func(m *state.Member) bool { return m.Name == node || m.Name == bare }) {
 		return "", 0, err // the name is ambiguous
 	}
-	return "", 0, nil
+	view := c.cfg.Meta.View()
+	nodeID, _ := message.ParseNodeID(node)
+	if _, isKnown := view.Origin(nodeID); isKnown && nodeID != 0 || view.HasRemovedMember(node) || view.HasRemovedMember(bare) {
+		return "", 0, nil
+	}
+	return "", 0, err
 }
 
 // Remove removes a member as Leave does with kill_sessions. The operator has agreed to the consequences

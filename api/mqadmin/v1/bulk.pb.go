@@ -86,7 +86,9 @@ type CloseSessionsRequest struct {
 	Action CloseAction `protobuf:"varint,1,opt,name=action,proto3,enum=mqadmin.v1.CloseAction" json:"action,omitempty"`
 	// Conditions that select sessions. They work like the field `filters` of ShowSessionsRequest.
 	// ShowSessions can return several rows for one session. The session is selected if at least one
-	// of those rows meets every condition.
+	// of those rows meets every condition. A negated condition must hold for all of those rows, and
+	// never selects a session that lacks the field. An empty value is refused, except that it can name
+	// the default mountpoint in addition to another condition. The pattern ^$ matches an empty field.
 	Filters []*Filter `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
 	// If not empty, only sessions with one of these client ids are selected.
 	ClientIds []string `protobuf:"bytes,3,rep,name=client_ids,json=clientIds,proto3" json:"client_ids,omitempty"`

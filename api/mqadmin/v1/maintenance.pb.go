@@ -280,7 +280,9 @@ type DrainNodeRequest struct {
 	// receive this address as the Server Reference when they are disconnected.
 	Redirect string `protobuf:"bytes,2,opt,name=redirect,proto3" json:"redirect,omitempty"`
 	// If true, the call reports what would change, but changes nothing.
-	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If true, the node is drained even if no other node of its cluster accepts clients.
+	AcceptOutage  bool `protobuf:"varint,4,opt,name=accept_outage,json=acceptOutage,proto3" json:"accept_outage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -332,6 +334,13 @@ func (x *DrainNodeRequest) GetRedirect() string {
 func (x *DrainNodeRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *DrainNodeRequest) GetAcceptOutage() bool {
+	if x != nil {
+		return x.AcceptOutage
 	}
 	return false
 }
@@ -1224,11 +1233,12 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\x14UncordonNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"[\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\x80\x01\n" +
 	"\x10DrainNodeRequest\x12\x12\n" +
 	"\x04rate\x18\x01 \x01(\rR\x04rate\x12\x1a\n" +
 	"\bredirect\x18\x02 \x01(\tR\bredirect\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\x86\x01\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12#\n" +
+	"\raccept_outage\x18\x04 \x01(\bR\facceptOutage\"\x86\x01\n" +
 	"\x11DrainNodeResponse\x125\n" +
 	"\bprogress\x18\x01 \x01(\v2\x17.mqadmin.v1.JobProgressH\x00R\bprogress\x121\n" +
 	"\x06result\x18\x02 \x01(\v2\x17.mqadmin.v1.DrainResultH\x00R\x06resultB\a\n" +

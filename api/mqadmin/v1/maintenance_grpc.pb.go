@@ -57,7 +57,7 @@ type MaintenanceServiceClient interface {
 	// The call can fail with these status codes:
 	//
 	//   - INVALID_ARGUMENT
-	//   - FAILED_PRECONDITION, with the error reason SESSIONS_ONLINE
+	//   - FAILED_PRECONDITION, with the error reason RISK_NOT_ACCEPTED or SESSIONS_ONLINE
 	//   - ABORTED, with the error reason OPERATION_RUNNING
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainNodeResponse], error)
 	// RemoveNode removes a node from the cluster. A running node first moves its
@@ -68,6 +68,7 @@ type MaintenanceServiceClient interface {
 	// The call can fail with these status codes:
 	//
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
 	//   - FAILED_PRECONDITION, with the error reason LAST_NODE, RISK_NOT_ACCEPTED or SESSIONS_ONLINE
 	//   - ABORTED, with the error reason OPERATION_RUNNING
 	//   - UNAVAILABLE, with the error reason NO_QUORUM
@@ -201,7 +202,7 @@ type MaintenanceServiceServer interface {
 	// The call can fail with these status codes:
 	//
 	//   - INVALID_ARGUMENT
-	//   - FAILED_PRECONDITION, with the error reason SESSIONS_ONLINE
+	//   - FAILED_PRECONDITION, with the error reason RISK_NOT_ACCEPTED or SESSIONS_ONLINE
 	//   - ABORTED, with the error reason OPERATION_RUNNING
 	DrainNode(*DrainNodeRequest, grpc.ServerStreamingServer[DrainNodeResponse]) error
 	// RemoveNode removes a node from the cluster. A running node first moves its
@@ -212,6 +213,7 @@ type MaintenanceServiceServer interface {
 	// The call can fail with these status codes:
 	//
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
 	//   - FAILED_PRECONDITION, with the error reason LAST_NODE, RISK_NOT_ACCEPTED or SESSIONS_ONLINE
 	//   - ABORTED, with the error reason OPERATION_RUNNING
 	//   - UNAVAILABLE, with the error reason NO_QUORUM

@@ -247,7 +247,10 @@ func (x *WatchMessagesRequest) GetDuration() *durationpb.Duration {
 type WatchMessagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The messages, in the order of their arrival.
-	Messages      []*ReceivedMessage `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
+	Messages []*ReceivedMessage `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
+	// The minimum number of messages that have been skipped since the call began, because the caller
+	// read too slowly. The last response may contain only this number.
+	Skipped       uint64 `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -287,6 +290,13 @@ func (x *WatchMessagesResponse) GetMessages() []*ReceivedMessage {
 		return x.Messages
 	}
 	return nil
+}
+
+func (x *WatchMessagesResponse) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
 }
 
 // ReceivedMessage is a message that matched a subscription.
@@ -378,9 +388,10 @@ const file_mqadmin_v1_message_proto_rawDesc = "" +
 	"mountpoint\x18\x02 \x01(\tR\n" +
 	"mountpoint\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x125\n" +
-	"\bduration\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bduration\"P\n" +
+	"\bduration\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bduration\"j\n" +
 	"\x15WatchMessagesResponse\x127\n" +
-	"\bmessages\x18\x01 \x03(\v2\x1b.mqadmin.v1.ReceivedMessageR\bmessages\"]\n" +
+	"\bmessages\x18\x01 \x03(\v2\x1b.mqadmin.v1.ReceivedMessageR\bmessages\x12\x18\n" +
+	"\askipped\x18\x02 \x01(\x04R\askipped\"]\n" +
 	"\x0fReceivedMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x1a\n" +

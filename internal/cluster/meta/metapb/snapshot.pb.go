@@ -1056,11 +1056,13 @@ func (x *Tombstone) GetIndex() uint64 {
 }
 
 type Origin struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          uint64                 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
-	Incarnation   uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Sequence      uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	Fenced        uint32                 `protobuf:"varint,4,opt,name=fenced,proto3" json:"fenced,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Node        uint64                 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
+	Incarnation uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Sequence    uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Fenced      uint32                 `protobuf:"varint,4,opt,name=fenced,proto3" json:"fenced,omitempty"`
+	// At the level of seals: the name that the node had when it was last removed.
+	RemovedName   string `protobuf:"bytes,5,opt,name=removed_name,json=removedName,proto3" json:"removed_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1121,6 +1123,13 @@ func (x *Origin) GetFenced() uint32 {
 		return x.Fenced
 	}
 	return 0
+}
+
+func (x *Origin) GetRemovedName() string {
+	if x != nil {
+		return x.RemovedName
+	}
+	return ""
 }
 
 var File_snapshot_proto protoreflect.FileDescriptor
@@ -1222,12 +1231,13 @@ const file_snapshot_proto_rawDesc = "" +
 	"\x05stamp\x18\x02 \x01(\x06R\x05stamp\x12\x1d\n" +
 	"\n" +
 	"stamp_node\x18\x03 \x01(\x06R\tstampNode\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"r\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"\x95\x01\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
 	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x16\n" +
-	"\x06fenced\x18\x04 \x01(\rR\x06fencedB@Z>github.com/mqadmin/mqadmin/internal/cluster/meta/metapb;metapbb\x06proto3"
+	"\x06fenced\x18\x04 \x01(\rR\x06fenced\x12!\n" +
+	"\fremoved_name\x18\x05 \x01(\tR\vremovedNameB@Z>github.com/mqadmin/mqadmin/internal/cluster/meta/metapb;metapbb\x06proto3"
 
 var (
 	file_snapshot_proto_rawDescOnce sync.Once

@@ -64,7 +64,9 @@ func (l *loader) loadRecord(rec *metapb.SnapshotRecord) error {
 		l.tombstones.Set(string(p.GetKey()), tombstone{stamp: st, index: p.GetIndex()})
 	case *metapb.SnapshotRecord_Origin:
 		p := v.Origin
-		l.origins.Set(message.NodeID(p.GetNode()), Origin{Incarnation: p.GetIncarnation(), Sequence: p.GetSequence(), Fenced: p.GetFenced()})
+		l.origins.Set(message.NodeID(p.GetNode()), Origin{
+			Incarnation: p.GetIncarnation(), Sequence: p.GetSequence(), Fenced: p.GetFenced(), RemovedName: p.GetRemovedName(),
+		})
 	case *metapb.SnapshotRecord_Key:
 		l.keys.Set(keyOf(v.Key.GetHash(), v.Key.GetScope()), v.Key)
 	case *metapb.SnapshotRecord_Setting:

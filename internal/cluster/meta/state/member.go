@@ -66,12 +66,20 @@ func (s *State) dropMember(c *metapb.Command, id message.NodeID) Result {
 	}
 	o, _ := s.origins.Get(id)
 	o.Fenced = max(o.Fenced, o.Incarnation, old.Incarnation)
+	if s.level >= LevelSeals {
+		o.RemovedName = old.Name
+	}
 	s.origins.Set(id, o)
 	s.endIncarnations(id, o.Fenced, c.GetWall(), true)
 	s.members.Delete(id)
 	s.dropHolder(id)
 	s.emit(MemberChanged{Old: old})
 	return Result{}
+}
+
+// HasRemovedMember reports whether a member of this name has ever been removed. Removals below LevelSeals are not recorded.
+func (v *View) HasRemovedMember(name string) bool {
+	return name != "" && slices.ContainsFunc(v.origins.Values(), func(o Origin) bool { return o.RemovedName == name })
 }
 
 // nodeUp records that a node has started. Clean sessions and routes of its earlier incarnations end.

@@ -133,7 +133,7 @@ func (v *View) writeRecords(w *recordWriter) {
 	})
 	v.origins.Scan(func(n message.NodeID, o Origin) bool {
 		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Origin{Origin: &metapb.Origin{
-			Node: uint64(n), Incarnation: o.Incarnation, Sequence: o.Sequence, Fenced: o.Fenced,
+			Node: uint64(n), Incarnation: o.Incarnation, Sequence: o.Sequence, Fenced: o.Fenced, RemovedName: o.RemovedName,
 		}}})
 	})
 	v.keys.Scan(func(_ string, k *Key) bool {

@@ -42,6 +42,8 @@ type Origin struct {
 	Incarnation uint32
 	Sequence    uint64
 	Fenced      uint32
+	// RemovedName is the name that the node had when it was last removed from the cluster, or empty.
+	RemovedName string
 }
 
 // Result is the answer to the proposer of a command.
