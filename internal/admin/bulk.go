@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -200,15 +201,27 @@ func isDeleting(req *pb.CloseSessionsRequest) bool {
 
 func checkClose(req *pb.CloseSessionsRequest) error {
 	_, isKnown := pb.CloseAction_name[int32(req.GetAction())]
+	conditions := slices.DeleteFunc(slices.Clone(req.GetFilters()), isDefaultMountpoint)
 	switch {
 	case !isKnown || req.GetAction() == pb.CloseAction_CLOSE_ACTION_UNSPECIFIED:
 		return missing("action", "the action is missing or unknown")
-	case len(req.GetFilters()) == 0 && len(req.GetClientIds()) == 0 && req.GetOfflineFor() == nil:
+	case len(conditions) == 0 && len(req.GetClientIds()) == 0 && req.GetOfflineFor() == nil:
 		return missing("filters", "give a filter, client ids or a minimum offline time; a request without a condition would select every session")
 	case req.GetOfflineFor() != nil && req.GetOfflineFor().AsDuration() <= 0:
 		return invalidArgument("offline-for", "the offline time must be positive")
+	case slices.Contains(req.GetClientIds(), ""):
+		return invalidArgument("client-ids", "a client id is empty")
+	}
+	for _, f := range conditions {
+		if f.GetValue() == "" { // usually an unset variable in a script
+			return invalidArgument(f.GetField(), "the filter on "+f.GetField()+" has no value; to match an empty field, use the pattern ^$")
+		}
 	}
 	return nil
+}
+
+func isDefaultMountpoint(f *pb.Filter) bool {
+	return f.GetField() == "mountpoint" && f.GetOperator() == pb.Filter_OPERATOR_EQUAL && f.GetValue() == ""
 }
 
 func (b bulkService) selectSessions(ctx context.Context, req *pb.CloseSessionsRequest) (list []selected, err error) {
@@ -293,7 +306,7 @@ func (b bulkService) deleteGroup(ctx context.Context, group []selected, report f
 
 func (b bulkService) closeOn(ctx context.Context, node string, req *pb.CloseSessionsRequest, t *tally) (result *pb.CloseSessionsResult, err error) {
 	req = proto.CloneOf(req)
-	req.LocalOnly = true
+	req.LocalOnly, req.Filters = true, query.RequireValues(req.GetFilters())
 	onProgress := t.follow()
 	err = followStream(ctx, b.s, node, func(ctx context.Context, conn grpc.ClientConnInterface) (grpc.ServerStreamingClient[pb.CloseSessionsResponse], error) {
 		return pb.NewBulkSessionServiceClient(conn).CloseSessions(ctx, req)

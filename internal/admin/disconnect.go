@@ -37,6 +37,10 @@ func (ss sessionService) DisconnectSessions(req *pb.DisconnectSessionsRequest, s
 		return missing("count", "specify client ids or a count")
 	case slices.Contains(req.GetClientIds(), ""):
 		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "a client id is empty", "argument", "client-ids")
+	case slices.Contains(req.GetExcludeClientIds(), ""):
+		return invalidArgument("filter-client-ids", "an excluded client id is empty")
+	case len(req.GetClientIds()) > 0 && len(req.GetNodes())+len(req.GetExcludeClientIds()) > 0:
+		return invalidArgument("client-ids", "nodes and excluded client ids apply only to a count; list only the clients to disconnect")
 	}
 	b := &batch{s: ss.s, req: req, send: newProgress(stream)}
 	err := b.run(stream.Context())

@@ -9,14 +9,15 @@ import (
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 // nodeKey names the member that shall answer a call. The one that gets the call
@@ -38,6 +39,17 @@ func (s *Server) targetNode(ctx context.Context, id Identity) (string, error) {
 		return "", apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "the cluster has no node named "+name, "node", name)
 	}
 	return name, nil
+}
+
+// checkNodeName refuses an empty or repeated node name, with which a change would reach a node that the caller did not mean.
+func checkNodeName(ctx context.Context) error {
+	switch names := metadata.ValueFromIncomingContext(ctx, nodeKey); {
+	case slices.Contains(names, ""):
+		return invalidArgument("node", "the header "+nodeKey+" is empty; name a node, or omit the header to use the connected node")
+	case len(names) > 1:
+		return invalidArgument("node", "the header "+nodeKey+" is given more than once")
+	}
+	return nil
 }
 
 // peerConn connects to another member that shall answer a call.

@@ -192,6 +192,9 @@ func (s *Server) performCall(ctx context.Context, c *call, do func(context.Conte
 	if err := s.verifyKey(c.id); err != nil { // the call may have waited for long
 		return err
 	}
+	if err := checkNodeName(ctx); err != nil && s.roles[c.method] > pb.Role_ROLE_VIEWER {
+		return err
+	}
 	if c.target, err = s.targetNode(ctx, c.id); err != nil {
 		return err
 	}

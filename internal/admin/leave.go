@@ -64,7 +64,7 @@ func (c clusterService) planLeave(ctx context.Context, req *pb.LeaveClusterReque
 	}
 }
 
-// newNotMemberError is the error for a leave of a node that is not in the cluster, perhaps because it has already left.
+// newNotMemberError is the error for a leave of a node that has already left the cluster.
 func (c clusterService) newNotMemberError(req *pb.LeaveClusterRequest) error {
 	err := apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, req.GetNode()+" is not a member; the members are "+strings.Join(c.memberNames(), ", "))
 	if req.GetCancel() {

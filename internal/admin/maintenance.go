@@ -60,7 +60,7 @@ func (m maintenanceService) DrainNode(req *pb.DrainNodeRequest, stream grpc.Serv
 	if err := checkRedirect(req.GetRedirect()); err != nil {
 		return err
 	}
-	changed, err := m.s.cfg.Jobs.Cordon.Set(false, req.GetDryRun())
+	changed, err := m.cordonForDrain(stream.Context(), req)
 	if err != nil {
 		return err
 	}
@@ -70,6 +70,63 @@ func (m maintenanceService) DrainNode(req *pb.DrainNodeRequest, stream grpc.Serv
 	}})
 	result := &pb.DrainResult{Node: m.s.cfg.Name, Changed: changed || moved > 0, Disconnected: moved, DryRun: req.GetDryRun()}
 	return send.end(&pb.DrainNodeResponse{Event: &pb.DrainNodeResponse_Result{Result: result}}, err)
+}
+
+// cordonForDrain cordons this node, unless its clients would have no node to go to.
+func (m maintenanceService) cordonForDrain(ctx context.Context, req *pb.DrainNodeRequest) (changed bool, err error) {
+	cordon := m.s.cfg.Jobs.Cordon
+	wasCordoned := cordon.IsCordoned()
+	clients, err := m.listClients(ctx, 0)
+	if err != nil {
+		return false, err
+	}
+	if req.GetAcceptOutage() || wasCordoned && len(clients) == 0 {
+		return cordon.Set(false, req.GetDryRun())
+	}
+	if err := m.checkOtherNodeIsOpen(ctx); err != nil {
+		return false, err
+	}
+	if changed, err = cordon.Set(false, req.GetDryRun()); err != nil || wasCordoned || req.GetDryRun() {
+		return changed, err
+	}
+	if err := m.checkOtherNodeIsOpen(ctx); err != nil { // of two simultaneous drains, at least one sees the other's cordon here
+		_, undoErr := cordon.Clear(false, false)
+		return false, cmp.Or(undoErr, err)
+	}
+	return changed, nil
+}
+
+// checkOtherNodeIsOpen fails if this node is in a cluster in which no other node accepts clients.
+func (m maintenanceService) checkOtherNodeIsOpen(ctx context.Context) error {
+	view, err := clusterService{s: m.s}.ShowCluster(ctx, nil)
+	if err != nil {
+		return err
+	}
+	others := slices.DeleteFunc(view.GetMembers(), func(node *pb.Member) bool { return node.GetNode() == m.s.cfg.Name })
+	if len(others) == 0 || slices.ContainsFunc(others, isOpen) {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, "no other node accepts clients: "+describeClosedNodes(others),
+		"command", "mqadmin node drain --yes --node "+m.s.cfg.Name)
+}
+
+// isOpen reports whether a node accepts clients.
+func isOpen(node *pb.Member) bool { return node.GetRunning() && node.GetReady() && !node.GetCordoned() }
+
+// describeClosedNodes says for each node why it accepts no clients.
+func describeClosedNodes(nodes []*pb.Member) string {
+	reasons := make([]string, len(nodes))
+	for i, node := range nodes {
+		switch {
+		case !node.GetRunning():
+			reasons[i] = node.GetNode() + " is down"
+		case node.GetCordoned():
+			reasons[i] = node.GetNode() + " is cordoned"
+		default:
+			reasons[i] = node.GetNode() + " is not ready"
+		}
+	}
+	return strings.Join(reasons, ", ")
 }
 
 // drain disconnects clients until there are none, and returns their number.

@@ -27,7 +27,8 @@ const (
 type Messages interface {
 	Publish(ctx context.Context, mountpoint string, p *packet.Publish, dryRun bool) error
 	// Watch calls fn with nil once it has subscribed, and then with each message, until fn fails or ctx ends.
-	Watch(ctx context.Context, mountpoint, filter string, fn func(*packet.Publish) error) error
+	// skipped is the number of messages that fn has missed so far because it was too slow.
+	Watch(ctx context.Context, mountpoint, filter string, fn func(p *packet.Publish, skipped uint64) error) (skipped uint64, err error)
 }
 
 type messageService struct {
@@ -87,7 +88,7 @@ func (m messageService) WatchMessages(req *pb.WatchMessagesRequest, stream grpc.
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	received := uint32(0)
-	err := m.s.cfg.Jobs.Messages.Watch(ctx, req.GetMountpoint(), req.GetTopic(), func(p *packet.Publish) error {
+	skipped, err := m.s.cfg.Jobs.Messages.Watch(ctx, req.GetMountpoint(), req.GetTopic(), func(p *packet.Publish, skipped uint64) error {
 		if p == nil {
 			if duration > 0 { // the time that subscribing took does not count
 				timer := time.AfterFunc(duration, func() { cancel(errEnough) })
@@ -95,14 +96,17 @@ func (m messageService) WatchMessages(req *pb.WatchMessagesRequest, stream grpc.
 			}
 			return stream.Send(&pb.WatchMessagesResponse{})
 		}
-		err := stream.Send(&pb.WatchMessagesResponse{Messages: []*pb.ReceivedMessage{{Topic: p.Topic, Payload: p.Payload, Retained: p.Retain}}})
+		err := stream.Send(&pb.WatchMessagesResponse{Messages: []*pb.ReceivedMessage{{Topic: p.Topic, Payload: p.Payload, Retained: p.Retain}}, Skipped: skipped})
 		if received++; err == nil && req.GetCount() > 0 && received == req.GetCount() {
 			return errEnough
 		}
 		return err
 	})
-	if errors.Is(err, errEnough) || errors.Is(context.Cause(ctx), errEnough) {
-		return nil
+	switch {
+	case !errors.Is(err, errEnough) && !errors.Is(context.Cause(ctx), errEnough):
+		return err
+	case skipped > 0:
+		return stream.Send(&pb.WatchMessagesResponse{Skipped: skipped})
 	}
-	return err
+	return nil
 }

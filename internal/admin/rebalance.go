@@ -173,12 +173,12 @@ func (r *rebalance) findNodes(ctx context.Context) error {
 			"because they would be unable to reconnect")
 	}
 	for _, m := range view.GetMembers() {
-		if m.GetRunning() && m.GetReady() && !m.GetCordoned() {
+		if isOpen(m) {
 			r.nodes = append(r.nodes, &pb.NodeBalance{Node: m.GetNode()})
 		}
 	}
 	if len(r.nodes) == 0 {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, "no node accepts clients")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, "no node accepts clients: "+describeClosedNodes(view.GetMembers()))
 	}
 	return nil
 }

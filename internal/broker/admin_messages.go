@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
@@ -30,10 +31,10 @@ func (a adminMessages) Publish(ctx context.Context, mountpoint string, p *packet
 }
 
 // Watch implements admin.Messages. It connects an MQTT client within the process, so its messages take the same path as any other.
-func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn func(*packet.Publish) error) error {
+func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn func(*packet.Publish, uint64) error) (uint64, error) {
 	hooks := hook.New(hook.Options{Logger: a.b.log.With("part", "hook")})
 	if err := hooks.Attach(admin.WatchListener, hook.Permit{}); err != nil {
-		return err
+		return 0, err
 	}
 	listener := &session.Listener{
 		Name: "sub", Type: admin.WatchListener, Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{IsObserver: true},
@@ -42,10 +43,30 @@ func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn 
 	go a.b.sessions.Serve(far, &session.ListenerInfo{Listener: listener, Chain: hooks.Default()}, func() {}) // ends with the connection
 	c := &localClient{conn: near, decoder: packet.Decoder{Version: packet.V5, Client: true}}
 	defer near.Close()
-	defer context.AfterFunc(ctx, func() { near.Close() })()
-	err := c.subscribe(filter, fn)
+	id := message.SessionID{Mountpoint: mountpoint, ClientID: adminClientID + "/" + rand.Text()}
+	var isSending atomic.Bool
+	skippedAtEnd := make(chan uint64, 1)
+	stop := context.AfterFunc(ctx, func() {
+		info, _ := a.b.queues.Info(id)
+		if isSending.Load() { // the caller is behind, and gets only the current message of its backlog
+			info.Dropped += uint64(info.Pending + max(info.Inflight-1, 0))
+		}
+		skippedAtEnd <- info.Dropped
+		near.Close()
+	})
+	var skipped uint64
+	err := c.subscribe(id.ClientID, filter, func(p *packet.Publish) error {
+		info, _ := a.b.queues.Info(id)
+		skipped = max(skipped, info.Dropped)
+		isSending.Store(true)
+		defer isSending.Store(false)
+		return fn(p, skipped)
+	})
+	if !stop() {
+		skipped = max(skipped, <-skippedAtEnd)
+	}
 	_ = c.send(&packet.Disconnect{}) // the connection ends either way
-	return cmp.Or(ctx.Err(), err)
+	return skipped, cmp.Or(ctx.Err(), err)
 }
 
 // localClient is a minimal MQTT 5 subscriber.
@@ -84,8 +105,8 @@ func newSubscriptionError(action, reason string) error {
 }
 
 // subscribe runs the client until fn or the connection fails.
-func (c *localClient) subscribe(filter string, fn func(*packet.Publish) error) error {
-	err := c.send(&packet.Connect{Version: packet.V5, ClientID: adminClientID + "/" + rand.Text(), CleanStart: true})
+func (c *localClient) subscribe(clientID, filter string, fn func(*packet.Publish) error) error {
+	err := c.send(&packet.Connect{Version: packet.V5, ClientID: clientID, CleanStart: true})
 	for err == nil {
 		var p packet.Packet
 		if p, err = c.receive(); err != nil {

@@ -13,7 +13,7 @@ import (
 
 // Flags that every command in httpCommands may have, and those of lists.
 const (
-	commonFlags = "all all-nodes dry-run format help node timeout wide yes"
+	commonFlags = "all all-nodes dry-run format help must-change node timeout wide yes"
 	pagingFlags = "limit order-by page-token"
 )
 

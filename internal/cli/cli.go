@@ -18,6 +18,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/doctorcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -85,13 +86,22 @@ func executeLine(ctx context.Context, f *command.Factory, root *cobra.Command, w
 	if format := formatOf(words); format != "" { // the flags may not have been parsed
 		f.Format = format
 	}
+	if cmd, _, err := root.Find(words); err == nil && doctorcmd.IsNagiosCheck(cmd, words) {
+		failure.Code = doctorcmd.ReportToNagios(f, failure)
+	}
 	f.Report(failure)
 	return failure.Code
 }
 
 // executeOn runs a line and returns its failure, or nil.
 func executeOn(ctx context.Context, f *command.Factory, root *cobra.Command, words []string) *command.Failure {
-	root.SetArgs(kv.Normalize(root, words))
+	words = kv.Normalize(root, words)
+	if cmd, rest, err := root.Find(words); err == nil {
+		if err := command.CheckFlags(cmd, rest); err != nil {
+			return command.Explain(ctx, err, f.Name, pathOf(cmd))
+		}
+	}
+	root.SetArgs(words)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return nil

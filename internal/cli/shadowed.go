@@ -42,7 +42,7 @@ func takeFlag(cmd *cobra.Command, words []string, name string, target *string, f
 			value, isFlag, end = words[end], true, end+1
 		}
 		switch {
-		case w == "--":
+		case w == "--", isFlag && name == "address" && value == "": // the command's key refuses the empty address
 			return words
 		case isFlag && (i < commandAt || hasKey || fits(value)):
 			*target = value

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -21,8 +22,7 @@ type badRequest struct{ text string }
 
 func (e *badRequest) Error() string { return e.text }
 
-// read makes the message of a request: from the body, the query, and the path, of which
-// each goes before the former.
+// read makes the message of a request from the body, the query, and the path.
 func (e *endpoint) read(w http.ResponseWriter, r *http.Request, req proto.Message) error {
 	if e.hasFiles(r) { // upload reads the body
 		return e.readQuery(r.URL.RawQuery, req)
@@ -38,12 +38,15 @@ func (e *endpoint) read(w http.ResponseWriter, r *http.Request, req proto.Messag
 		if err := protojson.Unmarshal(body, req); err != nil {
 			return &badRequest{"the body is not valid JSON for a " + string(e.Call.Input().Name()) + ": " + plainText(err)}
 		}
+		if err := e.checkBodySelectors(body); err != nil {
+			return err
+		}
 	}
 	if err := e.readQuery(r.URL.RawQuery, req); err != nil {
 		return err
 	}
 	for _, name := range e.Fields {
-		if err := setField(req, name, r.PathValue(name)); err != nil {
+		if err := e.setField(req, name, r.PathValue(name)); err != nil {
 			return err
 		}
 	}
@@ -68,7 +71,7 @@ func (e *endpoint) readQuery(raw string, req proto.Message) error {
 			return &badRequest{fmt.Sprintf("the parameter %q is given more than once", name)}
 		}
 		for _, value := range values {
-			if err := setField(req, name, value); err != nil {
+			if err := e.setField(req, name, value); err != nil {
 				return err
 			}
 		}
@@ -91,7 +94,7 @@ func plainText(err error) string {
 }
 
 // setField sets a field to a value out of the query or the path; a list gets one more.
-func setField(req proto.Message, name, value string) error {
+func (e *endpoint) setField(req proto.Message, name, value string) error {
 	field, err := fieldJSON(req.ProtoReflect().Descriptor(), name, value)
 	if err != nil {
 		return err
@@ -99,6 +102,12 @@ func setField(req proto.Message, name, value string) error {
 	part := req.ProtoReflect().New().Interface()
 	if err := protojson.Unmarshal(field, part); err != nil {
 		return &badRequest{fmt.Sprintf("%s=%s: %s", name, value, plainText(err))}
+	}
+	if e.Method != http.MethodGet && hasConflict(req.ProtoReflect(), part.ProtoReflect()) {
+		return &badRequest{fmt.Sprintf("the parameter %q is given more than once", name)}
+	}
+	if value == "" && slices.Contains(listOptionalSelectors(e.Call), name) {
+		return newEmptySelectorError(name)
 	}
 	proto.Merge(req, part)
 	return nil

@@ -120,7 +120,7 @@ func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = control.SetReadDeadline(time.Time{}) // a recorder has none
 	_ = control.SetWriteDeadline(time.Time{})
 	ctx := r.Context()
-	if node := r.Header.Get(NodeHeader); node != "" {
+	for _, node := range r.Header.Values(NodeHeader) {
 		ctx = metadata.AppendToOutgoingContext(ctx, strings.ToLower(NodeHeader), node)
 	}
 	body := NewBody(w)

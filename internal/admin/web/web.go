@@ -129,6 +129,8 @@ type Config struct {
 	Readiness Readiness
 	Metrics   Metrics
 	Status    Status
+	// StallError returns why the process has to be restarted, or nil; optional.
+	StallError func() error
 	// Connect returns the admin API for the sender of a request, whose address is remote,
 	// host:port.
 	Connect  func(c Caller, remote string) grpc.ClientConnInterface
@@ -257,9 +259,6 @@ func (h *handler) statusRoutes() (map[string]http.Handler, error) {
 		return nil, nil
 	}
 	routes := pageRoutes()
-	if h.Console != nil && slices.ContainsFunc(h.Modules, func(m Module) bool { return m.Name == ModuleConsole }) {
-		routes["/status"] = http.RedirectHandler(console.Path, http.StatusFound) // not permanent: the modules may change
-	}
 	routes["/status.json"] = http.HandlerFunc(h.status)
 	return routes, nil
 }
@@ -270,8 +269,14 @@ type handler struct {
 	bodies map[string]int64 // largest sizes of requests by the beginning of their paths
 }
 
-// ping answers while the process does.
-func (h *handler) ping(w http.ResponseWriter, _ *http.Request) { h.answer(w, "reasons", nil) }
+// ping fails only if the process has to be restarted.
+func (h *handler) ping(w http.ResponseWriter, _ *http.Request) {
+	var reasons []string
+	if h.StallError != nil && h.StallError() != nil {
+		reasons = []string{"A restart is needed"}
+	}
+	h.answer(w, "reasons", reasons)
+}
 
 // health fails when this node cannot serve or a listener is not running; not
 // when other nodes are down.

@@ -184,6 +184,7 @@ func (f *Factory) SetField(name string, value any) {
 // SetChanged adds the keys changed and dry_run to the object that --format api prints. Every changing command calls it,
 // most of them through Changed or Do.
 func (f *Factory) SetChanged(changed bool) {
+	f.hasChanged = f.hasChanged || changed
 	if f.merged != nil {
 		f.merged.reportsChanges, f.merged.changed = true, f.merged.changed || changed
 	}
@@ -257,7 +258,7 @@ func (f *Factory) runWithAPIFormat(ctx context.Context, run func() error) error 
 // hasResult reports whether a command that returned err has a result to print.
 func hasResult(err error) bool {
 	code := ExitCode(err)
-	return code == ExitOK || code == ExitPartial || code == ExitCheck
+	return code == ExitOK || code == ExitPartial || code == ExitCheck || Reason(err) == ReasonCheckFailed
 }
 
 // takeNodeResult returns the entry of one node in the result of --all. failure is the error of the command on that node.

@@ -35,7 +35,7 @@ func (c Counts) describe(dryRun bool) string {
 }
 
 // Changed prints the result of a change. The message done goes to stdout, because scripts written for vmq-admin expect it there,
-// and the numbers go to stderr. In a dry run, the numbers are the result.
+// and the numbers go to a terminal. In a dry run, the numbers are the result.
 func (f *Factory) Changed(done string, c Counts) error {
 	text := c.describe(f.DryRun)
 	switch {
@@ -54,20 +54,34 @@ func (f *Factory) Unchanged(done, reason string) error {
 	if f.SetChanged(false); reason != "" {
 		reason = ": " + reason
 	}
-	if f.DryRun {
+	switch {
+	case f.MustChange && f.merged == nil && !f.IsAPIFormat(): // otherwise the command fails after it has printed its result
+		return newUnchangedError(reason)
+	case f.DryRun:
 		return f.Done("Nothing would change" + reason)
+	case reason == "":
+		f.NoteChanges(nil)
+	default:
+		f.noteOfNode("note: nothing changed" + reason)
 	}
-	f.noteOfNode("note: nothing changed" + reason)
 	return f.Done(done)
 }
 
-// NoteChanges writes the numbers of a change to stderr. It is for commands that print their own result.
+// newUnchangedError returns the error of --must-change.
+func newUnchangedError(suffix string) error {
+	return &Failure{Code: ExitFailed, Reason: "NOTHING_TO_CHANGE", Message: "there is nothing to change" + suffix}
+}
+
+// NoteChanges writes the numbers of a change to stderr if that is a terminal, because cron mails whatever a job prints.
+// A dry run always writes them. It is for commands that print their own result.
 func (f *Factory) NoteChanges(c Counts) {
 	text := c.describe(f.DryRun)
 	if f.SetChanged(text != ""); text == "" {
 		text = "note: " + Tense(f.DryRun, "nothing changed", "nothing would change")
 	}
-	f.noteOfNode(text)
+	if f.IO.ErrTTY || f.DryRun {
+		f.noteOfNode(text)
+	}
 }
 
 // noteOfNode writes a note, and adds the name of the node if the command runs on all nodes.

@@ -54,6 +54,8 @@ type Globals struct {
 	AllNodes bool
 	// DryRun makes a changing command report what it would change.
 	DryRun bool
+	// MustChange makes a changing command fail if it has nothing to do.
+	MustChange bool
 	// Watch repeats a command at that interval; 0 runs it once.
 	Watch time.Duration
 	// Wide shows the columns that the human format hides by default.
@@ -83,6 +85,8 @@ type Factory struct {
 	merged *merged
 	// isNodeImplied is set if the command acts on the connected node. Failing over would make it act on another one.
 	isNodeImplied bool
+	// hasChanged is set once the command has reported a change on any node.
+	hasChanged bool
 	// hidden are the columns that the running command shows with Wide only.
 	hidden []string
 	// widths keeps the columns in place during --watch; otherwise it is nil.

@@ -77,9 +77,12 @@ func Partial(format string, args ...any) error {
 	return &Failure{Code: ExitPartial, Reason: "PARTIAL", Message: fmt.Sprintf(format, args...)}
 }
 
+// ReasonCheckFailed is the reason of a check that came out false.
+const ReasonCheckFailed = "CHECK_FAILED"
+
 // CheckFailed returns the error of a check that came out false.
 func CheckFailed(reason string) error {
-	return &Failure{Code: ExitCheck, Reason: "CHECK_FAILED", Message: reason}
+	return &Failure{Code: ExitCheck, Reason: ReasonCheckFailed, Message: reason}
 }
 
 // Explain converts an error into the message, hint and exit code for the user. path is the command without the

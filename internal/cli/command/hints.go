@@ -11,7 +11,7 @@ import (
 var hints = map[string]string{
 	"NO_QUORUM":         `start the nodes that are down; to list them, run: {mqadmin} cluster show`,
 	"NO_LEADER":         `the cluster may be electing a leader; try again, or check its state with: {mqadmin} cluster show`,
-	"NOT_READY":         `the node is still catching up; try again, or check its state with: {mqadmin} cluster show`,
+	"NOT_READY":         `to see which nodes are cordoned or still catching up, run: {mqadmin} cluster show`,
 	"NODE_UNKNOWN":      `to list the nodes, run: {mqadmin} cluster show`,
 	"NODE_UNREACHABLE":  `give a reachable node as name@host or name@host:port (default 44053): {mqadmin} cluster join discovery-node=VerneMQ@192.168.100.124`,
 	"NODE_DOWN":         `connect to that node directly, or check which nodes are down with: {mqadmin} cluster show`,

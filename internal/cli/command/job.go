@@ -104,3 +104,16 @@ func ParseAge(text string) (time.Duration, bool) {
 	d, err := time.ParseDuration(text)
 	return d, err == nil && d > 0
 }
+
+// DescribeAge returns a duration in the largest unit that divides it, such as "90 minutes".
+func DescribeAge(age time.Duration) string {
+	for _, unit := range []struct {
+		length time.Duration
+		name   string
+	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}, {time.Second, "second"}} {
+		if age%unit.length == 0 {
+			return Count(uint64(age/unit.length), unit.name, unit.name+"s")
+		}
+	}
+	return age.String()
+}

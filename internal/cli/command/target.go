@@ -88,7 +88,7 @@ func Complete(candidates func(context.Context) []string) cobra.CompletionFunc {
 	}
 }
 
-// Equip adds --node, --all-nodes, --dry-run, --watch and --wide to the commands below root, according to their marks, and wraps their
+// Equip adds --node, --all-nodes, --dry-run, --must-change, --watch and --wide to the commands below root, according to their marks, and wraps their
 // run functions to implement these flags. Call it once, on the complete tree. It never replaces a flag or shorthand
 // that a command defines itself.
 func (f *Factory) Equip(root *cobra.Command) {
@@ -102,6 +102,7 @@ func (f *Factory) Equip(root *cobra.Command) {
 		}
 		if cmd.Annotations[changing] != "" {
 			cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "report what would change, without changing it")
+			cmd.Flags().BoolVar(&f.MustChange, "must-change", false, "fail if there is nothing to change")
 		}
 		f.wrapRun(cmd)
 	}
@@ -150,7 +151,10 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 		if f.Watch > 0 {
 			return f.watch(cmd.Context(), once)
 		}
-		return once()
+		if err := once(); err != nil || !f.MustChange || f.hasChanged {
+			return err
+		}
+		return newUnchangedError("")
 	}
 }
 

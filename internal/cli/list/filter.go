@@ -25,6 +25,9 @@ func ParseFilters(cmd *cobra.Command, columns []Column, words []string) ([]*pb.F
 		if value != "=" && parseFilter(name, value).GetValue() == "" {
 			return nil, &kv.Error{Message: fmt.Sprintf("the filter %s has no value", w), Hint: "to match an empty field, write " + name + "=="}
 		}
+		if value == "=" { // the broker refuses an empty value too
+			value = "~^$"
+		}
 		if err := (&columnFlag{name, o}).Set(value); err != nil {
 			return nil, &kv.Error{Message: err.Error()}
 		}

@@ -73,7 +73,7 @@ func NewSub(f *command.Factory) *cobra.Command {
 		Short: "Print the messages of a topic filter",
 		Long: "Subscribes with a temporary session, and prints the topic and payload of each message, beginning\n" +
 			"with the retained messages. The command requires the operator role. No MQTT login is needed, and ACL\n" +
-			"rules do not apply.\n\n" +
+			"rules do not apply. If the output is read too slowly, the command skips messages and warns you.\n\n" +
 			"If you give both --count and --for, the command exits with code 8 when the time runs out before\n" +
 			"--count messages have arrived.",
 		Example: "  mqadmin sub topic=plant/#\n  mqadmin sub topic=plant/oven --count 1 --for 10s",
@@ -104,17 +104,25 @@ func subscribe(ctx context.Context, f *command.Factory, req *pb.WatchMessagesReq
 	}
 	stream, err := pb.NewMessageServiceClient(conn).WatchMessages(ctx, req)
 	t, received := f.Table("topic", "payload", "retained"), uint32(0)
+	var skipped uint64
 	for err == nil {
 		var resp *pb.WatchMessagesResponse
-		if resp, err = stream.Recv(); err == nil && len(resp.GetMessages()) == 0 && f.OutputFormat() == output.Human {
+		if resp, err = stream.Recv(); err == nil && len(resp.GetMessages()) == 0 && resp.GetSkipped() == 0 && f.OutputFormat() == output.Human {
 			f.Note("subscribed to %s", req.GetTopic())
 		}
+		if skipped == 0 && resp.GetSkipped() > 0 {
+			f.Note("warning: messages are being skipped, because they arrive faster than they are read")
+		}
+		skipped = max(skipped, resp.GetSkipped())
 		for _, m := range resp.GetMessages() {
 			received++
 			if err := printMessage(f, t, m); err != nil {
 				return err
 			}
 		}
+	}
+	if skipped > 0 {
+		f.Note("warning: at least %s skipped", command.Count(skipped, "message was", "messages were"))
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(ctx.Err(), context.Canceled) { // Ctrl-C is the normal end
 		return err

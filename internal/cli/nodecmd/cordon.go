@@ -87,7 +87,7 @@ func newDrain(f *command.Factory) *cobra.Command {
 			"reconnect to other nodes. Each session moves to the node that its client reconnects to. The broker\n" +
 			"publishes the will messages of the disconnected clients. MQTT 5 clients get the reason code 0x9C\n" +
 			"(use another server). Offline sessions and bridges stay on the node, and the node stays in the\n" +
-			"cluster.\n\n" +
+			"cluster. If none of the other nodes accepts clients, the command fails unless you add --yes.\n\n" +
 			"To abort the drain, press Ctrl-C or run \"node uncordon\". After Ctrl-C, the node continues to refuse\n" +
 			"new clients.",
 		Example: "  mqadmin node drain\n  mqadmin node drain --rate 100 --redirect mqtt2.example.com:1883",
@@ -105,6 +105,7 @@ func drain(ctx context.Context, f *command.Factory, req *pb.DrainNodeRequest) er
 	if err := f.Confirm("The node will refuse new clients and disconnect all of its clients. Continue?"); err != nil {
 		return err
 	}
+	req.AcceptOutage = f.Yes
 	resp, err := command.RunJob(ctx, f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.DrainNode, req, command.ShowSessions)
 	if err != nil {
 		return err

@@ -77,8 +77,11 @@ func newUnload(f *command.Factory, runF func(context.Context, pathOptions) error
 		if err := f.Confirm("Clients that depend on this script for access will be refused. Continue?"); err != nil {
 			return err
 		}
-		return command.Do(ctx, f, "Script successfully unloaded!", pb.NewScriptServiceClient, pb.ScriptServiceClient.UnloadScript,
-			&pb.UnloadScriptRequest{Path: o.path})
+		resp, err := command.Ask(ctx, f, pb.NewScriptServiceClient, pb.ScriptServiceClient.UnloadScript, &pb.UnloadScriptRequest{Path: o.path})
+		if err != nil {
+			return f.PrintEffect("Nothing changed", nil, err)
+		}
+		return f.PrintEffect("Script successfully unloaded!", resp.GetEffect(), nil)
 	})
 	command.MarkDestructive(cmd)
 	return cmd

@@ -30,7 +30,10 @@ const selectionHelp = "You can select sessions with the same filters as in \"ses
 	"reads client ids from standard input, one per line. Use -m to select one mountpoint. Without -m, a\n" +
 	"condition such as user=ann selects sessions in all mountpoints. If you give a client id without -m,\n" +
 	"the command looks for that client in the default mountpoint. The command always skips sessions that\n" +
-	"belong to bridges."
+	"belong to bridges.\n\n" +
+	"With --node, filters and standard input select only the sessions of that node. A negated filter never\n" +
+	"selects a session that lacks the field, such as the address of an offline session. With 'topic!=a',\n" +
+	"a subscriber of a is spared even if it has other subscriptions."
 
 // bulkOptions select the sessions of "session disconnect" and "session delete".
 type bulkOptions struct {
@@ -54,6 +57,8 @@ func (o *bulkOptions) parse(cmd *cobra.Command, words []string) (err error) {
 // run completes the request with the selection, and sends it.
 func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseSessionsRequest, mountpoint string) error {
 	req.Filters, req.Rate, req.DryRun = o.filters, o.rate, f.DryRun
+	isOneClient := req.GetClientIds() != nil && o.filters == nil // vmq-admin's form, which finds the client on any node
+	req.LocalOnly = f.Node != "" && !isOneClient
 	namesMountpoint := slices.ContainsFunc(o.filters, func(f *pb.Filter) bool { return f.GetField() == "mountpoint" })
 	if cmd.Flags().Changed("mountpoint") || (o.fromStdin || req.GetClientIds() != nil) && !namesMountpoint {
 		req.Filters = append(req.Filters, &pb.Filter{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: mountpoint})
@@ -70,7 +75,7 @@ func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseS
 		trial.DryRun = true
 		plan, err := closeSessions(command.Unrecorded(cmd.Context()), f, trial, parts)
 		if err == nil && plan.GetDisconnected()+plan.GetDeleted() > 0 {
-			err = f.Confirm(describeClosed(plan) + ". Continue?")
+			err = f.Confirm(describeClosed(plan) + describeOfflineTime(req) + ". Continue?")
 		}
 		if err != nil {
 			return err
@@ -82,7 +87,7 @@ func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseS
 	}
 	f.SetChanged(r.GetDisconnected()+r.GetDeleted() > 0)
 	f.SetField("result", command.Message{Message: r}) // the sum of all requests
-	if err := f.Summary(describeClosed(r),
+	if err := f.Summary(describeClosed(r)+describeOfflineTime(req),
 		command.Figure{Name: "disconnected", Value: r.GetDisconnected()}, command.Figure{Name: "deleted", Value: r.GetDeleted()},
 		command.Figure{Name: "deleted_messages", Value: r.GetDeletedMessages()}, command.Figure{Name: "skipped", Value: r.GetSkipped()},
 		command.Figure{Name: "dry_run", Value: r.GetDryRun()}); err != nil {
@@ -148,6 +153,14 @@ func describeClosed(r *pb.CloseSessionsResult) string {
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
+// describeOfflineTime shows how --offline-for was read, because 1m is a minute here and four weeks in persistent_client_expiration.
+func describeOfflineTime(req *pb.CloseSessionsRequest) string {
+	if req.GetOfflineFor() == nil {
+		return ""
+	}
+	return " (offline for at least " + command.DescribeAge(req.GetOfflineFor().AsDuration()) + ")"
+}
+
 func newDelete(f *command.Factory) *cobra.Command {
 	var o bulkOptions
 	var offlineFor, mountpoint string
@@ -173,7 +186,7 @@ func newDelete(f *command.Factory) *cobra.Command {
 			return o.run(cmd, f, req, mountpoint)
 		},
 	}
-	cmd.Flags().StringVar(&offlineFor, "offline-for", "", "select sessions that have been offline for at least this long, such as 12h or 30d")
+	cmd.Flags().StringVar(&offlineFor, "offline-for", "", "select sessions that have been offline for at least this long, such as 90m (minutes) or 30d")
 	cmd.Flags().StringVarP(&mountpoint, "mountpoint", "m", "", "select only sessions of this mountpoint")
 	o.bind(cmd)
 	return cmd

@@ -1,0 +1,66 @@
+package rest
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// listOptionalSelectors returns the fields without which a call changes more things, or other things. Protobuf treats an
+// empty string as an absent one, so only this package can see that a script has sent an unset variable.
+func listOptionalSelectors(call protoreflect.MethodDescriptor) []string {
+	switch call.Name() {
+	case "StartBridge":
+		return []string{"name"}
+	case "SetSettings":
+		return []string{"node"}
+	case "ResetSettings":
+		return []string{"app", "key", "node"}
+	case "ClearWebhookCache":
+		return []string{"user", "client_id"}
+	case "CreateApiKey":
+		return []string{"scope", "key_role"}
+	case "DeleteApiKey":
+		return []string{"scope"}
+	}
+	return nil
+}
+
+func newEmptySelectorError(name string) error {
+	return &badRequest{fmt.Sprintf("the parameter %q is empty; give it a value, or omit it", name)}
+}
+
+// checkBodySelectors refuses a body in which an optional selector is an empty string.
+func (e *endpoint) checkBodySelectors(body []byte) error {
+	names := listOptionalSelectors(e.Call)
+	if names == nil {
+		return nil
+	}
+	var fields map[string]any
+	if err := json.Unmarshal(body, &fields); err != nil {
+		return &badRequest{"the body is not a JSON object: " + err.Error()}
+	}
+	for _, name := range names {
+		if fields[name] == "" || fields[e.Call.Input().Fields().ByTextName(name).JSONName()] == "" {
+			return newEmptySelectorError(name)
+		}
+	}
+	return nil
+}
+
+// hasConflict reports whether merging part into whole would replace a value with a different one.
+func hasConflict(whole, part protoreflect.Message) bool {
+	for fd, value := range part.Range {
+		switch {
+		case fd.IsList() || fd.IsMap() || !whole.Has(fd):
+		case fd.Message() != nil:
+			if hasConflict(whole.Get(fd).Message(), value.Message()) {
+				return true
+			}
+		case !whole.Get(fd).Equal(value):
+			return true
+		}
+	}
+	return false
+}
