@@ -135,6 +135,7 @@ type Broker struct {
 	stalls       stall.Detector
 
 	bridgeSessions *bridgeSessions
+	lifecycle      Lifecycle
 
 	cordonMu    sync.Mutex // orders a cordon and the start of the MQTT listeners
 	isSuspended bool       // guarded by cordonMu

@@ -37,6 +37,7 @@ func (b *Broker) newHTTPHandler(c *listener.Config) (http.Handler, error) {
 		Node: b.name, Namespace: b.cfg.String("prometheus_namespace"), Modules: modules, Keys: httpKeys{b.keys}, Registry: b.metrics,
 		Readiness: b.readiness(), Metrics: b.metrics, Status: adapter.StatusPage{Node: b.node(), Peers: b.peers()}, Logger: b.log.With("part", "web"),
 		Connect: b.connectCaller, Commands: b.commands, Publish: b.httpPublisher(c).publish, Console: pages, OnRefused: b.auditRefusedRequest,
+		StallError: b.StallError,
 	})
 }
 

@@ -36,6 +36,9 @@ func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
 	if !p.b.plugins.has(httppub.Name) {
 		return web.ErrPublishOff
 	}
+	if p.b.replica.IsRecovering() {
+		return fmt.Errorf("%w: the node is fetching its message store", web.ErrUnavailable)
+	}
 	r := session.Request{
 		Register: p.newRegisterHook(ctx, m), LoginChain: p.b.chain,
 		Publish: &packet.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain},

@@ -54,8 +54,8 @@ func TestSystemMonitoring(t *testing.T) {
 	}
 	_, table, _ := strings.Cut(string(page), "| Metric to alert on |")
 	rows := regexp.MustCompile("(?m)^\\| (`.*?) \\| ").FindAllStringSubmatch(table, -1)
-	if len(rows) != 11 || len(alerts(t)) != 11 {
-		t.Errorf("%d metrics and %d alerts, want 11", len(rows), len(alerts(t)))
+	if len(rows) != len(alerts(t)) {
+		t.Errorf("the manual has %d rows for %d alerts", len(rows), len(alerts(t)))
 	}
 	for _, row := range rows {
 		for _, name := range regexp.MustCompile(`\b[a-z]+_\w+`).FindAllString(row[1], -1) {

@@ -56,6 +56,9 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	case len(b.fatal) > 0: // it ends below, without having served a client
 	case b.replica.IsRecovering(): // it ends below too, when the transfer is complete
 		b.waiting("fetching the message store from its second copy")
+		if err := b.startListeners(false); err != nil { // liveness probes must pass during a long transfer
+			return err
+		}
 	case b.cluster.IsSeeking():
 		if err := b.startListeners(false); err != nil {
 			return err
@@ -66,6 +69,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 			return err
 		}
 	}
+	group.Go(func() error { b.lifecycle.supervise(serve); return nil })
 	if b.sys.Watch {
 		b.watchFiles(serve, group)
 	}
@@ -90,6 +94,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 		}
 		close(b.failed)
 	}
+	b.lifecycle.reportStop(err)
 	b.drain(err == nil && serve.Err() == nil && !b.hasLeft())
 	stop()
 	if e := group.Wait(); err == nil && e != nil && !errors.Is(e, context.Canceled) {

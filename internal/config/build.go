@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mqadmin/mqadmin/internal/base/rundir"
 	"github.com/mqadmin/mqadmin/internal/base/spelling"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
@@ -130,7 +131,7 @@ func (b *builder) chooseDirectories(file string) {
 	}
 	if file != "" {
 		c.dirs = map[string]string{
-			"<data>": given("data_dir", b.defaultDataDir()), "<run>": given("run_dir", "/run/mqadmin"),
+			"<data>": given("data_dir", b.defaultDataDir()), "<run>": given("run_dir", rundir.Default()),
 			"<log>": given("log_dir", "/var/log/mqadmin"), "<etc>": filepath.Dir(file), "<share>": "/usr/share/mqadmin",
 		}
 		if b.container != nil {

@@ -23,8 +23,5 @@ func (*Poll) Close() {}
 // Unpolled returns ln: only Linux has connections that Go's poller does not know.
 func Unpolled(ln net.Listener) net.Listener { return ln }
 
-// PeerClosed reports whether the other side has closed the connection. Only Linux provides it.
-func PeerClosed(net.Conn) bool { return false }
-
 // Yield lets other goroutines run.
 func Yield() { runtime.Gosched() }

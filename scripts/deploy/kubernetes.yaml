@@ -4,6 +4,7 @@
 #   kubectl apply -f kubernetes.yaml
 #
 # Clients log in as alice. To scale out, just raise the number of replicas; new pods join the first three.
+# Before you scale in or drain a broker, read the section on Kubernetes in docs/getting-started/install.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -53,7 +54,7 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: mqadmin}
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 375 # covers the preStop hook and the shutdown
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -101,7 +102,7 @@ spec:
           startupProbe:
             httpGet: {path: /health/ping, port: http}
             periodSeconds: 2
-            failureThreshold: 150
+            failureThreshold: 300 # opening a large message store can take minutes
           livenessProbe:
             httpGet: {path: /health/ping, port: http}
             periodSeconds: 10
@@ -111,8 +112,15 @@ spec:
             httpGet: {path: /health, port: http}
             periodSeconds: 5
             timeoutSeconds: 5
-          resources:
-            requests: {cpu: 250m, memory: 256Mi}
+          lifecycle:
+            # The delay lets the Service stop sending new clients to this pod. The hook then waits until the pod that
+            # restarted before this one has caught up, and all second copies are current.
+            preStop:
+              exec:
+                command: [/usr/bin/mqadmin, node, safe-to-stop, --delay=5s, --wait, --timeout=5m]
+          resources: # the broker sizes its caches from the memory limit
+            requests: {cpu: 250m, memory: 1Gi}
+            limits: {memory: 1Gi}
           volumeMounts:
             - {name: data, mountPath: /var/lib/mqadmin}
             - {name: run, mountPath: /run/mqadmin}

@@ -9,6 +9,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not responding"
           remedy: "Run mqadmin cluster show on another node, and journalctl -u mqadmin on this one"
+      - alert: NoNodeAcceptsClients
+        expr: max by (job) (vernemq_node_ready) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "no node is ready for clients"
+          remedy: "Run mqadmin doctor. To end a cordon, run mqadmin node uncordon"
+      - alert: NodeNotReady
+        expr: vernemq_node_not_ready{reason!="cordoned"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} is not ready for clients: {{ $labels.reason }}"
+          remedy: "mqadmin doctor"
+      - alert: NodeStaysCordoned
+        expr: vernemq_node_not_ready{reason="cordoned"} == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} has been cordoned for an hour"
+          remedy: "If its maintenance is finished, run mqadmin node uncordon --node {{ $labels.node }}"
       - alert: BrokerWithoutMajority
         expr: vernemq_netsplit_detected - vernemq_netsplit_resolved > 0
         for: 30s
@@ -23,12 +44,20 @@ groups:
           summary: "{{ $labels.node }} cannot write messages to its disk"
           remedy: "Check df and dmesg on that host. The node recovers automatically when the disk works again"
       - alert: MessagesDropped
-        expr: rate(vernemq_queue_message_drop[5m]) > 0
-        for: 5m
+        expr: increase(vernemq_queue_message_drop[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "queues on {{ $labels.node }} are full, and messages are dropped"
           remedy: "mqadmin session show --client_id --offline_messages --dropped_messages --order-by=-dropped_messages"
+      - alert: MessagesLost
+        expr: >-
+          increase(vernemq_router_shared_lost[10m]) > 0
+          or increase(vernemq_queue_shared_message_lost[10m]) > 0
+          or increase(vernemq_cluster_spool_dropped[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} may have lost messages for a shared group or an unreachable node"
+          remedy: "mqadmin losses show"
       - alert: PublishesRefused
         expr: sum by (node) (rate(vernemq_mqtt_publish_error[5m])) > 0
         for: 2m
@@ -52,7 +81,7 @@ groups:
           remedy: "Run mqadmin cluster show, and start the node that holds the copy or check its disk. See Two copies in docs/guides/clustering.md"
       - alert: ConnectionsRefused
         expr: sum by (node, listener) (rate(vernemq_listener_connections_refused[5m])) > 0
-        for: 5m
+        for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} refuses connections to {{ $labels.listener }}, because it has reached max_connections or the limit of open files"
@@ -64,13 +93,34 @@ groups:
         annotations:
           summary: "the certificate files of {{ $labels.listener }} on {{ $labels.node }} are invalid, so the node still uses the old ones"
           remedy: "mqadmin tls check"
+      - alert: CertificateExpiring
+        expr: vernemq_tls_certificate_seconds_left < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "a certificate of {{ $labels.node }} has expired, or expires within 14 days"
+          remedy: "Renew it. To find it, run mqadmin tls show --node {{ $labels.node }}"
+      - alert: AuthFileUnusable
+        expr: vernemq_auth_file_error == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} cannot load the file of {{ $labels.plugin }}, so changes to it have no effect"
+          remedy: "Correct the file. The node's log shows which line is invalid"
       - alert: LoginsFailBehindBroker
-        expr: sum by (node) (rate(vernemq_auth_database_errors[5m])) + sum by (node) (rate(vernemq_webhooks_endpoint_failures[5m])) > 0
+        expr: sum by (node) (rate(vernemq_auth_database_errors[5m])) > 0 or sum by (node) (rate(vernemq_webhooks_endpoint_failures[5m])) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "the authentication database or webhook of {{ $labels.node }} is failing"
           remedy: "Search the log for level=error to see which one is failing"
+      - alert: DiskSpaceLow
+        expr: vernemq_disk_free_bytes / vernemq_disk_size_bytes < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "only {{ $value | humanizePercentage }} of the disk of {{ $labels.node }} is free"
+          remedy: "Add disk space, or find long queues with mqadmin top"
       - alert: DiskSlow
         expr: histogram_quantile(0.99, sum by (node, le) (rate(vernemq_message_store_sync_microseconds_bucket[5m]))) > 250000
         for: 10m

@@ -121,6 +121,7 @@ func (c *command) root() *cobra.Command {
 	add("start", "Start the broker in the background and wait until it is ready", "start --config broker.conf", c.start)
 	add("stop", "Stop the broker that runs in the background", "stop --config broker.conf", c.stop)
 	add("restart", "Stop the broker and start it again", "restart --config broker.conf", c.restart)
+	add("reload", "Make the running broker reload its files, and report mistakes in them", "reload --config broker.conf", c.reload)
 	add("getpid", "Print the process id of the broker", "getpid", c.getpid)
 	add("ping", "Check whether the broker is running", "ping", c.ping)
 	add("chkconfig", "Check the configuration without starting the broker", "chkconfig --config broker.conf", c.chkconfig)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,7 +19,7 @@ import (
 
 // console runs the broker in this process. A child of `start` comes here too.
 func (c *command) console(cmd *cobra.Command) (err error) {
-	notify := daemon.NewNotifier()
+	notify, reloads := daemon.NewNotifier(), daemon.CatchReloads()
 	defer func() {
 		if err != nil {
 			notify.Failed(err)
@@ -68,7 +69,7 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 		if err != nil {
 			return err
 		}
-		if err := run(cmd, cfg, log, b, notify); !errors.Is(err, broker.ErrReopen) {
+		if err := run(cmd, cfg, log, b, notify, reloads); !errors.Is(err, broker.ErrReopen) {
 			return err
 		}
 		log.Warn("the broker is restarting")
@@ -87,17 +88,19 @@ func onTerminal(console string) string {
 }
 
 // run serves until a signal or an error ends it.
-func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.Broker, notify *daemon.Notifier) error {
+func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.Broker, notify *daemon.Notifier, reloads <-chan os.Signal) error {
 	ctx, stop := context.WithCancel(cmd.Context())
 	defer stop()
+	reportStop := sync.OnceFunc(func() { notify.Stopping(cfg.Duration("shutdown_timeout") + closeTimeout) })
+	b.SetLifecycle(broker.Lifecycle{OnStop: reportStop, Supervise: func(serve context.Context) {
+		go notify.FollowStatus(serve, b.DescribeStatus, b.StallError)
+		reloadOnSignal(serve, reloads, b, notify)
+	}})
 	signals := daemon.Catch()
 	go signals.Run(ctx, func(s os.Signal) {
 		log.Info("stopping", "signal", s.String())
-		notify.Stopping()
+		reportStop()
 		stop()
-	}, func() {
-		defer notify.Reloading()()
-		b.Reload()
 	}, func(s os.Signal) {
 		log.Error("received a second signal; exiting immediately", "signal", s.String())
 		os.Exit(exitFailed)

@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 
 func child(role string, args []string) int {
 	n := NewNotifier()
-	signals := Catch()
+	signals, reloads := Catch(), CatchReloads()
 	switch role {
 	case "serve": // pid file, then ready until SIGTERM
 		p, err := WritePIDFile(args[0])
@@ -48,7 +48,12 @@ func child(role string, args []string) int {
 		}
 		fmt.Println("after ready")
 		ctx, cancel := context.WithCancel(context.Background())
-		signals.Run(ctx, func(os.Signal) { cancel() }, func() { fmt.Println("reloaded") }, func(os.Signal) {})
+		go func() {
+			for range reloads {
+				fmt.Println("reloaded")
+			}
+		}()
+		signals.Run(ctx, func(os.Signal) { cancel() }, func(os.Signal) {})
 		p.Remove()
 		return 0
 	case "fail":
@@ -302,6 +307,11 @@ func TestSystemd(t *testing.T) {
 		}
 	}
 	n := NewNotifier()
+	n.Reloading()() // must not end the start
+	for range 2 {
+		n.refresh("")
+		receive("EXTEND_TIMEOUT_USEC=")
+	}
 	if err := n.Ready("MQTT on :1883\nX=1"); err != nil {
 		t.Error(err)
 	}
@@ -310,6 +320,15 @@ func TestSystemd(t *testing.T) {
 	receive("RELOADING=1\nMONOTONIC_USEC=")
 	done()
 	receive("READY=1")
+	n.refresh("with a quorum")
+	n.refresh("with a quorum")
+	receive("STATUS=with a quorum")
+	done = n.Reloading()
+	receive("RELOADING=1")
+	n.Stopping(5 * time.Minute)
+	receive("STOPPING=1\nSTATUS=stopping\nEXTEND_TIMEOUT_USEC=300000000")
+	done() // must not undo the stop
+	n.refresh("too late")
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	looks := []error{nil, nil, errors.New("no more"), nil}
@@ -335,7 +354,7 @@ func TestNotifierWithoutListeners(t *testing.T) {
 		t.Error(err)
 	}
 	n.Failed(errors.New("x"))
-	n.Stopping()
+	n.Stopping(time.Second)
 	n.Watchdog(t.Context(), func() error { t.Error("asked"); return nil })
 }
 

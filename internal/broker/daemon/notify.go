@@ -8,6 +8,8 @@ import (
 	"time"
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 )
 
 // Notifier reports the state of the process to systemd and to the parent that started it with
@@ -16,7 +18,20 @@ type Notifier struct {
 	once      sync.Once
 	handshake *handshake
 	mono      func() string
+
+	mu     sync.Mutex // guards the fields below, and orders the notifications that depend on them
+	phase  phase
+	status string // the last one of Ready or refresh
 }
+
+// phase is the state of the service as systemd knows it.
+type phase int
+
+const (
+	starting phase = iota
+	ready
+	stopping
+)
 
 // NewNotifier takes over the readiness pipe of Start and NOTIFY_SOCKET. Call
 // it once, early: before other files are opened.
@@ -33,7 +48,12 @@ func (n *Notifier) Detached() bool { return n.handshake != nil }
 func (n *Notifier) Ready(message string) error {
 	var err error
 	n.once.Do(func() { err = n.handshake.ready(message) })
-	n.systemd(sd.SdNotifyReady + "\nSTATUS=" + oneLine(message))
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.phase != stopping {
+		n.phase, n.status = ready, message
+		n.systemd(sd.SdNotifyReady + "\nSTATUS=" + oneLine(message))
+	}
 	return err
 }
 
@@ -53,18 +73,57 @@ func (n *Notifier) Failed(reason error) {
 }
 
 // Reloading reports to systemd that settings are being read again, until the returned function is
-// called.
+// called. It reports nothing during a start or a stop, because a reload ends with READY=1.
 func (n *Notifier) Reloading() (done func()) {
 	state := sd.SdNotifyReloading
 	if m := n.mono(); m != "" {
 		state += "\nMONOTONIC_USEC=" + m
 	}
-	n.systemd(state)
-	return func() { n.systemd(sd.SdNotifyReady) }
+	n.sendIfReady(state)
+	return func() { n.sendIfReady(sd.SdNotifyReady) }
 }
 
-// Stopping reports to systemd that the process is stopping.
-func (n *Notifier) Stopping() { n.systemd(sd.SdNotifyStopping) }
+func (n *Notifier) sendIfReady(state string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.phase == ready {
+		n.systemd(state)
+	}
+}
+
+// Stopping reports to systemd that the process is stopping, and asks for that much time.
+func (n *Notifier) Stopping(timeout time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.phase = stopping
+	n.systemd(fmt.Sprintf("%s\nSTATUS=stopping\nEXTEND_TIMEOUT_USEC=%d", sd.SdNotifyStopping, timeout.Microseconds()))
+}
+
+// refreshInterval is how often FollowStatus reports to systemd.
+const refreshInterval = 2 * time.Second
+
+// FollowStatus keeps systemd informed until ctx ends. During the start it keeps extending the timeout, because fetching a
+// message store can take hours. Afterwards it reports each new text of status, except an empty one. It does neither while
+// stalled returns an error.
+func (n *Notifier) FollowStatus(ctx context.Context, status func() string, stalled func() error) {
+	for os.Getenv("NOTIFY_SOCKET") != "" && cadence.Pause(ctx, refreshInterval) {
+		if stalled() == nil {
+			n.refresh(status())
+		}
+	}
+}
+
+func (n *Notifier) refresh(status string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch {
+	case n.phase == starting:
+		n.systemd(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", startStepTimeout.Microseconds()))
+	case n.phase == ready && status != "" && status != n.status:
+		n.status = status
+		n.Status(status)
+	}
+}
 
 // Status shows text in `systemctl status`.
 func (n *Notifier) Status(text string) { n.systemd("STATUS=" + oneLine(text)) }

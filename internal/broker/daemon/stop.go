@@ -44,33 +44,37 @@ func Stop(ctx context.Context, pidfile string, timeout time.Duration) error {
 // Catcher holds the signals that arrive from Catch on.
 type Catcher struct{ ch chan os.Signal }
 
-// Catch takes SIGTERM, SIGINT and SIGHUP from now on, so that none ends the process
+// CatchReloads takes SIGHUP for the rest of the process's life. One signal waits in the channel until it is read.
+func CatchReloads() <-chan os.Signal {
+	ch := make(chan os.Signal, 1)
+	signal.Notify(ch, syscall.SIGHUP)
+	return ch
+}
+
+// Catch takes SIGTERM and SIGINT from now on, so that none ends the process
 // between its start and Run. Call it before Notifier.Ready.
 func Catch() *Catcher {
 	c := &Catcher{ch: make(chan os.Signal, 8)}
-	signal.Notify(c.ch, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	signal.Notify(c.ch, os.Interrupt, syscall.SIGTERM)
 	return c
 }
 
-// Run calls stop on the first SIGTERM or SIGINT, kill on every further one,
-// and reload on each SIGHUP, until ctx ends; then the signals have their
+// Run calls stop on the first SIGTERM or SIGINT, and kill on every further one,
+// until ctx ends; then the signals have their
 // ordinary effect again. Callbacks run on the calling goroutine, one at a
 // time; stop should only start the shutdown.
-func (c *Catcher) Run(ctx context.Context, stop func(os.Signal), reload func(), kill func(os.Signal)) {
+func (c *Catcher) Run(ctx context.Context, stop, kill func(os.Signal)) {
 	defer signal.Stop(c.ch)
-	stopping := false
+	isStopping := false
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case s := <-c.ch:
-			switch {
-			case s == syscall.SIGHUP:
-				reload()
-			case stopping:
+			if isStopping {
 				kill(s)
-			default:
-				stopping = true
+			} else {
+				isStopping = true
 				stop(s)
 			}
 		}

@@ -198,6 +198,9 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 	q.m.messagesIn.Inc()
 	if hasRoom, err := q.admitMessage(d, qos); err != nil {
 		return nil, err
+	} else if !hasRoom && q.opts.IsObserver {
+		q.drops.sinceMove.Add(1)
+		return nil, nil
 	} else if !hasRoom {
 		q.countDrop()
 		if d.Group == "" { // else another member may accept it

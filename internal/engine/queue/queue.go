@@ -129,6 +129,8 @@ type Options struct {
 	MaxOnlineBytes, MaxOfflineBytes int64
 	// LIFO delivers the newest first and drops the oldest (queue_type).
 	LIFO bool
+	// IsObserver says that the client only watches messages. Those that exceed a limit are counted in History.Dropped, but are not losses.
+	IsObserver bool
 	// UpgradeQoS delivers with the granted QoS even if the message has a lower
 	// one (upgrade_outgoing_qos).
 	UpgradeQoS bool

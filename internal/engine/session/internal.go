@@ -34,6 +34,7 @@ func (i *Internal) adjustSettings(s *Settings) *Settings {
 	own.MaxClientIDSize, own.MaxConnectSize, own.MaxConnectRate, own.ServerKeepAlive = 0, 0, 0, 0
 	own.MaxMessageSize, own.MaxMessageRate, own.MaxUserMessageRate, own.MaxSubscriptions = 0, 0, 0, 0
 	own.ReceiveMaxBroker, own.ReceiveMaxClient = 0, 0
+	own.IsObserver, own.LIFO = i.IsObserver, own.LIFO && !i.IsObserver
 	return &own
 }
 
