@@ -17,11 +17,14 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
@@ -32,23 +35,34 @@ type contractCluster struct {
 	variables map[string]string
 	files     atomic.Int64   // numbers the paths of {new}
 	running   sync.WaitGroup // clients and commands in the background
+
+	restURLs     map[string]string // by the socket of the node
+	walkedRoutes map[protoreflect.FullName]bool
 }
 
 func startContractCluster(t *testing.T) *contractCluster {
 	t.Helper()
-	old := (&vernemqtest.VerneMQ{Retained: map[string]string{"old/1": "one"}, Username: "admin", Password: "secret", APIKey: "key"}).Start(t)
+	old := (&vernemqtest.VerneMQ{
+		Sessions: []vernemqtest.Session{{ClientID: "old-1", Subscriptions: []message.Subscription{{Filter: "older/#", QoS: 1}}}},
+		Retained: map[string]string{"old/1": "one"}, Username: "admin", Password: "secret", APIKey: "key",
+	}).Start(t)
 	cert, key := admintest.New(t).Issue("broker", "")
 	c := &contractCluster{t: t, variables: map[string]string{"dir": t.TempDir(), "vernemq": old.Address, "vernemq-api": old.API, "cert": cert, "key": key}}
+	c.restURLs, c.walkedRoutes = map[string]string{}, map[protoreflect.FullName]bool{}
 	t.Cleanup(c.running.Wait)
 	for name, text := range contractFiles() {
 		c.check(os.WriteFile(filepath.Join(c.variables["dir"], name), []byte(text), 0o600))
 	}
 	for i := 1; i <= 5; i++ {
-		n := newRealNode(t, i, "plugins.vmq_webhooks = on", "plugins.vmq_bridge = on")
+		mqtt, err := clustertest.FreeAddress() // with port 0, the address would change at the end of a cordon
+		c.check(err)
+		n := newRealNode(t, i, "listener.tcp.default = "+mqtt, "plugins.vmq_webhooks = on", "plugins.vmq_bridge = on",
+			"listener.http.default.http_modules = [rest_api]", "listener.http.default.http_module.rest_api.auth.mode = noauth")
 		n.start(t)
 		t.Cleanup(func() { n.end(t) })
 		c.nodes, c.variables[fmt.Sprint("n", i)], c.variables[fmt.Sprint("socket", i)] = append(c.nodes, n), n.name, n.socket()
-		c.variables[fmt.Sprint("mqtt", i)] = "127.0.0.1:" + strings.TrimSpace(run(t, n, "listener", "show", "--jq", `.listeners[] | select(.type == "mqtt").port`))
+		c.variables[fmt.Sprint("mqtt", i)] = mqtt
+		c.restURLs[n.socket()] = "http://127.0.0.1:" + strings.TrimSpace(run(t, n, "listener", "show", "--jq", `.listeners[] | select(.type == "http").port`))
 	}
 	free, err := clustertest.FreeAddress()
 	c.check(err)
@@ -105,15 +119,21 @@ func (r commandResult) String() string {
 
 // execute runs a command line against n1, unless the line names another socket.
 func (c *contractCluster) execute(line, stdin string) commandResult {
+	return c.executeWords(strings.Fields(c.expand(line)), stdin, func(*command.Factory) {})
+}
+
+// executeWords is execute for arguments that may be empty. Stderr is a terminal, unless adjust changes that.
+func (c *contractCluster) executeWords(words []string, stdin string, adjust func(*command.Factory)) commandResult {
 	var stdout, stderr strings.Builder
-	env := map[string]string{"MQADMIN_SOCKET": c.nodes[0].socket(), "XDG_CONFIG_HOME": c.variables["dir"]}
+	env := map[string]string{"MQADMIN_SOCKET": c.nodes[0].socket(), "XDG_CONFIG_HOME": c.variables["dir"], "NO_COLOR": "1"}
 	f := &command.Factory{
-		Name: "mqadmin", IO: command.IO{In: strings.NewReader(stdin), Out: &stdout, Err: &stderr}, Getenv: func(name string) string { return env[name] },
+		Name: "mqadmin", IO: command.IO{In: strings.NewReader(stdin), Out: &stdout, Err: &stderr, ErrTTY: true}, Getenv: func(name string) string { return env[name] },
 	}
 	command.Connect(f)
 	defer f.Close()
-	code := executeLine(c.t.Context(), f, newTree(f), strings.Fields(c.expand(line))) // without completion, which cobra never frees
-	return commandResult{line: line, stdout: stdout.String(), stderr: stderr.String(), code: code}
+	adjust(f)
+	code := executeLine(c.t.Context(), f, newTree(f), words) // without completion, which cobra never frees
+	return commandResult{line: strings.Join(words, " "), stdout: stdout.String(), stderr: stderr.String(), code: code}
 }
 
 // prepare runs a step, which is a command line or one of these:

@@ -84,9 +84,13 @@ func TestEveryCommandHasAContractCase(t *testing.T) {
 	})
 }
 
+func isChanging(r rest.Route) bool {
+	readingPosts := []protoreflect.Name{"CheckCluster", "DiffConfig", "WatchMessages"}
+	return r.Method != http.MethodGet && !slices.Contains(readingPosts, r.Call.Name())
+}
+
 // TestEveryChangingCallHasADryRun also makes sure that a released broker cannot mistake a dry run for a real call.
 func TestEveryChangingCallHasADryRun(t *testing.T) {
-	readingPosts := []protoreflect.Name{"CheckCluster", "DiffConfig", "WatchMessages"}
 	data, err := os.ReadFile("../../proto/released.binpb")
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +104,7 @@ func TestEveryChangingCallHasADryRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r := range rest.Routes() {
-		if r.Method == http.MethodGet || slices.Contains(readingPosts, r.Call.Name()) {
+		if !isChanging(r) {
 			continue
 		}
 		field := command.DryRunField(r.Call.Input())
@@ -140,6 +144,7 @@ func TestContract(t *testing.T) {
 			r.checkChange()
 		}
 	}
+	cluster.checkAllRoutesWereWalked()
 }
 
 // contractRun checks one case.
@@ -254,10 +259,12 @@ func (r contractRun) checkChange() {
 	if result := r.succeed("--dry-run"); !regexp.MustCompile(`(?i)would|dry run`).MatchString(result.text()) || !strings.ContainsAny(result.text(), "123456789") {
 		r.t.Errorf("expected a number of things that would change: %s", result)
 	}
+	r.checkCommandSlips()
+	r.checkRouteSlips()
 	if after := r.show(); after != before {
-		r.t.Errorf("%s: a dry run has changed the output of %q from\n%sto\n%s", r.line, r.shows, before, after)
+		r.t.Errorf("%s: a dry run or a slip has changed the output of %q from\n%sto\n%s", r.line, r.shows, before, after)
 	}
-	if result := r.succeed(outcome); result.stdout != "[true,false]\n" {
+	if result := r.succeed("--must-change" + outcome); result.stdout != "[true,false]\n" {
 		r.t.Errorf("expected a change after the dry runs: %s", result)
 	}
 	if r.shows != "" {
@@ -269,6 +276,9 @@ func (r contractRun) checkChange() {
 	case converges:
 		if result := r.succeed(""); !regexp.MustCompile(`(?i)(nothing|no setting) changed`).MatchString(result.text()) {
 			r.t.Errorf("expected the second run to say that nothing changed: %s", result)
+		}
+		if result := r.run("--must-change"); result.code != command.ExitFailed || !strings.Contains(result.stderr, "nothing to change") {
+			r.t.Errorf("expected --must-change to fail: %s", result)
 		}
 		for flags, want := range map[string]string{"": "[false,false]\n", "--dry-run": "[false,true]\n"} {
 			if result := r.succeed(flags + outcome); result.stdout != want {
@@ -291,6 +301,21 @@ func (c *contractCluster) checkLimits() {
 		{line: webhook + " --response_timeout=7", code: command.ExitFailed},
 		{line: "api-key delete key=limits-0123456789abcdef", code: command.ExitFailed},
 		{line: "cluster leave node=other@127.0.0.1 --cancel", code: command.ExitFailed},
+		{line: "cluster leave node=other@127.0.0.1 -k", code: command.ExitFailed, stderr: "not a member"},
+		{line: "cluster remove other@127.0.0.1 --yes", code: command.ExitFailed, stderr: "not a member"},
+		{line: "session disconnect client_id=own --node={n1}", stdout: "Nothing changed"},
+		{line: "session disconnect client_id=own user== --node={n2} --dry-run", stdout: "1 client"},
+		{line: "session disconnect client_id=own -m --dry-run", code: command.ExitUsage},
+		{line: "session delete --offline-for 1m --dry-run", stdout: "at least 1 minute"},
+		{line: "node cordon"},
+		{line: "node drain --node={n2}", code: command.ExitFailed, stderr: "n1@127.0.0.1 is cordoned"},
+		{line: "node drain --node={n2} --yes --dry-run", stdout: "disconnect 1 client"},
+		{line: "node cordon --node={n2} --must-change"},
+		{line: "doctor --nagios -t 30", code: 2, stdout: "MQADMIN CRITICAL"},
+		{line: "doctor --nagios --timeout 30s -o api", code: 2, stdout: `"problems":`},
+		{line: "node uncordon --all-nodes"},
+		{line: "doctor --nagios --socket={new}", code: 2, stdout: "MQADMIN CRITICAL"},
+		{line: "doctor --no-such-flag --nagios", code: 3, stdout: "MQADMIN UNKNOWN"},
 		{line: "cluster join {cluster}", stderr: "nothing changed"},
 		{line: "cluster join n1@127.0.0.1:1", code: command.ExitFailed},
 		{line: "cluster rebalance --tolerance=101", code: command.ExitUsage},

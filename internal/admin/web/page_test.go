@@ -1,6 +1,7 @@
 package web
 
 import (
+	"errors"
 	"net/http"
 	"os"
 	"os/exec"
@@ -74,17 +75,26 @@ assert.deepEqual(page.overviewRow({ a: node() }, {}, 10), [2, 1, 2, '', '', '', 
 	}
 }
 
-func TestStatusRedirectsToTheConsole(t *testing.T) {
+func TestStatusAnswersNextToTheConsole(t *testing.T) {
 	c := Config{Readiness: &fake{}, Status: &fake{}, Console: http.NotFoundHandler(), Modules: []Module{{Name: ModuleStatus}}}
 	if w := get(newHandler(t, c), http.MethodGet, "/status"); w.Code != http.StatusOK {
 		t.Errorf("without the console module: %d", w.Code)
 	}
 	c.Modules = append(c.Modules, Module{Name: ModuleConsole})
 	h := newHandler(t, c)
-	if w := get(h, http.MethodGet, "/status"); w.Code != http.StatusFound || w.Header().Get("Location") != "/console/" {
+	if w := get(h, http.MethodGet, "/status"); w.Code != http.StatusOK {
 		t.Errorf("/status: %d %s", w.Code, w.Header())
 	}
 	if w := get(h, http.MethodGet, "/status.json"); w.Code != http.StatusOK {
 		t.Errorf("/status.json: %d", w.Code)
+	}
+}
+
+func TestPingFailsAfterAStall(t *testing.T) {
+	for stall, want := range map[error]int{nil: http.StatusOK, errors.New("stalled"): http.StatusServiceUnavailable} {
+		h := newHandler(t, Config{Readiness: &fake{}, StallError: func() error { return stall }, Modules: []Module{{Name: ModuleHealth}}})
+		if w := get(h, http.MethodGet, "/health/ping"); w.Code != want {
+			t.Errorf("%v: status %d", stall, w.Code)
+		}
 	}
 }

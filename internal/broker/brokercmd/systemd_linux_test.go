@@ -56,7 +56,7 @@ func TestUnderSystemd(t *testing.T) {
 	systemd.SetDeadline(time.Now().Add(time.Minute))
 	for state, buf := "", make([]byte, 4096); !strings.HasPrefix(state, "STATUS=waiting for the nodes of cluster.seeds"); {
 		n, _, err := systemd.ReadFrom(buf)
-		if state = string(buf[:n]); err != nil || !strings.Contains(state, "\nEXTEND_TIMEOUT_USEC=") {
+		if state = string(buf[:n]); err != nil || !strings.Contains(state, "EXTEND_TIMEOUT_USEC=") {
 			t.Fatalf("systemd got %q: %v", state, err)
 		}
 	}

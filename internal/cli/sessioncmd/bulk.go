@@ -75,7 +75,7 @@ func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseS
 		trial.DryRun = true
 		plan, err := closeSessions(command.Unrecorded(cmd.Context()), f, trial, parts)
 		if err == nil && plan.GetDisconnected()+plan.GetDeleted() > 0 {
-			err = f.Confirm(describeClosed(plan) + describeOfflineTime(req) + ". Continue?")
+			err = f.Confirm(describeClosed(plan) + describeOfflineTime(req, plan) + ". Continue?")
 		}
 		if err != nil {
 			return err
@@ -87,7 +87,7 @@ func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseS
 	}
 	f.SetChanged(r.GetDisconnected()+r.GetDeleted() > 0)
 	f.SetField("result", command.Message{Message: r}) // the sum of all requests
-	if err := f.Summary(describeClosed(r)+describeOfflineTime(req),
+	if err := f.Summary(describeClosed(r)+describeOfflineTime(req, r),
 		command.Figure{Name: "disconnected", Value: r.GetDisconnected()}, command.Figure{Name: "deleted", Value: r.GetDeleted()},
 		command.Figure{Name: "deleted_messages", Value: r.GetDeletedMessages()}, command.Figure{Name: "skipped", Value: r.GetSkipped()},
 		command.Figure{Name: "dry_run", Value: r.GetDryRun()}); err != nil {
@@ -154,8 +154,8 @@ func describeClosed(r *pb.CloseSessionsResult) string {
 }
 
 // describeOfflineTime shows how --offline-for was read, because 1m is a minute here and four weeks in persistent_client_expiration.
-func describeOfflineTime(req *pb.CloseSessionsRequest) string {
-	if req.GetOfflineFor() == nil {
+func describeOfflineTime(req *pb.CloseSessionsRequest, r *pb.CloseSessionsResult) string {
+	if req.GetOfflineFor() == nil || r.GetDeleted() == 0 && !r.GetDryRun() {
 		return ""
 	}
 	return " (offline for at least " + command.DescribeAge(req.GetOfflineFor().AsDuration()) + ")"
