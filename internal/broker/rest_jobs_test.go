@@ -85,7 +85,7 @@ func TestJobsOverREST(t *testing.T) {
 		{"admin", "POST /node/cordon", "", `"changed":true`},
 		{"admin", "POST /node/drain", "", `"changed":false`},
 		{"admin", "POST /node/uncordon", "", `"changed":true`},
-		{"admin", "POST /cluster/remove", `{"node":"other@127.0.0.1"}`, `"changed":false`},
+		{"admin", "POST /cluster/remove", `{"node":"other@127.0.0.1"}`, "NODE_UNKNOWN"},
 	} {
 		route, _, _ := strings.Cut(c.request, "?")
 		method := untested[route]
@@ -106,6 +106,10 @@ func TestJobsOverREST(t *testing.T) {
 			secret, _, _ := b.keys.Create(t.Context(), apikey.Request{Role: roles[i-1], Name: "the-lower"})
 			secrets["lower"] = secret
 			expect("lower", http.StatusForbidden, "ROLE_TOO_LOW", "PermissionDenied")
+		}
+		if c.want == "NODE_UNKNOWN" { // a single node has no other node to remove
+			expect(c.role, http.StatusNotFound, c.want, "NotFound")
+			continue
 		}
 		expect(c.role, http.StatusOK, c.want, "OK")
 	}

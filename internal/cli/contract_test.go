@@ -307,6 +307,8 @@ func (c *contractCluster) checkLimits() {
 		{line: "session disconnect client_id=own user== --node={n2} --dry-run", stdout: "1 client"},
 		{line: "session disconnect client_id=own -m --dry-run", code: command.ExitUsage},
 		{line: "session delete --offline-for 1m --dry-run", stdout: "at least 1 minute"},
+		{line: "node safe-to-stop --delay=1ms", code: command.ExitCheck},
+		{line: "node safe-to-stop --delay=-1s", code: command.ExitUsage},
 		{line: "node cordon"},
 		{line: "node drain --node={n2}", code: command.ExitFailed, stderr: "n1@127.0.0.1 is cordoned"},
 		{line: "node drain --node={n2} --yes --dry-run", stdout: "disconnect 1 client"},

@@ -139,6 +139,9 @@ func (s state) problems(node string) []problem {
 	out := bridgeProblems(node, s.bridges)
 	for _, a := range alarms() {
 		if s.gauges[a.metric] > 0 {
+			if a.command != "" {
+				a.command += " --node " + shellWord(node)
+			}
 			out = append(out, problem{severity: faulty, Text: node + " " + a.text, Help: a.help, Command: a.command})
 		}
 	}

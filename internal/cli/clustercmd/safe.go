@@ -3,11 +3,13 @@ package clustercmd
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -15,6 +17,7 @@ import (
 // NewSafeToStop returns the command "node safe-to-stop".
 func NewSafeToStop(f *command.Factory) *cobra.Command {
 	var isWaiting bool
+	var delay time.Duration
 	cmd := &cobra.Command{
 		Use:   "safe-to-stop",
 		Short: "Check whether it is safe to stop a node",
@@ -37,9 +40,16 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"both nodes. Therefore, stop only one node at a time.",
 		Example: "  mqadmin node safe-to-stop\n  mqadmin node safe-to-stop --wait --timeout 5m",
 		Args:    kv.NoWords,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return checkSafeToStop(cmd.Context(), f, isWaiting) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if delay < 0 {
+				return command.Usage("--delay must not be negative")
+			}
+			cadence.Pause(cmd.Context(), delay)
+			return checkSafeToStop(cmd.Context(), f, isWaiting)
+		},
 	}
 	cmd.Flags().BoolVar(&isWaiting, "wait", false, "wait until stopping is safe; the limit is --timeout, or one minute by default")
+	cmd.Flags().DurationVar(&delay, "delay", 0, "pause this long before the check, so that a load balancer can stop sending clients")
 	command.MarkOneNode(cmd)
 	return cmd
 }
