@@ -155,7 +155,7 @@ func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
 		}
 		found++
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if !isFlagAllowedOverHTTP(cmd, f) && f.Name != "watch" {
+			if !isFlagAllowedOverHTTP(cmd, f) && f.Name != "watch" && f.Name != "delay" { // both wait outside the limits of the admin API
 				t.Errorf("%s --%s is not in httpCommands; add it if it only calls the admin API", path, f.Name)
 			}
 			if cmd.Root().PersistentFlags().Lookup(f.Name) != nil && !slices.Contains([]string{"address", "key", "timeout"}, f.Name) {

@@ -77,7 +77,7 @@ func (r contractRun) checkRouteSlips() {
 			r.t.Errorf("expected the dry run without a slip to succeed: %s", answer)
 		}
 		delete(call.fields, string(command.DryRunField(route.Call.Input()).Name()))
-		call.checkSlips(cmd.Annotations[command.Destructive] != "")
+		call.checkSlips(selectsExisting(cmd))
 	}
 }
 
@@ -98,7 +98,7 @@ type restCall struct {
 	fields  map[string]any
 }
 
-func (c restCall) checkSlips(isDestructive bool) {
+func (c restCall) checkSlips(selectsExisting bool) {
 	for _, nodes := range [][]string{{""}, {"n1@127.0.0.1", ""}, {"n1@127.0.0.1", "n2@127.0.0.1"}, {"unknown@127.0.0.1"}} {
 		slip := c
 		slip.nodes = nodes
@@ -129,7 +129,7 @@ func (c restCall) checkSlips(isDestructive bool) {
 			if isSet {
 				c.expectRefusal(name + "=other")
 			}
-			if isDestructive && name != "redirect" {
+			if selectsExisting && name != "redirect" && name != "username" {
 				c.with(name, "unknown").send("") // may succeed, but must change nothing
 			}
 		}

@@ -17,8 +17,14 @@ import (
 // mayBeEmpty reports whether a flag selects nothing, or has a legitimate empty value. All others must refuse one.
 func mayBeEmpty(cmd *cobra.Command, flag *pflag.Flag) bool {
 	const harmless = "mountpoint redirect accept-risk credentials vernemq-cacert path module function hook"
-	return flag.Annotations[kv.KeyFlag] == nil && flag.Name != "node" &&
+	isTLSKey := cmd.Parent().Name() == "api-key" && flag.Name == "key" // see takeConnectionFlags
+	return isTLSKey || flag.Annotations[kv.KeyFlag] == nil && flag.Name != "node" &&
 		(pathOf(cmd) == "listener start" || slices.Contains(strings.Fields(harmless), flag.Name))
+}
+
+// selectsExisting reports whether a command has nothing to do for an unknown name. The others create something of that name.
+func selectsExisting(cmd *cobra.Command) bool {
+	return cmd.Annotations[command.Destructive] != "" && cmd.Name() != "add" || cmd.Name() == "delete" || cmd.Name() == "stop"
 }
 
 // findCommand returns the words of the case and their command.
@@ -52,7 +58,7 @@ func (r contractRun) checkCommandSlips() {
 		}
 		expectRefusal(try(words[:i], []string{key}, words[i+1:]))
 		expectNoChange(try(words, []string{key + unknown}))
-		if cmd.Annotations[command.Destructive] != "" && words[i-1] != "-f" {
+		if selectsExisting(cmd) && key != "username=" && words[i-1] != "-f" { // these two select nothing
 			expectNoChange(try(words[:i], []string{key + unknown}, words[i+1:]))
 		}
 	}

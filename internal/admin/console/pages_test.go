@@ -185,3 +185,10 @@ func TestSettingsThatDifferBetweenNodes(t *testing.T) {
 		t.Errorf("differ: %v, default: %v, failures: %v", differs, isDefault, failures)
 	}
 }
+
+func TestCommandsNameTheClientOfThePage(t *testing.T) {
+	_, page := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "guest").page(strings.TrimPrefix(clientURL("tenant", "c1"), Path))
+	if strings.Count(page, "client_id==c1 mountpoint==tenant") != 2 {
+		t.Errorf("expected two commands with the mountpoint:\n%s", page)
+	}
+}

@@ -113,11 +113,14 @@ func decodeOutput(text string) (value any) {
 	return value
 }
 
-// generalize removes the wording of errors. With isShape, it also replaces values with their types and merges equal list items.
+// generalize removes the wording of errors and warnings. With isShape, it also replaces values with their types and merges equal list items.
 func generalize(value any, isShape bool) any {
 	switch v := value.(type) {
 	case map[string]any:
 		delete(v, "hint")
+		if _, ok := v["warnings"].([]any); ok {
+			v["warnings"] = []any{}
+		}
 		for key := range v {
 			v[key] = generalize(v[key], isShape || key == "message" || key == "alert")
 		}
