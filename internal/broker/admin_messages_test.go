@@ -12,7 +12,7 @@ import (
 
 func TestSlowWatcherCountsSkippedMessages(t *testing.T) {
 	const published = 200
-	b := serveBroker(t, "max_online_messages = 5", "max_inflight_bytes = 4KB")
+	b := serveBroker(t, append(openACL(t), "max_online_messages = 5", "max_inflight_bytes = 4KB")...)
 	publisher := enter(t, b, "publisher", packet.Connect{CleanStart: true})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

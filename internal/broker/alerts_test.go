@@ -195,6 +195,7 @@ type adjustableDisk struct {
 func (d adjustableDisk) FS() vfs.FS { return d.fs }
 
 func newAlertLab(t *testing.T, settings []string) *alertLab {
+	settings = append(openACL(t), settings...)
 	l := &alertLab{t: t, disk: &adjustableFS{}, settings: append(settings, "distributed_cookie = a-cookie-of-some-length", "netsplit_grace = 500ms")}
 	l.disk.FS = errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(l.disk.delaySync))
 	sys := operatingSystem()

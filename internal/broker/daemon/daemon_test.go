@@ -70,7 +70,7 @@ func child(role string, args []string) int {
 			}
 			defer p.Remove()
 			fmt.Println("up")
-			signals.Run(context.Background(), func(os.Signal) {}, func() {}, func(os.Signal) { os.Exit(3) })
+			signals.Run(context.Background(), func(os.Signal) {}, func(os.Signal) { os.Exit(3) })
 		}
 		select {} // ended by the test
 	case "lock":
