@@ -50,7 +50,7 @@ func nodeSettings() []Setting {
 		{
 			Key: "run_dir", Type: TypeDir, Default: "<run>",
 			Doc: "The directory for the pid file and the admin socket. Without a configuration file, the default is <data>/run. " +
-				"With a configuration file, the default is /run/mqadmin. Other settings can refer to this directory as <run>.",
+				"With a configuration file, the default is /run/mqadmin (/var/run/mqadmin on macOS). Other settings can refer to this directory as <run>.",
 		},
 		{
 			Key: "log_dir", Aliases: []string{"setup.log_dir"}, Type: TypeDir, Default: "<log>",
