@@ -187,6 +187,16 @@ func (l *pahoLoad) computeAccounts() map[string]pahoAccount {
 	return accounts
 }
 
+// checkBacklog returns nil when no consumer lacks more than limit of the completed messages.
+func (l *pahoLoad) checkBacklog(limit int) error {
+	for consumer, a := range l.computeAccounts() {
+		if len(a.lost) > limit {
+			return fmt.Errorf("%s still lacks %d messages", consumer, len(a.lost))
+		}
+	}
+	return nil
+}
+
 // sortEvents returns the events in the order of time.
 func (l *pahoLoad) sortEvents() []pahoEvent {
 	l.mu.Lock()

@@ -134,11 +134,17 @@ func (r *rollingRing) awaitMessages(ctx context.Context, count int) {
 	})
 }
 
+// awaitConsumers keeps the queues from growing with each restart on a slow machine.
+func (r *rollingRing) awaitConsumers(ctx context.Context) {
+	const maxBacklog = 1000
+	r.await(ctx, func(context.Context) error { return r.load.checkBacklog(maxBacklog) })
+}
+
 // restartNode stops a node during a burst. It starts the node at once, or after the others have served for a while.
 func (r *rollingRing) restartNode(ctx context.Context, n *clustertest.Node, round int) {
 	r.awaitState(ctx, "ready", r.load.clients) // the clean group keeps a member on another node
-	r.whole(ctx)
-	r.awaitCopies(ctx)
+	r.awaitConsumers(ctx)
+	mustRun(ctx, r.t, n, "node", "safe-to-stop", "--wait", "--timeout", patience.String())
 	r.load.commandPublishers("burst")
 	r.awaitMessages(ctx, 10+r.rng.IntN(60))
 	r.load.recordStep("round %d: %s gets SIGTERM", round, n.Name)
@@ -166,10 +172,8 @@ func (r *rollingRing) finishLoad(ctx context.Context) {
 	r.awaitState(ctx, "finished", r.load.listPublishers())
 	r.awaitSettled(ctx)
 	r.await(ctx, func(ctx context.Context) error {
-		for consumer, a := range r.load.computeAccounts() {
-			if len(a.lost) > 0 {
-				return fmt.Errorf("%s still lacks messages", consumer)
-			}
+		if err := r.load.checkBacklog(0); err != nil {
+			return err
 		}
 		sessions, err := r.nodes[0].Sessions(ctx)
 		for _, s := range sessions {

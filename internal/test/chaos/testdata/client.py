@@ -20,7 +20,7 @@ from paho.mqtt.properties import Properties
 
 WINDOW = 20  # Paho's default
 BURST = 150
-INTERVAL = 0.05
+INTERVAL = 0.1
 
 
 class Client:
@@ -112,4 +112,5 @@ class Client:
             time.sleep(0.1)
 
 
+sys.stdout.reconfigure(write_through=False)  # even with PYTHONUNBUFFERED
 Client(json.loads(sys.argv[1])).run()
