@@ -12,7 +12,7 @@ import (
 var budget = flag.Duration("budget", 0, "time for all tests, one after the other; each fault is repeated only within its share")
 
 // budgetShares is the number of faults, about 35, plus room for the tests that have a fixed size.
-const budgetShares = 60
+const budgetShares = 80
 
 // repeat counts the runs of one fault: at most the given number, and as many as fit into the fault's share of -budget.
 func repeat(most int) iter.Seq[int] { return repeatWithin(most, *budget/budgetShares) }

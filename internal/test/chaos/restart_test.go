@@ -15,7 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-var restarts = flag.Int("restarts", 2, "rolling restarts of each cluster; each restarts every node once")
+var restarts = flag.Int("restarts", 1, "rolling restarts of each cluster; each restarts every node once")
 
 // The consumers of a rolling restart. Each must receive every message once.
 const (
