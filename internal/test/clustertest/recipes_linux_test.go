@@ -34,21 +34,8 @@ func TestScriptingRecipes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, nodes := t.TempDir(), make([]*clustertest.Node, 3)
-	for i := range nodes {
-		host := fmt.Sprint("mqtt", i+1)
-		n, err := clustertest.New(clustertest.Config{
-			Bin: bin(), Dir: filepath.Join(dir, host), Name: host + "@127.0.0.1", Settings: []string{"max_offline_messages = -1", "max_online_messages = -1"},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { n.Broker(context.Background(), "stop") })
-		if r := n.Broker(t.Context(), "start"); r.Code != 0 {
-			t.Fatalf("%+v", r)
-		}
-		nodes[i] = n
-	}
+	dir := t.TempDir()
+	nodes := startRecipeHosts(t, dir, 3)
 	names := strings.NewReplacer("broker@192.168.100.123", nodes[0].Discovery(), "broker@192.168.100.125", nodes[2].Name)
 	os.WriteFile(filepath.Join(dir, "cluster.yaml"), []byte("bans:\n- user: mallory\n"), 0o600)
 	run := func(host, heading string, maxLines int) string {
@@ -106,6 +93,28 @@ func TestScriptingRecipes(t *testing.T) {
 	stopWatching()
 	watcher.Wait()
 	finish()
+}
+
+// startRecipeHosts starts standalone brokers in the background, as the hosts mqtt1, mqtt2, … of recipeShell.
+func startRecipeHosts(t *testing.T, dir string, count int, settings ...string) []*clustertest.Node {
+	t.Helper()
+	nodes := make([]*clustertest.Node, count)
+	for i := range nodes {
+		host := fmt.Sprint("mqtt", i+1)
+		n, err := clustertest.New(clustertest.Config{
+			Bin: bin(), Dir: filepath.Join(dir, host), Name: host + "@127.0.0.1",
+			Settings: append([]string{"max_offline_messages = -1", "max_online_messages = -1"}, settings...),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { n.Broker(context.Background(), "stop") })
+		if r := n.Broker(t.Context(), "start"); r.Code != 0 {
+			t.Fatalf("%+v", r)
+		}
+		nodes[i] = n
+	}
+	return nodes
 }
 
 // findRecipe returns the commands of a section of the guide: its first code block, or else the first column of its table.
@@ -214,6 +223,14 @@ func startLoad(t *testing.T, nodes []*clustertest.Node) (finish func()) {
 		})
 	}
 	return func() {
+		await(t, func() error {
+			mu.Lock()
+			defer mu.Unlock()
+			if len(acknowledged) < 100 {
+				return fmt.Errorf("%d messages are too few to show anything", len(acknowledged))
+			}
+			return nil
+		})
 		stopPublishing()
 		publishers.Wait()
 		await(t, func() error {
@@ -234,8 +251,6 @@ func startLoad(t *testing.T, nodes []*clustertest.Node) (finish func()) {
 			}
 			return nil
 		})
-		if t.Logf("each subscriber received all %d messages", len(acknowledged)); len(acknowledged) < 100 {
-			t.Error("the load was too small to show anything")
-		}
+		t.Logf("each subscriber received all %d messages", len(acknowledged))
 	}
 }
