@@ -129,7 +129,10 @@ func TestConsoleOfManySessions(t *testing.T) {
 		{"topics?topic=device/7/cmd", "device-000007", 0},
 		{"nodes", "listener.tcp.default", 5 * time.Second},
 	} {
-		const times = 20
+		times := 2
+		if isMeasurement {
+			times = 20
+		}
 		var took []time.Duration
 		before := processorTime(t, n.PID())
 		for range times {
@@ -145,7 +148,7 @@ func TestConsoleOfManySessions(t *testing.T) {
 			}
 			took = append(took, time.Since(begin))
 		}
-		cost := (processorTime(t, n.PID()) - before) / times
+		cost := (processorTime(t, n.PID()) - before) / time.Duration(times)
 		text := fmt.Sprintf("%-32s %8v, %8v of a processor", "/console/"+p.path, median(took).Round(100*time.Microsecond), cost)
 		limit := 300 * time.Millisecond
 		if p.every > 0 {
