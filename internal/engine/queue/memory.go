@@ -47,7 +47,10 @@ func (q *Queue) measureMemory() (waiting, inflight int64) {
 	if q.contents == nil {
 		return 0, 0
 	}
-	return int64(q.backlog.memory.bytes), int64(q.inflight.bytes)
+	if h := q.backlog.blocked; h != nil {
+		waiting = int64(h.memory.bytes)
+	}
+	return waiting + int64(q.backlog.memory.bytes), int64(q.inflight.bytes)
 }
 
 // MemoryBytes returns the size of the messages that the queues hold in memory. It is as old as the result of Waiting.
@@ -129,7 +132,15 @@ func (q *Queue) unloadPage() int64 {
 func (q *Queue) cutBacklog(limit int64) bool {
 	q.lock()
 	defer q.mu.Unlock()
-	memory := &q.backlog.memory
+	hasDropped := q.cutList(&q.backlog.memory, limit)
+	if h := q.backlog.blocked; h != nil && q.cutList(&h.memory, limit-int64(q.backlog.memory.bytes)) {
+		return true
+	}
+	return hasDropped
+}
+
+// cutList is cutBacklog for one list. q.mu is held.
+func (q *Queue) cutList(memory *entryList, limit int64) bool {
 	count, total, older := memory.Len(), int64(memory.bytes), int64(0)
 	memory.Filter(func(e *entry) bool {
 		ahead := older // the size of the messages that are sent before e
