@@ -232,7 +232,7 @@ func (b *Broker) openData() (err error) {
 	b.store, err = msgstore.Open(msgstore.Config{
 		Dir: b.cfg.String("message_store.directory"), Replacement: filepath.Join(b.replicasPath(), replica.FetchedDir),
 		FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode,
-		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.sizeBuffer("message_store.max_pending_bytes")),
+		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.sizeBuffer("message_store.max_pending_bytes", b.budget.BufferBytes())),
 		OpenFiles: b.limits.store, KeepFormat: true, // until replica.Owner knows that no member is older
 		ContinuesLog: true,
 		MinFreeBytes: minFreeBytes(b.cfg.Bytes("message_store.min_free_space")),

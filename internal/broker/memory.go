@@ -35,12 +35,12 @@ func (b *Broker) openBudget() {
 		"and at 3 the node also refuses new sessions and large messages.", func() int64 { return int64(b.budget.Pressure()) })
 }
 
-// sizeBuffer returns the value of a setting that limits a buffer. Its default is lowered to fit a small budget.
-func (b *Broker) sizeBuffer(key string) int64 {
+// sizeBuffer returns the value of a setting that limits a buffer. Its default is lowered to its share of a small budget.
+func (b *Broker) sizeBuffer(key string, share int64) int64 {
 	if b.cfg.IsSet(key) {
 		return b.cfg.Bytes(key)
 	}
-	return min(b.cfg.Bytes(key), b.budget.BufferBytes())
+	return min(b.cfg.Bytes(key), share)
 }
 
 // watchMemory applies the budget until ctx ends.

@@ -88,7 +88,7 @@ func (b *Broker) openClusterPort() error {
 		OnDuplicate:      b.fail,
 		HandshakeTimeout: b.cfg.Duration("outgoing_cluster_handshake_ack_timeout"),
 		Spool:            b.spool, AckTimeout: b.cfg.Duration("link_ack_timeout"),
-		MaxFrame: int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: int(b.sizeBuffer("outgoing_clustering_buffer_size")),
+		MaxFrame: int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: int(b.sizeBuffer("outgoing_clustering_buffer_size", b.budget.LinkBytes())),
 		Logger: b.log.With("part", "peer"), Metrics: b.metrics,
 	})
 	if err != nil {

@@ -49,6 +49,10 @@ func (b *Budget) Bytes() int64 { return b.bytes }
 // BufferBytes returns the share of one buffer on the path of a message.
 func (b *Budget) BufferBytes() int64 { return b.bytes / 32 }
 
+// LinkBytes returns the share of the buffer for another node. A full link refuses messages, so it has room for all of
+// Incoming and the largest packet, and publishers are slowed down first.
+func (b *Budget) LinkBytes() int64 { return b.bytes / 8 }
+
 // MaxPacket returns the size of the largest packet. A message is copied several times on its way to two disks.
 func (b *Budget) MaxPacket() int64 { return b.bytes / 16 }
 

@@ -219,6 +219,9 @@ func (d *frameDecoder) decodeMessage(r *fieldReader) (*message.Message, error) {
 	if err := r.err(); err != nil {
 		return nil, err
 	}
+	if len(r.b) > frameBufferSize { // the messages of one decoder share memory, so a queued one would keep its large neighbours
+		return new(message.Decoder).Decode(r.b)
+	}
 	return d.messages.Decode(r.b)
 }
 

@@ -166,6 +166,13 @@ type Spooled struct {
 	Frame []byte
 	// Narrowed: the Spool has removed recipients that no longer need the frame.
 	Narrowed bool
+	// FillsPage: the Spool has ended a page with this frame because of its size in bytes.
+	FillsPage bool
+}
+
+// IsFullPage reports whether further frames may follow a page that was read with the given limit.
+func IsFullPage(page []Spooled, limit int) bool {
+	return len(page) == limit || len(page) > 0 && page[len(page)-1].FillsPage
 }
 
 // Spool stores the frames for an unreachable node on disk, in the order of their sequences. Frames

@@ -86,5 +86,5 @@ func (l *link) offerPage(ctx context.Context, from uint64, offer func(Frame, boo
 			return 0, false
 		}
 	}
-	return next, len(page) == spoolPage
+	return next, IsFullPage(page, spoolPage)
 }

@@ -82,7 +82,7 @@ func (l *link) encodeSpooled(b []byte, from uint64, idle bool) (_ []byte, wait b
 		l.recordWritten(s.Seq)
 	}
 	switch {
-	case len(page) == spoolPage:
+	case IsFullPage(page, spoolPage):
 	case l.state == linkDraining:
 		l.state = linkClosing
 	case len(page) == 0 && idle:

@@ -54,7 +54,10 @@ func (l *ownerLog) DeleteRange(_, _ uint64) error { return errUnused }
 
 // GetLog implements raft.LogStore. For the entry before the first one it returns only the term, which is all that Raft
 // needs to continue behind it. Index 1 stands for the content of the store when the log began.
-func (l *ownerLog) GetLog(index uint64, out *raft.Log) error {
+func (l *ownerLog) GetLog(index uint64, out *raft.Log) error { return l.readEntry(index, out, true) }
+
+// readEntry implements GetLog. Without mayReadFile, an entry that is in the file gets no data.
+func (l *ownerLog) readEntry(index uint64, out *raft.Log, mayReadFile bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.isKeeping || index <= 1 || index+1 < l.first() || index > l.last {
@@ -65,7 +68,7 @@ func (l *ownerLog) GetLog(index uint64, out *raft.Log) error {
 		return nil
 	}
 	e := l.entries[index-l.first()]
-	if e.data == nil && e.size > 0 {
+	if e.data == nil && e.size > 0 && mayReadFile {
 		e.data = make([]byte, e.size)
 		if _, err := l.file.ReadAt(e.data, e.offset); err != nil {
 			l.abandon(err)
@@ -73,6 +76,34 @@ func (l *ownerLog) GetLog(index uint64, out *raft.Log) error {
 		}
 	}
 	*out = raft.Log{Index: index, Term: term, Type: e.kind, Data: e.data}
+	return nil
+}
+
+// lazyLog is the view that Raft has of the log. Raft limits a request only by the number of its entries, so the transport
+// reads their data, with loadRequest.
+type lazyLog struct{ *ownerLog }
+
+// GetLog implements raft.LogStore.
+func (l lazyLog) GetLog(index uint64, out *raft.Log) error { return l.readEntry(index, out, false) }
+
+// maxRequestBytes limits the memory that both nodes need while the holder catches up.
+const maxRequestBytes = 4 << 20
+
+// loadRequest reads the data of the entries, and ends the request with the entry that reaches maxRequestBytes. Raft continues
+// behind the last entry that is left in the request.
+func (l *ownerLog) loadRequest(req *raft.AppendEntriesRequest) error {
+	size := 0
+	for i, e := range req.Entries {
+		if e.Data == nil {
+			if err := l.GetLog(e.Index, e); err != nil {
+				return err
+			}
+		}
+		if size += len(e.Data); size >= maxRequestBytes {
+			req.Entries = slices.Delete(req.Entries, i+1, len(req.Entries))
+			break
+		}
+	}
 	return nil
 }
 

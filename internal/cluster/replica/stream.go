@@ -60,7 +60,7 @@ func startStream(cfg *Config, g *gate, onSnapshot func(), holder message.NodeID,
 	s.layer = newLayer(ownerID, s.dial)
 	s.transport = &transport{NetworkTransport: newTransport(s.layer, cfg.Logger), s: s, requests: make(chan raft.RPC, 1)}
 	s.transport.requestElection()
-	if s.raft, err = startRaft(ownerID, s.log, ownerSnapshots{s}, s.transport, cfg.Logger); err != nil {
+	if s.raft, err = startRaft(ownerID, lazyLog{s.log}, ownerSnapshots{s}, s.transport, cfg.Logger); err != nil {
 		return nil, errors.Join(err, s.transport.Close())
 	}
 	<-s.raft.LeaderCh()

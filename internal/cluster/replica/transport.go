@@ -55,6 +55,9 @@ func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *
 		resp.Term, resp.Success = term, true
 		return nil
 	}
+	if err := t.s.log.loadRequest(req); err != nil { // Raft then misses the entry too, and sends a snapshot
+		return err
+	}
 	err := t.send(func() error { return t.NetworkTransport.AppendEntries(id, at, req, resp) })
 	if err != nil || !resp.Success {
 		if err == nil && resp.LastLog >= req.PrevLogEntry {

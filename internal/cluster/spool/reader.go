@@ -32,9 +32,12 @@ func NewReader(store *msgstore.Store, sender message.NodeID, sessions Sessions) 
 // Nodes lists the nodes for which frames are on disk.
 func (r *Reader) Nodes() ([]message.NodeID, error) { return listNodes(r.store) }
 
+// pageBytes limits the memory of one Read.
+const pageBytes = 512 << 10
+
 // Read implements peer.Spool.
 func (r *Reader) Read(node message.NodeID, from uint64, limit int) ([]peer.Spooled, error) {
-	records, err := r.store.ReadLog(logName(node), from, limit)
+	records, isCut, err := r.store.ReadLogPage(logName(node), from, limit, pageBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -43,6 +46,9 @@ func (r *Reader) Read(node message.NodeID, from uint64, limit int) ([]peer.Spool
 		if out[i] = (peer.Spooled{Seq: record.Seq, Frame: record.Data}); r.sessions != nil {
 			out[i] = r.narrow(node, out[i])
 		}
+	}
+	if isCut {
+		out[len(out)-1].FillsPage = true
 	}
 	return out, nil
 }

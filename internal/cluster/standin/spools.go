@@ -200,7 +200,7 @@ func (s *Service) readOwnSpool(ctx context.Context, req *clusterpb.ReadSpoolRequ
 	if err != nil {
 		return nil, err
 	}
-	resp.More, resp.Applied = len(page) == pageFrames, s.cfg.Meta.Applied()
+	resp.More, resp.Applied = peer.IsFullPage(page, pageFrames), s.cfg.Meta.Applied()
 	size := 0
 	for _, f := range page {
 		if size >= pageBytes {

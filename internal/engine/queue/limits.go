@@ -15,6 +15,10 @@ func (q *Queue) admitMessage(d *Delivery, qos byte) (bool, error) {
 	if q.backlog.blocked.isForbidden(m.Topic, d.Group, d.Filter) {
 		return qos == 0 || q.admitBlocked(m), nil
 	}
+	if (!q.stored || qos == 0) && q.isTooLarge(m.Size()) {
+		q.m.droppedMemory.Inc()
+		return false, nil
+	}
 	limit := q.opts.MaxOffline
 	if q.att != nil {
 		limit = q.opts.MaxOnline
@@ -106,6 +110,9 @@ func (q *Queue) HasRoom(list ...*message.Packed) bool {
 	}
 	added := 0
 	for _, m := range list {
+		if q.isTooLarge(m.Size()) && q.inflight.len() > 0 { // an acknowledgement will follow
+			return false
+		}
 		added += m.Size()
 	}
 	fits := func(held int, limit int64) bool {

@@ -3,6 +3,8 @@ package queue
 import (
 	"cmp"
 	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 )
 
 // This file applies the memory budget of the node to the queues.
@@ -38,6 +40,17 @@ func (w *inflight) isOverBudget() bool {
 func (q *Queue) isOverBudget() bool {
 	limit := q.m.maxBacklogBytes.Load()
 	return limit > 0 && int64(q.backlog.memory.bytes) >= limit
+}
+
+// isTooLarge reports whether one message alone exceeds the size that ShedMemory allows. A client that has taken all earlier
+// messages still gets it, until the budget is used up: other nodes go on sending then. q.mu is held.
+func (q *Queue) isTooLarge(size int) bool {
+	limit := q.m.maxBacklogBytes.Load()
+	if limit == 0 || size <= windowUnit {
+		return false
+	}
+	b := q.m.cfg.Budget
+	return int64(size) > limit && q.inflight.len() > 0 || b != nil && b.Pressure() == budget.Exhausted
 }
 
 // measureMemory returns the size of the waiting and of the in-flight messages in memory, without unpacking the queue.
@@ -147,7 +160,7 @@ func (q *Queue) cutList(memory *entryList, limit int64) bool {
 		if older += int64(e.size); q.opts.LIFO {
 			ahead = total - older
 		}
-		if ahead < limit || e.seq != 0 {
+		if ahead < limit && !q.isTooLarge(int(e.size)) || e.seq != 0 {
 			return true
 		}
 		q.m.droppedMemory.Inc()

@@ -60,12 +60,13 @@ func (b *publishBatch) reserveID(m *Manager) message.ID {
 }
 
 // newMessage converts the current PUBLISH, whose payload is still part of the read buffer. The
-// messages of a batch share memory, except for retained ones, which stay longer than others.
+// messages of a batch share memory, except for retained ones, which stay longer than others, and large
+// ones, which must not stay as long as others.
 func (b *publishBatch) newMessage(publisher string) *message.Message {
 	h := &b.hook
 	var single message.Memory
 	memory := &b.memory
-	if h.Retain {
+	if h.Retain || len(h.Payload) > largePacket {
 		memory = &single
 	}
 	m := memory.New()

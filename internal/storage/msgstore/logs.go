@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
@@ -42,17 +43,23 @@ func findKey(db writebuf.Reader, lower, upper []byte, last bool) (found []byte, 
 
 // ReadLog returns up to limit records of a log from sequence from on.
 func (s *Store) ReadLog(log string, from uint64, limit int) ([]LogRecord, error) {
-	var out []LogRecord
-	err := s.read("reading log", func(db writebuf.Reader) error {
+	out, _, err := s.ReadLogPage(log, from, limit, math.MaxInt)
+	return out, err
+}
+
+// ReadLogPage is ReadLog, but also ends with the record that reaches maxBytes, and reports whether it did.
+func (s *Store) ReadLogPage(log string, from uint64, limit, maxBytes int) (out []LogRecord, isCut bool, err error) {
+	err = s.read("reading log", func(db writebuf.Reader) error {
 		if limit <= 0 {
 			return nil
 		}
 		return each(db, appendLogKey(nil, log, from), after(appendLogRange(nil, log)), func(key, v []byte) (bool, error) {
 			out = append(out, LogRecord{Seq: keySeq(key), Data: append([]byte(nil), v...)})
-			return len(out) < limit, nil
+			maxBytes -= len(v)
+			return len(out) < limit && maxBytes > 0, nil
 		})
 	})
-	return out, err
+	return out, maxBytes <= 0, err
 }
 
 // exactLogBytes is how much of a log LogSize reads.
