@@ -103,7 +103,7 @@ func (r *rollingRing) startClients(ctx context.Context) {
 	const all, durable, clean = "jobs/#", "$share/durable/jobs/#", "$share/clean/jobs/#"
 	l := r.load
 	l.startClient(movingSubscriber, pahoSpec{ID: movingSubscriber, Version: 4, Filter: all}, r.nodes...)
-	l.startClient(stayingSubscriber, pahoSpec{ID: stayingSubscriber, Version: 5, Filter: all}, r.nodes[0])
+	l.startClient(stayingSubscriber, pahoSpec{ID: stayingSubscriber, Version: 4, Filter: all}, r.nodes[0])
 	l.startClient(durableGroup, pahoSpec{ID: durableGroup + "-moving", Version: 5, Filter: durable}, r.nodes...)
 	for i, n := range r.nodes {
 		l.startClient(durableGroup, pahoSpec{ID: fmt.Sprint(durableGroup, "-", i+1), Version: 4, Filter: durable}, n)
