@@ -313,6 +313,7 @@ func (b *Broker) openQueues() (err error) {
 		HasOnlineMember: func(but message.SessionID, group, filter string) bool {
 			return b.cluster.MayRedispatch() && b.router.HasOnlineMember(but, group, filter)
 		},
+		OnAccepted: b.sys.OnQueued,
 		OnDropped: func(id message.SessionID, m *message.Message, qos byte, reason string) {
 			b.notifier.MessageDrop(id, m, qos, reason)
 			b.sessions.OnMessageDropped(id, reason)

@@ -23,6 +23,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // System is the environment of a Broker: disk, sockets, and resources of the whole process. Tests
@@ -62,6 +63,8 @@ type System struct {
 	Watch bool
 	// Observers see each change of the metadata after the parts of the broker. Tests record the moves of sessions with them.
 	Observers []meta.Observer
+	// OnQueued lets tests record the path of each message; see queue.Config.OnAccepted. It may be nil.
+	OnQueued func(message.SessionID, *message.Message)
 }
 
 // operatingSystem returns the System of a real process.
@@ -105,6 +108,7 @@ type Parts struct {
 	Backups  *backup.Service
 	Replica  *replica.Owner
 	Meta     *meta.Store
+	Store    *msgstore.Store
 	Queues   *queue.Manager
 	Sessions *session.Manager
 	Port     *peer.Port
@@ -119,7 +123,7 @@ type Parts struct {
 // Parts returns them; they are there from New until Run returns.
 func (b *Broker) Parts() Parts {
 	return Parts{
-		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics,
+		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics, Store: b.store,
 		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups, Replica: b.replica, Spool: b.spool,
 	}
 }

@@ -208,6 +208,9 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 		}
 		return nil, ErrFull
 	}
+	if q.m.cfg.OnAccepted != nil {
+		q.m.cfg.OnAccepted(q.sessionID(), d.Message)
+	}
 	q.groups.addWaiting(d.Group, d.Filter)
 	e := q.newEntry()
 	e.msg, e.size, e.qos, e.retain, e.ready, e.owned = d.Message, int32(d.Message.Size()), qos, d.Retain, true, d.Owned && online && !q.stored

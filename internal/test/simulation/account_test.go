@@ -90,6 +90,7 @@ func (a *account) check(when string) {
 // reason, with limits, expiries, sessions that end, members of groups that go, a ban, and
 // a node that is killed.
 func TestTheAccountCloses(t *testing.T) {
+	t.Parallel()
 	settings := map[string]string{"max_offline_messages": "10", "max_online_messages": "15", "max_inflight_messages": "5", "receive_max_client": "5"}
 	bubble(t, simulation.Options{Seed: 7, Nodes: 3, Settings: settings}, func(c *simulation.Cluster) {
 		a := &account{c: c, former: map[loss.Reason]uint64{}}
@@ -180,6 +181,7 @@ func TestTheAccountCloses(t *testing.T) {
 // TestOnlineOnlyTopics: messages of such topics reach connected clients on all nodes, do not wait for
 // one that is offline, and are counted then.
 func TestOnlineOnlyTopics(t *testing.T) {
+	t.Parallel()
 	settings := map[string]string{"online_only_topics": "other, t/p0/#"}
 	bubble(t, simulation.Options{Seed: 7, Nodes: 2, Settings: settings}, func(c *simulation.Cluster) {
 		a := &account{c: c, former: map[loss.Reason]uint64{}}
@@ -208,6 +210,7 @@ func TestOnlineOnlyTopics(t *testing.T) {
 // TestTheAccountClosesAtRandom is TheAccountCloses for clients that come, go, move, end their
 // sessions and acknowledge as it happens.
 func TestTheAccountClosesAtRandom(t *testing.T) {
+	t.Parallel()
 	settings := map[string]string{"max_offline_messages": "8", "max_online_messages": "12", "max_inflight_messages": "4", "receive_max_client": "4"}
 	for seed := range uint64(accountSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
 // runAction follows a procedure of docs/guides/clustering.md. The operator repeats commands that fail, and keeps
@@ -31,7 +32,11 @@ func (w *workload) runAction(s step, rng *rand.Rand) {
 		w.rejoin(nodes[0], w.nodes())
 		w.size.Add(1)
 	case actionLeave:
+		began, err := w.c.History.Now(), w.c.CheckSettled()
 		w.remove(nodes[0], w.nodes(), rng)
+		if err != nil || w.hasOverlap(began) { // a node that cannot be reached is removed without its queues
+			w.timeline.amend(s.kind, nodes[0], func(f *record.Fault) { f.Effects, f.Detail = effects[actionRemoveDead], "(not safe)" })
+		}
 		time.Sleep(2*time.Second + s.lasts/2)
 		w.rejoin(nodes[0], w.others(nodes...))
 	case actionRemoveDead, actionReplaceDead, actionRecover, actionRecoverEmpty:
@@ -121,7 +126,7 @@ func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) 
 	if p, ok := alive[0].Inspect(); ok {
 		for n, holder := range holders {
 			if _, survives := p.Meta.Member(holder); survives {
-				w.timeline.recordCopy(n)
+				w.timeline.amend(s.kind, n, func(f *record.Fault) { f.Copied = append(f.Copied, n.Name) })
 			}
 		}
 	}
@@ -203,7 +208,7 @@ func (w *workload) wipeMetadata(n *simulation.Node, after time.Duration) {
 	n.ShutOutClients(true)
 	time.Sleep(after)
 	if err := n.WipeMetadata(); err != nil {
-		w.fail(kindOperator, "removing meta/ of %s: %v", n.Name, err)
+		w.fail(record.KindOperator, "removing meta/ of %s: %v", n.Name, err)
 	}
 }
 
@@ -227,7 +232,7 @@ func (w *workload) wipeAll(nodes []*simulation.Node, rng *rand.Rand) {
 // renumber restarts nodes on new addresses. If all have new ones, they find each other through cluster.seeds.
 func (w *workload) renumber(nodes []*simulation.Node, downtime time.Duration) {
 	for _, n := range nodes {
-		n.Stop()
+		w.stopAtOnce(actionNewAddress, n)
 		n.Renumber()
 	}
 	time.Sleep(downtime)

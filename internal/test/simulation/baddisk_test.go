@@ -12,6 +12,7 @@ const storeRecovery = 3 * time.Minute
 
 // The new owner cannot store the messages that it has fetched. It must not take them for duplicates the next time.
 func TestFailedImportIsRepeated(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		former, owner := followers[0], followers[1]
@@ -32,6 +33,7 @@ func TestFailedImportIsRepeated(t *testing.T) {
 
 // A session returns to a node that still has its messages, but cannot write. The node must not forget them.
 func TestFailedOpenKeepsTheFormerQueue(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		broken := followers[0]

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
 // Client is an MQTT client that keeps its session over connections, as the
@@ -33,7 +34,15 @@ type Client struct {
 	Will *packet.Will
 	// Timeout is how long the client waits for CONNACK and SUBACK.
 	Timeout time.Duration
-	c       *Cluster
+	// Window is the receive maximum of an MQTT 5 client.
+	Window uint16
+	// Work is how long the application needs for a message. The acknowledgement waits for it.
+	Work time.Duration
+	// DeliversAtRelease passes a QoS 2 message to the application only at PUBREL, as Paho does.
+	DeliversAtRelease bool
+	// ReusesIDs gives each packet the lowest free identifier instead of the next one.
+	ReusesIDs bool
+	c         *Cluster
 
 	mu      sync.Mutex
 	conn    *Conn
@@ -44,7 +53,7 @@ type Client struct {
 	answers map[uint16]chan []packet.Reason
 	pid     uint16
 	open    []*Sending
-	have    map[uint16]string // payloads of QoS 2 received and not released
+	have    map[uint16]*incoming // QoS 2 messages received and not released
 	got     []Received
 	settled map[string]bool // payloads of QoS 0, and those that it has acknowledged
 	gone    chan struct{}   // closed when the connection is
@@ -53,18 +62,10 @@ type Client struct {
 	resets int
 	had    bool
 	ends   []*Conn // all connections so far
-}
 
-// Received is a message that came, once per exchange.
-type Received struct {
-	Topic, Payload string
-	QoS            byte
-	Retain, Dup    bool
-	At             time.Time
-	// Connection on which it came, counted from 1.
-	Connection int
-	// Resets is how often the broker had reported the session as missing before.
-	Resets int
+	connections []record.Connection
+	incoming    []*incoming
+	busyUntil   time.Time // when the application has finished the messages that it has
 }
 
 // Errors of a client.
@@ -84,8 +85,8 @@ const answerTime = 30 * time.Second
 // Client makes a client; it connects with Connect.
 func (c *Cluster) Client(id string, version byte, durable bool) *Client {
 	return &Client{
-		ID: id, Version: version, Durable: durable, Expiry: message.NeverExpires, Timeout: answerTime,
-		c: c, have: map[uint16]string{}, settled: map[string]bool{},
+		ID: id, Version: version, Durable: durable, Expiry: message.NeverExpires, Timeout: answerTime, Window: 20,
+		c: c, have: map[uint16]*incoming{}, settled: map[string]bool{},
 	}
 }
 
@@ -100,6 +101,7 @@ func (cl *Client) Connect(n *Node) (present bool, err error) {
 // client has lost it and the broker has not noticed.
 func (cl *Client) TakeOver(n *Node) (present bool, err error) {
 	cl.mu.Lock()
+	cl.recordEnd(true)
 	cl.conn = nil
 	cl.mu.Unlock()
 	return cl.connect(n)
@@ -120,7 +122,7 @@ func (cl *Client) Abort(n *Node) error {
 
 func (cl *Client) packet() *packet.Connect {
 	p := &packet.Connect{
-		Version: cl.Version, ClientID: cl.ID, CleanStart: cl.CleanStart || !cl.Durable, ReceiveMaximum: 20, RequestProblem: true, Will: cl.Will,
+		Version: cl.Version, ClientID: cl.ID, CleanStart: cl.CleanStart || !cl.Durable, ReceiveMaximum: cl.Window, RequestProblem: true, Will: cl.Will,
 	}
 	if cl.Version == 5 && cl.Durable {
 		p.SessionExpiry, p.HasSessionExpiry = cl.Expiry, true
@@ -140,6 +142,9 @@ func (cl *Client) connect(n *Node) (present bool, err error) {
 	cl.conn, cl.node, cl.connack, cl.gone = conn, n, ack, gone
 	cl.number++
 	cl.taken = 0
+	cl.connections = append(cl.connections, record.Connection{
+		Interval: record.Interval{From: cl.c.History.Now(), To: record.Never}, Node: n.Name, Accepted: record.Never, Subscribed: record.Never,
+	})
 	cl.ends = append(cl.ends, conn)
 	cl.answers = map[uint16]chan []packet.Reason{}
 	number := cl.number
@@ -173,6 +178,7 @@ func (cl *Client) send(conn *Conn, p packet.Packet) {
 // Drop ends the connection without DISCONNECT, if there is one.
 func (cl *Client) Drop() {
 	cl.mu.Lock()
+	cl.recordEnd(true)
 	conn, gone := cl.conn, cl.gone
 	cl.mu.Unlock()
 	if conn == nil {
@@ -342,6 +348,7 @@ func (cl *Client) read(conn *Conn, number int, gone chan struct{}) {
 		_ = conn.Close()
 		cl.mu.Lock()
 		if cl.conn == conn {
+			cl.recordEnd(false)
 			cl.conn = nil
 		}
 		cl.mu.Unlock()
@@ -386,10 +393,13 @@ func (cl *Client) take(conn *Conn, number int, p packet.Packet) {
 		}
 		cl.connack <- p
 	case *packet.Publish:
-		cl.publish(conn, number, p)
+		cl.onPublish(conn, p)
 	case *packet.Ack:
 		cl.ack(conn, p)
 	case *packet.Suback:
+		if !slices.ContainsFunc(p.Reasons, packet.Reason.Failed) {
+			cl.connections[number-1].Subscribed = cl.c.History.Now()
+		}
 		cl.answer(p.PacketID, p.Reasons)
 	case *packet.Unsuback:
 		cl.answer(p.PacketID, p.Reasons)

@@ -1,54 +1,38 @@
 package simulation_test
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
 // actor is a client of the workload. One goroutine at a time uses it.
 type actor struct {
 	*simulation.Client
-	w     *workload
-	rng   *rand.Rand
-	node  *simulation.Node // for its next connection
-	stays bool             // on that node
-	// visits are its attempts to connect that reached a node. Even a refused one may move the session.
-	visits []visit
-}
-
-type visit struct {
-	node     *simulation.Node
-	from, to time.Time
-	accepted bool // the client got a positive CONNACK
+	w      *workload
+	rng    *rand.Rand
+	node   *simulation.Node // for its next connection
+	stays  bool             // on that node
+	dialed time.Time        // when its last attempt to connect ended
 }
 
 func (w *workload) newActor(id string, part int, durable bool) actor {
 	rng := w.source(part)
 	a := actor{Client: w.c.Client(id, pick[byte](rng, 4, 5), durable), w: w, rng: rng, node: w.anyNode(rng)}
 	a.Timeout = pick(rng, 2*time.Second, 6*time.Second, 12*time.Second)
+	a.ReusesIDs, a.DeliversAtRelease = rng.IntN(2) == 0, rng.IntN(2) == 0
 	return a
 }
 
 // dial connects to the actor's node with Connect or TakeOver.
 func (a *actor) dial(how func(*simulation.Node) (bool, error)) (present bool, err error) {
-	v := visit{node: a.node, from: time.Now()}
 	present, err = how(a.node)
-	if _, unreachable := errors.AsType[*net.OpError](err); !unreachable {
-		v.to, v.accepted = time.Now(), err == nil && a.Connected() != nil
-		a.visits = append(a.visits, v)
-	}
+	a.dialed = time.Now()
 	return present, err
-}
-
-// abort sends CONNECT and closes the connection without waiting for the answer.
-func (a *actor) abort() {
-	_, _ = a.dial(func(n *simulation.Node) (bool, error) { return false, a.Abort(n) })
 }
 
 // move chooses the node for the next connection. It prefers nodes with a fault, which may refuse the client.
@@ -57,40 +41,9 @@ func (a *actor) move() {
 		return
 	}
 	a.node = a.w.anyNode(a.rng)
-	if troubled := a.w.timeline.troubledNodes(); a.rng.IntN(3) == 0 && len(troubled) > 0 {
+	if troubled := a.w.troubledNodes(); a.rng.IntN(3) == 0 && len(troubled) > 0 {
 		a.node = troubled[a.w.c.Number(len(troubled))]
 	}
-}
-
-// hasMoved reports whether the session may have changed its node during an interval, because the client
-// went to another node or an operator changed the members.
-func (a *actor) hasMoved(from, to time.Time) bool {
-	for i, v := range a.visits {
-		if !v.from.After(to) && !v.to.Before(from) && mayOwnerDiffer(a.visits[:i], v.node) {
-			return true
-		}
-	}
-	return a.w.timeline.has(from, to, span.isAction)
-}
-
-// mayOwnerDiffer reports whether a node other than n may own the session after some visits. An attempt that the client
-// has abandoned can take effect after later attempts, even after the next accepted one.
-func mayOwnerDiffer(visits []visit, n *simulation.Node) bool {
-	hasAccepted := false
-	for _, v := range slices.Backward(visits) {
-		if v.accepted && hasAccepted {
-			break
-		}
-		if hasAccepted = hasAccepted || v.accepted; v.node != n {
-			return true
-		}
-	}
-	return false
-}
-
-// hasVisited reports whether the client had tried a node by some time.
-func (a *actor) hasVisited(n *simulation.Node, by time.Time) bool {
-	return slices.ContainsFunc(a.visits, func(v visit) bool { return v.node == n && v.from.Before(by) })
 }
 
 // publisher has a durable session and publishes numbered messages.
@@ -140,7 +93,7 @@ func (p *publisher) run() {
 
 // isStuck reports whether a message has had no answer for so long that a keep-alive would have ended the connection.
 func (p *publisher) isStuck() bool {
-	if p.Open() == 0 || time.Since(p.visits[len(p.visits)-1].to) < 8*time.Second {
+	if p.Open() == 0 || time.Since(p.dialed) < 8*time.Second {
 		return false
 	}
 	return slices.ContainsFunc(p.sent, func(s *simulation.Sending) bool {
@@ -158,9 +111,6 @@ func (p *publisher) send() {
 		return
 	}
 	topic, qos, retain := pick(p.rng, "t/0", "t/0", "t/1"), pick[byte](p.rng, 0, 1, 1, 2, 2, 2), false
-	if p.w.plan.limitsQueues() {
-		qos = max(qos, 1) // dropped messages of QoS 0 would be counted too, and could hide a loss
-	}
 	if p.w.plan.basic && !p.stays {
 		qos = min(qos, 1)
 	}
@@ -190,17 +140,14 @@ func (p *publisher) complete() error {
 // subscriber reads one filter. A durable one subscribes only once, so that a lost subscription shows.
 type subscriber struct {
 	actor
-	filter string
-	others []string // further filters
-	group  string   // of a shared subscription
-	qos    byte
-	sleeps bool // it is offline most of the time
-	// subscribed has one interval for a durable session, and one for each connection of a clean one.
-	subscribed []interval
+	filter        string
+	others        []string // further filters
+	group         string   // of a shared subscription
+	qos           byte
+	sleeps        bool // it is offline most of the time
+	steady        bool // it never ends a connection itself
+	hasSubscribed bool
 }
-
-// interval ends with the run if to is zero.
-type interval struct{ from, to time.Time }
 
 func (w *workload) addSubscriber(id, filter string, durable bool) *subscriber {
 	s := &subscriber{actor: w.newActor(id, 50+len(w.subs), durable), filter: filter, qos: 2}
@@ -219,6 +166,11 @@ func (s *subscriber) run() {
 			s.move()
 			continue
 		}
+		if s.steady {
+			s.wait(time.Hour)
+			s.move()
+			continue
+		}
 		longest := 5 * time.Second
 		if s.stays {
 			longest *= 4
@@ -231,10 +183,10 @@ func (s *subscriber) run() {
 // sleep waits offline for a time, and chooses the next node. If a node is cut off meanwhile, the client
 // tries that one at once: a refused attempt can move a session that then stays offline.
 func (s *subscriber) sleep() {
-	known := len(s.w.timeline.troubledNodes())
+	known := len(s.w.troubledNodes())
 	end := time.Now().Add(between(s.rng, 3*time.Second, pick(s.rng, 8*time.Second, 40*time.Second)))
 	for ; time.Now().Before(end) && !s.w.over(); time.Sleep(500 * time.Millisecond) {
-		troubled := s.w.timeline.troubledNodes()
+		troubled := s.w.troubledNodes()
 		if len(troubled) > known {
 			s.node = troubled[len(troubled)-1]
 			return
@@ -250,7 +202,6 @@ func (s *subscriber) wait(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end) && !s.w.over(); {
 		select {
 		case <-gone:
-			s.endSubscription()
 			pause(s.rng, time.Second)
 			return
 		case <-time.After(min(time.Until(end), time.Second)):
@@ -260,7 +211,6 @@ func (s *subscriber) wait(d time.Duration) {
 
 // changeConnection ends the connection in one of the ways that clients do.
 func (s *subscriber) changeConnection() {
-	s.endSubscription()
 	s.move()
 	s.w.stir()
 	switch s.rng.IntN(6) {
@@ -270,18 +220,11 @@ func (s *subscriber) changeConnection() {
 		s.Disconnect()
 	case 3:
 		s.Drop()
-		s.abort()
+		_ = s.Abort(s.node)
 		s.move()
 		pause(s.rng, time.Second)
 	default:
 		_ = s.connect(s.TakeOver)
-	}
-}
-
-// endSubscription notes that a clean session ends.
-func (s *subscriber) endSubscription() {
-	if last := len(s.subscribed) - 1; !s.Durable && last >= 0 && s.subscribed[last].to.IsZero() {
-		s.subscribed[last].to = time.Now()
 	}
 }
 
@@ -297,14 +240,24 @@ func (s *subscriber) ensureConnected() error {
 
 // connect connects, and subscribes if the session is new.
 func (s *subscriber) connect(how func(*simulation.Node) (bool, error)) error {
-	s.endSubscription()
-	if _, err := s.dial(how); err != nil || s.Durable && len(s.subscribed) > 0 {
+	if _, err := s.dial(how); err != nil || s.Durable && s.hasSubscribed {
 		return err
 	}
 	if err := s.Subscribe(s.filter, s.qos, s.others...); err != nil {
 		s.Drop()
 		return err
 	}
-	s.subscribed = append(s.subscribed, interval{from: time.Now()})
+	s.hasSubscribed = true
 	return nil
+}
+
+func (s *subscriber) recordHistory() *record.Subscriber {
+	topics := []string{"t/0", "t/1"}
+	if s.filter == topics[0] {
+		topics = topics[:1]
+	}
+	return &record.Subscriber{
+		Client: s.Record(), Topics: topics, Group: s.group, QoS: s.qos, Work: s.Work, Receipts: s.Receipts(),
+		WatchesWills: slices.Contains(s.others, willFilter),
+	}
 }

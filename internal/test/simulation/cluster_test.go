@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -19,6 +20,7 @@ import (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	simulation.Prepare()
+	debug.SetGCPercent(400) // the heap is small and most of it is garbage
 	os.Exit(m.Run())
 }
 
@@ -88,6 +90,7 @@ func payloads(cl *simulation.Client) []string {
 // TestPublishAcrossNodes forms a cluster and sends a message of each quality
 // from every node to a subscriber on every node.
 func TestPublishAcrossNodes(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
 		var subs, pubs []*simulation.Client
 		for i, n := range c.Nodes {
@@ -113,6 +116,7 @@ func TestPublishAcrossNodes(t *testing.T) {
 // TestCrashes kills each node in turn, takes its power, and cuts it off, while
 // messages go from a publisher on another node to a durable subscriber on it.
 func TestCrashes(t *testing.T) {
+	t.Parallel()
 	down := map[string]func(c *simulation.Cluster, n *simulation.Node){
 		"kill -9":   func(_ *simulation.Cluster, n *simulation.Node) { n.Kill() },
 		"power off": func(_ *simulation.Cluster, n *simulation.Node) { n.PowerOff() },

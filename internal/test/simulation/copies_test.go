@@ -46,6 +46,7 @@ func backUp(c *simulation.Cluster, n *simulation.Node) simulation.Backup {
 // A copy of a running member is refused, and the member keeps its messages. The copy finds the member at its former
 // address; if it cannot reach that, the other members refuse it.
 func TestCloneIsRefused(t *testing.T) {
+	t.Parallel()
 	for _, reachesOriginal := range []bool{true, false} {
 		t.Run(fmt.Sprint("reaches the original: ", reachesOriginal), func(t *testing.T) {
 			bubble(t, simulation.Options{Seed: 53, Nodes: 3, Spare: 1}, func(c *simulation.Cluster) {
@@ -77,6 +78,7 @@ func TestCloneIsRefused(t *testing.T) {
 // A node that starts from an old copy would repeat the ids of its messages, and queues would drop the new messages
 // as duplicates. With a second copy of its store it might lose nothing; see TestOutdatedStoreIsReplacedByItsCopy.
 func TestOldCopyOfOneNodeRecovers(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 54, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		restored := c.Nodes[2]
 		sub := connect(c, "sub", 5, true, c.Nodes[0])
@@ -101,6 +103,7 @@ func TestOldCopyOfOneNodeRecovers(t *testing.T) {
 // All nodes are restored from copies of different ages. If the newest copy starts first, all serve. If the two older
 // ones elect a leader without it, no two running nodes may have different states.
 func TestAllNodesAreRestored(t *testing.T) {
+	t.Parallel()
 	for _, order := range [][]int{{2, 1, 0}, {0, 1, 2}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			bubble(t, simulation.Options{Seed: 55, Nodes: 3}, func(c *simulation.Cluster) {

@@ -39,6 +39,8 @@ type defects struct {
 	badReads, badWrites atomic.Int32
 	// suspended spares the message store while a broker opens it.
 	suspended atomic.Bool
+	// hasFailed is set by each error, and cleared when the error is recorded as evidence.
+	hasFailed atomic.Bool
 }
 
 // NewDisk makes an empty disk.
@@ -79,6 +81,7 @@ func (d *Disk) inject(op errorfs.Op) error {
 		}
 	case errorfs.OpCreate, errorfs.OpMkdirAll, errorfs.OpFileWrite, errorfs.OpFileWriteAt, errorfs.OpFilePreallocate:
 		if d.defects.full.Load() {
+			d.defects.hasFailed.Store(true)
 			return fmt.Errorf("%s: %w", op.Path, syscall.ENOSPC)
 		}
 		return d.failSometimes(op.Path, d.defects.badWrites.Load())
@@ -94,6 +97,7 @@ func (d *Disk) failSometimes(path string, percent int32) error {
 	if percent == 0 || d.defects.suspended.Load() || !strings.HasPrefix(path, dataDir+"/messages") || rand.Int32N(100) >= percent {
 		return nil
 	}
+	d.defects.hasFailed.Store(true)
 	return fmt.Errorf("%s: %w", path, syscall.EIO)
 }
 

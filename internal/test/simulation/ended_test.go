@@ -17,6 +17,7 @@ import (
 // connects to another node at once gets a new one, though its registration there
 // overtakes the end of the former session [MQTT-3.1.2-23].
 func TestEndedSessionIsNotFoundElsewhere(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 5, Nodes: 3}, func(c *simulation.Cluster) {
 		for i, from := range c.Nodes {
 			to := c.Nodes[(i+1)%len(c.Nodes)]
@@ -34,6 +35,7 @@ func TestEndedSessionIsNotFoundElsewhere(t *testing.T) {
 // TestExpiredSessionIsNotFoundElsewhere: a session whose expiry has passed is not resumed, though
 // the node that would have removed it is down.
 func TestExpiredSessionIsNotFoundElsewhere(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 5, Nodes: 3}, func(c *simulation.Cluster) {
 		cl := c.Client("c", 5, true)
 		cl.Expiry = 30
@@ -65,6 +67,7 @@ func TestExpiredSessionIsNotFoundElsewhere(t *testing.T) {
 // node's disk. A client that returned to another node in time keeps its session. So does one that
 // was connected when the node died, as it may still be connected.
 func TestExpiredWithoutItsNode(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 5, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		down, rest := c.Nodes[2], c.Nodes[:2]
 		pub := connect(c, "pub", 5, true, rest[0])
@@ -140,6 +143,7 @@ func TestExpiredWithoutItsNode(t *testing.T) {
 // TestEndedElsewhere: messages for a dead node are deleted also if their session has ended on
 // another one.
 func TestEndedElsewhere(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 5, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		cl := connect(c, "c", 5, true, c.Nodes[2])
 		subscribe(c, cl, "t", 1)
@@ -160,6 +164,7 @@ func TestEndedElsewhere(t *testing.T) {
 
 // TestExpiredIsRemoved: retained messages that have expired take no room for ever.
 func TestExpiredIsRemoved(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 5, Nodes: 3}, func(c *simulation.Cluster) {
 		for topic, expiry := range map[string]time.Duration{"short": 30 * time.Second, "long": time.Hour, "never": 0} {
 			m := &message.Message{Topic: topic, Payload: []byte("x"), Retain: true}
@@ -188,6 +193,7 @@ func TestExpiredIsRemoved(t *testing.T) {
 // than its session may be offline. The session has not expired, and messages that were acknowledged
 // for it elsewhere arrive.
 func TestConnectedSessionDoesNotExpire(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 5, Nodes: 3}, func(c *simulation.Cluster) {
 		cl := c.Client("c", 5, true)
 		cl.Expiry = 60

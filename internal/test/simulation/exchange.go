@@ -1,11 +1,11 @@
 package simulation
 
 import (
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
 // Sending is a message on its way to the broker.
@@ -16,17 +16,11 @@ type Sending struct {
 	// Began is when it was first written.
 	Began time.Time
 	// Lifetime is its expiry interval in seconds, 0 for none.
-	Lifetime uint32
-	// Node took it first; Moved says that the client was connected to another
-	// one before it was complete.
-	Node  *Node
-	Moved bool
-	// Repeated: a connection broke before the broker was responsible; it was
-	// written again at Again.
-	Repeated bool
-	Again    time.Time
-	pid      uint16
-	received bool
+	Lifetime  uint32
+	attempts  []record.Attempt
+	completed time.Time
+	pid       uint16
+	received  bool
 	// Kept is set once the broker is responsible: PUBACK or PUBREC came.
 	Kept   bool
 	KeptAt time.Time
@@ -47,15 +41,11 @@ func (cl *Client) Open() int {
 	return len(cl.open) + len(cl.have)
 }
 
-// Unreleased are the payloads of QoS 2 that no PUBREL has come for, in order.
-func (cl *Client) Unreleased() []string {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	return slices.Sorted(maps.Values(cl.have))
-}
-
 // nextPID returns a free packet identifier; the caller holds mu.
 func (cl *Client) nextPID() uint16 {
+	if cl.ReusesIDs {
+		cl.pid = 0
+	}
 	for {
 		cl.pid++
 		used := slices.ContainsFunc(cl.open, func(s *Sending) bool { return s.pid == cl.pid })
@@ -70,7 +60,7 @@ func (cl *Client) nextPID() uint16 {
 func (cl *Client) Publish(topic, payload string, qos byte, retain bool) *Sending {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
-	s := &Sending{Topic: topic, Payload: payload, QoS: qos, Retain: retain, Began: time.Now(), Node: cl.node, Lifetime: cl.Lifetime, done: make(chan struct{})}
+	s := &Sending{Topic: topic, Payload: payload, QoS: qos, Retain: retain, Began: time.Now(), Lifetime: cl.Lifetime, done: make(chan struct{})}
 	if qos > 0 {
 		s.pid = cl.nextPID()
 		cl.open = append(cl.open, s)
@@ -78,10 +68,15 @@ func (cl *Client) Publish(topic, payload string, qos byte, retain bool) *Sending
 		close(s.done)
 	}
 	if cl.conn != nil {
-		cl.c.History.Add(cl.ID, "PUBLISH %s %s qos=%d retain=%v pid=%d #%d", topic, payload, qos, retain, s.pid, cl.number)
-		cl.send(cl.conn, s.packet(false))
+		cl.c.History.Add(cl.ID, "PUBLISH %s %s qos=%d retain=%v pid=%d #%d on %s", topic, payload, qos, retain, s.pid, cl.number, cl.node.Name)
+		cl.sendPublish(s, false)
 	}
 	return s
+}
+
+func (cl *Client) sendPublish(s *Sending, dup bool) {
+	s.attempts = append(s.attempts, record.Attempt{At: cl.c.History.Now(), Node: cl.node.Name, Connection: cl.number - 1})
+	cl.send(cl.conn, s.packet(dup))
 }
 
 func (s *Sending) packet(dup bool) *packet.Publish {
@@ -91,66 +86,38 @@ func (s *Sending) packet(dup bool) *packet.Publish {
 // resume repeats incomplete packets [MQTT-4.4.0-1], or forgets them with the session
 // [MQTT-3.2.2-5].
 func (cl *Client) resume(conn *Conn, present bool) {
+	cl.connections[cl.number-1].Accepted = cl.c.History.Now()
 	if !present {
 		if cl.had && cl.Durable {
 			cl.resets++
+			cl.connections[cl.number-1].Reset = true
 			cl.c.History.Add(cl.ID, "the session is gone")
 		}
 		for _, s := range cl.open {
 			if s.Began.IsZero() || cl.had {
-				s.Lost = true
+				s.Lost, s.completed = true, time.Now()
 				close(s.done)
 			}
 		}
 		if cl.had {
 			cl.open = nil
 		}
-		cl.have = map[uint16]string{}
+		clear(cl.have)
 	}
 	cl.had = true
 	for _, s := range cl.open {
-		if s.Node == nil {
-			s.Node = cl.node
-		}
-		s.Moved = s.Moved || s.Node != cl.node
 		if s.received {
 			cl.send(conn, &packet.Ack{Kind: packet.TypePubrel, PacketID: s.pid})
 			continue
 		}
-		s.Repeated, s.Again = true, time.Now()
 		cl.c.History.Add(cl.ID, "PUBLISH %s %s qos=%d again pid=%d", s.Topic, s.Payload, s.QoS, s.pid)
-		cl.send(conn, s.packet(true))
+		cl.sendPublish(s, true)
 	}
-}
-
-func (cl *Client) publish(conn *Conn, number int, p *packet.Publish) {
-	cl.c.History.Add(cl.ID, "got %s %s qos=%d dup=%v pid=%d #%d", p.Topic, p.Payload, p.QoS, p.Dup, p.PacketID, number)
-	if _, again := cl.have[p.PacketID]; p.QoS < 2 || !again {
-		cl.got = append(cl.got, Received{
-			Topic: p.Topic, Payload: string(p.Payload), QoS: p.QoS, Retain: p.Retain, Dup: p.Dup, At: time.Now(), Connection: number, Resets: cl.resets,
-		})
-	}
-	if p.QoS == 2 {
-		cl.have[p.PacketID] = string(p.Payload)
-	}
-	if p.QoS == 0 {
-		cl.settled[string(p.Payload)] = true
-	}
-	if cl.taken++; p.QoS == 0 || cl.AckOnly < 0 || cl.AckOnly > 0 && cl.taken > cl.AckOnly {
-		return
-	}
-	kind := packet.TypePuback
-	if p.QoS == 2 {
-		kind = packet.TypePubrec
-	}
-	cl.settled[string(p.Payload)] = true
-	cl.send(conn, &packet.Ack{Kind: kind, PacketID: p.PacketID})
 }
 
 func (cl *Client) ack(conn *Conn, a *packet.Ack) {
 	if a.Kind == packet.TypePubrel {
-		delete(cl.have, a.PacketID)
-		cl.send(conn, &packet.Ack{Kind: packet.TypePubcomp, PacketID: a.PacketID})
+		cl.onRelease(conn, a.PacketID)
 		return
 	}
 	i := slices.IndexFunc(cl.open, func(s *Sending) bool { return s.pid == a.PacketID })
@@ -173,6 +140,7 @@ func (cl *Client) ack(conn *Conn, a *packet.Ack) {
 	}
 	cl.c.History.Add(cl.ID, "%v %s 0x%02X", a.Kind, s.Payload, byte(a.Reason))
 	cl.open = slices.Delete(cl.open, i, i+1)
+	s.completed = time.Now()
 	close(s.done)
 }
 
@@ -180,4 +148,36 @@ func (s *Sending) kept() {
 	if !s.Kept {
 		s.Kept, s.KeptAt = true, time.Now()
 	}
+}
+
+// recordEnd records the end of the present connection, if there is one. cl.mu is held.
+func (cl *Client) recordEnd(byClient bool) {
+	if cl.conn == nil {
+		return
+	}
+	if c := &cl.connections[cl.number-1]; c.To == record.Never {
+		c.To, c.ClosedByClient = cl.c.History.Now(), byClient
+	}
+}
+
+// Record returns the history of the client's connections.
+func (cl *Client) Record() record.Client {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	return record.Client{ID: cl.ID, Version: cl.Version, Durable: cl.Durable, Connections: slices.Clone(cl.connections)}
+}
+
+// RecordMessages returns the history of some of the client's messages, except those that it has never sent.
+func (cl *Client) RecordMessages(sent []*Sending) (messages []*record.Message) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	for _, s := range sent {
+		if len(s.attempts) > 0 {
+			messages = append(messages, &record.Message{
+				Topic: s.Topic, Payload: s.Payload, QoS: s.QoS, Retain: s.Retain, PacketID: s.pid, Attempts: slices.Clone(s.attempts),
+				Acknowledged: cl.c.History.Offset(s.KeptAt), Completed: cl.c.History.Offset(s.completed),
+			})
+		}
+	}
+	return messages
 }

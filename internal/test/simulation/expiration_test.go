@@ -12,6 +12,7 @@ import (
 // persistent_client_expiration, when it is set or shortened, also ends the sessions that are offline
 // already, one period later and regardless of restarts. MQTT 5 sessions keep their own expiry.
 func TestExpirationSetLater(t *testing.T) {
+	t.Parallel()
 	const key = "persistent_client_expiration"
 	for _, before := range []string{"never", "1y"} {
 		for _, how := range []string{"restart", "set"} {

@@ -113,6 +113,7 @@ func startNode(c *simulation.Cluster, n *simulation.Node) {
 // TestQueueOfDeadNodeComesFromItsCopy: the queue and the messages that were spooled since arrive in order, and not
 // again when the node returns.
 func TestQueueOfDeadNodeComesFromItsCopy(t *testing.T) {
+	t.Parallel()
 	for name, at := range map[string]func(holder, third *simulation.Node) *simulation.Node{
 		"at the holder":   func(holder, _ *simulation.Node) *simulation.Node { return holder },
 		"at a third node": func(_, third *simulation.Node) *simulation.Node { return third },
@@ -143,6 +144,7 @@ func TestQueueOfDeadNodeComesFromItsCopy(t *testing.T) {
 
 // TestSessionReturnsToItsNodeBeforeItsCopyIsDeleted: the node deletes the copied messages when it becomes the owner again.
 func TestSessionReturnsToItsNodeBeforeItsCopyIsDeleted(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 2, Nodes: 5}, func(c *simulation.Cluster) {
 		holder, _ := holderOf(c, c.Nodes[0])
 		f := newFailover(c, holder)
@@ -159,6 +161,7 @@ func TestSessionReturnsToItsNodeBeforeItsCopyIsDeleted(t *testing.T) {
 }
 
 func TestSurvivorOfTwoServesAllQueues(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 3, Nodes: 2, Settings: servingAlone}, func(c *simulation.Cluster) {
 		f := newFailover(c, c.Nodes[1])
 		f.home.Kill()
@@ -176,6 +179,7 @@ func TestSurvivorOfTwoServesAllQueues(t *testing.T) {
 
 // TestMessagesAcknowledgedAloneAreKept: a node that returns deletes only what its copy had.
 func TestMessagesAcknowledgedAloneAreKept(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 4, Nodes: 2, Settings: servingAlone}, func(c *simulation.Cluster) {
 		f := newFailover(c, c.Nodes[0])
 		c.Split(c.Nodes[:1], c.Nodes[1:])
@@ -190,6 +194,7 @@ func TestMessagesAcknowledgedAloneAreKept(t *testing.T) {
 }
 
 func TestRemovedNodeLeavesNoLoss(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 5, Nodes: 3}, func(c *simulation.Cluster) {
 		f := newFailover(c, c.Nodes[1])
 		f.home.Kill()
@@ -212,6 +217,7 @@ func TestRemovedNodeLeavesNoLoss(t *testing.T) {
 
 // TestSpoolOfRemovedNodeIsDelivered: a node has acknowledged messages for one that was down, and then loses its disk.
 func TestSpoolOfRemovedNodeIsDelivered(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 6, Nodes: 5}, func(c *simulation.Cluster) {
 		awaitCopies(c)
 		lost := c.Nodes[slices.IndexFunc(c.Nodes[1:], func(n *simulation.Node) bool { return findCurrentHolder(n) != c.Nodes[0].Parts().Node })+1]
@@ -227,6 +233,7 @@ func TestSpoolOfRemovedNodeIsDelivered(t *testing.T) {
 }
 
 func TestSessionsOfDeadNodeMoveWithoutClients(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 7, Nodes: 3}, func(c *simulation.Cluster) {
 		f := newFailover(c, c.Nodes[1])
 		member := connect(c, "member", 5, true, f.home)
@@ -252,6 +259,7 @@ func TestSessionsOfDeadNodeMoveWithoutClients(t *testing.T) {
 }
 
 func TestDeadHolderPausesBriefly(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3}, func(c *simulation.Cluster) {
 		holder, third := holderOf(c, c.Nodes[0])
 		f := newFailover(c, c.Nodes[0])
@@ -276,6 +284,7 @@ func TestDeadHolderPausesBriefly(t *testing.T) {
 
 // TestReturningHolderCatchesUpFromTheLog also shows that a copy that is behind is not used.
 func TestReturningHolderCatchesUpFromTheLog(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 9, Nodes: 3, Settings: map[string]string{"message_store.copy_rate": "1"}}, func(c *simulation.Cluster) {
 		holder, third := holderOf(c, c.Nodes[0])
 		f := newFailover(c, third)
@@ -294,6 +303,7 @@ func TestReturningHolderCatchesUpFromTheLog(t *testing.T) {
 
 // The copy takes longer than Raft allows by default for a snapshot of its size.
 func TestCopyAtALowRateCompletes(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 9, Nodes: 3, Settings: map[string]string{"message_store.copy_rate": "15KB"}}, func(c *simulation.Cluster) {
 		holder, third := holderOf(c, c.Nodes[0])
 		f := newFailover(c, third)
@@ -319,6 +329,7 @@ func TestCopyAtALowRateCompletes(t *testing.T) {
 }
 
 func TestRefuseWithoutCopy(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 10, Nodes: 3, Settings: map[string]string{"message_store.without_copy": "refuse"}}, func(c *simulation.Cluster) {
 		holder, _ := holderOf(c, c.Nodes[0])
 		f := newFailover(c, c.Nodes[0])
@@ -343,6 +354,7 @@ func TestRefuseWithoutCopy(t *testing.T) {
 }
 
 func TestReplicasAreSpreadOverTheMembers(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 6, Nodes: 5}, func(c *simulation.Cluster) {
 		awaitCopies(c)
 		held := map[message.NodeID]int{}
@@ -355,6 +367,7 @@ func TestReplicasAreSpreadOverTheMembers(t *testing.T) {
 }
 
 func TestCopiesGoToAnotherZone(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 12, Nodes: 4}, func(c *simulation.Cluster) {
 		zones := map[*simulation.Node]string{}
 		for i, n := range c.Nodes {
@@ -382,6 +395,7 @@ func setCopies(c *simulation.Cluster, copies string) {
 }
 
 func TestCopiesChangeAtRunTime(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 13, Nodes: 3}, func(c *simulation.Cluster) {
 		f := newFailover(c, c.Nodes[1])
 		for _, copies := range []string{"1", "2"} {
@@ -400,6 +414,7 @@ func TestCopiesChangeAtRunTime(t *testing.T) {
 // TestResentMessageWhileTheFormerNodeIsCutOff: only the former node knows that the subscriber has the message. Its copy cannot
 // be used, because the holder still reaches it.
 func TestResentMessageWhileTheFormerNodeIsCutOff(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 14, Nodes: 5}, func(c *simulation.Cluster) {
 		followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == c.Leader() })
 		former := followers[0]
@@ -428,6 +443,7 @@ func TestResentMessageWhileTheFormerNodeIsCutOff(t *testing.T) {
 
 // TestResentGroupMessageWhileItsNodeIsDown: only a node that is down knows that a member of the group has the message.
 func TestResentGroupMessageWhileItsNodeIsDown(t *testing.T) {
+	t.Parallel()
 	for name, isMoving := range map[string]bool{"the member stays": false, "the member moves": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, simulation.Options{Seed: 15, Nodes: 5, Settings: oneCopy}, func(c *simulation.Cluster) {
@@ -460,3 +476,6 @@ func TestResentGroupMessageWhileItsNodeIsDown(t *testing.T) {
 		})
 	}
 }
+
+// storeBackoff is the longest pause after which a message store tries its disk again.
+const storeBackoff = 16 * time.Second

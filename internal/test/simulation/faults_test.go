@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
 // disturb runs the faults and actions of the plan, and returns when all have ended.
@@ -15,8 +16,12 @@ func (w *workload) disturb() {
 	var wg sync.WaitGroup
 	begin := time.Now()
 	for _, s := range w.plan.faults {
+		if w.plan.isSequential {
+			wg.Wait()
+			w.repeat("recovering from the last fault", w.checkSafeToStop)
+		}
 		wg.Go(func() {
-			time.Sleep(s.at)
+			time.Sleep(time.Until(begin.Add(s.at)))
 			w.injectFault(s, rand.New(rand.NewPCG(s.seed, 0)))
 		})
 	}
@@ -62,7 +67,9 @@ func (w *workload) injectFault(s step, rng *rand.Rand) {
 	case faultPowerOff:
 		w.takeDown(s, (*simulation.Node).PowerOff, one)
 	case faultStop:
-		w.takeDown(s, (*simulation.Node).Stop, one)
+		w.takeDown(s, func(n *simulation.Node) { w.stopAtOnce(s.kind, n) }, one)
+	case faultRestart:
+		w.restartInTurn(s, n)
 	case faultBlackout:
 		s.lasts = min(s.lasts, 3*time.Second)
 		w.takeDown(s, (*simulation.Node).PowerOff, w.nodes())
@@ -82,7 +89,7 @@ func (w *workload) injectFault(s step, rng *rand.Rand) {
 		w.cutLinks(s, bothWays, one, append(hostNames(rest), "client"))
 	case faultTear:
 		peers := pick(rng, hostNames(rest), []string{"client"})
-		defer w.timeline.begin(s.kind, fmt.Sprint(peers), n)()
+		defer w.timeline.beginCut(s.kind, fmt.Sprint(peers), one, peers)()
 		for _, peer := range peers {
 			w.c.Net.Tear(n.Name, peer)
 		}
@@ -130,7 +137,7 @@ func (w *workload) restart(n *simulation.Node) {
 		began := time.Now()
 		err := w.startOnce(n)
 		if err != nil && !w.hadDiskFault(n, began) {
-			w.fail(kindStart, "%s does not start: %v", n.Name, err)
+			w.fail(record.KindStart, "%s does not start: %v", n.Name, err)
 		}
 		return err
 	})
@@ -154,7 +161,10 @@ func (w *workload) startOnce(n *simulation.Node) error {
 }
 
 func (w *workload) hadDiskFault(n *simulation.Node, since time.Time) bool {
-	return w.timeline.has(since, time.Now(), func(s span) bool { return s.is(faultDiskFull, faultBadDisk) && s.affects(n) })
+	const timeToEnd = 8 * time.Second // a broker that ends because of its disk still shuts down in order
+	return slices.ContainsFunc(w.timeline.listSince(w.c.History.Offset(since)-timeToEnd), func(f record.Fault) bool {
+		return f.Has(record.BadDisk) && slices.Contains(f.Nodes, n.Name)
+	})
 }
 
 // supervise restarts brokers that end by themselves, until the faults have ended.
@@ -164,7 +174,7 @@ func (w *workload) supervise() {
 		for _, n := range w.nodes() {
 			if ended, err := n.Ended(); ended && w.tryReserve(n) {
 				if !w.hadDiskFault(n, time.Now()) {
-					w.fail(kindStart, "%s has ended by itself: %v", n.Name, err)
+					w.fail(record.KindStart, "%s has ended by itself: %v", n.Name, err)
 				}
 				end := w.timeline.begin(faultKill, fmt.Sprint("ended by itself: ", err), n)
 				w.restart(n)
@@ -204,7 +214,7 @@ func hostNames(nodes []*simulation.Node) (names []string) {
 
 // cutLinks blocks the traffic between some nodes and other hosts for the time of a step.
 func (w *workload) cutLinks(s step, way cutDirection, nodes []*simulation.Node, hosts []string) {
-	defer w.timeline.begin(s.kind, fmt.Sprintf("no data %s %v", way, hosts), nodes...)()
+	defer w.timeline.beginCut(s.kind, fmt.Sprintf("no data %s %v", way, hosts), nodes, hosts)()
 	each := func(change func(from, to string)) {
 		for _, n := range nodes {
 			for _, host := range hosts {
@@ -224,11 +234,12 @@ func (w *workload) cutLinks(s step, way cutDirection, nodes []*simulation.Node, 
 }
 
 func (w *workload) slowDown(s step, rng *rand.Rand) {
+	hosts := append(hostNames(w.c.Nodes), "client")
 	if rng.IntN(2) == 0 {
-		defer w.timeline.begin(s.kind, "5 % packet loss")()
+		defer w.timeline.beginCut(s.kind, "5 % packet loss", w.c.Nodes, hosts)()
 		w.c.Net.SetLoss(5)
 	} else {
-		defer w.timeline.begin(s.kind, "delay up to 300 ms")()
+		defer w.timeline.beginCut(s.kind, "delay up to 300 ms", w.c.Nodes, hosts)()
 		w.c.Net.SetDelay(300 * time.Millisecond)
 	}
 	time.Sleep(s.lasts)

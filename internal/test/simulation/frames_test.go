@@ -68,6 +68,7 @@ func allowAllInNetsplit() map[string]string {
 
 // remote_enqueue_timeout is how long a client waits for its former node. It has no effect on messages.
 func TestMovesWithoutWaitingLoseNothing(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 2, Nodes: 3, Settings: map[string]string{"remote_enqueue_timeout": "0"}}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		sub := connect(c, "sub", 5, true, followers[0])
@@ -97,6 +98,7 @@ func TestMovesWithoutWaitingLoseNothing(t *testing.T) {
 
 // The members commit the move of a session to a node that does not learn of it.
 func TestOwnerIsCutOffFromTheLeader(t *testing.T) {
+	t.Parallel()
 	for _, leaderDies := range []bool{false, true} {
 		bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
 			leader, followers := splitRoles(c)
@@ -124,6 +126,7 @@ func TestOwnerIsCutOffFromTheLeader(t *testing.T) {
 
 // A session moves while its node is down. Messages are spooled for another session with the same filter.
 func TestSpooledFramesSkipSessionsThatHadMoved(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		o   simulation.Options
 		end func(c *simulation.Cluster, down *simulation.Node)
@@ -155,6 +158,7 @@ func TestSpooledFramesSkipSessionsThatHadMoved(t *testing.T) {
 
 // A node returns after the expiry interval of a session whose client has resumed it elsewhere.
 func TestReturningNodeKeepsTheQueueOfAResumedSession(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Nodes: 3}, func(c *simulation.Cluster) {
 		down, sub := c.Nodes[2], c.Client("sub", 5, true)
 		sub.Expiry = 60
@@ -175,6 +179,7 @@ func TestReturningNodeKeepsTheQueueOfAResumedSession(t *testing.T) {
 
 // Messages that are spooled for a node arrive although every node gets another id.
 func TestWipeKeepsSpooledMessages(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Nodes: 2, Settings: allowAllInNetsplit()}, func(c *simulation.Cluster) {
 		first, second := c.Nodes[0], c.Nodes[1]
 		here, there := leaveSession(c, "here", first), leaveSession(c, "there", second)
@@ -200,6 +205,7 @@ func TestWipeKeepsSpooledMessages(t *testing.T) {
 
 // A session moves to a node that cannot store its queue. Messages wait until the store works again.
 func TestQueueIsOpenedWhenTheStoreRecovers(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Nodes: 3}, func(c *simulation.Cluster) {
 		broken := c.Nodes[2]
 		sub := leaveSession(c, "sub", c.Nodes[1])
@@ -220,6 +226,7 @@ func TestQueueIsOpenedWhenTheStoreRecovers(t *testing.T) {
 
 // Each node finds a durable session through its subscription. A route to the session's node would be a second entry.
 func TestDurableSubscriptionIsIndexedOnce(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
 		leaveSession(c, "sub", c.Nodes[0])
 		c.AwaitSettled()

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
 // keptEvents bounds a history; the oldest go first.
@@ -52,6 +54,25 @@ func (h *History) Events() []Event {
 
 // Seconds converts a moment to the time since the start of the simulation.
 func (h *History) Seconds(t time.Time) float64 { return t.Sub(h.start).Seconds() }
+
+// Now returns the time since the start of the simulation.
+func (h *History) Now() record.Time { return time.Since(h.start) }
+
+// Offset converts a moment to the time since the start of the simulation, and the zero time to record.Never.
+func (h *History) Offset(t time.Time) record.Time {
+	if t.IsZero() {
+		return record.Never
+	}
+	return t.Sub(h.start)
+}
+
+// Record returns all events in the form in which they are saved.
+func (h *History) Record() (events []record.Event) {
+	for _, e := range h.Events() {
+		events = append(events, record.Event{At: h.Offset(e.At), Who: e.Who, Text: e.Text})
+	}
+	return events
+}
 
 // Format returns an event as one line.
 func (h *History) Format(e Event) string {

@@ -15,6 +15,7 @@ import (
 // subscriptions are granted, and messages that are published there reach its own durable
 // subscribers, whose sessions the cluster does not know at first.
 func TestServedDuringAJoin(t *testing.T) {
+	t.Parallel()
 	for _, allow := range []string{"off", "on"} {
 		o := simulation.Options{Seed: 8, Nodes: 2, Apart: true, Settings: map[string]string{"allow_publish_during_netsplit": allow}}
 		bubble(t, o, func(c *simulation.Cluster) {
@@ -56,6 +57,7 @@ func TestServedDuringAJoin(t *testing.T) {
 // TestJoinLogsNoWarning: a joining node is refused at first, reconnects its links, and lacks the Raft log. None of that is
 // a fault, but a later outage is reported with its cause.
 func TestJoinLogsNoWarning(t *testing.T) {
+	t.Parallel()
 	for _, uptime := range []time.Duration{0, time.Minute} {
 		bubble(t, simulation.Options{Seed: 8, Nodes: 3}, func(c *simulation.Cluster) {
 			time.Sleep(uptime)

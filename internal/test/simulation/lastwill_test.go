@@ -36,6 +36,7 @@ func (s willScene) expectWills(d time.Duration, want int) {
 }
 
 func TestWillIsPublishedOnce(t *testing.T) {
+	t.Parallel()
 	three, two := simulation.Options{Nodes: 3}, simulation.Options{Nodes: 2, Settings: allowAllInNetsplit()}
 	for _, tc := range []struct {
 		name  string

@@ -13,6 +13,7 @@ import (
 // reaches the subscriber, or is refused: it waits until the node has caught up. The node that is
 // cut off may have been the leader.
 func TestSubscribedWhileCutOff(t *testing.T) {
+	t.Parallel()
 	for _, lasts := range []time.Duration{2500 * time.Millisecond, 6 * time.Second} {
 		for _, leads := range []bool{false, true} {
 			bubble(t, simulation.Options{Seed: 6, Nodes: 3}, func(c *simulation.Cluster) {
@@ -74,6 +75,7 @@ func TestSubscribedWhileCutOff(t *testing.T) {
 
 // TestLeaderGone: messages between the others do not wait for the next leader.
 func TestLeaderGone(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 6, Nodes: 3}, func(c *simulation.Cluster) {
 		lead := c.Leader()
 		var rest []*simulation.Node

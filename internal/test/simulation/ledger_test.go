@@ -220,6 +220,7 @@ func retainedValue() porcupine.Model {
 // TestLedgerFindsFaults: the checker accepts a history if and only if an order of its operations
 // explains it.
 func TestLedgerFindsFaults(t *testing.T) {
+	t.Parallel()
 	const never = math.MaxInt64
 	type op = porcupine.Operation
 	for name, c := range map[string]struct {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
 var linearSeeds = flag.Uint64("linear-seeds", defaultLinearSeeds, "histories to check for linearizability")
@@ -21,8 +23,8 @@ var linearSeeds = flag.Uint64("linear-seeds", defaultLinearSeeds, "histories to 
 // subscriptions and retained topics, while nodes are killed, lose their power,
 // stop and are cut off, and looks for an order of all that they were answered.
 func TestLinearizable(t *testing.T) {
-	operations, unknown := 0, 0
-	for seed := *firstSeed; seed < *firstSeed+*linearSeeds; seed++ {
+	var runs, operations, unknown atomic.Int64
+	runSeeds(t, *linearSeeds, *budget/5, func(t *testing.T, seed uint64) {
 		l := &ledger{}
 		var story *simulation.History
 		synctest.Test(t, func(t *testing.T) {
@@ -33,17 +35,18 @@ func TestLinearizable(t *testing.T) {
 			story = c.History
 			race(c, l, seed)
 		})
-		n, u := l.check(retainedValue(), "topic", func(text string) { t.Error(text) })
-		operations, unknown = operations+n, unknown+u
-		n, u = l.check(registration(), "id", func(text string) { t.Error(text) })
-		operations, unknown = operations+n, unknown+u
-		if !t.Failed() {
-			continue
+		runs.Add(1)
+		for prefix, model := range map[string]porcupine.Model{"topic": retainedValue(), "id": registration()} {
+			n, u := l.check(model, prefix, func(text string) { t.Error(text) })
+			operations.Add(int64(n))
+			unknown.Add(int64(u))
 		}
-		saveHistory(t, seed, story)
-		t.Fatalf("seed %d: run it again with -run TestLinearizable -first-seed %d -linear-seeds 1 -count 10 -history FILE", seed, seed)
-	}
-	t.Logf("%d histories, %d operations, %d of them without an answer", *linearSeeds, operations, unknown)
+		if t.Failed() {
+			saveHistory(t, &record.Run{Seed: seed, Events: story.Record()})
+			t.Logf("run it again with -run TestLinearizable -first-seed %d -linear-seeds 1 -count 10", seed)
+		}
+	})
+	t.Logf("%d histories, %d operations, %d of them without an answer", runs.Load(), operations.Load(), unknown.Load())
 }
 
 // race starts the clients, and returns when they and the faults are over.
@@ -69,7 +72,7 @@ func race(c *simulation.Cluster, l *ledger, seed uint64) {
 	w.disturb()
 	w.wg.Wait()
 	for _, f := range w.findings {
-		c.T.Errorf("seed %d: %s", seed, f.text)
+		c.T.Errorf("seed %d: %s", seed, f.Text)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 // messages for it are on their way, lets the client come back elsewhere at
 // different moments, and expects every message that was acknowledged.
 func TestNothingLostWithAnOwner(t *testing.T) {
+	t.Parallel()
 	how := map[string]func(n *simulation.Node){
 		"kill": (*simulation.Node).Kill, "power": (*simulation.Node).PowerOff, "stop": (*simulation.Node).Stop,
 	}
@@ -113,6 +114,7 @@ func ownerGone(c *simulation.Cluster, end func(*simulation.Node), when, filter s
 // again to another one, is counted, as it may arrive twice. If that node can be reached it arrives
 // once.
 func TestSentAgainElsewhere(t *testing.T) {
+	t.Parallel()
 	for _, dead := range []bool{false, true} {
 		bubble(t, simulation.Options{Seed: 4, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 			sub, pub := connect(c, "sub", 5, true, c.Nodes[2]), connect(c, "pub", 4, true, c.Nodes[0])
@@ -137,6 +139,7 @@ func TestSentAgainElsewhere(t *testing.T) {
 // owner had in flight when it died. New messages have identifiers that the client does not confuse
 // with those.
 func TestIdentifiersOfLostOwner(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 9, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		pub, sub := connect(c, "pub", 5, true, c.Nodes[2]), c.Client("sub", 5, true)
 		sub.AckOnly = -1
@@ -167,6 +170,7 @@ func TestIdentifiersOfLostOwner(t *testing.T) {
 // in use. It has to forget them. Its subscription stays, and the messages of both owners arrive
 // again as new ones when they are back, wherever the client is then.
 func TestIdentifiersOfLostOwners(t *testing.T) {
+	t.Parallel()
 	for _, moves := range []bool{false, true} {
 		bubble(t, simulation.Options{Seed: 9, Nodes: 5, Settings: oneCopy}, func(c *simulation.Cluster) {
 			pub, sub := connect(c, "pub", 5, true, c.Nodes[4]), c.Client("sub", 5, true)
@@ -242,6 +246,7 @@ func TestIdentifiersOfLostOwners(t *testing.T) {
 // queue takes too long to come from the other one. When it connects once more it forgets
 // nothing: its own node needs no asking.
 func TestSlowFormerOwner(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 9, Nodes: 3}, func(c *simulation.Cluster) {
 		sub := connect(c, "sub", 5, true, c.Nodes[0])
 		subscribe(c, sub, "t", 2)

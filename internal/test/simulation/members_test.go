@@ -39,6 +39,7 @@ func parkSessions(c *simulation.Cluster, n *simulation.Node, count int) []*simul
 // The removal of a dead node refuses no publish, takes a few round trips for hundreds of sessions, writes a few log
 // lines, and leaves no transfer that waits for the node.
 func TestRemovalOfDeadNodeWithManySessions(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 51, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		dead := c.Nodes[2]
 		clients := parkSessions(c, dead, 200)
@@ -82,6 +83,7 @@ func TestRemovalOfDeadNodeWithManySessions(t *testing.T) {
 
 // A cluster of seven survives the loss of three voters, one after the other, because non-voters replace them.
 func TestNonVotersReplaceDeadVoters(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 52, Nodes: 7}, func(c *simulation.Cluster) {
 		for range 3 {
 			voters := c.Leader().Parts().Meta.Status().Voters
@@ -99,6 +101,7 @@ func TestNonVotersReplaceDeadVoters(t *testing.T) {
 
 // Members that all have new addresses find each other through cluster.seeds, or through a join without them.
 func TestAllMembersHaveNewAddresses(t *testing.T) {
+	t.Parallel()
 	for _, hasSeeds := range []bool{true, false} {
 		t.Run(fmt.Sprint("seeds: ", hasSeeds), func(t *testing.T) {
 			bubble(t, simulation.Options{Seed: 56, Nodes: 3}, func(c *simulation.Cluster) {
@@ -124,6 +127,7 @@ func TestAllMembersHaveNewAddresses(t *testing.T) {
 
 // A node that was cut off closes the connections that the cluster has ended meanwhile. It must not claim a takeover.
 func TestCutOffNodeGivesTheTrueReason(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 57, Nodes: 3}, func(c *simulation.Cluster) {
 		alone := c.Nodes[2]
 		cl := connect(c, "stays", 5, true, alone)
@@ -140,6 +144,7 @@ func TestCutOffNodeGivesTheTrueReason(t *testing.T) {
 
 // A former node that is cut off from the leader cannot hand a queue over, and says so at once.
 func TestConnectDoesNotWaitForNodeWithoutLeader(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 58, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		leader := c.Leader()
 		others := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == leader })
@@ -160,6 +165,7 @@ func TestConnectDoesNotWaitForNodeWithoutLeader(t *testing.T) {
 
 // A member that was down during a join catches up even if the new member leads, which it has never heard of.
 func TestMemberFollowsLeaderThatJoinedMeanwhile(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 59, Nodes: 3, Spare: 2}, func(c *simulation.Cluster) {
 		absent := c.Nodes[0]
 		absent.Stop()
@@ -185,6 +191,7 @@ func TestMemberFollowsLeaderThatJoinedMeanwhile(t *testing.T) {
 // Of two connections with one client id, the one that the majority has accepted during the netsplit stays, even if it
 // is the earlier one. A connection from before the netsplit gives way to the client's new one.
 func TestConnectionThatStaysAfterNetsplit(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 60, Nodes: 3, Settings: netsplit}, func(c *simulation.Cluster) {
 		majority, alone := c.Nodes[0], c.Nodes[2]
 		before := connect(c, "moved", 5, true, majority)

@@ -16,6 +16,7 @@ import (
 // second when that has started, or back to the first. The first does not always know which messages
 // the second has fetched and may have delivered. Each message arrives once nevertheless.
 func TestMoveIsCut(t *testing.T) {
+	t.Parallel()
 	for _, on := range []string{"third", "third and second", "first", "first and third"} {
 		for cut := 250 * time.Millisecond; cut <= 700*time.Millisecond; cut += 75 * time.Millisecond {
 			t.Run(fmt.Sprintf("to the %s after %v", on, cut), func(t *testing.T) {
@@ -94,6 +95,7 @@ func moveIsCut(c *simulation.Cluster, cut time.Duration, on string) {
 // that neither can be removed as a source. Messages on the former node are neither lost nor
 // delivered twice, whatever was fetched from there before.
 func TestBackAndForthWhileANodeIsAway(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3}, backAndForth)
 }
 
@@ -123,6 +125,7 @@ func backAndForth(c *simulation.Cluster) {
 // TestMoveOverABrokenConnection: the connection over which a session was fetched before has
 // broken unnoticed. Its owner is there all the same, and is asked again at once.
 func TestMoveOverABrokenConnection(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 6, Nodes: 3}, func(c *simulation.Cluster) {
 		one, two := c.Nodes[1], c.Nodes[2] // neither leads, which would notice
 		sub := connect(c, "sub", 5, true, one)
@@ -146,6 +149,7 @@ func TestMoveOverABrokenConnection(t *testing.T) {
 // TestResumeUntilDisconnect: a client resumes its session on another node and lets it end with the
 // connection. Until then its subscriptions are in force there.
 func TestResumeUntilDisconnect(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 9, Nodes: 3}, func(c *simulation.Cluster) {
 		sub := connect(c, "sub", 5, true, c.Nodes[0])
 		subscribe(c, sub, "t", 1)
@@ -161,6 +165,7 @@ func TestResumeUntilDisconnect(t *testing.T) {
 
 // A client that may have missed session present = 0 still holds its old packet identifiers, so it is told again.
 func TestResetIsRepeatedUntilTheClientAnswers(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 5, Settings: oneCopy}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		sub := leaveSession(c, "sub", followers[0])
@@ -180,6 +185,7 @@ func TestResetIsRepeatedUntilTheClientAnswers(t *testing.T) {
 
 // The session record says whether the client has seen the reset, whichever node brings the session to the new cluster first.
 func TestPendingResetSurvivesAWipe(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct{ isSeen, ownerJoins bool }{
 		"the owner is first": {},
 		"the owner joins":    {ownerJoins: true},
@@ -222,6 +228,7 @@ func TestPendingResetSurvivesAWipe(t *testing.T) {
 // The client may still hold packet identifiers of the lower half, which a missing node has assigned. It would take a new
 // QoS 2 message with one of them for a repetition.
 func TestHalfOfThePacketIDsSurvivesAWipe(t *testing.T) {
+	t.Parallel()
 	for name, ownerJoins := range map[string]bool{"the owner is first": false, "the owner joins": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
@@ -253,6 +260,7 @@ func TestHalfOfThePacketIDsSurvivesAWipe(t *testing.T) {
 // A message is still on its way to a node when its session leaves that node and returns. The next message has been
 // queued on the other node in between.
 func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		c.Net.SetLoss(0) // a lost segment would change the order of the connects
 		_, followers := splitRoles(c)
@@ -281,6 +289,7 @@ func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {
 // The sender of a message knows that its session has left a node and returned, and that node does not. The previous
 // message has been queued on the other node in between.
 func TestEarlyMessageOfTheNextStayKeepsItsPlace(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		c.Net.SetLoss(0) // a lost segment would change the order of the connects
 		leader, followers := splitRoles(c)
@@ -308,6 +317,7 @@ func TestEarlyMessageOfTheNextStayKeepsItsPlace(t *testing.T) {
 // A CONNECT is refused because its node is cut off, but its registration is committed when the network heals. It replaces a
 // connection on a node that lags. The next CONNECT replaces no connection itself, but its CONNACK has to wait for that one.
 func TestConnackWaitsForTheTakeoverOfARefusedConnect(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		c.Net.SetLoss(0) // a lost segment would change the order of the connects
 		leader, followers := splitRoles(c)

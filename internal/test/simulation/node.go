@@ -142,7 +142,11 @@ func (n *Node) Start() error {
 	log.Logger = slog.New(logs{h: n.c.History, host: n.host, level: n.c.o.Level.Level()})
 	n.c.Net.booted(n.host)
 	n.c.History.Add(n.Name, "start")
-	b, err := n.open(broker.Options{Config: cfg, Logger: log, System: n.system(n.host, n.disk)})
+	system, w := n.system(n.host, n.disk), &witness{n: n, host: n.host, placed: map[string]string{}}
+	if n.c.o.CollectsEvidence {
+		system.Observers, system.OnQueued = append(system.Observers, w), w.recordEntry
+	}
+	b, err := n.open(broker.Options{Config: cfg, Logger: log, System: system})
 	n.defects.suspended.Store(false)
 	if err != nil {
 		n.c.Net.kill(n.host, false)
@@ -150,6 +154,9 @@ func (n *Node) Start() error {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	p := &process{b: b, ctx: ctx, stop: stop, done: make(chan struct{})}
+	if n.c.o.CollectsEvidence {
+		w.attach(ctx, b.Parts())
+	}
 	serving := make(chan struct{})
 	serves := func(text string) { // one that waits for its cluster says so first
 		if strings.HasPrefix(text, "broker serves") {

@@ -29,6 +29,7 @@ func (f *failover) deleteStore() {
 }
 
 func TestOutdatedStoreIsReplacedByItsCopy(t *testing.T) {
+	t.Parallel()
 	for name, damage := range map[string]func(*failover){"old": (*failover).putBackOldStore, "empty": (*failover).deleteStore} {
 		for size, o := range map[string]simulation.Options{"three nodes": {Nodes: 3}, "two nodes": {Nodes: 2, Settings: servingAlone}} {
 			t.Run(name+"/"+size, func(t *testing.T) {
@@ -56,6 +57,7 @@ func TestOutdatedStoreIsReplacedByItsCopy(t *testing.T) {
 }
 
 func TestStoreIsReplacedAfterItsSessionHasMoved(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 13, Nodes: 3}, func(c *simulation.Cluster) {
 		f := newFailover(c, c.Nodes[1])
 		f.deleteStore()
@@ -71,6 +73,7 @@ func TestStoreIsReplacedAfterItsSessionHasMoved(t *testing.T) {
 // The node accepts a message with its old store while the holder is down, so neither disk has all messages. The test follows
 // the procedure that the error describes.
 func TestDivergedStoreIsNotReplaced(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 14, Nodes: 3}, func(c *simulation.Cluster) {
 		holder, third := holderOf(c, c.Nodes[0])
 		f := newFailover(c, third)
@@ -111,6 +114,7 @@ func TestDivergedStoreIsNotReplaced(t *testing.T) {
 // The old data is from a time without a second copy. The node accepts a message while it is cut off, and is killed after it
 // has learned of the copy, but before it could ask the holder.
 func TestDivergedStoreIsRememberedAfterAKill(t *testing.T) {
+	t.Parallel()
 	settings := maps.Clone(servingAlone)
 	maps.Copy(settings, oneCopy)
 	bubble(t, simulation.Options{Seed: 15, Nodes: 3, Settings: settings}, func(c *simulation.Cluster) {

@@ -17,6 +17,7 @@ const manyQueued = 2600
 // crashes, or the client goes on to a third node. Afterwards there is one connection and one queue,
 // with each message.
 func TestMoveInParts(t *testing.T) {
+	t.Parallel()
 	long := map[string]string{"max_offline_messages": "-1", "max_online_messages": "-1"}
 	for name, disturb := range map[string]func(c *simulation.Cluster, sub *simulation.Client, from, third *simulation.Node){
 		"the source is killed":       func(_ *simulation.Cluster, _ *simulation.Client, from, _ *simulation.Node) { from.Kill() },

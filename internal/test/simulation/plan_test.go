@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
 // A stepKind is a kind of fault or of operator action. The flag -without takes these names.
@@ -18,15 +20,16 @@ const (
 	faultKill      stepKind = "kill"
 	faultPowerOff  stepKind = "power-off"
 	faultStop      stepKind = "stop"
-	faultBlackout  stepKind = "blackout"  // all nodes lose their power
-	faultIsolate   stepKind = "isolate"   // all links of a node, in one direction or both
-	faultCutLink   stepKind = "cut-link"  // one link, in one direction or both
-	faultSplit     stepKind = "split"     // the links between two groups of nodes
-	faultPause     stepKind = "pause"     // a node exchanges no data with nodes or clients
-	faultTear      stepKind = "tear"      // connections break in mid-frame
-	faultSlow      stepKind = "slow"      // long delays or 5 % packet loss
-	faultDiskFull  stepKind = "disk-full" // no write succeeds
-	faultBadDisk   stepKind = "bad-disk"  // some reads and writes of the message store fail
+	faultRestart   stepKind = record.PlannedStop // a stop that waits until it is safe
+	faultBlackout  stepKind = "blackout"         // all nodes lose their power
+	faultIsolate   stepKind = "isolate"          // all links of a node, in one direction or both
+	faultCutLink   stepKind = "cut-link"         // one link, in one direction or both
+	faultSplit     stepKind = "split"            // the links between two groups of nodes
+	faultPause     stepKind = "pause"            // a node exchanges no data with nodes or clients
+	faultTear      stepKind = "tear"             // connections break in mid-frame
+	faultSlow      stepKind = "slow"             // long delays or 5 % packet loss
+	faultDiskFull  stepKind = "disk-full"        // no write succeeds
+	faultBadDisk   stepKind = "bad-disk"         // some reads and writes of the message store fail
 	faultClockStep stepKind = "clock-step"
 )
 
@@ -74,7 +77,7 @@ var boundaries = []boundary{
 	{"netsplit_grace", 8, []string{"0", "10", "1h"}},
 	{"metadata.leader_timeout", 16, []string{"200ms", "10s"}},
 	{"outgoing_cluster_handshake_ack_timeout", 16, []string{"0", "500", "1h"}},
-	{"shutdown_timeout", 12, []string{"0", "30s"}},
+	{"shutdown_timeout", 12, []string{"0"}},
 	{"retry_interval", 8, []string{"0", "1"}},
 	{"max_offline_messages", 10, []string{"0", "1", "5", "-1"}},
 	{"max_online_messages", 16, []string{"1", "5", "-1"}},
@@ -128,6 +131,10 @@ type plan struct {
 	badStarts bool
 	// basic plans have no wills, and the publisher that changes nodes sends no QoS 2.
 	basic bool
+	// isPair plans have two nodes with pairSettings, and a shared group of QoS 2.
+	isPair bool
+	// isSequential plans begin a fault only when the cluster has recovered from the previous one.
+	isSequential bool
 }
 
 // pick returns a random element.
@@ -138,21 +145,38 @@ func between(rng *rand.Rand, least, most time.Duration) time.Duration {
 	return (least + time.Duration(rng.Int64N(int64(most-least)))).Truncate(time.Millisecond)
 }
 
-// newPlan draws the plan of a seed. Each seed uses only a few kinds of faults, because a defect that
-// needs two particular kinds shows more often that way than when every seed mixes all of them.
-func newPlan(seed uint64) plan {
-	rng := rand.New(rand.NewPCG(seed, 99))
+// pairSettings are those of the most important deployment: two nodes that both serve during a netsplit.
+var pairSettings = map[string]string{
+	"allow_register_during_netsplit": "on", "allow_publish_during_netsplit": "on",
+	"allow_subscribe_during_netsplit": "on", "allow_unsubscribe_during_netsplit": "on",
+	"retry_interval": "10", "max_inflight_messages": "1000", "max_online_messages": "-1", "max_offline_messages": "-1",
+	"shared_subscription_policy": "random",
+}
+
+// drawCluster returns a plan for three nodes with the default settings, or for the pair. It has no faults yet.
+func drawCluster(rng *rand.Rand, seed uint64, isPair bool) plan {
 	p := plan{
-		seed: seed, nodes: pick(rng, 2, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 7), settings: map[string]string{},
+		seed: seed, nodes: 3, isPair: isPair, settings: map[string]string{"shutdown_timeout": "30s"},
 		delay: pick(rng, time.Millisecond, time.Millisecond, 5*time.Millisecond, 20*time.Millisecond),
 	}
-	combination := pick(rng, 0, 15, rng.IntN(16), rng.IntN(16)) // all off and all on are the usual ones
-	for i, key := range netsplitSettings {
-		if combination>>i&1 == 1 {
-			p.settings[key] = "on"
-		}
+	if isPair {
+		p.nodes = 2
+		maps.Copy(p.settings, pairSettings)
 	}
-	p.drawSettings(rng, boundaries)
+	return p
+}
+
+// newPlan draws the plan of a seed. Even seeds use the pair. Each seed uses only a few kinds of faults, because a
+// defect that needs two particular kinds shows more often that way than when every seed mixes all of them.
+func newPlan(seed uint64) plan {
+	rng := rand.New(rand.NewPCG(seed, 99))
+	if rng.IntN(8) == 0 {
+		return newRestartPlan(seed)
+	}
+	p := drawCluster(rng, seed, seed%2 == 0)
+	if !p.isPair {
+		p.drawUnusualCluster(rng)
+	}
 	var kinds []stepKind
 	for range 1 + rng.IntN(3) {
 		kinds = append(kinds, pick(rng, faultKinds...))
@@ -160,11 +184,59 @@ func newPlan(seed uint64) plan {
 	p.faults = drawSteps(rng, rng.IntN(7), p.nodes, kinds)
 	p.actions = drawSteps(rng, pick(rng, 0, 0, 0, 1, 1, 2), p.nodes, actionKinds)
 	p.badStarts = p.count(faultBadDisk) > 0 || len(p.actions) > 0 && rng.IntN(2) == 0
+	return p
+}
+
+func (p *plan) drawUnusualCluster(rng *rand.Rand) {
+	p.nodes = pick(rng, 2, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 7)
+	combination := pick(rng, 0, 15, rng.IntN(16), rng.IntN(16)) // all off and all on are the usual ones
+	for i, key := range netsplitSettings {
+		if combination>>i&1 == 1 {
+			p.settings[key] = "on"
+		}
+	}
+	p.drawSettings(rng, boundaries)
 	p.drawSettings(rng, copyBoundaries)
 	if p.isSet("message_store.max_pending_bytes", "1") { // virtual time stands still while a batch that waits for the network blocks a mutex
 		p.settings["message_store.copies"] = "1"
 	}
+}
+
+// newBasicPlan draws a plan for three nodes with the default settings, and one short fault at a time.
+func newBasicPlan(seed uint64) plan {
+	rng := rand.New(rand.NewPCG(seed, 98))
+	p := drawCluster(rng, seed, false)
+	p.basic, p.delay = true, time.Millisecond
+	p.drawSequence(rng, 3, 5*time.Second, faultKill, faultPowerOff, faultRestart, faultBlackout, faultIsolate, faultTear, faultSlow)
 	return p
+}
+
+// newPairPlan draws a plan for the pair with one fault at a time.
+func newPairPlan(seed uint64) plan {
+	rng := rand.New(rand.NewPCG(seed, 97))
+	p := drawCluster(rng, seed, true)
+	p.drawSequence(rng, 2, 14*time.Second, faultKill, faultKill, faultPowerOff, faultRestart, faultRestart, faultBlackout, faultIsolate, faultPause, faultTear)
+	return p
+}
+
+// newRestartPlan draws a plan with only planned stops. Even seeds use the pair, and odd ones three nodes.
+func newRestartPlan(seed uint64) plan {
+	rng := rand.New(rand.NewPCG(seed, 96))
+	p := drawCluster(rng, seed, seed%2 == 0)
+	if rng.IntN(2) == 0 {
+		maps.Copy(p.settings, pairSettings)
+	}
+	p.drawSequence(rng, 4, 14*time.Second, faultRestart)
+	return p
+}
+
+// drawSequence draws faults that follow each other, and are shorter than longest.
+func (p *plan) drawSequence(rng *rand.Rand, count int, longest time.Duration, kinds ...stepKind) {
+	p.isSequential, p.faults = true, drawSteps(rng, count, p.nodes, kinds)
+	for i := range p.faults {
+		p.faults[i].at /= 2
+		p.faults[i].lasts %= longest
+	}
 }
 
 func (p *plan) drawSettings(rng *rand.Rand, list []boundary) {
@@ -173,17 +245,6 @@ func (p *plan) drawSettings(rng *rand.Rand, list []boundary) {
 			p.settings[b.key] = value
 		}
 	}
-}
-
-// newBasicPlan draws a plan for three nodes with the default settings, and one short fault at a time.
-func newBasicPlan(seed uint64) plan {
-	rng := rand.New(rand.NewPCG(seed, 98))
-	p := plan{seed: seed, nodes: 3, delay: time.Millisecond, basic: true}
-	p.faults = drawSteps(rng, 3, p.nodes, []stepKind{faultKill, faultPowerOff, faultStop, faultBlackout, faultIsolate, faultTear, faultSlow})
-	for i := range p.faults {
-		p.faults[i].at, p.faults[i].lasts = time.Duration(1+9*i)*time.Second, between(rng, 0, 5*time.Second)
-	}
-	return p
 }
 
 // drawSteps returns steps in the order of their beginnings.
@@ -233,16 +294,6 @@ func (p *plan) isSet(key string, values ...string) bool {
 	return slices.Contains(values, p.settings[key])
 }
 
-// servesAlone reports whether a node without a majority accepts clients or their messages.
-func (p *plan) servesAlone() bool {
-	return p.isSet("allow_register_during_netsplit", "on") || p.isSet("allow_publish_during_netsplit", "on")
-}
-
-// mayGoAlone reports whether a node may acknowledge messages without its replica, and without recording that.
-func (p *plan) mayGoAlone() bool {
-	return p.servesAlone() || p.nodes == 2 || p.nodes == 3 && len(p.actions) > 0 || p.count(actionRecover, actionRecoverEmpty, actionWipeAll) > 0
-}
-
 // summary describes the plan in one line.
 func (p *plan) summary() string {
 	var kinds []string
@@ -256,35 +307,4 @@ func (p *plan) summary() string {
 		bits += map[bool]string{false: "0", true: "1"}[p.isSet(key, "on")]
 	}
 	return fmt.Sprintf("%d nodes, netsplit %s, %s", p.nodes, bits, cmp.Or(strings.Join(kinds, " "), "no faults"))
-}
-
-func (p *plan) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "plan: %s; network delay up to %v\n", p.summary(), p.delay)
-	for _, key := range slices.Sorted(maps.Keys(p.settings)) {
-		fmt.Fprintf(&b, "  %s = %s\n", key, p.settings[key])
-	}
-	return b.String()
-}
-
-// limitsQueues reports whether the workload can reach a limit that drops messages.
-func (p *plan) limitsQueues() bool {
-	return p.isSet("max_offline_messages", "0", "1", "5") || p.isSet("max_online_messages", "1", "5") || p.isSet("max_online_bytes", "1") || p.dropsFromSpool()
-}
-
-func (p *plan) dropsFromSpool() bool {
-	return p.isSet("cluster_spool_full", "drop") && p.settings["cluster_spool_max_bytes"] != ""
-}
-
-// detectsSlowly reports whether the nodes are configured to take long to notice a failure.
-func (p *plan) detectsSlowly() bool {
-	return p.isSet("metadata.leader_timeout", "10s") || p.isSet("link_ack_timeout", "1h") || p.isSet("netsplit_grace", "1h")
-}
-
-// losesLeaders reports whether a lost packet is enough to start an election.
-func (p *plan) losesLeaders() bool { return p.isSet("metadata.leader_timeout", "200ms") }
-
-// isHasty reports whether a timeout is so short that it expires without a fault, when a packet is lost.
-func (p *plan) isHasty() bool {
-	return p.losesLeaders() || p.isSet("link_ack_timeout", "100") || p.isSet("remote_enqueue_timeout", "0", "1", "100")
 }

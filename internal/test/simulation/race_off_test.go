@@ -7,3 +7,9 @@ const defaultSeeds = 20
 
 // defaultLinearSeeds of histories that are checked for linearizability.
 const defaultLinearSeeds = 5
+
+// defaultPairSeeds of workloads on two nodes.
+const defaultPairSeeds = 50
+
+// defaultRestartSeeds of workloads with only planned stops.
+const defaultRestartSeeds = 6

@@ -60,6 +60,7 @@ func parted(n *simulation.Node, name string, kind pb.PartingKind) func() error {
 // TestSurvivorOfTwo: one of two nodes continues, with its client connected. Messages that the other
 // one had acknowledged arrive when it is back. It serves no client until it has joined.
 func TestSurvivorOfTwo(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 5, Nodes: 2, Settings: netsplit}, func(c *simulation.Cluster) {
 		alive, dead := c.Nodes[0], c.Nodes[1]
 		stays := connect(c, "stays", 5, true, alive)
@@ -133,6 +134,7 @@ func TestSurvivorOfTwo(t *testing.T) {
 // TestBothRecovered: two nodes that went on without each other stay two clusters until one
 // joins the other. It brings the sessions along that it has had alone.
 func TestBothRecovered(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 6, Nodes: 2, Settings: netsplit}, func(c *simulation.Cluster) {
 		a, b := c.Nodes[0], c.Nodes[1]
 		ended := connect(c, "ended", 5, true, b)
@@ -176,6 +178,7 @@ func TestBothRecovered(t *testing.T) {
 
 // TestMinorityGoesOn: two remaining nodes of five become one cluster, though both get the command.
 func TestMinorityGoesOn(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 7, Nodes: 5, Settings: netsplit}, func(c *simulation.Cluster) {
 		left, gone := c.Nodes[:2], c.Nodes[2:]
 		var clients []*simulation.Client
@@ -214,6 +217,7 @@ func TestMinorityGoesOn(t *testing.T) {
 // TestPowerCutWhileGoingOn: a node that loses its power at any moment of a recovery
 // starts, before it or after it.
 func TestPowerCutWhileGoingOn(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(8) {
 		bubble(t, simulation.Options{Seed: seed, Nodes: 2, Settings: netsplit}, func(c *simulation.Cluster) {
 			alive, dead := c.Nodes[0], c.Nodes[1]
@@ -251,6 +255,7 @@ func TestPowerCutWhileGoingOn(t *testing.T) {
 // TestRecoveryHasMissedAMove: the survivor does not know the node that has the queue, and that node has forgotten the move too,
 // because it cannot learn which of its log entries were committed.
 func TestRecoveryHasMissedAMove(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 5, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		first := c.Leader()
 		followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == first })

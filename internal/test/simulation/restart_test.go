@@ -73,6 +73,7 @@ func (b *busy) end() (longest map[string]time.Duration, refused map[string]int) 
 // restarted, if the netsplit settings permit everything. Without them none is refused
 // as long as the other is back within netsplit_grace.
 func TestRestartOfOneOfTwo(t *testing.T) {
+	t.Parallel()
 	for _, allow := range []string{"on", "off"} {
 		for _, leads := range []bool{true, false} {
 			for _, away := range []time.Duration{500 * time.Millisecond, 10 * time.Second} {
@@ -119,6 +120,7 @@ func TestRestartOfOneOfTwo(t *testing.T) {
 
 // A node with many sessions needs longer than netsplit_grace to read its disk. It has not looked for a leader in that time.
 func TestSlowStartIsNoNetsplit(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
 		_, followers := splitRoles(c)
 		slow := followers[0]

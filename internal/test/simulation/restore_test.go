@@ -84,6 +84,7 @@ func startHoppers(ctx context.Context, c *simulation.Cluster, wg *sync.WaitGroup
 
 // In every second run two followers cannot reach each other, so their spools fill and hand-overs between them stay unfinished.
 func TestBackupWhileSessionsMove(t *testing.T) {
+	t.Parallel()
 	settings := map[string]string{"max_offline_messages": "-1", "max_online_messages": "-1"}
 	filters := map[string]string{"a": "t", "b": "t", "c": "t", "g1": "$share/g/t", "g2": "$share/g/t", "g3": "$share/g/t"}
 	for seed := uint64(1); seed <= *backupSeeds; seed++ {
@@ -210,6 +211,7 @@ func checkRestoredQueues(c *simulation.Cluster, want []string, total int) {
 }
 
 func TestRestoreBringsBackTheMetadata(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 1}, func(c *simulation.Cluster) {
 		t, source := c.T, c.Nodes[0]
 		if _, err := source.Parts().Meta.Provision(t.Context(), &metapb.Provision{
@@ -283,6 +285,7 @@ func expectSameCounts(c *simulation.Cluster, want *pb.BackupContents) {
 }
 
 func TestBackupWithMissingNodes(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		leaveSession(c, "sub", followers[0])
@@ -331,6 +334,7 @@ func interruptRestore(c *simulation.Cluster, file []byte, coordinator, victim *s
 }
 
 func TestInterruptedRestore(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 1}, func(c *simulation.Cluster) {
 		for i := range 30 {
 			leaveSession(c, fmt.Sprint("sub", i), c.Nodes[0])
@@ -368,6 +372,7 @@ func TestInterruptedRestore(t *testing.T) {
 
 // The session is on a node that cannot reach its source, so both nodes have a part of its queue.
 func TestBackupKeepsTheOrderOfAMovingSession(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		for i, id := range []string{"sub", "other"} { // both directions, so that the order of the nodes does not decide

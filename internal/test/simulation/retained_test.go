@@ -15,6 +15,7 @@ import (
 // TestRetainedEverywhere: a retained message that is acknowledged on one node is found by the next
 // SUBSCRIBE on any node, with its QoS; a deleted one is deleted on all.
 func TestRetainedEverywhere(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 31, Nodes: 3}, func(c *simulation.Cluster) {
 		var pubs, subs []*simulation.Client
 		for i, n := range c.Nodes {
@@ -70,6 +71,7 @@ func awaitPayload(c *simulation.Cluster, sub *simulation.Client, payload string)
 // topic is subscribed on another node comes, live or as the retained one, at
 // QoS 0 too.
 func TestSubscribeWhileRetaining(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 32, Nodes: 3}, func(c *simulation.Cluster) {
 		pub := connect(c, "pub", 5, false, c.Nodes[0])
 		var subs []*simulation.Client

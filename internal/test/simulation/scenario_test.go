@@ -20,6 +20,7 @@ import (
 // TestScenarios are VerneMQ's of vmq_cluster_SUITE, by their names, on three
 // nodes each.
 func TestScenarios(t *testing.T) {
+	t.Parallel()
 	policy := func(p string) map[string]string { return map[string]string{"shared_subscription_policy": p} }
 	split := map[string]string{
 		"allow_register_during_netsplit": "on", "allow_subscribe_during_netsplit": "on", "allow_publish_during_netsplit": "on",

@@ -49,6 +49,7 @@ func oneCluster(c *simulation.Cluster) {
 
 // Nodes with seeds are one cluster without a join, whether they start at once or one after the other.
 func TestSeedsStartAtOnce(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, simulation.Options{Seed: seed, Nodes: 3, Seeds: true}, func(c *simulation.Cluster) {
@@ -69,6 +70,7 @@ func TestSeedsStartAtOnce(t *testing.T) {
 // A node that comes back without its disk takes its place again, also the one that began the
 // cluster; it begins no other one while it cannot reach those that are left.
 func TestSeedComesBackEmpty(t *testing.T) {
+	t.Parallel()
 	for i := range 3 {
 		bubble(t, simulation.Options{Seed: uint64(i), Nodes: 3, Seeds: true}, func(c *simulation.Cluster) {
 			startApart(c, 0, 0, 0)

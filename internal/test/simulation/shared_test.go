@@ -13,6 +13,7 @@ const groupFilter = "$share/g/work"
 
 // TestShared has the promises of a shared group across nodes, each by its name.
 func TestShared(t *testing.T) {
+	t.Parallel()
 	random := map[string]string{"shared_subscription_policy": "random"}
 	for _, s := range []struct {
 		name     string

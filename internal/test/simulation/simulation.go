@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // Options of a Cluster.
@@ -36,6 +37,8 @@ type Options struct {
 	Spare int
 	// LeaveTimeout is the --timeout of `cluster leave`; a second if 0.
 	LeaveTimeout time.Duration
+	// CollectsEvidence records drops, moves of sessions and outages for the checker.
+	CollectsEvidence bool
 }
 
 // Cluster is a number of brokers, and the clients that talk to them.
@@ -52,6 +55,8 @@ type Cluster struct {
 	open    map[*Conn]bool // clients' connections
 	lost    map[Lost]int   // counted by processes that have ended
 	wg      sync.WaitGroup
+
+	evidence evidence
 }
 
 // secret is the one of an empty cookie; to make it takes real time.
@@ -69,6 +74,7 @@ func New(t *testing.T, o Options) *Cluster {
 		T: t, Net: NewNetwork(o.Seed), History: newHistory(), o: o, rng: rand.New(rand.NewPCG(o.Seed, 2)),
 		clients: &endpoint{host: "client"}, open: map[*Conn]bool{}, lost: map[Lost]int{},
 	}
+	c.evidence.names = map[message.NodeID]string{}
 	t.Cleanup(c.end)
 	for i := range o.Nodes + o.Spare {
 		c.Nodes = append(c.Nodes, c.node(i+1))

@@ -13,6 +13,7 @@ import (
 // TestHalves are the cases of VerneMQ's vmq_swc_store_SUITE in which four nodes fall
 // into halves that go on, by their names: afterwards all agree.
 func TestHalves(t *testing.T) {
+	t.Parallel()
 	allow := map[string]string{"allow_register_during_netsplit": "on", "allow_publish_during_netsplit": "on", "allow_subscribe_during_netsplit": "on"}
 	bubble(t, simulation.Options{Seed: 41, Nodes: 4, Settings: allow}, func(c *simulation.Cluster) {
 		left, right := c.Nodes[:2], c.Nodes[2:]

@@ -29,6 +29,7 @@ func mustJoin(c *simulation.Cluster, n, via *simulation.Node) {
 
 // The spool of a wiped node has frames with high sequence numbers. The receiver must not take new frames for older ones.
 func TestNewFramesFollowThoseFromBeforeAWipe(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		wiped, owner := followers[0], followers[1]
@@ -51,6 +52,7 @@ func TestNewFramesFollowThoseFromBeforeAWipe(t *testing.T) {
 
 // A node that leaves would take its spools with it.
 func TestLeaveWaitsForTheSpools(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 5, LeaveTimeout: 10 * time.Second}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		leaving, owner := followers[0], followers[1]
@@ -72,6 +74,7 @@ func TestLeaveWaitsForTheSpools(t *testing.T) {
 
 // A store that waits for its second copy can finish writing a frame long after the frame's node was removed.
 func TestLateFrameForARemovedNodeIsDelivered(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		removed := followers[0]
@@ -89,6 +92,7 @@ func TestLateFrameForARemovedNodeIsDelivered(t *testing.T) {
 // A node that was given up joins again under its old ID, so it gets the frames that are still spooled for it. Its old
 // metadata says that it owns their sessions, although it has handed their queues over.
 func TestRejoiningNodeForwardsItsSpooledFrames(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 2, Settings: oneCopy}, func(c *simulation.Cluster) {
 		survivor, givenUp := c.Nodes[0], c.Nodes[1]
 		sub, id := leaveSession(c, "sub", givenUp), givenUp.Parts().Node
@@ -121,6 +125,7 @@ func spoolLate(c *simulation.Cluster, n *simulation.Node, former message.NodeID,
 
 // A node delivers a message and fails before it has answered. The frame comes again, but not to a new clean session.
 func TestSpooledFrameSkipsNewCleanSessions(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		sender, receiver := followers[0], followers[1]
@@ -143,6 +148,7 @@ func TestSpooledFrameSkipsNewCleanSessions(t *testing.T) {
 
 // A frame of QoS 0 waits for an isolated node, and the subscriber moves there after it has got the message.
 func TestQoS0ArrivesOnceAfterAMoveWithoutQuorum(t *testing.T) {
+	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: allowAllInNetsplit()}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		isolated := followers[0]
@@ -161,6 +167,7 @@ func TestQoS0ArrivesOnceAfterAMoveWithoutQuorum(t *testing.T) {
 
 // A node stops while a registration waits for the netsplit to be detected. The refused client never had a will.
 func TestRefusedConnectLeavesNoWill(t *testing.T) {
+	t.Parallel()
 	settings := allowAllInNetsplit()
 	settings["shutdown_timeout"] = "30s"
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: settings}, func(c *simulation.Cluster) {

@@ -1,123 +1,84 @@
 package simulation_test
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
-// timeline records the faults and actions as they really happened. The checker consults it before it
-// grants an allowance.
+// effects lists how each kind of step can harm messages. A stop, a join, a leave and a new address cannot.
+var effects = map[stepKind][]record.Effect{
+	faultKill: {record.Down}, faultPowerOff: {record.Down}, faultBlackout: {record.Down},
+	faultIsolate: {record.Cut}, faultCutLink: {record.Cut}, faultSplit: {record.Cut},
+	faultPause: {record.Cut}, faultTear: {record.Cut}, faultSlow: {record.Cut},
+	faultDiskFull: {record.BadDisk}, faultBadDisk: {record.BadDisk},
+	faultClockStep:     {record.ClockStep},
+	actionRemoveDead:   {record.Down, record.Removed},
+	actionReplaceDead:  {record.Down, record.Removed, record.MetadataLost, record.DiskLost},
+	actionRecover:      {record.Down, record.Removed, record.MetadataLost},
+	actionRecoverEmpty: {record.Down, record.Removed, record.MetadataLost, record.DiskLost},
+	actionWipeOne:      {record.Down, record.Removed, record.MetadataLost},
+	actionWipeAll:      {record.Down, record.Removed, record.MetadataLost, record.Wiped},
+	actionNewAddresses: {record.Down},
+}
+
+// timeline records the faults and actions as they really happen.
 type timeline struct {
-	// aftermath is how long the cluster may need to recover from a fault that has ended.
-	aftermath time.Duration
-
-	mu    sync.Mutex
-	spans []*span
+	history *simulation.History
+	mu      sync.Mutex
+	faults  []record.Fault
 }
-
-// span is one fault or action.
-type span struct {
-	kind     stepKind
-	nodes    []*simulation.Node // that it affects directly
-	copied   []*simulation.Node // those of nodes whose replica was current, on a node that has stayed a member
-	detail   string
-	from, to time.Time // to is zero while it lasts
-}
-
-func (s span) affects(n *simulation.Node) bool { return slices.Contains(s.nodes, n) }
-
-func (s span) is(kinds ...stepKind) bool { return slices.Contains(kinds, s.kind) }
-
-func (s span) isAction() bool { return s.is(actionKinds...) }
-
-// separates reports whether running nodes may be unable to reach each other.
-func (s span) separates() bool {
-	return s.is(faultIsolate, faultCutLink, faultSplit, faultPause, faultSlow, faultDiskFull)
-}
-
-// losesDisks reports whether its nodes return with empty disks.
-func (s span) losesDisks() bool { return s.is(actionReplaceDead, actionRecoverEmpty) }
 
 // begin records the beginning of a fault or action, and returns the function that records its end.
 func (t *timeline) begin(kind stepKind, detail string, nodes ...*simulation.Node) (end func()) {
+	return t.beginCut(kind, detail, nodes, nil)
+}
+
+// beginCut is begin for a fault between some nodes and other hosts.
+func (t *timeline) beginCut(kind stepKind, detail string, nodes []*simulation.Node, peers []string) (end func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := &span{kind: kind, nodes: nodes, detail: detail, from: time.Now()}
-	t.spans = append(t.spans, s)
+	i := len(t.faults)
+	t.faults = append(t.faults, record.Fault{
+		Interval: record.Interval{From: t.history.Now(), To: record.Never},
+		Kind:     string(kind), Detail: detail, Effects: effects[kind], Nodes: hostNames(nodes), Peers: peers,
+	})
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		s.to = time.Now()
+		t.faults[i].To = t.history.Now()
 	}
 }
 
-// recordCopy records that the messages of a node that the running action has removed are on another disk.
-func (t *timeline) recordCopy(n *simulation.Node) {
+// amend changes the step of a kind that is in progress on a node.
+func (t *timeline) amend(kind stepKind, n *simulation.Node, change func(*record.Fault)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, s := range t.spans {
-		if s.isAction() && s.to.IsZero() {
-			s.copied, s.detail = append(s.copied, n), s.detail+"("+n.Name+" has a copy)"
+	for i, f := range t.faults {
+		if f.To == record.Never && f.Kind == string(kind) && slices.Contains(f.Nodes, n.Name) {
+			change(&t.faults[i])
 		}
 	}
 }
 
-// during returns the spans that overlap an interval, or whose aftermath does, in the order of their beginnings.
-func (t *timeline) during(from, to time.Time) (out []span) {
+// listSince returns the steps that had not ended at a time.
+func (t *timeline) listSince(at record.Time) []record.Fault {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, s := range t.spans {
-		if !s.from.After(to) && (s.to.IsZero() || s.to.Add(t.aftermath).After(from)) {
-			out = append(out, *s)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(t.faults), func(f record.Fault) bool { return f.To < at })
 }
-
-// has reports whether a span during the interval matches.
-func (t *timeline) has(from, to time.Time, match func(span) bool) bool {
-	return slices.ContainsFunc(t.during(from, to), match)
-}
-
-// isCalm reports whether nothing disturbed the cluster during an interval.
-func (t *timeline) isCalm(from, to time.Time) bool { return len(t.during(from, to)) == 0 }
 
 // troubledNodes returns the nodes that run but are separated from others now.
-func (t *timeline) troubledNodes() (nodes []*simulation.Node) {
-	for _, s := range t.during(time.Now(), time.Now()) {
-		if s.to.IsZero() && s.separates() {
-			nodes = append(nodes, s.nodes...)
+func (w *workload) troubledNodes() (nodes []*simulation.Node) {
+	for _, f := range w.timeline.listSince(record.Never) {
+		separates := slices.Contains([]stepKind{faultIsolate, faultCutLink, faultSplit, faultPause, faultDiskFull}, stepKind(f.Kind))
+		for _, n := range w.c.Nodes {
+			if separates && slices.Contains(f.Nodes, n.Name) {
+				nodes = append(nodes, n)
+			}
 		}
 	}
 	return nodes
-}
-
-// calmBefore returns the latest moment, at or before the given one, at which the cluster was calm.
-func (t *timeline) calmBefore(at time.Time) time.Time {
-	for !t.isCalm(at, at) {
-		at = t.during(at, at)[0].from.Add(-time.Nanosecond)
-	}
-	return at
-}
-
-// format lists all spans with the times of a history.
-func (t *timeline) format(h *simulation.History) string {
-	var b strings.Builder
-	for _, s := range t.during(time.Time{}, time.Now()) {
-		var names []string
-		for _, n := range s.nodes {
-			names = append(names, n.Name)
-		}
-		end := "…"
-		if !s.to.IsZero() {
-			end = fmt.Sprintf("%.3f", h.Seconds(s.to))
-		}
-		fmt.Fprintf(&b, "%8.3f to %7s  %s %s %s\n", h.Seconds(s.from), end, s.kind, strings.Join(names, " "), s.detail)
-	}
-	return b.String()
 }

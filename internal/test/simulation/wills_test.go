@@ -8,32 +8,17 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
-const (
-	// willFilter matches the status topics of all devices. The subscribers that stay have it.
-	willFilter = "w/+"
-	// willDeadline is how soon the other nodes publish the wills of a dead node, if they have a majority.
-	willDeadline = 15 * time.Second
-	// willMargin covers the transit of packets, including those that are lost and sent again.
-	willMargin = 2 * time.Second
-)
-
-// deviceFate is how the connection of a device ends, unless its node ends it first.
-type deviceFate string
-
-const (
-	deviceDisconnects deviceFate = "sends DISCONNECT"
-	deviceVanishes    deviceFate = "drops its connection for good"
-	deviceReturns     deviceFate = "drops its connection and returns"
-	deviceTakesOver   deviceFate = "returns while its connection is open"
-)
+// willFilter matches the status topics of all devices. The subscribers that stay have it.
+const willFilter = "w/+"
 
 // device connects once with a retained will, "offline". If it returns, it has no will and retains
 // "online". Every device has a client id and a topic of its own, so each will has one short story.
 type device struct {
 	actor
-	fate  deviceFate
+	fate  record.Fate
 	delay time.Duration // of the will
 	first *simulation.Node
 	err   error // of the first CONNECT
@@ -52,7 +37,7 @@ func (w *workload) startDevices() {
 	start := func(after time.Duration, node int) {
 		i := len(w.devices)
 		d := &device{actor: w.newActor(fmt.Sprintf("dev%02d", i), 1000+i, rng.IntN(3) > 0)}
-		d.fate = pick(rng, deviceDisconnects, deviceVanishes, deviceVanishes, deviceVanishes, deviceReturns, deviceReturns, deviceTakesOver)
+		d.fate = pick(rng, record.Disconnects, record.Vanishes, record.Vanishes, record.Vanishes, record.Returns, record.Returns, record.TakesOver)
 		if d.Durable && rng.IntN(2) == 0 {
 			d.Version, d.delay = 5, pick(rng, time.Second, 8*time.Second)
 		}
@@ -82,22 +67,22 @@ func (d *device) run() {
 	d.Will = nil
 	select {
 	case <-d.Gone():
-		if d.fate == deviceDisconnects {
-			d.fate = deviceVanishes
+		if d.fate == record.Disconnects {
+			d.fate = record.Vanishes
 		}
 	case <-time.After(between(d.rng, time.Second, 12*time.Second)):
 	}
 	d.ended = time.Now()
 	switch d.fate {
-	case deviceDisconnects:
+	case record.Disconnects:
 		d.Disconnect()
-	case deviceVanishes:
+	case record.Vanishes:
 		d.Drop()
-	case deviceReturns:
+	case record.Returns:
 		d.Drop()
 		pause(d.rng, pick(d.rng, 10*time.Millisecond, 4*time.Second))
 		d.comeBack()
-	case deviceTakesOver:
+	case record.TakesOver:
 		d.comeBack()
 	}
 }
@@ -119,95 +104,12 @@ func (d *device) comeBack() {
 	d.Disconnect()
 }
 
-// watchers returns the subscribers that receive wills.
-func (k *checker) watchers() []*subscriber {
-	return slices.DeleteFunc(slices.Clone(k.w.subs), func(s *subscriber) bool { return !slices.Contains(s.others, willFilter) })
-}
-
-// checkWill checks that a will was published if and only if it should have been, once, and in time.
-func (k *checker) checkWill(d *device) {
-	report := func(kind findingKind, format string, args ...any) {
-		story := fmt.Sprintf("%s (on %s, delay %v, %s) ", d.ID, d.first.Name, d.delay, d.fate)
-		k.report(kind, d.will(), []string{d.ID}, story+format, args...)
-	}
-	retained := k.retainedValue(d.topic())
-	published := retained == d.will()
-	for _, s := range k.watchers() {
-		copies := k.received[s][d.will()]
-		published = published || len(copies) > 0
-		if len(copies) > 1 && !k.excuseWillTwice(d, copies) {
-			report(kindWillTwice, "had its will delivered to %s %d times", s.ID, len(copies))
-		}
-	}
+func (d *device) recordHistory() *record.Device {
 	_, refused := errors.AsType[*simulation.RefusedError](d.err)
-	switch {
-	case refused && published && !k.excuseWillAfterDisconnect(d):
-		report(kindWillUnwanted, "was refused, but its will was published")
-	case d.err != nil: // without a CONNACK the device does not know whether it was accepted
-	case published && d.fate == deviceDisconnects && !k.excuseWillAfterDisconnect(d):
-		report(kindWillUnwanted, "had its will published")
-	case published && k.hasResumedInTime(d) && !k.excuseWillAfterReturn(d):
-		report(kindWillUnwanted, "resumed its session within the delay, but its will was published")
-	case retained == d.will() && d.online != nil && d.online.Kept && !k.excuseWillAfterReturn(d):
-		report(kindWillStale, "is online, but its former will has replaced the retained status")
-	case !published && k.isWillDue(d) && !k.excuseWillLost(d):
-		report(kindWillLost, "never had its will published")
+	h := d.w.c.History
+	return &record.Device{
+		Client: d.Record(), Topic: d.topic(), Will: d.will(), Delay: d.delay, Fate: d.fate,
+		Node: d.first.Name, Accepted: d.err == nil, Refused: refused, Online: d.online != nil && d.online.Kept,
+		Began: h.Offset(d.began), Ended: h.Offset(d.ended), Returning: h.Offset(d.returning), Returned: h.Offset(d.returned),
 	}
-	if d.err == nil && k.isWillLate(d) {
-		report(kindWillLate, "lost its node, and the other nodes did not publish its will within %v", willDeadline+d.delay)
-	}
-}
-
-// hasResumedInTime reports whether the device was back before the delay of its will could have passed.
-func (k *checker) hasResumedInTime(d *device) bool {
-	if d.delay == 0 || d.returned.IsZero() {
-		return false
-	}
-	ended := d.ended // a fault may end the connection before the device notices it
-	if spans := k.w.timeline.during(d.began, d.ended); len(spans) > 0 {
-		ended = slices.MaxFunc([]time.Time{d.began, spans[0].from}, time.Time.Compare)
-	}
-	return d.returned.Before(ended.Add(d.delay - willMargin))
-}
-
-// isWillDue reports whether the will must be published. A device that returns cancels a will that a fault
-// has held up.
-func (k *checker) isWillDue(d *device) bool {
-	switch {
-	case d.fate == deviceDisconnects:
-		return false
-	case d.fate == deviceVanishes:
-		return true
-	case !k.w.timeline.isCalm(d.began, d.returned.Add(willMargin)), k.w.plan.losesLeaders():
-		return false
-	case k.hasLogged("could not publish a will message", d.ended, d.returned): // a limit has delayed it
-		return false
-	default:
-		return d.delay == 0 || d.returning.After(d.ended.Add(d.delay+willMargin))
-	}
-}
-
-// isWillLate reports whether the will of a dead node's client missed its deadline. That is only
-// known if nothing else disturbed the cluster, and a watcher on another node was there to see it.
-func (k *checker) isWillLate(d *device) bool {
-	p := &k.w.plan
-	relevant := func(until time.Time) []span {
-		return slices.DeleteFunc(k.w.timeline.during(d.began, until), func(s span) bool { return s.is(faultTear, faultClockStep) })
-	}
-	spans := relevant(d.ended)
-	if d.fate != deviceVanishes || len(spans) != 1 || p.nodes < 3 || p.limitsQueues() || p.detectsSlowly() || p.isSet("message_store.without_copy", "refuse") {
-		return false
-	}
-	death := spans[0]
-	deadline := death.from.Add(willDeadline + d.delay)
-	hasDied := death.is(faultKill, faultPowerOff, actionRemoveDead, actionReplaceDead) && death.affects(d.first)
-	if !hasDied || death.from.Before(d.began) || len(relevant(deadline)) > 1 {
-		return false
-	}
-	watchers := slices.DeleteFunc(k.watchers(), func(s *subscriber) bool { return s.node == d.first })
-	isDown := death.to.After(deadline) // a node that returns earlier publishes the will itself
-	return isDown && len(watchers) > 0 && !slices.ContainsFunc(watchers, func(s *subscriber) bool {
-		copies := k.received[s][d.will()]
-		return len(copies) > 0 && copies[0].At.Before(deadline)
-	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
 // workload is one run of a plan: clients that publish, subscribe, move and drop, under faults.
@@ -24,16 +25,13 @@ type workload struct {
 	subs     []*subscriber
 	devices  []*device
 
-	mu       sync.Mutex // guards findings
-	findings []finding  // failures of the cluster that end the run early
+	mu       sync.Mutex       // guards findings
+	findings []record.Finding // failures of the cluster that end the run early
 }
 
 func newWorkload(c *simulation.Cluster, p plan) *workload {
 	w := &workload{c: c, plan: p, began: time.Now(), reserved: map[*simulation.Node]chan struct{}{}}
-	w.timeline.aftermath = 8 * time.Second
-	if p.isSet("metadata.leader_timeout", "10s") {
-		w.timeline.aftermath = 40 * time.Second
-	}
+	w.timeline.history = c.History
 	w.size.Store(int32(p.nodes))
 	for _, n := range c.Nodes {
 		w.reserved[n] = make(chan struct{}, 1)
@@ -55,10 +53,10 @@ func (w *workload) anyNode(rng *rand.Rand) *simulation.Node { return pick(rng, w
 func (w *workload) over() bool { return w.ended.Load() || w.hasFailed() }
 
 // fail records a failure after which the clients cannot be checked.
-func (w *workload) fail(kind findingKind, format string, args ...any) {
+func (w *workload) fail(kind record.Kind, format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.findings = append(w.findings, finding{kind: kind, text: fmt.Sprintf(format, args...), at: time.Now()})
+	w.findings = append(w.findings, record.Finding{Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
 func (w *workload) hasFailed() bool {
@@ -78,7 +76,7 @@ func (w *workload) repeat(what string, try func() error) {
 		case err == nil:
 			return
 		case time.Now().After(end):
-			w.fail(kindStuck, "%s: %v", what, err)
+			w.fail(record.KindStuck, "%s: %v", what, err)
 		case err.Error() != last:
 			last = err.Error()
 			w.c.History.Add("test", "%s: %v", what, err)
@@ -119,6 +117,7 @@ func (w *workload) addClients() {
 	for i, at := range rng.Perm(w.plan.nodes)[:min(w.plan.nodes, pick(rng, 1, 2, 2, 3, 3))] {
 		s := w.addSubscriber(fmt.Sprint("stayer", i), "t/#", true)
 		s.stays, s.node, s.others = true, w.c.Nodes[at], []string{willFilter}
+		s.steady = rng.IntN(3) == 0
 	}
 	mover := w.addSubscriber("mover0", "t/#", true)
 	if rng.IntN(16) == 0 { // the metadata treats a session with more than a thousand filters differently
@@ -128,18 +127,29 @@ func (w *workload) addClients() {
 	}
 	w.addSubscriber("mover1", pick(rng, "t/#", "t/+", "t/0"), true)
 	w.addSubscriber("sleeper", pick(rng, "t/#", "t/0"), true).sleeps = true
-	switch rng.IntN(3) {
-	case 0:
+	if rng.IntN(3) == 0 {
 		w.addSubscriber("clean", "t/#", false).stays = true
-	case 1:
-		for i := range 3 {
-			s := w.addSubscriber(fmt.Sprint("share", i), "$share/g/t/+", true)
-			s.group, s.stays = "g", i == 0
+	}
+	if w.plan.isPair || rng.IntN(3) > 0 {
+		w.addGroup(rng)
+	}
+}
+
+// addGroup creates a shared group of durable workers, of clean ones, or of both. The first two stay on different nodes.
+func (w *workload) addGroup(rng *rand.Rand) {
+	durable, qos := pick(rng, 0, 1, 3, 3), pick[byte](rng, 1, 2, 2)
+	if w.plan.isPair {
+		qos = 2
+	}
+	for i := range 3 {
+		s := w.addSubscriber(fmt.Sprint("worker", i), "$share/g/t/+", i < durable)
+		s.group, s.qos, s.steady = "g", qos, rng.IntN(2) == 0
+		s.Work, s.Window = pick(rng, 0, 20*time.Millisecond, 200*time.Millisecond), pick[uint16](rng, 1, 20, 1000)
+		if n := w.plan.count(faultRestart); n > 0 && n == len(w.plan.faults) && !s.Durable {
+			s.steady = true // a clean worker that drops its connection loses messages, which would be a second kind of fault
 		}
-	case 2:
-		for i := range 3 { // of QoS 1: messages that were sent to a clean member may go to another
-			s := w.addSubscriber(fmt.Sprint("crowd", i), "$share/h/t/+", i == 0)
-			s.group, s.qos = "h", 1
+		if i < 2 {
+			s.stays, s.node = true, w.c.Nodes[i]
 		}
 	}
 }
@@ -163,11 +173,6 @@ func (w *workload) run() {
 	w.disturb()
 	w.wg.Wait()
 	w.repeat("the cluster settles", w.c.CheckSettled)
-	for _, s := range w.subs {
-		if s.Durable { // a connection that broke silently would be noticed only by a write
-			s.Drop()
-		}
-	}
 	w.connectAll()
 }
 

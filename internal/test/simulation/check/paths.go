@@ -1,0 +1,147 @@
+package check
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+// This file finds out where a message was when a later one overtook it.
+
+// entry has a number, because many entries have the same virtual time.
+type entry struct {
+	record.Entry
+	number int
+}
+
+func indexEntries(r *record.Run) map[string][]entry {
+	index := map[string][]entry{}
+	for i, e := range r.Entries {
+		index[e.Payload] = append(index[e.Payload], entry{e, i})
+	}
+	return index
+}
+
+// listEntries returns the entries of a message in the queues of its audience, up to a time.
+func (k *checker) listEntries(d delivery, until record.Time) []entry {
+	return slices.DeleteFunc(slices.Clone(k.entries[d.Payload]), func(e entry) bool {
+		return e.At > until || !slices.ContainsFunc(d.to, func(s *record.Subscriber) bool { return s.ID == e.Client })
+	})
+}
+
+// listPaths returns the entries from which the first copy of a message may stem. An attempt that has no entry may have
+// been read from a spool, together with a second copy. An entry without a node stands for it.
+func (k *checker) listPaths(d delivery) []entry {
+	first := d.copies[0]
+	entries := k.listEntries(d, first.At)
+	if len(entries) == 0 {
+		return []entry{{Entry: record.Entry{At: d.First().At}}}
+	}
+	resent, isCopied := d.Last().At, func(p placement) bool { return len(p.Copied) > 0 }
+	if entries[len(entries)-1].At < resent && resent < first.At && k.hasPlacement(first.by.ID, resent, first.At, isCopied) {
+		entries = append(entries, entry{Entry: record.Entry{At: resent}})
+	}
+	return entries
+}
+
+// wasQueuedLate reports whether the message reached a queue after the later one, or came from a spool that the later
+// one did not pass.
+func (k *checker) wasQueuedLate(s swap) bool {
+	return slices.ContainsFunc(k.listPaths(s.delivery), func(own entry) bool {
+		return slices.ContainsFunc(k.listPaths(s.later), func(other entry) bool { return k.isBehind(s, own, other) })
+	})
+}
+
+func (k *checker) isBehind(s swap, own, other entry) bool {
+	switch {
+	case own.Node == "":
+		return s.First().Node != s.later.Last().Node || s.Last().Node != s.later.First().Node ||
+			other.Node != "" && k.hasPlacement(other.Client, other.At, s.copies[0].At, func(p placement) bool { return p.At > other.At && len(p.Copied) > 0 })
+	case other.Node == "":
+		return own.At > other.At
+	default:
+		return own.number > other.number
+	}
+}
+
+// wasHeldOnOrigin reports whether the publisher's node could not pass the message on, and the later one took another path.
+func (k *checker) wasHeldOnOrigin(s swap) bool {
+	from, to := s.First().At, s.later.copies[0].At
+	origins := slices.Compact(append(listOrigins(s.Message), listOrigins(s.later.Message)...))
+	hosts := k.listHosts(&s.copies[0].by.Client, from, to, origins...)
+	return k.wasQueuedLate(s) && (len(origins) > 1 || len(hosts) > 1) && slices.ContainsFunc(s.Attempts, func(a record.Attempt) bool {
+		return slices.ContainsFunc(hosts, func(n string) bool { return k.areApart(a.Node, n, a.At-transit, min(s.Acknowledged, to)) })
+	})
+}
+
+// wasHeldOnSource reports whether the message was in the subscriber's queue on one node, and another node took the
+// session over without it.
+func (k *checker) wasHeldOnSource(s swap) bool {
+	overtaken := s.later.copies[0]
+	client := &overtaken.by.Client
+	for _, own := range k.listPaths(s.delivery) {
+		passed := min(k.findPassed(own, overtaken.by), overtaken.At)
+		for _, other := range k.listPaths(s.later) {
+			hosts := append(k.listHosts(client, own.At, min(passed, other.At), own.Node, s.Last().Node), own.Node)
+			if slices.ContainsFunc(hosts, func(host string) bool {
+				isElsewhere := host != "" && host != other.Node && (own.Node != "" || other.Node != "")
+				return isElsewhere && k.hasLeftBehind(s, host, record.Interval{From: own.At, To: passed}, other)
+			}) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// findPassed returns the time by which the subscriber had completed a message that entered the same queue after an
+// entry, or record.Never. From then on the entry was not waiting in that queue.
+func (k *checker) findPassed(own entry, by *record.Subscriber) record.Time {
+	for _, r := range by.Receipts {
+		if r.At < own.At || r.QoS == 0 || r.Node != own.Node {
+			continue
+		}
+		entries := k.listEntries(delivery{Message: &record.Message{Payload: r.Payload}, to: audience{by}}, r.At)
+		if len(entries) == 1 && entries[0].Node == own.Node && entries[0].number > own.number && r.Completed <= by.Connections[r.Connection].To &&
+			len(k.listHosts(&by.Client, own.At, r.At, own.Node)) == 1 {
+			return r.Completed
+		}
+	}
+	return record.Never
+}
+
+// hasLeftBehind reports whether another node owned the session while the message waited on an unreachable host, and had
+// not fetched the host's queue when the later message entered its own.
+func (k *checker) hasLeftBehind(s swap, host string, waiting record.Interval, later entry) bool {
+	overtaken := s.later.copies[0]
+	return k.hasPlacement(overtaken.by.ID, waiting.From, waiting.To, func(p placement) bool {
+		if p.Owner != p.SeenBy || p.Owner == host || later.Node != "" && later.Node != p.Owner && overtaken.Node != p.Owner {
+			return false
+		}
+		from, to := max(p.From, waiting.From), min(p.To, waiting.To)
+		isIncomplete := k.areApart(host, p.Owner, later.At, later.At) || k.hasPlacement(p.Client, later.At, overtaken.At, func(q placement) bool {
+			return q.SeenBy == p.Owner && slices.Contains(q.Sources, host)
+		})
+		return isIncomplete && (k.skipsSources() && slices.Contains(p.Sources, host) ||
+			k.areApart(host, p.Owner, from-transit, to) && !k.hasBypassed(s, host) && !k.wasInCopy(s, host))
+	})
+}
+
+// hasBypassed reports whether the message arrived while a node was still unreachable, and so did not wait for that node.
+func (k *checker) hasBypassed(s swap, node string) bool {
+	arrived := s.copies[0]
+	return slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
+		isTotal := f.Has(record.Down) && !f.Has(record.Removed) || f.Has(record.Cut) && len(f.Nodes) == 1 && len(f.Peers) >= k.Nodes-1
+		return isTotal && f.From < s.later.First().At && arrived.At < f.To-transit && arrived.At < s.later.copies[0].At+transit &&
+			node != arrived.Node && trouble{Fault: f}.separates(node, arrived.Node)
+	})
+}
+
+// wasInCopy reports whether the session was fetched in time from a copy of a node, and that copy had the message.
+func (k *checker) wasInCopy(s swap, node string) bool {
+	from, overtaken := s.First().At, s.later.copies[0]
+	isCopied := func(p placement) bool { return p.At > s.Acknowledged && slices.Contains(p.Copied, node) }
+	wasCopied := func(p placement) bool { return slices.Contains(p.Copied, node) }
+	return k.hasPlacement(overtaken.by.ID, from, overtaken.At, isCopied) && !k.hasPlacement(overtaken.by.ID, from, from, wasCopied) &&
+		!k.wasAlone(node, from, s.Acknowledged) && !k.hasOutage(record.NoCopy, node, from, s.Acknowledged)
+}

@@ -1,0 +1,61 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+// checkReleases reports each QoS 2 exchange that never got its PUBREL. The client would lose a message when the
+// packet identifiers wrap, which takes more messages than a run has.
+func (k *checker) checkReleases(s *record.Subscriber) {
+	for _, r := range s.Receipts {
+		if r.Unreleased {
+			k.judge(findExcuse(k, arrival{r, s}, k.allowed.unreleased, k.known.unreleased), record.Finding{
+				Kind: record.KindUnreleased, Text: fmt.Sprintf("%s has no PUBREL for %s", s.ID, r.Payload),
+				Payloads: []string{r.Payload}, Clients: []string{s.ID},
+			})
+		}
+	}
+}
+
+// reset is a connection on which a durable client found no session.
+type reset struct {
+	record.Connection
+	client *record.Client
+}
+
+func (k *checker) checkResets(client *record.Client) {
+	for _, c := range client.Connections {
+		if c.Reset {
+			k.judge(findExcuse(k, reset{c, client}, k.allowed.reset, k.known.reset), record.Finding{
+				Kind: record.KindSession, Text: fmt.Sprintf("the session of %s was missing at %.3f", client.ID, c.Accepted.Seconds()),
+				Payloads: []string{"the session is gone"}, Clients: []string{client.ID},
+			})
+		}
+	}
+}
+
+// staleValue is a retained message, or nil, that is older than the last acknowledged one.
+type staleValue struct{ value, last *record.Message }
+
+// checkRetained relies on each publisher having one retained topic of its own.
+func (k *checker) checkRetained(p *record.Publisher) {
+	var v staleValue
+	for _, m := range slices.Backward(p.Messages) {
+		if m.Retain && k.Retained[m.Topic] == m.Payload {
+			v.value = m
+			break
+		}
+		if m.Retain && v.last == nil && m.Acknowledged != record.Never {
+			v.last = m
+		}
+	}
+	if v.last != nil {
+		k.judge(findExcuse(k, v, k.allowed.retained, k.known.retained), record.Finding{
+			Kind: record.KindRetained, Text: fmt.Sprintf("%q is retained, but %s was acknowledged later", k.Retained[v.last.Topic], v.last.Payload),
+			Payloads: []string{v.last.Topic}, Clients: []string{p.ID},
+		})
+	}
+}

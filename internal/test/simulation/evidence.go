@@ -1,0 +1,168 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/broker"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+// evidence collects the facts that the checker requires before it excuses a message.
+type evidence struct {
+	mu sync.Mutex
+	record.Evidence
+	// names includes the ids that a node had before it was wiped.
+	names map[message.NodeID]string
+}
+
+// Evidence returns the observations so far. It is empty without Options.CollectsEvidence.
+func (c *Cluster) Evidence() record.Evidence {
+	e := &c.evidence
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return record.Evidence{
+		Entries: slices.Clone(e.Entries), Drops: slices.Clone(e.Drops), Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages),
+	}
+}
+
+// witness observes one process of a node.
+type witness struct {
+	n    *Node
+	host *endpoint
+	// placed has the text of the last placement of each client. evidence.mu guards it.
+	placed map[string]string
+}
+
+// Apply implements meta.Observer.
+func (w *witness) Apply(_ uint64, events []state.Event) {
+	for _, e := range events {
+		if changed, ok := e.(state.SessionChanged); ok && changed.New != nil {
+			w.recordPlacement(changed.New)
+		}
+	}
+}
+
+// Reset implements meta.Observer.
+func (w *witness) Reset(_ uint64, v *state.View) {
+	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
+		w.recordPlacement(s)
+		return true
+	})
+}
+
+// Quorum implements meta.Observer.
+func (*witness) Quorum(bool) {}
+
+func (w *witness) recordPlacement(s *state.Session) {
+	if !s.Durable || w.host.dead.Load() {
+		return
+	}
+	e, h := &w.n.c.evidence, w.n.c.History
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	p := record.Placement{At: h.Now(), SeenBy: w.n.Name, Client: s.ID.ClientID, Owner: e.names[s.Owner], Forgotten: s.Forgotten}
+	for _, source := range s.Sources {
+		p.Sources = append(p.Sources, e.names[source.Node])
+	}
+	for _, q := range s.Copied {
+		p.Copied = append(p.Copied, e.names[q.Node])
+	}
+	text := fmt.Sprintf("owner %s, sources %v, copied %v, forgotten %d", p.Owner, p.Sources, p.Copied, p.Forgotten)
+	if w.placed[p.Client] == text {
+		return
+	}
+	w.placed[p.Client] = text
+	e.Placements = append(e.Placements, p)
+	if p.Owner == p.SeenBy {
+		h.Add(p.Client, "%s", text)
+	}
+}
+
+func (w *witness) recordEntry(id message.SessionID, m *message.Message) {
+	if w.host.dead.Load() {
+		return
+	}
+	e, h := &w.n.c.evidence, w.n.c.History
+	h.Add(id.ClientID, "queued %s on %s", m.Payload, w.n.Name)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.Entries = append(e.Entries, record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(m.Payload)})
+}
+
+func (w *witness) recordDrop(x loss.Loss) {
+	if w.host.dead.Load() {
+		return
+	}
+	e, h := &w.n.c.evidence, w.n.c.History
+	d := record.Drop{At: h.Now(), Node: w.n.Name, Reason: x.Reason.String(), Client: x.Client.ClientID}
+	if x.Message != nil {
+		d.Payload = string(x.Message.Payload)
+	}
+	h.Add(d.Node, "drops %s for %q: %s", d.Payload, d.Client, d.Reason)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.Drops = append(e.Drops, d)
+}
+
+// attach observes a broker that is about to run, until ctx ends.
+func (w *witness) attach(ctx context.Context, p broker.Parts) {
+	p.Losses.Observe(w.recordDrop)
+	e := &w.n.c.evidence
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.names[p.Node] = w.n.Name
+	w.n.c.wg.Go(func() {
+		for cadence.Sleep(ctx, sampleInterval) {
+			w.sampleOutages()
+		}
+	})
+}
+
+// sampleInterval is the precision of outages.
+const sampleInterval = 100 * time.Millisecond
+
+func (w *witness) sampleOutages() {
+	p, ok := w.n.Inspect()
+	if w.n.defects.hasFailed.Swap(false) || ok && p.Store.Err() != nil {
+		w.recordOutage(record.NoDisk, "")
+	}
+	if !ok {
+		return
+	}
+	if st := p.Meta.Status(); !st.Quorum || st.Provisional {
+		w.recordOutage(record.NoQuorum, "")
+	}
+	if w.n.c.o.Settings["message_store.copies"] != "1" && !p.Replica.IsCurrent() {
+		w.recordOutage(record.NoCopy, "")
+	}
+	for _, other := range w.n.c.Nodes {
+		if o, runs := other.Inspect(); runs && other != w.n {
+			if _, isMember := p.Meta.Member(o.Node); isMember && !p.Port.IsUp(o.Node) {
+				w.recordOutage(record.NoLink, other.Name)
+			}
+		}
+	}
+}
+
+// recordOutage extends an outage to the next sample, or begins one at the previous sample.
+func (w *witness) recordOutage(lack record.Lack, peer string) {
+	e, now := &w.n.c.evidence, w.n.c.History.Now()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for i, o := range slices.Backward(e.Outages) {
+		if o.Lack == lack && o.Node == w.n.Name && o.Peer == peer && o.To >= now-sampleInterval {
+			e.Outages[i].To = now + sampleInterval
+			return
+		}
+	}
+	around := record.Interval{From: now - sampleInterval, To: now + sampleInterval}
+	e.Outages = append(e.Outages, record.Outage{Interval: around, Lack: lack, Node: w.n.Name, Peer: peer})
+}

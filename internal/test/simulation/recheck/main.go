@@ -1,0 +1,52 @@
+// Command recheck checks saved histories of the simulation again, without running a cluster.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation/check"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+func main() {
+	explains := flag.Bool("explain", false, "print the faults and findings of each failed history")
+	printsEvents := flag.Bool("events", false, "like -explain, but also print all events, including the brokers' logs")
+	flag.Parse()
+	if err := checkFiles(flag.Args(), *explains || *printsEvents, *printsEvents); err != nil {
+		fmt.Fprintln(os.Stderr, "error:", err)
+		os.Exit(1)
+	}
+}
+
+func checkFiles(paths []string, explains, printsEvents bool) error {
+	if len(paths) == 0 {
+		return errors.New("no history given; usage: recheck [-explain | -events] FILE [FILE ...]")
+	}
+	var tally check.Tally
+	var failure error
+	for _, path := range paths {
+		r, err := record.Load(path)
+		if err != nil {
+			return err
+		}
+		if printsEvents {
+			for _, e := range r.Events {
+				fmt.Println(e)
+			}
+		}
+		result := check.Run(r)
+		if tally.Add(r, result); len(result.Findings) == 0 {
+			continue
+		}
+		failure = errors.New("some histories have findings")
+		fmt.Printf("%s: %s (%s)\n", path, result.Summary(), r.Plan)
+		if explains {
+			fmt.Println(check.Explain(r, result))
+		}
+	}
+	fmt.Print(&tally)
+	return errors.Join(failure, tally.CheckSensitivity())
+}

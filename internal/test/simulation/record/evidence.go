@@ -1,0 +1,88 @@
+package record
+
+import "slices"
+
+// Effect is a way in which a fault or an operator's action can harm messages.
+type Effect string
+
+// The effects. A planned stop has none.
+const (
+	Down         Effect = "down"          // the nodes end without handing their work over
+	Cut          Effect = "cut"           // data between the nodes and their peers is blocked, delayed or torn
+	BadDisk      Effect = "bad disk"      // reads or writes may fail
+	ClockStep    Effect = "clock step"    // the wall clock jumps
+	Removed      Effect = "removed"       // the nodes cease to be members without handing their sessions over
+	DiskLost     Effect = "disk lost"     // the nodes return with empty disks
+	MetadataLost Effect = "metadata lost" // changes that only these nodes had are lost
+	Wiped        Effect = "wiped"         // all metadata is deleted
+)
+
+// PlannedStop is the Kind of a restart for which the operator waited until it was safe.
+const PlannedStop = "restart"
+
+// Fault is a fault or an operator's action, as it really happened.
+type Fault struct {
+	Interval
+	Kind, Detail string
+	Effects      []Effect
+	// Nodes are affected directly. Peers are the hosts at the other end of a cut; "client" stands for all clients.
+	Nodes, Peers []string
+	// Copied are those of the removed nodes whose second copy was current, on a node that has stayed a member.
+	Copied []string
+}
+
+// Has reports whether the fault has one of the effects.
+func (f Fault) Has(effects ...Effect) bool {
+	return slices.ContainsFunc(effects, func(e Effect) bool { return slices.Contains(f.Effects, e) })
+}
+
+// Evidence is observed in the brokers and on their disks. Each list is in the order of time.
+type Evidence struct {
+	Entries    []Entry
+	Drops      []Drop
+	Placements []Placement
+	Outages    []Outage
+}
+
+// Entry says that a message was routed into the queue of a client. A queue that moves gets no new entries, and neither
+// does one that is assembled from a second copy and the spools.
+type Entry struct {
+	At                    Time
+	Node, Client, Payload string
+}
+
+// Drop is a loss that a node has counted. Client and Payload are empty if the node did not name them.
+type Drop struct {
+	At                            Time
+	Node, Reason, Client, Payload string
+}
+
+// Placement says where the messages of a durable session are, in the metadata of one node from some time on.
+type Placement struct {
+	At                    Time
+	SeenBy, Client, Owner string
+	// Sources are the former owners that may still have messages.
+	Sources []string
+	// Copied are the former owners whose messages were fetched from a second copy.
+	Copied []string
+	// Forgotten changes when the cluster decides to tell the client to discard its messages in flight.
+	Forgotten uint64
+}
+
+// Lack is something that a running node is without.
+type Lack string
+
+// The kinds of outages.
+const (
+	NoLink   Lack = "no link"         // to the running member Peer
+	NoQuorum Lack = "no quorum"       // or changes made without one are not merged yet
+	NoCopy   Lack = "no current copy" // of its message store
+	NoDisk   Lack = "disk errors"     // an operation has failed, or the message store has not recovered from that
+)
+
+// Outage is a time in which a running node lacked something.
+type Outage struct {
+	Interval
+	Lack       Lack
+	Node, Peer string
+}

@@ -1,0 +1,99 @@
+// Package record defines the history of a simulated run as plain data. The checker reads nothing else, so a saved
+// history can be checked again without a cluster.
+package record
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+)
+
+// Time is the virtual time since the start of a run.
+type Time = time.Duration
+
+// Never is the time of an event that has not happened. Adding a duration to it does not overflow.
+const Never Time = math.MaxInt64 / 2
+
+// Interval includes both of its ends.
+type Interval struct{ From, To Time }
+
+// Overlaps reports whether the interval shares a moment with the one between from and to.
+func (i Interval) Overlaps(from, to Time) bool { return i.From <= to && i.To >= from }
+
+// Contains reports whether a moment is in the interval.
+func (i Interval) Contains(at Time) bool { return i.Overlaps(at, at) }
+
+// Run is the history of one seed. Nodes and clients are identified by their names.
+type Run struct {
+	// Plan describes the plan in one line.
+	Plan     string
+	Seed     uint64
+	Nodes    int
+	Settings map[string]string
+	// Delay is the longest time that a network segment ordinarily takes.
+	Delay time.Duration
+	End   Time
+
+	Publishers  []*Publisher
+	Subscribers []*Subscriber
+	Devices     []*Device
+	Faults      []Fault
+	Evidence
+	// Retained has the retained payload of each topic at the end.
+	Retained map[string]string
+	// Findings were made by inspecting the running brokers.
+	Findings []Finding
+	// Events are for the reader of a failure. No check depends on them.
+	Events []Event
+}
+
+// IsSet reports whether a setting has one of the values.
+func (r *Run) IsSet(key string, values ...string) bool {
+	return slices.Contains(values, r.Settings[key])
+}
+
+// Event is one line of the story of a run.
+type Event struct {
+	At        Time
+	Who, Text string
+}
+
+func (e Event) String() string { return fmt.Sprintf("%10.6f %-5s %s", e.At.Seconds(), e.Who, e.Text) }
+
+// Kind names a broken promise.
+type Kind string
+
+// The kinds of findings. The DESIGN.md of the simulation explains each.
+const (
+	KindLost         Kind = "lost"
+	KindTwice        Kind = "twice"
+	KindOrder        Kind = "order"
+	KindLate         Kind = "late"
+	KindUnreleased   Kind = "unreleased"
+	KindSession      Kind = "session"
+	KindOwner        Kind = "owner"
+	KindLeftover     Kind = "leftover"
+	KindRetained     Kind = "retained"
+	KindWillLost     Kind = "will-lost"
+	KindWillLate     Kind = "will-late"
+	KindWillTwice    Kind = "will-twice"
+	KindWillStale    Kind = "will-stale"
+	KindWillUnwanted Kind = "will-unwanted"
+	KindStart        Kind = "start"
+	KindOperator     Kind = "operator"
+	KindStuck        Kind = "stuck"
+)
+
+// Finding is one broken promise.
+type Finding struct {
+	Kind Kind
+	Text string
+	// Payloads and Clients select the events that are printed with the finding.
+	Payloads, Clients []string
+}
+
+// MayPass reports whether a finding can disappear by waiting.
+func (f Finding) MayPass() bool {
+	return slices.Contains([]Kind{KindLost, KindUnreleased, KindOwner, KindLeftover, KindRetained, KindWillLost}, f.Kind)
+}
