@@ -29,7 +29,7 @@ func (b *Broker) drain(isPlanned bool) {
 	if err := b.router.AwaitRedispatched(ctx); err != nil {
 		b.log.Warn("some undelivered messages of shared subscriptions could not be passed to other subscribers before the shutdown", "error", err)
 	}
-	b.cluster.AwaitRecordedEnds(ctx)
+	b.cluster.FinishWills(ctx)
 	if isPlanned && len(b.meta.Members()) > 1 {
 		switch err := b.sealStore(ctx, timeout/6); {
 		case err == nil:

@@ -192,6 +192,7 @@ type Cluster struct {
 	sender         *handover.Sender   // hands over those of sessions that have moved
 	ending         handover.EndingSessions
 	replaced       replacedConnections
+	holdsWills     atomic.Bool         // see FinishWills
 	unrecordedEnds atomic.Int64        // connections whose end is being recorded in the metadata
 	staleSpools    sync.Map            // nodes whose spool here may hold messages for durable sessions that have ended
 	copiedFrom     sync.Map            // nodes whose spool here may hold messages for sessions that were fetched from their replica

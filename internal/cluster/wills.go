@@ -176,11 +176,10 @@ func (c *Cluster) tryWill(id message.SessionID, w *queue.Will, waited time.Durat
 	case verdict == publishNever:
 		done(nil)
 		return
-	case verdict == publishLater, !w.AllowNetsplit && c.quorumSince.Load() == 0:
+	case verdict == publishLater, !w.AllowNetsplit && c.quorumSince.Load() == 0, !c.beginWill():
 		retry(willPause)
 		return
 	}
-	c.unrecordedEnds.Add(1) // a stop waits until the copy is dropped, or the leader would publish it again
 	c.cfg.PublishWill(id, *w, func(err error) {
 		defer c.unrecordedEnds.Add(-1)
 		if !c.isWillFinished(id, w, err) {
@@ -190,6 +189,24 @@ func (c *Cluster) tryWill(id message.SessionID, w *queue.Will, waited time.Durat
 		c.WithdrawWill(id, w)
 		done(nil)
 	})
+}
+
+// beginWill counts a publication in unrecordedEnds, unless FinishWills has been called.
+func (c *Cluster) beginWill() bool {
+	c.unrecordedEnds.Add(1)
+	if c.holdsWills.Load() {
+		c.unrecordedEnds.Add(-1)
+		return false
+	}
+	return true
+}
+
+// FinishWills is AwaitRecordedEnds for a node that stops. A will that falls due afterwards is left to another node or to
+// the next start, because this process might publish it without deleting its copy, and it would be published again.
+func (c *Cluster) FinishWills(ctx context.Context) {
+	c.AwaitRecordedEnds(ctx)
+	c.holdsWills.Store(true)
+	c.AwaitRecordedEnds(ctx)
 }
 
 // isWillFinished reports whether a publication that ended with err needs no further attempt.
@@ -277,9 +294,10 @@ func (c *Cluster) publishOrphan(id message.SessionID, o *orphan) {
 	stored := c.findCopy(id, &o.will)
 	// A member of two that is only cut off publishes its wills itself.
 	isInherited := o.will.AllowNetsplit && c.isSurvivor() && c.hasEnded(message.NodeID(stored.GetNode()))
-	if stored == nil || !isInherited && !c.cfg.Meta.Status().Leads {
+	if stored == nil || !isInherited && !c.cfg.Meta.Status().Leads || !c.beginWill() {
 		return
 	}
+	defer c.unrecordedEnds.Add(-1)
 	if !o.isPublished {
 		published := make(chan error, 1)
 		c.cfg.PublishWill(id, o.will, func(err error) { published <- err })
