@@ -65,7 +65,7 @@ func (w *workload) injectFault(s step, rng *rand.Rand) {
 	case faultKill:
 		w.takeDown(s, (*simulation.Node).Kill, one)
 	case faultPowerOff:
-		w.takeDown(s, (*simulation.Node).PowerOff, one)
+		w.takeDown(s, func(n *simulation.Node) { w.powerOffSilently(n, s.lasts) }, one)
 	case faultStop:
 		w.takeDown(s, func(n *simulation.Node) { w.stopAtOnce(s.kind, n) }, one)
 	case faultRestart:
@@ -128,6 +128,15 @@ func (w *workload) takeDown(s step, end func(*simulation.Node), nodes []*simulat
 		})
 	}
 	wg.Wait()
+}
+
+// powerOffSilently also keeps the host from refusing connections, by which other nodes would know that it has ended.
+func (w *workload) powerOffSilently(n *simulation.Node, lasts time.Duration) {
+	n.PowerOff()
+	for _, other := range w.others(n) {
+		w.c.Net.Partition(n.Name, other.Name)
+		time.AfterFunc(lasts, func() { w.c.Net.Restore(n.Name, other.Name) })
+	}
 }
 
 // restart starts a broker as a service manager does: again and again until it runs. Only a faulty disk

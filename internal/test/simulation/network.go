@@ -19,6 +19,7 @@ type Network struct {
 	mu        sync.Mutex
 	rng       *rand.Rand
 	listeners map[string]*socket
+	hosts     map[string]string // by the addresses on which they have ever listened
 	conns     map[*Conn]*Conn   // each end to the other
 	closed    []*pipe           // of closed ends since the last Heal: their last bytes may be held back
 	cut       map[direction]int // how many faults block each direction
@@ -40,7 +41,7 @@ type endpoint struct {
 // NewNetwork returns a network with delays that depend on the seed.
 func NewNetwork(seed uint64) *Network {
 	return &Network{
-		rng: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*socket{}, conns: map[*Conn]*Conn{},
+		rng: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*socket{}, hosts: map[string]string{}, conns: map[*Conn]*Conn{},
 		cut: map[direction]int{}, changed: make(chan struct{}), slow: time.Millisecond, lossy: 1, port: 50000,
 	}
 }
@@ -249,7 +250,7 @@ func (n *Network) listen(e *endpoint, address string) (net.Listener, error) {
 		return nil, fmt.Errorf("%s: address already in use", address)
 	}
 	l := &socket{net: n, host: e, addr: a, queue: make(chan *Conn, 128), closed: make(chan struct{})}
-	n.listeners[address] = l
+	n.listeners[address], n.hosts[address] = l, e.host
 	return l, nil
 }
 
@@ -304,12 +305,9 @@ func (n *Network) dial(ctx context.Context, e *endpoint, address string) (*Conn,
 		}
 		n.mu.Lock()
 		l, changed := n.listeners[address], n.changed
-		var blocked bool
-		if l != nil {
-			blocked = n.cut[direction{e.host, l.host.host}] > 0 || n.cut[direction{l.host.host, e.host}] > 0
-		}
+		blocked := n.cut[direction{e.host, n.hosts[address]}] > 0 || n.cut[direction{n.hosts[address], e.host}] > 0
 		n.mu.Unlock()
-		if l == nil {
+		if l == nil && !blocked { // a refusal does not pass a partition either
 			return refuse(ErrRefused)
 		}
 		if !blocked {
