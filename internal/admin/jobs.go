@@ -17,11 +17,14 @@ type Jobs struct {
 	Messages Messages
 	// CheckCluster runs the checks of package doctor, which is itself a client of this API.
 	CheckCluster func(context.Context) (*pb.CheckClusterResponse, error)
+	// Verify checks the files of this node, until report returns an error.
+	Verify func(req *pb.VerifyNodeRequest, report func(*pb.VerifyProgress) error) (*pb.VerifyResult, error)
 }
 
 func (s *Server) registerJobs(r grpc.ServiceRegistrar) {
 	pb.RegisterBulkSessionServiceServer(r, bulkService{s: s})
 	pb.RegisterMaintenanceServiceServer(r, maintenanceService{s: s})
+	pb.RegisterStorageServiceServer(r, storageService{s: s})
 	pb.RegisterConfigServiceServer(r, configService{s: s})
 	pb.RegisterMessageServiceServer(r, messageService{s: s})
 	pb.RegisterDoctorServiceServer(r, doctorService{s: s})

@@ -70,6 +70,7 @@ type Broker struct {
 	reread  func() (*config.Config, error)
 	waiting func(text string) // Options.Waiting
 	sys     *System
+	disk    *watchedDisk
 	limits  openFiles
 	metrics *metrics.Registry
 	losses  *loss.Ledger
@@ -123,6 +124,7 @@ type Broker struct {
 
 	isLoaded     atomic.Bool // Run has begun, so other nodes can be reached
 	isOpen       atomic.Bool // the MQTT listeners were started
+	isDamaged    atomic.Bool // Run ends for a repair
 	clusterPorts []net.Listener
 	closers      []func()
 	left         chan struct{} // closed when the node has left its cluster
@@ -141,9 +143,8 @@ type Broker struct {
 	isSuspended bool       // guarded by cordonMu
 }
 
-// New opens everything below the MQTT listeners: lock, stores, cluster port, metadata. After an
-// error it closes all of it again.
-func New(o Options) (_ *Broker, err error) {
+// openBroker is one attempt of New.
+func openBroker(o Options) (_ *Broker, err error) {
 	b := &Broker{
 		cfg: o.Config, live: config.NewLive(o.Config), log: o.Logger, reread: o.Reread, sys: o.System, commands: o.Commands, metrics: metrics.New(),
 		name:   o.Config.String("nodename"),
@@ -173,7 +174,7 @@ func New(o Options) (_ *Broker, err error) {
 	b.openBudget()
 	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since startup because syslog did not accept them in time.", b.log.SyslogDropped)
 	for _, step := range []func() error{
-		b.openData, b.openClusterPort, b.openStates, b.checkNotCopy, b.openReplicas, b.openAccess,
+		b.wrapDisk, b.openData, b.openClusterPort, b.openStates, b.repairWithoutCopy, b.checkNotCopy, b.openReplicas, b.openAccess,
 		b.openEngine, b.openBackups, b.openPlugins, cordon{b}.restore,
 	} {
 		if err := step(); err != nil {
@@ -198,7 +199,12 @@ func (b *Broker) close() {
 func (b *Broker) Failed() <-chan struct{} { return b.failed }
 
 // StallError returns why this process has to be started again; nil while it works.
-func (b *Broker) StallError() error { return b.meta.StallError() }
+func (b *Broker) StallError() error {
+	if b.disk.isSlow.Load() { // a new process would wait for the disk too
+		return nil
+	}
+	return b.meta.StallError()
+}
 
 // fail ends the process with an error.
 func (b *Broker) fail(err error) {
@@ -231,7 +237,7 @@ func (b *Broker) openData() (err error) {
 	b.waiting("opening the message store")
 	b.store, err = msgstore.Open(msgstore.Config{
 		Dir: b.cfg.String("message_store.directory"), Replacement: filepath.Join(b.replicasPath(), replica.FetchedDir),
-		FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode,
+		FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode, Repairs: b.storeRepairs(),
 		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.sizeBuffer("message_store.max_pending_bytes", b.budget.BufferBytes())),
 		OpenFiles: b.limits.store, KeepFormat: true, // until replica.Owner knows that no member is older
 		ContinuesLog: true,

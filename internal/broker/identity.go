@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -51,7 +52,8 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 	switch {
 	case err == nil:
 		if id.node, err = message.ParseNodeID(strings.TrimSpace(string(text))); err != nil {
-			return nil, fmt.Errorf("%s: %w", filepath.Join(id.dir, "node.id"), err)
+			return nil, fmt.Errorf("%s is damaged: %w; write the id of this node into it (%s)", filepath.Join(id.dir, "node.id"), err,
+				cmp.Or(meta.RecordedID(disk, id.dir), "see mqadmin cluster show --format api on another node"))
 		}
 	case errors.Is(err, fs.ErrNotExist):
 		var b [8]byte
@@ -78,7 +80,8 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 	last := 0
 	if text, err := atomicfile.Read(disk, filepath.Join(id.dir, "incarnation")); err == nil {
 		if last, err = strconv.Atoi(strings.TrimSpace(string(text))); err != nil {
-			return nil, fmt.Errorf("%s: expected a number: %w", filepath.Join(id.dir, "incarnation"), err)
+			return nil, fmt.Errorf("%s is damaged: expected a number: %w; write a number into it that is higher than the number of "+
+				"times that this node has started", filepath.Join(id.dir, "incarnation"), err)
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("reading the incarnation: %w", err)

@@ -28,6 +28,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // openClusterPort binds the cluster port and makes the peer side of it. Off
@@ -123,6 +124,9 @@ func bindError(key, address string, err error) error {
 
 // openMetadata opens this node's replica of the metadata.
 func (b *Broker) openMetadata() error {
+	if err := b.newMetadataRepair().CheckJournal(); err != nil {
+		return fmt.Errorf("could not check the metadata in %s: %w", b.id.dir, err)
+	}
 	layer := b.port.StreamLayer()
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: layer, ServerAddressProvider: b.port,
@@ -160,7 +164,9 @@ func (b *Broker) openMetadata() error {
 		OnRemoved: func() { b.leave.Do(func() { close(b.left) }) },
 		OnFatal:   b.onMetadataFailed,
 	})
-	if err != nil {
+	if msgstore.IsFileDamaged(err) {
+		return b.repairMetadata(err)
+	} else if err != nil {
 		return fmt.Errorf("could not open the metadata in %s: %w", b.id.dir, err)
 	}
 	b.meta = store
@@ -323,10 +329,16 @@ func giveTo(path, group string) error {
 type registrar struct{ b *Broker }
 
 func (r registrar) Register(ctx context.Context, req session.RegisterRequest) (session.Registration, error) {
+	if r.b.disk.isAside.Load() {
+		return session.Registration{}, errAside
+	}
 	return r.b.cluster.Register(ctx, req)
 }
 
 func (r registrar) CheckQuorum(allowNetsplit bool) error {
+	if r.b.disk.isAside.Load() {
+		return errAside
+	}
 	return r.b.cluster.CheckQuorum(allowNetsplit)
 }
 

@@ -81,13 +81,21 @@ func (b *Broker) metadataChecks() readiness.Checks {
 		},
 		{
 			Code: "stalled", Text: "A restart is needed", Help: "Restart the broker on that node.",
-			Fails: func() bool { return b.meta.StallError() != nil },
+			Fails: func() bool { return b.StallError() != nil },
 		},
 	}
 }
 
 func (b *Broker) storeChecks() readiness.Checks {
 	return readiness.Checks{
+		{
+			Code: "disk_slow", Text: "The disk does not respond", Help: "Check the disk. The node serves again when the disk responds.",
+			Fails: b.disk.isSlow.Load,
+		},
+		{
+			Code: "damaged", Text: "Damaged files are being repaired", Help: "Make sure that the node with the second copy is running, and check the disk.",
+			Fails: func() bool { return b.isDamaged.Load() || b.store.NeedsRepair() },
+		},
 		{
 			Code: "store_unwritable", Text: "Message store cannot be written", Help: "Free up disk space, or check the disk for errors.",
 			Fails: func() bool { return b.store.Err() != nil },

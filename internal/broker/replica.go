@@ -25,7 +25,7 @@ func (b *Broker) openReplicas() (err error) {
 		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: b.replicasPath(),
 		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings, Stalls: &b.stalls,
 		OnFetched: b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
-		Metrics: b.metrics, Logger: b.log.With("part", "replica"),
+		KeepDamagedBytes: b.cfg.Bytes("disk.max_damaged_bytes"), Metrics: b.metrics, Logger: b.log.With("part", "replica"),
 	}
 	if b.holder, err = replica.NewHolder(cfg); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // This file handles data directories that were copied: onto a second machine, or back from a backup.
@@ -38,6 +39,10 @@ func (b *Broker) checkNotCopy() error {
 // onMetadataFailed ends the broker. An old copy of the data gets an unused incarnation for its next start. It cannot
 // continue without one, because the ids of its messages and the sequences of its frames contain the incarnation.
 func (b *Broker) onMetadataFailed(err error) {
+	if errors.Is(err, pebbledb.ErrDamaged) {
+		b.reopenForRepair(err)
+		return
+	}
 	if old, ok := errors.AsType[*meta.OldCopyError](err); ok {
 		failed := errors.Join(b.id.write(restoredFile, "old copy"), b.id.writeIncarnation(old.Incarnation))
 		err = fmt.Errorf("%w: %w", old, cmp.Or(failed, ErrReopen))
@@ -48,10 +53,12 @@ func (b *Broker) onMetadataFailed(err error) {
 // onReplicaFetched ends the broker, whose next start replaces the message store with its second copy.
 func (b *Broker) onReplicaFetched(isExact bool) {
 	var failed error
-	if !isExact {
+	if b.store.NeedsRepair() { // the repair finds out whether anything is lost
+		failed = b.store.AllowRepair(isExact)
+	} else if !isExact {
 		failed = b.id.write(restoredFile, "old copy")
 	}
-	b.fail(fmt.Errorf("the message store was empty or older than its second copy: %w", cmp.Or(failed, ErrReopen)))
+	b.fail(fmt.Errorf("the message store was damaged, empty or older than its second copy: %w", cmp.Or(failed, ErrReopen)))
 }
 
 // forgetStalePacketIDs prepares the message store of an old copy.

@@ -34,6 +34,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	group.Go(func() error { b.notifier.Run(serve); return nil })
 	group.Go(func() error { b.banned.run(serve); return nil })
 	group.Go(func() error { b.users.plugin.Run(serve); return nil })
+	b.superviseDisk(serve, group)
 	b.plugins.start(serve, group)
 	if err := b.serveInternal(serve, group); err != nil {
 		return err

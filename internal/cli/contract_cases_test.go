@@ -137,6 +137,7 @@ func contractCases() []contractCase {
 		{line: "node start", kind: reads, scope: perNode},
 		{line: "node profile kind=heap file={new}", kind: reads, scope: oneNode},
 		{line: "node report file={new}", kind: reads, scope: oneNode},
+		{line: "node verify", kind: reads, scope: oneNode},
 		{line: "node safe-to-stop", kind: reads, scope: oneNode},
 		{line: "doctor", kind: reads},
 		{line: "cluster show", kind: reads},

@@ -215,6 +215,25 @@ func storeSettings() []Setting {
 				"whole message store again.",
 		},
 		{
+			Key: "disk.timeout", Type: TypeDuration, Default: "4s",
+			Doc: "How long one read, write or sync in data_dir or message_store.directory may take. After this time the node is not ready, " +
+				"and leaves its clients to the other nodes until the disk responds again. 0s means no limit.",
+		},
+		{
+			Key: "disk.scrub_interval", Type: TypeDuration, Default: "24h",
+			Doc: "The pause between two background checks of the node's files for damage. The first check begins at most ten minutes " +
+				"after the start. 0s turns the checks off.",
+		},
+		{
+			Key: "disk.scrub_rate", Type: TypeBytes, Default: "8MB",
+			Doc: "The average number of bytes per second that a background check reads. 0 means no limit.",
+		},
+		{
+			Key: "disk.max_damaged_bytes", Type: TypeBytes, Default: "1GB",
+			Doc: "The disk space for damaged files that are kept after a repair, for the messages and for the metadata each. The files of the " +
+				"oldest repairs are deleted first. 0 keeps none.",
+		},
+		{
 			Key: "message_store.sync", Type: TypeEnum, Words: []string{"always", "interval", "never"}, Default: "always",
 			Doc: "Determines when the broker flushes messages to disk (fsync). With `always`, a message is flushed before it is acknowledged. " +
 				"With `interval`, messages are flushed periodically. With `never`, the operating system decides when to flush. " +

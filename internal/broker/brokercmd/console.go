@@ -66,7 +66,10 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 	}
 	for {
 		b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.load, Commands: c.stdio.Commands, Waiting: notify.Waiting})
-		if err != nil {
+		if errors.Is(err, broker.ErrReopen) {
+			log.Error("the broker cannot start yet", "error", err)
+			continue
+		} else if err != nil {
 			return err
 		}
 		if err := run(cmd, cfg, log, b, notify, reloads); !errors.Is(err, broker.ErrReopen) {

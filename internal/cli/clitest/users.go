@@ -19,7 +19,7 @@ func (a *API) registerUsers(g *grpc.Server) {
 	for _, service := range []grpc.ServiceDesc{
 		pb.UserService_ServiceDesc, pb.ManifestService_ServiceDesc, pb.BulkSessionService_ServiceDesc,
 		pb.MaintenanceService_ServiceDesc, pb.ConfigService_ServiceDesc, pb.MessageService_ServiceDesc, pb.DoctorService_ServiceDesc,
-		pb.IdentityService_ServiceDesc, pb.ReadinessService_ServiceDesc, pb.BackupService_ServiceDesc,
+		pb.IdentityService_ServiceDesc, pb.ReadinessService_ServiceDesc, pb.BackupService_ServiceDesc, pb.StorageService_ServiceDesc,
 	} {
 		fake := grpc.ServiceDesc{ServiceName: service.ServiceName}
 		for _, m := range service.Methods {

@@ -19,7 +19,7 @@ func New(f *command.Factory) *cobra.Command {
 		"These commands apply to the connected node, or to the node that you select with --node.",
 		"  mqadmin node status",
 		newStatus(f, nil), newPing(f, nil), newProfile(f, nil), newReport(f, nil), clustercmd.NewSafeToStop(f),
-		newCordon(f), newUncordon(f), newDrain(f), newStop(f, nil), newStart(f, nil), newUpgrade(nil))
+		newVerify(f), newCordon(f), newUncordon(f), newDrain(f), newStop(f, nil), newStart(f, nil), newUpgrade(nil))
 }
 
 // Status returns "status", which is also a command by itself.

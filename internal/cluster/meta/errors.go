@@ -27,6 +27,4 @@ var (
 	ErrTooLarge = errors.New("the change is too large for the metadata of the cluster")
 	// ErrOtherHistory: this node and the leader disagree on committed entries.
 	ErrOtherHistory = errors.New("this node's metadata conflicts with the cluster's metadata")
-	// ErrHungDisk: a write of the log took more than five seconds.
-	ErrHungDisk = errors.New("a write to the metadata log is taking too long")
 )

@@ -64,6 +64,7 @@ func (n *node) Restore(r io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("restoring: %w", err)
 	}
+	n.hasNewSnapshot.Store(true)
 	n.store.onSnapshotRestored(n, st)
 	return nil
 }
@@ -98,6 +99,7 @@ func (p *snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := sink.Close(); err != nil {
 		return fmt.Errorf("writing snapshot: %w", err)
 	}
+	p.node.hasNewSnapshot.Store(true)
 	p.node.snapshotBytes.Store(total)
 	p.node.loggedBytes.Add(-p.logged)
 	return nil

@@ -35,7 +35,7 @@ type stallWatch struct {
 //   - the node is joining a cluster, or is being stopped;
 //   - the disk is full or fails: the log opens itself again, and a new process would need the disk as well.
 //
-// A disk that hangs ends the process by Config.OnFatal instead.
+// It does not know whether the disk hangs, in which case a restart would not help either.
 func (s *Store) StallError() error {
 	if s.ctx.Err() != nil {
 		return nil //nolint:nilerr // it is being stopped

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/go-hclog"
@@ -16,10 +15,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog/former"
 )
-
-// hungAfter is how long one write of the log may take. Raft does not replace a leader whose disk
-// hangs, because its heartbeats continue.
-const hungAfter = 5 * time.Second
 
 // cachedEntries is how many log entries stay in memory, whatever their size.
 const cachedEntries = 256

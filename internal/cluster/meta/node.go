@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
 )
 
@@ -51,11 +52,14 @@ type node struct {
 	bootstrapped bool
 	// timeout is how long Raft waits for a leader. It belongs to the run loop.
 	timeout time.Duration
+	// inventory is the content of inventoryFile. It belongs to the run loop.
+	inventory      inventory
+	hasNewSnapshot atomic.Bool // since updateInventory
 }
 
 // HasState reports whether a directory has the state of a Store.
 func HasState(fs vfs.FS, dir string) bool {
-	return atomicfile.Exists(fs, filepath.Join(dir, raftDir)) || atomicfile.Exists(fs, filepath.Join(dir, preJoinDir))
+	return slices.ContainsFunc([]string{raftDir, preJoinDir, repairedDir}, func(name string) bool { return atomicfile.Exists(fs, filepath.Join(dir, name)) })
 }
 
 // startNode starts Raft on a directory. In an empty directory it begins a cluster of one if
@@ -73,6 +77,9 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 		}
 	}()
 	if n.snaps, err = s.cfg.Disk.OpenSnapshots(dir, snapshotKeep, hl.Named("snapshot")); err != nil {
+		return nil, err
+	}
+	if err := n.verify(pebbledb.Unpaced); err != nil {
 		return nil, err
 	}
 	if err := dropOutdatedLog(n.log, n.snaps); err != nil {
@@ -96,6 +103,7 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 	if n.raft, err = raft.NewRaft(conf, n, cache, n.log, n.snaps, n.trans); err != nil {
 		return nil, fmt.Errorf("starting raft: %w", err)
 	}
+	n.updateInventory()
 	n.trans.attach(n)
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, s.wakeForLeader))
 	n.log.SetMembers(len(n.servers()))

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // Times of the run loop.
@@ -88,16 +90,6 @@ func (s *Store) chooseInterval() time.Duration {
 	return runInterval
 }
 
-// watchDisk ends the process when its disk hangs. It has its own goroutine, because the run loop
-// may wait for the disk itself.
-func (s *Store) watchDisk() {
-	for cadence.Sleep(s.ctx, hungAfter/10) {
-		if n := s.runningNode(); n != nil && n.log.IsHung(hungAfter) {
-			s.fatal(ErrHungDisk)
-		}
-	}
-}
-
 // runOnLoop runs fn on the run loop.
 func (s *Store) runOnLoop(ctx context.Context, fn func() error) error {
 	done := make(chan error, 1)
@@ -143,6 +135,10 @@ func (s *Store) runStep(now time.Time) {
 		return
 	}
 	s.loop.checkedAt = now
+	s.node.updateInventory()
+	if err := s.node.log.Err(); errors.Is(err, pebbledb.ErrDamaged) {
+		s.fatal(err)
+	}
 	if (s.mode == searching || s.mode == isolated) && waited > checkEvery {
 		s.probeMembers()
 	}

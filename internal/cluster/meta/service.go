@@ -23,6 +23,7 @@ type service struct {
 // RegisterGRPC adds the gRPC service for other members to a server.
 func (s *Store) RegisterGRPC(r grpc.ServiceRegistrar) {
 	metapb.RegisterMetaServer(r, &service{store: s})
+	metapb.RegisterRepairServer(r, repairService{store: s})
 }
 
 // Forward implements metapb.MetaServer. Only the leader accepts it.

@@ -86,7 +86,7 @@ type Store struct {
 
 // Open starts the store. An empty directory becomes a cluster of one node with a random id. Open
 // returns when the store can be read: an only voter leads then, and other nodes have the
-// provisional view from their disk.
+// provisional view from their disk. After pebbledb.ErrDamaged, the directory needs a Repair.
 func Open(cfg Config) (*Store, error) {
 	s := newStore(cfg)
 	if err := s.open(); err != nil {
@@ -94,7 +94,6 @@ func Open(cfg Config) (*Store, error) {
 		return nil, errors.Join(err, s.closeDisk())
 	}
 	s.wg.Go(s.run)
-	s.wg.Go(s.watchDisk)
 	if s.node.isSoleVoter() {
 		s.awaitOwnLog()
 	}
@@ -150,6 +149,9 @@ func (s *Store) open() error {
 	if err := atomicfile.MkdirAll(s.cfg.Disk.FS(), s.cfg.Dir, 0o700); err != nil {
 		return fmt.Errorf("opening metadata store: %w", err)
 	}
+	if err := cmp.Or(finishRepair(s.cfg.Disk, s.cfg.Dir), s.checkIdentity()); err != nil {
+		return err
+	}
 	if err := s.resumeJoin(); err != nil {
 		return err
 	}
@@ -203,6 +205,9 @@ func (s *Store) Close() error {
 	s.cancel()
 	s.wg.Wait()
 	s.proposer.failAll(ErrClosed)
+	if s.node != nil {
+		s.node.updateInventory()
+	}
 	return s.closeDisk()
 }
 

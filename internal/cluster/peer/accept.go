@@ -40,7 +40,7 @@ func (p *Port) acceptFrom(ctx context.Context, ln net.Listener) error {
 		switch {
 		case err == nil:
 			failures = 0
-			if !p.spawn(func() { p.handleConn(raw) }) {
+			if p.isIsolated.Load() || !p.spawn(func() { p.handleConn(raw) }) {
 				raw.Close()
 			}
 		case ctx.Err() != nil:

@@ -49,8 +49,8 @@ func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, kind Kind, own Ident
 // isStale reports whether a connection is invalid under the current identity and members. mu is
 // held.
 func (p *Port) isStale(c *conn) bool {
-	if c.kind == KindGRPC {
-		return false
+	if isIsolated := p.isIsolated.Load(); isIsolated || c.kind == KindGRPC {
+		return isIsolated
 	}
 	return c.own.Cluster != p.id.Cluster || c.own.Generation != p.id.Generation ||
 		c.kind == KindLink && (c.own.Incarnation != p.id.Incarnation || p.link(c.peer.Node) == nil)

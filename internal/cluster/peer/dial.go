@@ -38,6 +38,9 @@ func (p *Port) Greet(ctx context.Context, address string) error {
 
 // dialAs is dialNode with the record of this node, and errors without the address.
 func (p *Port) dialAs(ctx context.Context, own hello, address string) (*conn, error) {
+	if p.isIsolated.Load() {
+		return nil, errIsolated
+	}
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.HandshakeTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
@@ -133,7 +136,7 @@ func explainTLSError(err error) error {
 		return newRefusal(ErrCertificate, "the other node refused TLS (%v): configure listener.vmqs.* on both nodes or on neither", err)
 	case isHangUp(err):
 		return newRefusal(ErrNotPeer, "the connection was closed before TLS was set up: the service at this address is not a "+
-			"cluster port, or is too busy to answer; "+notPeerHint)
+			"cluster port, is too busy to answer, or waits for its disk; "+notPeerHint)
 	}
 	return err
 }

@@ -34,7 +34,8 @@ type Port struct {
 	handshakes     *handshakeLimiter
 	// start is a random id of this process. A new start value tells receivers that the sender has
 	// restarted.
-	start uint64
+	start      uint64
+	isIsolated atomic.Bool // see SetIsolated
 
 	callbacks     serial.Tasks // calls of Config.OnLink and OnRefused, which may be slow
 	receiver      Receiver

@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"math"
@@ -30,6 +29,7 @@ type held struct {
 	frozen   context.Context
 
 	disk    *semaphore.Weighted
+	damage  error             // why the replica cannot be opened until it is replaced
 	replica *msgstore.Replica // nil while it is not open
 	// reopenedAt is the position of the replica when its node last started. A seal at this position has been broken.
 	reopenedAt msgstore.Position
@@ -53,15 +53,15 @@ func (h *held) open() (err error) {
 	if h.replica != nil && h.replica.Err() == nil {
 		return nil
 	}
-	h.closeReplica()
+	if h.closeReplica(); h.damage != nil {
+		return h.damage
+	}
 	path := replicaPath(h.cfg, h.node)
 	if err := restoreFormer(h.cfg, path); err != nil {
 		return err
 	}
 	h.replica, err = msgstore.OpenReplica(h.cfg.FS, path, h.cfg.Logger)
-	if errors.Is(err, fs.ErrNotExist) { // one of its files
-		return fmt.Errorf("%w: %s", msgstore.ErrCorrupt, err.Error())
-	}
+	h.recordDamage(err)
 	return err
 }
 
@@ -77,10 +77,7 @@ func (h *held) closeReplica() {
 func (h *held) describe() (msgstore.StoreID, msgstore.Progress, error) {
 	defer lock(h.disk)()
 	switch err := h.open(); {
-	case errors.Is(err, fs.ErrNotExist):
-		return 0, msgstore.Progress{}, nil
-	case msgstore.IsDamaged(err):
-		h.reportFailure(err)
+	case errors.Is(err, fs.ErrNotExist), msgstore.IsDamaged(err):
 		return 0, msgstore.Progress{}, nil
 	case err != nil:
 		return 0, msgstore.Progress{}, err
@@ -170,6 +167,7 @@ func (h *held) install(dir string, p msgstore.Progress) error {
 	}
 	defer lock(h.disk)()
 	h.closeReplica()
+	h.setDamagedAside()
 	if err := replaceDirectory(h.cfg, replicaPath(h.cfg, h.node), dir); err != nil {
 		return err
 	}
@@ -193,6 +191,8 @@ type Frozen struct {
 	Position msgstore.Position
 	// Ended is closed when the node has returned and begins another log, or the replica is deleted.
 	Ended <-chan struct{}
+	// IsIncomplete: the replica was damaged, and has lost records.
+	IsIncomplete bool
 }
 
 // ErrNoReplica means that this node has no usable replica of a store.
@@ -240,5 +240,6 @@ func (h *held) removeIf(isUnused func() bool) error {
 	_ = h.cfg.FS.Remove(h.fencePath()) // if it stays, it names a log that has ended
 	err := removeDirectory(h.cfg, replicaPath(h.cfg, h.node))
 	h.isRemoved.Store(err == nil)
+	h.damage = nil
 	return err
 }

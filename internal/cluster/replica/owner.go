@@ -56,6 +56,7 @@ type Owner struct {
 func NewOwner(cfg Config) *Owner {
 	o := &Owner{cfg: cfg, woken: make(chan struct{}, 1)}
 	o.gate.timeout, o.gate.wake = func() time.Duration { return cfg.Settings().Timeout }, o.Wake
+	o.isOutdated.Store(cfg.Store.NeedsRepair())
 	o.placement.cfg = &o.cfg
 	o.snapshots = cfg.Metrics.Counter("message_store_copy_snapshots", "Number of times that this node sent its whole message store to "+
 		"the node that holds the second copy. That happens after a crash, but not after a planned restart.")
@@ -157,7 +158,7 @@ func (o *Owner) Close() {
 func (o *Owner) update(ctx context.Context) {
 	isCurrent := o.cfg.hasCurrentMetadata()
 	record, hasRecord := o.cfg.Metadata.Replica(o.cfg.Self)
-	if hasRecord && !o.checkStore(ctx, record) {
+	if o.isOutdated.Load() || hasRecord && !o.checkStore(ctx, record) {
 		return
 	}
 	if isCurrent && (!hasRecord || o.comparedBy == record.Holder) {

@@ -6,14 +6,17 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Entries of Config.Dir.
@@ -29,7 +32,7 @@ const (
 const fetchRetry = 2 * time.Second
 
 // checkStore reports whether the store may be used and may replace the replica. It asks the holder once. If the holder
-// does not answer, only the metadata can show that the store is outdated, and the node then waits for the holder.
+// cannot be reached, only the metadata can show that the store is outdated, and the node then waits for the holder.
 func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
 	isOutdated := o.stream != nil && o.stream.isOutdated.Load()
 	if !isOutdated && o.comparedBy != record.Holder && o.cfg.isMember(record.Holder) && !o.cfg.Metadata.IsGivenUp() {
@@ -50,17 +53,23 @@ func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
 	return !isOutdated
 }
 
-// compareStore asks a holder whether the store is outdated. After the start it gives the link time to come up.
+// compareStore asks a holder whether the store is outdated. It waits for the answer, however slow the holder is, or until the
+// connection fails. Only the first comparison is made without a link, which has had no time to come up then.
 func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, error) {
-	if !isClosed(&o.checked) {
-		waiting, cancel := context.WithTimeout(ctx, callTimeout)
-		defer cancel()
-		cadence.Await(waiting, commitPoll, func() bool { return o.cfg.Port.IsUp(holder) })
-	}
-	if !o.cfg.Port.IsUp(holder) {
+	if isClosed(&o.checked) && !o.cfg.Port.IsUp(holder) {
 		return false, errHolderDown
 	}
-	resp, err := callHold(ctx, &o.cfg, holder, 0, 0)
+	var conn *grpc.ClientConn
+	var err error
+	cadence.Await(ctx, commitPoll, func() bool { // the port learns the members while this node starts
+		conn, err = o.cfg.Port.Conn(ctx, holder)
+		return !errors.Is(err, peer.ErrUnknownNode) || !o.cfg.isMember(holder)
+	})
+	if err != nil {
+		return false, err
+	}
+	l := o.cfg.Store.Lineage()
+	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, &clusterpb.HoldRequest{Store: uint64(l.Store), Copied: uint64(l.Copied)})
 	return isOutdated(o.cfg.Store, resp), err
 }
 
@@ -91,13 +100,13 @@ func (o *Owner) recoverStore(ctx context.Context) {
 	o.stopStream()
 	record, _ := o.cfg.Metadata.Replica(o.cfg.Self)
 	holder := o.cfg.nameOf(record.Holder)
-	if o.mayHaveOwnMessages(record) {
+	if !o.cfg.Store.NeedsRepair() && o.mayHaveOwnMessages(record) {
 		o.markAlone() // the next process has to refuse too
 		o.cfg.OnDiverged(holder)
 		return
 	}
-	o.cfg.Logger.Warn("the message store is empty or older than its second copy; replacing it with the copy", "holder", holder)
-	for o.cfg.isMember(record.Holder) {
+	o.cfg.Logger.Warn("the message store is damaged, empty or older than its second copy; replacing it with the copy", "holder", holder)
+	for o.cfg.isMember(record.Holder) && !o.cfg.Metadata.IsGivenUp() {
 		isExact, err := fetchReplica(ctx, &o.cfg, record.Holder)
 		if err == nil {
 			o.cfg.OnFetched(isExact)
@@ -105,6 +114,9 @@ func (o *Owner) recoverStore(ctx context.Context) {
 		}
 		if status.Code(err) == codes.NotFound {
 			break
+		}
+		if errors.Is(err, peer.ErrUnknownNode) && cadence.Pause(ctx, commitPoll) { // this node is still starting
+			continue
 		}
 		if !cadence.Sleep(ctx, fetchRetry) {
 			return
@@ -139,12 +151,24 @@ func fetchReplica(ctx context.Context, cfg *Config, holder message.NodeID) (isEx
 	}
 	r, dir := &fetchReader{stream: stream}, temporaryPath(cfg, "incoming")
 	if err = extractArchive(r, cfg.FS, dir, ctx.Err); err == nil {
+		err = checkOpens(cfg, dir)
+	}
+	if err == nil {
 		err = replaceDirectory(cfg, cfg.FS.PathJoin(cfg.Dir, FetchedDir), dir)
 	}
 	if err != nil {
 		return false, errors.Join(err, cfg.FS.RemoveAll(dir))
 	}
 	return r.isExact, nil
+}
+
+// checkOpens verifies the logs and the manifest of a received checkpoint.
+func checkOpens(cfg *Config, dir string) error {
+	r, err := msgstore.OpenReplica(cfg.FS, dir, cfg.Logger)
+	if err == nil {
+		r.Close()
+	}
+	return err
 }
 
 // fetchReader reads the archive in the responses of FetchReplica. It returns io.EOF only after the call has succeeded.
@@ -176,6 +200,9 @@ func (s service) FetchReplica(_ *clusterpb.FetchReplicaRequest, stream clusterpb
 	}
 	frozen, err := s.h.Freeze(node, func(Contents) bool { return true })
 	if errors.Is(err, ErrNoReplica) {
+		frozen, err = s.h.Salvage(node)
+	}
+	if errors.Is(err, ErrNoReplica) {
 		return status.Error(codes.NotFound, err.Error())
 	} else if err != nil {
 		return err
@@ -186,6 +213,7 @@ func (s service) FetchReplica(_ *clusterpb.FetchReplicaRequest, stream clusterpb
 		return err
 	}
 	if err := writeArchive(limitRate(stream.Context(), fetchWriter{stream}, cfg.Settings), cfg.FS, frozen.Dir, headers); err != nil {
+		s.h.ReportFailure(node, err)
 		return err
 	}
 	r, _ := cfg.Metadata.Replica(node)

@@ -10,7 +10,8 @@
 //	stream.go, transport.go  the Raft instance of the owner, with log.go and snapshot.go
 //	holder.go, follower.go   the other side, with directory.go
 //	seal.go, fence.go        a planned restart, and whether a replica may be used
-//	recover.go               an empty or outdated store is replaced by its replica
+//	recover.go               an empty, outdated or damaged store is replaced by its replica
+//	damage.go                a damaged replica is replaced by a snapshot
 package replica
 
 import (
@@ -92,8 +93,10 @@ type Config struct {
 	OnFetched func(isExact bool)
 	// OnDiverged is called when Store and its replica each may have messages that the other lacks. The process has to end.
 	OnDiverged func(holder string)
-	Metrics    *metrics.Registry
-	Logger     *slog.Logger
+	// KeepDamagedBytes limits the damaged files that are kept.
+	KeepDamagedBytes int64
+	Metrics          *metrics.Registry
+	Logger           *slog.Logger
 }
 
 func (c *Config) isMember(node message.NodeID) bool {

@@ -12,10 +12,12 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // A snapshot is a tar archive of a checkpoint of the store. Neither side decodes a record, so a large store costs little
-// processor time and no memory.
+// processor time and no memory. Both sides verify the checksums of each table: the receiver so that it never replaces intact data with
+// damaged data, and the sender so that it learns of its damage. Opening the checkpoint verifies the other files.
 
 const (
 	tarBlock = 512
@@ -47,6 +49,9 @@ func listFiles(fs vfs.FS, dir string) (headers []*tar.Header, size int64, err er
 func writeArchive(w io.Writer, fs vfs.FS, dir string, headers []*tar.Header) error {
 	archive, buffer := tar.NewWriter(w), make([]byte, copyBlock)
 	for _, h := range headers {
+		if err := pebbledb.VerifyFile(fs, fs.PathJoin(dir, h.Name)); err != nil {
+			return err
+		}
 		if err := archive.WriteHeader(h); err != nil {
 			return err
 		}
@@ -84,6 +89,9 @@ func extractArchive(r io.Reader, fs vfs.FS, dir string, check func() error) erro
 			return err
 		}
 		if err := extractFile(archive, fs, fs.PathJoin(dir, h.Name), buffer); err != nil {
+			return err
+		}
+		if err := pebbledb.VerifyFile(fs, fs.PathJoin(dir, h.Name)); err != nil {
 			return err
 		}
 	}

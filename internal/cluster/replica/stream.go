@@ -170,7 +170,9 @@ func (o ownerSnapshots) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) 
 	}
 	r, w := io.Pipe()
 	s.archiving.Go(func() {
-		w.CloseWithError(writeArchive(limitRate(s.layer.ctx, w, s.cfg.Settings), s.cfg.FS, dir, headers))
+		err := writeArchive(limitRate(s.layer.ctx, w, s.cfg.Settings), s.cfg.FS, dir, headers)
+		w.CloseWithError(err)
+		s.cfg.Store.ReportFailure(err)
 		_ = s.cfg.FS.RemoveAll(dir) // the next start deletes what is left
 	})
 	return describeSnapshot(index, size), archive{r, position}, nil

@@ -153,6 +153,9 @@ func (s *Service) find(ctx context.Context, node message.NodeID) (*standIn, stat
 		return in, record, nil
 	}
 	frozen, err := s.cfg.Holder.Freeze(node, isUsable(record, isMember))
+	if errors.Is(err, replica.ErrNoReplica) && !isMember {
+		frozen, err = s.cfg.Holder.Salvage(node)
+	}
 	if errors.Is(err, replica.ErrNoReplica) {
 		return nil, record, errNoReplica
 	} else if err != nil {

@@ -60,7 +60,11 @@ func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen) (_ *sta
 	log := s.cfg.Logger.With("node", name)
 	if err := in.openQueues(log); err != nil {
 		in.close()
+		s.cfg.Holder.ReportFailure(node, err)
 		return nil, fmt.Errorf("could not open the second copy of the message store of node %s: %w", name, err)
+	}
+	if frozen.IsIncomplete {
+		in.recordLoss(name)
 	}
 	in.sender = handover.NewSender(handover.Config{
 		Self: node, Queues: in.queues, Store: in.store.Lineage().Store,
@@ -83,7 +87,7 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 	cfg := &in.s.cfg
 	in.store, err = msgstore.Open(msgstore.Config{
 		Dir: in.frozen.Dir, FS: cfg.FS, Sync: msgstore.SyncNever, CacheBytes: cacheBytes, OpenFiles: openFiles, MinFreeBytes: -1,
-		OnFailure: func(error) { in.end() }, Logger: log, Metrics: metrics.New(),
+		OnFailure: in.onFailure, Logger: log, Metrics: metrics.New(),
 	})
 	if err != nil {
 		return err
@@ -96,6 +100,20 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 		},
 	})
 	return err
+}
+
+func (in *standIn) onFailure(err error) {
+	in.s.cfg.Holder.ReportFailure(in.node, err) // first, so that the next stand-in does not get the same damage
+	in.end()
+}
+
+// recordLoss reports that any queue may have lost messages in a damaged replica.
+func (in *standIn) recordLoss(name string) {
+	sessions := 0
+	for range in.queues.Each {
+		sessions++
+	}
+	in.s.cfg.Losses.AddDisk(name, max(sessions, 1))
 }
 
 // acquire reports whether the stand-in can be used. If so, it stays open until release.

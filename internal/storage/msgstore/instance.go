@@ -39,9 +39,13 @@ type instance struct {
 
 // openInstance opens the database. No goroutine of ours runs before start.
 func (s *Store) openInstance() (*instance, error) {
+	var onDamage func(error)
+	if s.c.Repairs != nil { // the store keeps working until it is closed, so that its replica stays current
+		onDamage = s.onDamage
+	}
 	db, err := pebbledb.Open(s.c.Dir, pebbledb.Options{
 		FS: s.c.FS, DeferSync: s.c.Sync != SyncAlways, MemTableBytes: s.c.memTable, Cache: s.cache, Logger: s.log,
-		OpenFiles: s.c.OpenFiles, ExtendLog: extendLog, Tune: tunePebble,
+		OpenFiles: s.c.OpenFiles, ExtendLog: extendLog, Tune: tunePebble, OnDamage: onDamage,
 	})
 	if err != nil {
 		return nil, err
@@ -51,6 +55,7 @@ func (s *Store) openInstance() (*instance, error) {
 		db.Fail(err)
 		return nil, firstError(err, db.Close())
 	}
+	s.latest.Store(db)
 	return in, nil
 }
 

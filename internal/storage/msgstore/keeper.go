@@ -82,6 +82,9 @@ func (s *Store) reopen() *instance {
 				s.c.OnFailure(nil)
 				return in
 			}
+			if IsFileDamaged(err) {
+				s.onDamage(err)
+			}
 			s.log.Debug("message store cannot be opened yet", "dir", s.c.Dir, "error", err)
 			pause = backoff.Next(pause, s.c.RetryInterval, maxBackoff*s.c.RetryInterval)
 			retry.Reset(pause)

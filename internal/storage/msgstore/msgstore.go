@@ -100,6 +100,8 @@ type Config struct {
 	// OnFailure is called with the cause when the store becomes unavailable and
 	// with nil when it is back, from a goroutine of the store. Optional.
 	OnFailure func(error)
+	// Repairs is nil if a damaged store is to fail instead.
+	Repairs *Repairs
 
 	memTable uint64 // size of a memtable, small in tests
 }

@@ -2,7 +2,6 @@ package msgstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -64,8 +63,8 @@ func OpenReplica(fs vfs.FS, dir string, log *slog.Logger) (_ *Replica, err error
 	return r, nil
 }
 
-// IsDamaged reports whether an error of OpenReplica means that the replica will never open.
-func IsDamaged(err error) bool { return errors.Is(err, ErrCorrupt) || pebble.IsCorruptionError(err) }
+// Database is like Store.Database.
+func (r *Replica) Database() *pebbledb.DB { return r.db }
 
 func (r *Replica) load() (err error) {
 	db := writebuf.Direct{Reader: r.db} // these two records are never buffered

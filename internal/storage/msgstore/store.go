@@ -43,6 +43,11 @@ type Store struct {
 	lineage     atomic.Pointer[Lineage]
 	sealedAt    Position    // see SealedAt
 	isSealed    atomic.Bool // by this process
+
+	latest      atomic.Pointer[pebbledb.DB] // see Database
+	damage      atomic.Pointer[error]       // see Damage
+	needsRepair bool
+	isOpen      atomic.Bool // Open no longer handles damage itself
 }
 
 // counters are the metrics of the store.
@@ -62,17 +67,12 @@ func Open(c Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("could not open message store %s: cannot lock it (is another broker running on it?): %w", c.Dir, err)
 	}
-	if c.Replacement != "" {
-		if err := pebbledb.Replace(c.FS, c.Dir, c.Replacement); err != nil {
-			return nil, fmt.Errorf("could not replace message store %s with %s: %w", c.Dir, c.Replacement, firstError(err, lock.Close()))
-		}
-	}
 	cache := pebble.NewCache(c.CacheBytes + 2*int64(c.memTable)) // Pebble takes its current and its spare memory table off the cache
 	s := &Store{c: c, log: c.Logger, lock: lock, cache: cache, pauses: make(chan pause)}
 	s.keepsFormat.Store(c.KeepFormat)
 	s.pending.init(c.PendingBytes)
 	s.register(c.Metrics)
-	in, err := s.openInstance()
+	in, err := s.openFirstInstance()
 	if err != nil {
 		s.cache.Unref()
 		return nil, fmt.Errorf("opening message store %s: %w", c.Dir, firstError(err, lock.Close()))

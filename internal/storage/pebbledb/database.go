@@ -1,6 +1,8 @@
 // Package pebbledb opens Pebble so that a failing or full disk does not crash the process. After the first failed
 // write, a DB makes no further writes to the disk. The caller then opens the directory again as a new DB, and reads
 // what was actually stored.
+//
+// The package also finds damaged files (verify.go, synced.go) and reads what is left of them (salvage.go).
 package pebbledb
 
 import (
@@ -10,6 +12,7 @@ import (
 	"log/slog"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -17,6 +20,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
 // Above these a writer waits for flushes and compactions.
@@ -47,8 +51,11 @@ type Options struct {
 	// Cache of blocks read from disk; the caller releases it.
 	Cache *pebble.Cache
 	// Tune changes the options of Pebble that matter to nothing here; may be nil.
-	Tune   func(*pebble.Options)
-	Logger *slog.Logger
+	Tune func(*pebble.Options)
+	// OnDamage is called with ErrDamaged whenever a read meets a damaged block. It must not block. If it is nil, the
+	// database fails as after a failed write.
+	OnDamage func(error)
+	Logger   *slog.Logger
 }
 
 // DB is one opening of a Pebble database. After a failed write it only reads, and
@@ -57,21 +64,35 @@ type Options struct {
 type DB struct {
 	*pebble.DB
 
+	dir       string
 	fence     *fence
 	scheduler *scheduler
 	log       *slog.Logger
 	memTable  uint64
 	eased     chan struct{} // has a token after a flush or compaction
 
+	onDamage  func(error)
+	isSuspect atomic.Bool // suspectFile was written
+
+	closeMu  sync.RWMutex // guards isClosed
+	isClosed bool
+
 	mu      sync.Mutex // guards written
 	written int        // bytes since the last look for congestion
 }
 
-// Open opens the database in a directory, making it if absent.
+// Open opens the database in a directory, making it if absent. It returns ErrDamaged for damage in the logs or the manifest, for
+// a missing table, and for damage that an earlier opening has met.
 func Open(dir string, o Options) (db *DB, err error) {
 	db = &DB{
-		fence: newFence(o.FS, o.DeferSync, o.ExtendLog), scheduler: newScheduler(), memTable: o.MemTableBytes, eased: make(chan struct{}, 1),
-		log: slog.New(logging.LimitRepeated(o.Logger.Handler())),
+		fence: newFence(o.FS, dir, o.DeferSync, o.ExtendLog), scheduler: newScheduler(), memTable: o.MemTableBytes, eased: make(chan struct{}, 1),
+		log: slog.New(logging.LimitRepeated(o.Logger.Handler())), dir: dir, onDamage: o.OnDamage,
+	}
+	if db.onDamage == nil {
+		db.onDamage = db.Fail
+	}
+	if err := db.fence.checkDirectory(); err != nil {
+		return nil, err
 	}
 	defer func() {
 		if r := recover(); r != nil { // Pebble panics on some failed writes
@@ -97,6 +118,7 @@ func Open(dir string, o Options) (db *DB, err error) {
 		Logger:             pebbleLog{db.fence, o.Logger},
 		EventListener: &pebble.EventListener{
 			BackgroundError: db.onBackgroundError,
+			DataCorruption:  db.onCorruption,
 			FlushEnd:        func(pebble.FlushInfo) { latch.Signal(db.eased) },
 			CompactionEnd:   func(pebble.CompactionInfo) { latch.Signal(db.eased) },
 		},
@@ -108,10 +130,14 @@ func Open(dir string, o Options) (db *DB, err error) {
 	db.DB, err = pebble.Open(dir, p)
 	db.fence.opening.Store(false)
 	if err != nil {
-		db.fence.trip(err)
+		db.fence.trip(classify(err))
+		db.fence.synced.close(false)
 		return nil, db.fence.cause
 	}
-	if err := db.Err(); err != nil {
+	if err = db.Err(); err == nil {
+		err = db.verifyIfSuspect()
+	}
+	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return db, nil
@@ -160,10 +186,29 @@ func (db *DB) Checkpoint(dir string) (err error) {
 			return err
 		}
 	}
-	if err := db.DB.Checkpoint(dir, pebble.WithFlushedWAL()); err != nil {
+	synced := db.fence.synced.load()
+	if err = db.DB.Checkpoint(dir, pebble.WithFlushedWAL()); db.Err() != nil {
+		return db.Err()
+	}
+	if err == nil {
+		err = checkLogs(db.fence.FS, dir, synced)
+	}
+	if err != nil {
+		db.diagnoseCheckpoint(err)
 		return err
 	}
-	return db.Err()
+	return atomicfile.Replace(db.fence.FS, db.fence.PathJoin(dir, syncedFile), synced.appendBinary(nil))
+}
+
+// diagnoseCheckpoint repairs or reports the damage that has made a checkpoint fail, because it would fail again.
+func (db *DB) diagnoseCheckpoint(cause error) {
+	err := db.verifyLogs()
+	if err == nil && !errors.Is(cause, ErrDamaged) {
+		err = classify(cause)
+	}
+	if errors.Is(err, ErrDamaged) {
+		db.ReportDamage(err)
+	}
 }
 
 // FlushAndWait writes the memory tables to disk. Unlike Pebble's Flush, it returns after a failed write.
@@ -209,6 +254,10 @@ func (db *DB) isCongested() bool {
 
 // Close closes the database in order.
 func (db *DB) Close() error {
+	db.closeMu.Lock()
+	db.isClosed = true
+	db.closeMu.Unlock()
+	defer func() { db.fence.synced.close(db.Err() == nil) }()
 	if err := db.DB.Close(); err != nil {
 		return fmt.Errorf("closing pebble: %w", err)
 	}

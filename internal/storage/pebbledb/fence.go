@@ -37,6 +37,7 @@ type fence struct {
 	extend  int  // bytes by which a log grows at once
 	tripped chan struct{}
 	opening atomic.Bool
+	synced  syncRecorder
 
 	mu    sync.RWMutex // held for reading during each write; trip excludes none
 	once  sync.Once
@@ -45,8 +46,9 @@ type fence struct {
 	dirty map[*fenceFile]bool // logs written since their last fsync
 }
 
-func newFence(fs vfs.FS, defers bool, extend int) *fence {
+func newFence(fs vfs.FS, dir string, defers bool, extend int) *fence {
 	f := &fence{FS: fs, defers: defers, extend: extend, tripped: make(chan struct{}), dirty: map[*fenceFile]bool{}}
+	f.synced.fs, f.synced.dir = fs, dir
 	f.opening.Store(true)
 	return f
 }
@@ -133,7 +135,7 @@ func kindOf(name string) fileKind {
 }
 
 // open is write for operations that return a file.
-func (f *fence) open(kind fileKind, op func() (vfs.File, error)) (vfs.File, error) {
+func (f *fence) open(name string, kind fileKind, op func() (vfs.File, error)) (vfs.File, error) {
 	var file vfs.File
 	err := f.write(func() (err error) {
 		file, err = op()
@@ -147,11 +149,11 @@ func (f *fence) open(kind fileKind, op func() (vfs.File, error)) (vfs.File, erro
 		}
 		file = vfs.NewMemFile(nil) // never written to
 	}
-	return &fenceFile{File: file, f: f, kind: kind, end: math.MaxInt64}, nil
+	return &fenceFile{File: file, f: f, kind: kind, number: f.synced.numberOf(name), end: math.MaxInt64}, nil
 }
 
 func (f *fence) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	file, err := f.open(kindOf(name), func() (vfs.File, error) {
+	file, err := f.open(name, kindOf(name), func() (vfs.File, error) {
 		if strings.HasPrefix(f.PathBase(name), "marker.") {
 			return f.createMarker(name, c)
 		}
@@ -192,15 +194,15 @@ func syncDir(fs vfs.FS, dir string) error {
 }
 
 func (f *fence) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
-	return f.open(kindOf(name), func() (vfs.File, error) { return f.FS.OpenReadWrite(name, c, opts...) })
+	return f.open(name, kindOf(name), func() (vfs.File, error) { return f.FS.OpenReadWrite(name, c, opts...) })
 }
 
 func (f *fence) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return f.open(kindOf(newname), func() (vfs.File, error) { return f.FS.ReuseForWrite(oldname, newname, c) })
+	return f.open(newname, kindOf(newname), func() (vfs.File, error) { return f.FS.ReuseForWrite(oldname, newname, c) })
 }
 
 func (f *fence) OpenDir(name string) (vfs.File, error) {
-	return f.open(kindDir, func() (vfs.File, error) { return f.FS.OpenDir(name) })
+	return f.open(name, kindDir, func() (vfs.File, error) { return f.FS.OpenDir(name) })
 }
 
 func (f *fence) Link(oldname, newname string) error {
@@ -244,7 +246,7 @@ func (f *fence) syncLogs() error {
 	f.logMu.Lock()
 	defer f.logMu.Unlock()
 	for file := range f.dirty {
-		if err := f.write(file.File.SyncData); err != nil {
+		if err := f.write(file.syncData); err != nil {
 			return err
 		}
 		delete(f.dirty, file)
@@ -260,7 +262,21 @@ type fenceFile struct {
 	// size and end are of a log that was created here: the end of its data, and of the zeros behind
 	// it.
 	size, end int64
+	// number is that of a log or manifest in syncedFile, or 0.
+	number  uint64
+	written atomic.Int64
 }
+
+// syncWith syncs the file, and records how much of it is on the disk.
+func (w *fenceFile) syncWith(sync func() error) error {
+	size := w.written.Load()
+	if err := sync(); err != nil || w.number == 0 {
+		return err
+	}
+	return w.f.synced.record(w.kind, syncedSize{w.number, size})
+}
+
+func (w *fenceFile) syncData() error { return w.syncWith(w.File.SyncData) }
 
 // write runs an operation on the file. If it fails, the fence is tripped, and only a file of kindOther
 // returns the error.
@@ -278,7 +294,9 @@ func (w *fenceFile) Write(p []byte) (int, error) {
 		if err := w.grow(int64(len(p))); err != nil {
 			return err
 		}
-		n, err = w.File.Write(p)
+		if n, err = w.File.Write(p); err == nil {
+			w.written.Add(int64(n))
+		}
 		return err
 	})
 	if err == nil {
@@ -342,14 +360,14 @@ func (w *fenceFile) Sync() error {
 	if w.deferred() {
 		return nil
 	}
-	return w.write(w.File.Sync)
+	return w.write(func() error { return w.syncWith(w.File.Sync) })
 }
 
 func (w *fenceFile) SyncData() error {
 	if w.deferred() {
 		return nil
 	}
-	return w.write(w.File.SyncData)
+	return w.write(w.syncData)
 }
 
 func (w *fenceFile) SyncTo(length int64) (full bool, err error) {
@@ -370,7 +388,7 @@ func (w *fenceFile) Close() error {
 	delete(w.f.dirty, w)
 	w.f.logMu.Unlock()
 	if due {
-		_ = w.write(w.File.SyncData) // trips the fence
+		_ = w.write(w.syncData) // trips the fence
 	}
 	err := w.File.Close()
 	if err != nil {

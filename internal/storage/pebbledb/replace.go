@@ -20,7 +20,7 @@ func Replace(fs vfs.FS, dir, from string) error {
 	moving := from + ".moving" // the name shows that the files in dir are new ones
 	_, err := fs.Stat(from)
 	if err == nil {
-		err = changeFiles(fs, dir, func(name string) error { return fs.Remove(fs.PathJoin(dir, name)) })
+		err = Remove(fs, dir)
 		if err == nil {
 			err = fs.Rename(from, moving)
 		}
@@ -58,4 +58,33 @@ func changeFiles(fs vfs.FS, dir string, change func(name string) error) error {
 		}
 	}
 	return atomicfile.SyncDir(fs, dir)
+}
+
+// MoveOut moves the database in dir to the directory to, which must not exist. After a crash or an error, FinishMoveOut
+// has to be called before dir is opened.
+func MoveOut(fs vfs.FS, dir, to string) error {
+	if err := atomicfile.MkdirAll(fs, to+".moving", 0o750); err != nil {
+		return err
+	}
+	return FinishMoveOut(fs, dir, to)
+}
+
+// FinishMoveOut completes an interrupted MoveOut. It does nothing if there was none.
+func FinishMoveOut(fs vfs.FS, dir, to string) error {
+	moving := to + ".moving"
+	if _, err := fs.Stat(moving); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	err := changeFiles(fs, dir, func(name string) error {
+		return cmp.Or(fs.Rename(fs.PathJoin(dir, name), fs.PathJoin(moving, name)), atomicfile.SyncDir(fs, moving))
+	})
+	if err != nil {
+		return err
+	}
+	return cmp.Or(fs.Rename(moving, to), atomicfile.SyncDir(fs, fs.PathDir(to)))
+}
+
+// Remove deletes the database in dir.
+func Remove(fs vfs.FS, dir string) error {
+	return changeFiles(fs, dir, func(name string) error { return fs.Remove(fs.PathJoin(dir, name)) })
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
@@ -92,8 +91,6 @@ type Log struct {
 
 	// members is the number of members in the latest configuration, 0 while it is unknown.
 	members atomic.Int32
-	// writing is the start of the write in progress, or 0.
-	writing monotonic.Atomic
 
 	// writeMu is held during each write; it is taken before mu.
 	writeMu sync.Mutex
@@ -232,10 +229,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if lazy && l.keepLazy(entries) {
 		return nil
 	}
-	began := time.Now()
-	l.writing.Store(monotonic.Of(began))
-	defer l.writing.Store(0)
-	defer l.c.Latency.Since(began)
+	defer l.c.Latency.Since(time.Now())
 	replaces, err := l.append(entries)
 	if (replaces || changesMembers) && errors.Is(err, ErrUnavailable) {
 		return l.insist(func() error { _, err := l.append(entries); return err })
@@ -259,17 +253,6 @@ func (l *Log) keepLazy(entries []*raft.Log) bool {
 	}
 	l.lazy, l.lazyBytes, l.last = append(l.lazy, entries...), l.lazyBytes+size, l.last+uint64(len(entries))
 	return true
-}
-
-// IsHung reports whether a write takes longer than limit. One that waits for a failed disk does not count:
-// its time begins anew when the log can be written.
-func (l *Log) IsHung(limit time.Duration) bool {
-	began := l.writing.Load()
-	if began != 0 && l.Err() != nil {
-		l.writing.CompareAndSwap(began, monotonic.Now())
-		return false
-	}
-	return began != 0 && monotonic.Now().Sub(began) > limit
 }
 
 // append writes entries behind the last one, and the lazy ones before them. replaces: they replace other

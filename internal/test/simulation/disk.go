@@ -3,7 +3,9 @@ package simulation
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"slices"
@@ -41,6 +43,7 @@ type defects struct {
 	suspended atomic.Bool
 	// hasFailed is set by each error, and cleared when the error is recorded as evidence.
 	hasFailed atomic.Bool
+	hang      atomic.Pointer[hang]
 }
 
 // NewDisk makes an empty disk.
@@ -76,6 +79,7 @@ func (f paddedLog) WriteAt(zeros []byte, offset int64) (int, error) {
 func (d *Disk) inject(op errorfs.Op) error {
 	switch op.Kind {
 	case errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo:
+		d.defects.hang.Load().await(op.Path)
 		if cut := d.cut.Swap(nil); cut != nil {
 			(*cut)()
 		}
@@ -185,29 +189,40 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	for _, n := range names {
 		if id, ok := strings.CutSuffix(n, ".snap"); ok && len(out) < s.keep {
 			m, _, err := s.read(id)
-			if err != nil {
-				return nil, err
+			if err == nil { // like Raft's own store
+				out = append(out, &m.SnapshotMeta)
 			}
-			out = append(out, m)
 		}
 	}
 	return out, nil
 }
 
-func (s *snapshots) read(id string) (*raft.SnapshotMeta, []byte, error) {
+// snapshotHead is the first line of a file.
+type snapshotHead struct {
+	raft.SnapshotMeta
+	CRC uint32
+}
+
+func (s *snapshots) read(id string) (*snapshotHead, []byte, error) {
 	b, err := atomicfile.Read(s.fs, s.fs.PathJoin(s.dir, id+".snap"))
 	if err != nil {
 		return nil, nil, err
 	}
 	head, body, _ := bytes.Cut(b, []byte("\n"))
-	m := new(raft.SnapshotMeta)
+	m := new(snapshotHead)
 	return m, body, json.Unmarshal(head, m)
 }
 
 // Open implements raft.SnapshotStore.
 func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	m, b, err := s.read(id)
-	return m, io.NopCloser(bytes.NewReader(b)), err
+	if err != nil {
+		return nil, nil, err
+	}
+	if m.CRC != crc32.ChecksumIEEE(b) {
+		return nil, nil, errors.New("CRC mismatch")
+	}
+	return &m.SnapshotMeta, io.NopCloser(bytes.NewReader(b)), nil
 }
 
 type sink struct {
@@ -232,7 +247,7 @@ func (s *sink) Close() error {
 		return nil
 	}
 	s.done, s.meta.Size = true, int64(s.buf.Len())
-	head, err := json.Marshal(s.meta)
+	head, err := json.Marshal(snapshotHead{s.meta, crc32.ChecksumIEEE(s.buf.Bytes())})
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,159 @@
+package meta
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
+)
+
+// inventoryFile is in the directory of a Raft instance. It has a CRC-32 and an inventory as JSON.
+const inventoryFile = "inventory"
+
+// inventory repeats the facts that have no checksum elsewhere, or that a repair needs. It may be a second out of date.
+type inventory struct {
+	Node    raft.ServerID
+	Servers []raft.Server
+	// Snapshot describes the newest snapshot. It is nil if there is none.
+	Snapshot *raft.SnapshotMeta
+}
+
+// readInventory returns an empty inventory if the file is missing or damaged.
+func readInventory(disk vfs.FS, dir string) (inv inventory) {
+	b, err := atomicfile.Read(disk, filepath.Join(dir, inventoryFile))
+	if err != nil || len(b) < crc32.Size || binary.BigEndian.Uint32(b) != crc32.ChecksumIEEE(b[crc32.Size:]) ||
+		json.Unmarshal(b[crc32.Size:], &inv) != nil {
+		return inventory{}
+	}
+	return inv
+}
+
+// updateInventory writes the inventory if it has changed. After an error the next call tries again. It belongs to the run loop.
+func (n *node) updateInventory() {
+	inv := n.inventory
+	inv.Node, inv.Servers = n.id, n.raft.GetConfiguration().Configuration().Servers
+	hasNewSnapshot := n.hasNewSnapshot.Swap(false)
+	if !hasNewSnapshot && n.inventory.Node == n.id && slices.Equal(inv.Servers, n.inventory.Servers) {
+		return
+	}
+	if list, _ := n.snaps.List(); len(list) > 0 && (inv.Snapshot == nil || list[0].ID != inv.Snapshot.ID && list[0].Index >= inv.Snapshot.Index) {
+		inv.Snapshot = list[0]
+	}
+	b, err := json.Marshal(inv)
+	if err == nil {
+		b = append(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(b)), b...)
+		err = atomicfile.Replace(n.store.cfg.Disk.FS(), filepath.Join(n.store.path(raftDir), inventoryFile), b)
+	}
+	if n.inventory = inv; err != nil {
+		n.hasNewSnapshot.Store(true)
+	}
+}
+
+// checkIdentity refuses metadata that belongs to a node with another id.
+func (s *Store) checkIdentity() error {
+	if id := readInventory(s.cfg.Disk.FS(), s.path(raftDir)).Node; id != "" && string(id) != s.self().String() {
+		return fmt.Errorf("the file node.id is damaged or was lost: the metadata belongs to the node %s; write this id into %s", id, s.path("node.id"))
+	}
+	return nil
+}
+
+// RecordedID returns the node id that the metadata in dir belongs to, or "" if that is unknown.
+func RecordedID(disk vfs.FS, dir string) string {
+	return string(readInventory(disk, filepath.Join(dir, raftDir)).Node)
+}
+
+// Verify reads the log and the newest snapshot. After pebbledb.ErrDamaged, the Store has to be closed and repaired.
+func (s *Store) Verify(pace pebbledb.Pace) error {
+	n := s.runningNode()
+	if n == nil {
+		return ErrJoining
+	}
+	err := n.verify(pace)
+	if errors.Is(err, pebbledb.ErrDamaged) {
+		// The state in memory is intact. A snapshot of it replaces a damaged one, and makes the loss of log entries harmless.
+		_ = n.awaitFuture(n.raft.Snapshot())
+		damage := err
+		if err = n.verify(pebbledb.Unpaced); err == nil {
+			s.log.Warn("a damaged metadata snapshot was replaced from memory; check the disk", "error", damage)
+		}
+	}
+	if s.runningNode() != n {
+		return ErrJoining
+	}
+	return err
+}
+
+// TableBytes returns the sum of the sizes that Verify would pass to its Pace.
+func (s *Store) TableBytes() int64 {
+	if n := s.runningNode(); n != nil {
+		if db := n.log.Database(); db != nil {
+			return db.TableBytes()
+		}
+	}
+	return 0
+}
+
+// verify also runs at each start, because Raft panics when it cannot read an entry.
+func (n *node) verify(pace pebbledb.Pace) error {
+	db := n.log.Database()
+	if db == nil {
+		return ErrClosed
+	}
+	if err := db.Verify(pace); err != nil {
+		return err
+	}
+	inv := readInventory(n.store.cfg.Disk.FS(), n.store.path(raftDir))
+	first, _ := n.log.FirstIndex() // both before the list, because a new snapshot changes them
+	list, err := n.snaps.List()
+	var covered uint64
+	if err == nil && len(list) > 0 {
+		covered, err = list[0].Index, verifySnapshot(n.snaps, list[0], inv)
+	}
+	switch {
+	case err != nil:
+		return classifySnapshotError(err)
+	case first > covered+1 || inv.Snapshot != nil && inv.Snapshot.Index > covered:
+		return fmt.Errorf("%w: the newest metadata snapshot is missing", pebbledb.ErrDamaged)
+	case first == 0 && covered == 0 && len(inv.Servers) > 0:
+		return fmt.Errorf("%w: the metadata log is missing", pebbledb.ErrDamaged)
+	}
+	return nil
+}
+
+// verifySnapshot checks the description of a snapshot. Opening it verifies the checksum of its content.
+func verifySnapshot(snaps raft.SnapshotStore, m *raft.SnapshotMeta, inv inventory) error {
+	var named Position
+	_, err := fmt.Sscanf(m.ID, "%d-%d", &named.Term, &named.Index)
+	isWrong := err != nil || named != Position{m.Term, m.Index}
+	if known := inv.Snapshot; known != nil && known.ID == m.ID {
+		isWrong = isWrong || known.Version != m.Version || known.Size != m.Size || known.ConfigurationIndex != m.ConfigurationIndex ||
+			!slices.Equal(known.Configuration.Servers, m.Configuration.Servers)
+	}
+	if isWrong {
+		return fmt.Errorf("the description of %s has changed", m.ID)
+	}
+	_, r, err := snaps.Open(m.ID)
+	if err != nil {
+		return fmt.Errorf("%s: %w", m.ID, err)
+	}
+	return r.Close()
+}
+
+// classifySnapshotError takes all errors for damage, except those of the disk.
+func classifySnapshotError(err error) error {
+	if _, isSystem := errors.AsType[syscall.Errno](err); isSystem && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("reading metadata snapshot: %w", err)
+	}
+	return fmt.Errorf("%w: metadata snapshot: %s", pebbledb.ErrDamaged, err.Error())
+}

@@ -1,0 +1,129 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
+	"github.com/mqadmin/mqadmin/internal/storage/quarantine"
+)
+
+// A damaged replica counts as missing, so its owner sends a snapshot. Its files stay until then. What can be read of them is
+// used only if the owner's store is lost too: an owner that returns deletes the messages that the replica should have had.
+
+// Copy is a replica that this node holds.
+type Copy struct {
+	Node message.NodeID
+	Name string
+	// TableBytes is the sum of the sizes that Verify would pass to its Pace.
+	TableBytes int64
+}
+
+// ListCopies returns the replicas on this node's disk, ordered by name.
+func (h *Holder) ListCopies() (copies []Copy) {
+	for _, replica := range h.list() {
+		c := Copy{Node: replica.node, Name: h.cfg.nameOf(replica.node)}
+		db, err := h.openDatabase(c.Node)
+		if err == nil {
+			c.TableBytes = db.TableBytes()
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			copies = append(copies, c)
+		}
+	}
+	slices.SortFunc(copies, func(a, b Copy) int { return cmp.Compare(a.Name, b.Name) })
+	return copies
+}
+
+func (h *Holder) openDatabase(node message.NodeID) (db *pebbledb.DB, err error) {
+	err = h.use(node, func(replica *held) error {
+		defer lock(replica.disk)()
+		err := replica.open()
+		if err == nil {
+			db = replica.replica.Database()
+		}
+		return err
+	})
+	return db, err
+}
+
+// Verify reads the replica of a node. It does not begin a repair; see ReportFailure.
+func (h *Holder) Verify(node message.NodeID, pace pebbledb.Pace) error {
+	db, err := h.openDatabase(node)
+	for err == nil {
+		failure, verified := db.Verify(pace), db
+		if db, err = h.openDatabase(node); db == verified { // otherwise a snapshot has replaced it meanwhile
+			err = failure
+			break
+		}
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// ReportFailure has the replica of a node verified and replaced if err says that it, or a checkpoint of it, is damaged.
+func (h *Holder) ReportFailure(node message.NodeID, err error) {
+	if !msgstore.IsDamaged(err) {
+		return
+	}
+	_ = h.use(node, func(replica *held) error { // fails only when this node stops
+		defer lock(replica.control)()
+		if f := replica.follower.Load(); f != nil && f.last.Load() > 0 { // otherwise it may be receiving the snapshot
+			replica.stopFollower()
+		}
+		defer lock(replica.disk)()
+		if replica.replica != nil {
+			replica.replica.Database().ReportDamage(err)
+		}
+		return nil
+	})
+}
+
+// recordDamage keeps a damaged replica from being opened again. disk is held.
+func (h *held) recordDamage(err error) {
+	if msgstore.IsDamaged(err) {
+		h.damage = err
+		h.cfg.Logger.Error("the second copy of another node's message store is damaged, and will be made again; check this node's disk",
+			"node", h.cfg.nameOf(h.node), "error", err)
+	}
+}
+
+// setDamagedAside moves a damaged replica away, now that its successor is complete. disk is held.
+func (h *held) setDamagedAside() {
+	if h.damage == nil {
+		return
+	}
+	h.damage = nil
+	err := quarantine.Keep(h.cfg.FS, h.cfg.FS.PathDir(h.cfg.Dir), replicaPath(h.cfg, h.node), "copy-"+h.node.String(), h.cfg.KeepDamagedBytes)
+	if err != nil {
+		h.cfg.Logger.Warn("could not keep the files of a damaged second copy", "node", h.cfg.nameOf(h.node), "error", err)
+	}
+}
+
+// Salvage is Freeze for a damaged replica. The result has neither a log nor a position. It returns ErrNoReplica for an intact one.
+func (h *Holder) Salvage(node message.NodeID) (f Frozen, err error) {
+	err = h.use(node, func(replica *held) error {
+		defer lock(replica.control)()
+		defer lock(replica.disk)()
+		if replica.damage == nil {
+			return ErrNoReplica
+		}
+		if replica.frozen == nil {
+			replica.frozen, replica.thaw = context.WithCancel(context.Background())
+		}
+		f = Frozen{Dir: temporaryPath(&h.cfg, "standin"), Ended: replica.frozen.Done()}
+		isComplete, err := msgstore.Rebuild(h.cfg.FS, replicaPath(&h.cfg, node), f.Dir, h.cfg.Logger)
+		if f.IsIncomplete = !isComplete; err != nil {
+			return errors.Join(err, h.cfg.FS.RemoveAll(f.Dir))
+		}
+		return nil
+	})
+	return f, err
+}
