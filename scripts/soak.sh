@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.." || exit
 [[ ${1:-} =~ ^[1-9][0-9]*$ ]] || { echo 'MINUTES must be a positive whole number' >&2; exit 2; }
 go=${GO:-go} budget=$(($1 * 60)) position=bin/soak-position failed=()
 shift
-fixed=(queues hostile raftlog packets bridges jobs packages containers backup viewers)
+fixed=(damage queues hostile raftlog packets bridges jobs packages containers backup viewers)
 seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
 
 run_tests() { $go test -count=1 -v -vet=off -parallel 1 -timeout 60m "$@"; }
@@ -25,6 +25,7 @@ simulate_bridges() {
 run_step() {
 	echo "soak: $1, after $SECONDS of $budget seconds"
 	case $1 in
+	damage) run_tests ./internal/test/simulation -run DamagedFile -damages 200 ;;
 	queues) run_tests ./internal/engine/queue -run 'Long|Burst' -messages "${MESSAGES:-1000000}" ;;
 	hostile) run_tests ./internal/test/hostile -soak ;;
 	raftlog) run_tests ./internal/storage/raftlog -torn-every 1 -rapid.checks 2000 ;;

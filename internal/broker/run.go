@@ -96,7 +96,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 		close(b.failed)
 	}
 	b.lifecycle.reportStop(err)
-	b.drain(err == nil && serve.Err() == nil && !b.hasLeft())
+	b.drain((err == nil || b.isDamaged.Load()) && serve.Err() == nil && !b.hasLeft())
 	stop()
 	if e := group.Wait(); err == nil && e != nil && !errors.Is(e, context.Canceled) {
 		err = e

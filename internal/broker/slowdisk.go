@@ -18,13 +18,15 @@ import (
 )
 
 // A node whose disk hangs still sends heartbeats, so the other nodes would wait for it. It therefore disconnects from them. They
-// then elect another leader and use the second copy of its messages, as they do in a netsplit.
+// then elect another leader and use the second copy of its messages, as they do after a crash.
 
 const (
 	diskPoll = 250 * time.Millisecond
 	// A node returns when its disk has responded for minDiskRest. The time doubles while the stalls keep coming back.
 	minDiskRest = time.Second
 	maxDiskRest = time.Minute
+	// announceTimeout limits the wait for the other nodes. One that misses the announcement handles the stall like a netsplit.
+	announceTimeout = 500 * time.Millisecond
 	// reconnectTimeout is how long a returning node tries to reach another one before it serves clients alone.
 	reconnectTimeout = 5 * time.Second
 	// probeFile is written to find out whether a disk responds again, because a node without clients writes nothing else.
@@ -65,8 +67,7 @@ func (b *Broker) watchDisk(ctx context.Context, stalled chan<- struct{}) {
 		}
 		b.disk.isSlow.Store(true)
 		if len(b.port.Linked()) > 0 { // the clients of the only running node have nowhere else to go
-			b.disk.isAside.Store(true)
-			b.port.SetIsolated(true)
+			b.stepAside(ctx)
 		}
 		select {
 		case stalled <- struct{}{}:
@@ -75,7 +76,16 @@ func (b *Broker) watchDisk(ctx context.Context, stalled chan<- struct{}) {
 	}
 }
 
-// handleStalls takes the node out of service after each stall, and back into service when the disk responds.
+func (b *Broker) stepAside(ctx context.Context) {
+	b.disk.isAside.Store(true)
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	b.cluster.StepAside(ctx)
+	b.port.SetIsolated(true)
+	b.sessions.EvictClients("the disk of the node does not respond")
+}
+
+// handleStalls reports each stall, and puts the node back into service when the disk responds.
 func (b *Broker) handleStalls(ctx context.Context, stalled <-chan struct{}) {
 	stalls := b.metrics.Counter("disk_stalls", "Number of times that the disk did not respond within disk.timeout.")
 	var rest time.Duration
@@ -85,9 +95,6 @@ func (b *Broker) handleStalls(ctx context.Context, stalled <-chan struct{}) {
 			continue
 		}
 		stalls.Inc()
-		if b.disk.isAside.Load() {
-			b.sessions.EvictClients("the disk of the node does not respond")
-		}
 		b.log.Error("the disk does not respond; this node is not ready until it does", "disk.timeout", b.cfg.Duration("disk.timeout"),
 			"other_nodes_take_over", b.disk.isAside.Load())
 		if time.Since(returnedAt) > maxDiskRest {
@@ -120,6 +127,7 @@ func (b *Broker) returnToService(ctx context.Context, rest time.Duration) bool {
 	if b.disk.isStalled.Load() {
 		return false
 	}
+	b.cluster.EndAside()
 	b.disk.isAside.Store(false)
 	b.disk.isSlow.Store(false)
 	b.port.SetIsolated(false) // after a stall between two looks

@@ -36,6 +36,7 @@ type catchUp struct {
 	finished atomic.Uint64 // number of times that isWaiting has ended
 	// hasAcceptedAlone: this process has accepted a client without a quorum, so even a sealed replica may be outdated.
 	hasAcceptedAlone atomic.Bool
+	isAside          atomic.Bool // see StepAside
 
 	mu sync.Mutex // guards the fields below; no other lock of the node is taken under it
 	// merged has the members that have reported an empty journal since the last loss of contact.
@@ -190,6 +191,8 @@ func (c *Cluster) askMembers() (isDone bool) {
 	var mustWait bool
 	isSecond := reports.hasServedAlone && !servedAlone // clients can use the other node meanwhile
 	switch {
+	case u.isAside.Load():
+		mustWait = true
 	case !isBehind, st.Merging, c.cfg.Meta.IsGivenUp(), len(c.cfg.Meta.Members()) <= 1:
 	case st.Quorum:
 		mustWait = st.Provisional || reports.isMerging || reports.isOpen && (isRecent || isSecond && len(st.Voters) == 2)

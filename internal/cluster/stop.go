@@ -29,6 +29,13 @@ func (c *Cluster) MayRedispatch() bool { return !c.keepsBacklogs.Load() && !c.Is
 
 // StopExchanging ends the exchange of messages and queues with other members, and waits for the answers that are due.
 func (c *Cluster) StopExchanging(ctx context.Context) error {
+	c.announceStop(ctx)
+	c.stopping.Store(c.cfg.Self, nil)
+	c.cfg.Port.StopReceiving()
+	return c.cfg.Port.AwaitRest(ctx, c.isStopping)
+}
+
+func (c *Cluster) announceStop(ctx context.Context) {
 	var announced sync.WaitGroup
 	for _, node := range c.cfg.Port.Linked() {
 		announced.Go(func() {
@@ -39,9 +46,6 @@ func (c *Cluster) StopExchanging(ctx context.Context) error {
 		})
 	}
 	announced.Wait()
-	c.stopping.Store(c.cfg.Self, nil)
-	c.cfg.Port.StopReceiving()
-	return c.cfg.Port.AwaitRest(ctx, c.isStopping)
 }
 
 func (c *Cluster) isStopping(node message.NodeID) bool {

@@ -62,3 +62,11 @@ func (d *Detector) Next() <-chan struct{} {
 	defer d.mu.Unlock()
 	return d.stalled.Next()
 }
+
+// Record counts a stall that the clock does not show.
+func (d *Detector) Record() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.count++
+	d.stalled.Wake()
+}

@@ -56,9 +56,17 @@ func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
 // compareStore asks a holder whether the store is outdated. It waits for the answer, however slow the holder is, or until the
 // connection fails. Only the first comparison is made without a link, which has had no time to come up then.
 func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, error) {
-	if isClosed(&o.checked) && !o.cfg.Port.IsUp(holder) {
+	wasUp := o.cfg.Port.IsUp(holder)
+	if isClosed(&o.checked) && !wasUp {
 		return false, errHolderDown
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { // a link notices a dead host sooner than a call does
+		defer cancel()
+		cadence.Await(ctx, commitPoll, func() bool { return wasUp || o.cfg.Port.IsUp(holder) })
+		cadence.Await(ctx, commitPoll, func() bool { return !o.cfg.Port.IsUp(holder) })
+	}()
 	var conn *grpc.ClientConn
 	var err error
 	cadence.Await(ctx, commitPoll, func() bool { // the port learns the members while this node starts
@@ -106,24 +114,34 @@ func (o *Owner) recoverStore(ctx context.Context) {
 		return
 	}
 	o.cfg.Logger.Warn("the message store is damaged, empty or older than its second copy; replacing it with the copy", "holder", holder)
-	for o.cfg.isMember(record.Holder) && !o.cfg.Metadata.IsGivenUp() {
-		isExact, err := fetchReplica(ctx, &o.cfg, record.Holder)
-		if err == nil {
-			o.cfg.OnFetched(isExact)
-			return
-		}
-		if status.Code(err) == codes.NotFound {
-			break
-		}
-		if errors.Is(err, peer.ErrUnknownNode) && cadence.Pause(ctx, commitPoll) { // this node is still starting
-			continue
-		}
-		if !cadence.Sleep(ctx, fetchRetry) {
-			return
-		}
-		o.cfg.Logger.Warn("could not fetch the second copy of the message store; retrying", "holder", holder, "error", err)
+	isExact, err := o.fetchFrom(ctx, record.Holder)
+	if errors.Is(err, ErrNoReplica) {
+		isExact, err = o.fetchFrom(ctx, record.FormerHolder)
 	}
-	o.cfg.OnFetched(false) // the replica is gone, so the next start continues with the store as it is
+	if err == nil || errors.Is(err, ErrNoReplica) { // without a replica, the next start continues with what the store has
+		o.cfg.OnFetched(isExact)
+	}
+}
+
+// fetchFrom repeats fetchReplica until it succeeds, ctx ends, or the result is ErrNoReplica.
+func (o *Owner) fetchFrom(ctx context.Context, holder message.NodeID) (isExact bool, err error) {
+	for o.cfg.isMember(holder) && !o.cfg.Metadata.IsGivenUp() {
+		pause := fetchRetry
+		switch isExact, err := fetchReplica(ctx, &o.cfg, holder); {
+		case err == nil:
+			return isExact, nil
+		case status.Code(err) == codes.NotFound:
+			return false, ErrNoReplica
+		case errors.Is(err, peer.ErrUnknownNode): // this node is still starting
+			pause = commitPoll
+		case ctx.Err() == nil:
+			o.cfg.Logger.Warn("could not fetch the second copy of the message store; retrying", "holder", o.cfg.nameOf(holder), "error", err)
+		}
+		if !cadence.Pause(ctx, pause) {
+			return false, ctx.Err()
+		}
+	}
+	return false, ErrNoReplica
 }
 
 // mayHaveOwnMessages reports whether an outdated store may have acknowledged messages that the replica has never had. An

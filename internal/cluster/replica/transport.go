@@ -163,7 +163,7 @@ func isOutdated(store *msgstore.Store, resp *clusterpb.HoldResponse) bool {
 	return uint64(store.Lineage().Copied) < resp.GetRequired()
 }
 
-// callHold asks a node to compare the store with its replica, and unless log is 0, to follow that log.
+// callHold asks a node to compare the store with its replica, and to follow a log.
 func callHold(ctx context.Context, cfg *Config, holder message.NodeID, log uint64, seal msgstore.Position) (*clusterpb.HoldResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

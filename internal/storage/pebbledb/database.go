@@ -71,6 +71,7 @@ type DB struct {
 	memTable  uint64
 	eased     chan struct{} // has a token after a flush or compaction
 
+	jobErr    atomic.Pointer[error] // of the last flush or compaction that has failed
 	onDamage  func(error)
 	isSuspect atomic.Bool // suspectFile was written
 
@@ -119,8 +120,8 @@ func Open(dir string, o Options) (db *DB, err error) {
 		EventListener: &pebble.EventListener{
 			BackgroundError: db.onBackgroundError,
 			DataCorruption:  db.onCorruption,
-			FlushEnd:        func(pebble.FlushInfo) { latch.Signal(db.eased) },
-			CompactionEnd:   func(pebble.CompactionInfo) { latch.Signal(db.eased) },
+			FlushEnd:        func(info pebble.FlushInfo) { db.onJobEnd(info.Err) },
+			CompactionEnd:   func(info pebble.CompactionInfo) { db.onJobEnd(info.Err) },
 		},
 	}
 	p.Experimental.CompactionScheduler = db.scheduler
@@ -281,12 +282,31 @@ func (db *DB) Abandon() {
 	}
 }
 
-// onBackgroundError is called by Pebble when a flush or compaction failed; a
+func (db *DB) onJobEnd(err error) {
+	if err != nil {
+		db.jobErr.Store(&err)
+	}
+	latch.Signal(db.eased)
+}
+
+// statsPause slows Pebble's collection of table statistics, which retries a damaged table without a pause.
+const statsPause = 100 * time.Millisecond
+
+// onBackgroundError is called by Pebble when a flush, a compaction or the collection of statistics failed; a
 // failed write has tripped the fence by then.
 func (db *DB) onBackgroundError(err error) {
 	db.scheduler.pause()
 	if db.Err() == nil {
 		db.log.Warn("background operation of the database failed", "error", err)
+	}
+	if job := db.jobErr.Load(); job != nil && errors.Is(err, *job) { // Pebble holds its lock
+		return
+	}
+	if damage := classify(err); errors.Is(damage, ErrDamaged) {
+		if db.Err() == nil { // the files of a failed database may belong to its successor
+			db.ReportDamage(damage)
+		}
+		time.Sleep(statsPause)
 	}
 }
 

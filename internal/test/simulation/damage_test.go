@@ -46,7 +46,7 @@ type damageRun struct {
 
 func damageOptions(seed, nodes int) simulation.Options {
 	settings := maps.Clone(servingAlone)
-	settings["disk.scrub_interval"], settings["metadata.snapshot_min_bytes"] = "4s", "64KB"
+	settings["disk.scrub_interval"] = "4s"
 	return simulation.Options{Seed: uint64(seed), Nodes: nodes, Settings: settings}
 }
 
@@ -202,6 +202,7 @@ func damageOneFile(c *simulation.Cluster, seed int) {
 		r.expectAll(r.home)
 	default: // the repaired node has to have all messages, in its store or in its copy of the other one
 		r.publishSome(r.other())
+		awaitCopies(c)
 		r.other().Kill()
 		r.expectAll(r.home)
 	}
@@ -309,10 +310,55 @@ func hangLeader(c *simulation.Cluster, dir string) {
 	if _, err := c.Client("refused", 5, false).Connect(r.home); err == nil || idle.Connected() != nil {
 		c.T.Error("the node with the slow disk still has clients")
 	}
+	r.subs["jobs"] = connect(c, "second worker", 5, true, r.other()) // it gets the backlog of the first one
+	subscribe(c, r.subs["jobs"], "$share/g/jobs", 2)
 	r.publishSome(r.other())
 	r.expectAll(r.other())
 	release()
 	time.Sleep(10 * time.Second)
 	r.publishSome(r.home)
 	r.expectAll(r.home)
+}
+
+// The node must not continue with its old store, although the answer that reveals the loss comes late.
+func TestSlowHolderIsAwaited(t *testing.T) {
+	t.Parallel()
+	bubble(t, damageOptions(5, 2), func(c *simulation.Cluster) {
+		r := newDamageRun(c, 5)
+		image := backUp(c, r.home)
+		awaitCopies(c)
+		r.publishSome(r.home)
+		r.home.Kill()
+		r.home.Restore(image)
+		holder := r.other()
+		holder.Kill()
+		holder.LoadTime = 4 * time.Second
+		started := make(chan error, 1)
+		go func() { started <- holder.Start() }()
+		time.Sleep(100 * time.Millisecond)
+		r.mustSupervise(scrubbed)
+		if err := <-started; err != nil {
+			c.T.Fatal(err)
+		}
+		r.expectAll(r.home)
+	})
+}
+
+func TestRepairContinuesWhenTheHolderIsRemoved(t *testing.T) {
+	t.Parallel()
+	bubble(t, damageOptions(6, 3), func(c *simulation.Cluster) {
+		r := newDamageRun(c, 6)
+		holder, third := holderOf(c, r.home)
+		holder.Kill()
+		r.home.Kill()
+		r.damage(ownStore+`MANIFEST`, faultfs.Delete)
+		ended := make(chan error, 1)
+		go func() { ended <- r.supervise(scrubbed) }()
+		time.Sleep(5 * time.Second)
+		c.Await("the holder is removed", func() error { return third.Leave(holder.FullName()) })
+		if err := <-ended; err != nil {
+			c.T.Fatal(err)
+		}
+		r.expectAll(r.home)
+	})
 }
