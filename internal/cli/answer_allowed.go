@@ -78,6 +78,7 @@ var httpCommands = map[string]string{
 	"node status":                "",
 	"node stop":                  "",
 	"node uncordon":              "standalone",
+	"node verify":                "",
 	"plugin disable":             "arity function hook module name path",
 	"plugin enable":              "arity function hook module name path",
 	"plugin show":                "hook internal plugin",

@@ -21,6 +21,8 @@ type Replicas interface {
 	Wake()
 	// AwaitChecked returns when the store is not suspected of being outdated.
 	AwaitChecked(ctx context.Context) error
+	// IsRecovering reports whether the store is about to be replaced, and answers no batch until then.
+	IsRecovering() bool
 	// Release gives up the replica before this node leaves. resume undoes that.
 	Release(ctx context.Context) (resume func(), err error)
 }

@@ -599,6 +599,7 @@ func await(t *testing.T, what string, ok func() error) {
 type noReplica struct{}
 
 func (noReplica) Wake()                                   {}
+func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
 func (noReplica) Release(context.Context) (func(), error) { return func() {}, nil }
 

@@ -216,6 +216,8 @@ func (c *Cluster) takeOver(ctx context.Context, id message.SessionID) (int64, er
 		return 0, nil
 	case old.IsConnected() && c.cfg.Port.IsUp(old.Owner):
 		return 0, nil
+	case c.cfg.Replicas.IsRecovering(): // it may be waiting for the removal that moves this session
+		return 0, fmt.Errorf("node %s is replacing its message store, and takes over sessions afterwards", c.cfg.Name)
 	}
 	defer c.receiver.BeginRegistration(id)()
 	if err := c.adoptRegistration(ctx, old); err != nil && !isSessionGone(err) {

@@ -71,6 +71,8 @@ func TestTornWrite(t *testing.T) {
 	var name string
 	var sizes []int // of the write-ahead log, after each entry
 	var former []byte
+	const syncedFile = "marker.synced.000001.sizes"
+	synced := [][]byte{nil} // its content, by the number of entries
 	size := func() int {
 		names, err := fs.List("log")
 		if err != nil {
@@ -95,6 +97,8 @@ func TestTornWrite(t *testing.T) {
 		if err := l.StoreLog(&raft.Log{Index: i, Term: i, Data: make([]byte, n)}); err != nil {
 			t.Fatal(err)
 		}
+		b, _ := atomicfile.Read(fs, "log/"+syncedFile)
+		synced = append(synced, b)
 		if sizes = append(sizes, size()); len(former) > 0 && sizes[i-1] > megabyte+megabyte/2 {
 			break
 		}
@@ -117,6 +121,7 @@ func TestTornWrite(t *testing.T) {
 			for n, b := range whole {
 				im[n] = b
 			}
+			im[syncedFile] = synced[stored]
 			im[name] = append(slices.Clone(whole[name][:cut]), rest...)
 			if err := checkTorn(im.write(t, "log"), uint64(stored)); err != nil {
 				t.Fatalf("cut at %d of %d, %s behind: %v", cut, last, what, err)
