@@ -68,6 +68,14 @@ func listAlertCases(t *testing.T) []alertCase {
 			writeFile(l.t, acl, "broken\n")
 			l.Reload()
 		}},
+		{name: "memory short", alerts: "MemoryShort", cause: func(l *alertLab) {
+			l.heap.used.Store(l.budget.Bytes() / 3 * 2)
+			l.awaitMetric("memory_pressure")
+		}},
+		{name: "memory used up", alerts: "MemoryShort NoNodeAcceptsClients NodeNotReady", cause: func(l *alertLab) {
+			l.heap.used.Store(l.budget.Bytes())
+			l.awaitMetric("memory_pressure")
+		}},
 		{name: "disk low", alerts: "DiskSpaceLow", cause: func(l *alertLab) { l.disk.usedGiB.Store(95) }},
 		{name: "disk full", alerts: "BrokerCannotWrite DiskSpaceLow NoNodeAcceptsClients NodeNotReady", cause: func(l *alertLab) {
 			l.disk.usedGiB.Store(100)
@@ -163,9 +171,17 @@ type alertLab struct {
 	*Broker
 	t        *testing.T
 	disk     *adjustableFS
+	heap     adjustableHeap
 	settings []string
 	url      string
 }
+
+type adjustableHeap struct{ used atomic.Int64 }
+
+func (h *adjustableHeap) Used() int64                   { return h.used.Load() }
+func (*adjustableHeap) Collect()                        {}
+func (*adjustableHeap) NextCollection() <-chan struct{} { return nil }
+func (*adjustableHeap) SetLimit(int64) int64            { return 0 }
 
 // adjustableFS is a disk of 100 GiB.
 type adjustableFS struct {
@@ -199,6 +215,7 @@ func newAlertLab(t *testing.T, settings []string) *alertLab {
 	l := &alertLab{t: t, disk: &adjustableFS{}, settings: append(settings, "distributed_cookie = a-cookie-of-some-length", "netsplit_grace = 500ms")}
 	l.disk.FS = errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(l.disk.delaySync))
 	sys := operatingSystem()
+	sys.Heap = &l.heap
 	sys.Disk = adjustableDisk{sys.Disk, l.disk}
 	cfg, err := config.Parse("test.conf", []byte(testConfig(t.TempDir())+strings.Join(l.settings, "\n")+"\n"), config.Options{})
 	l.check(err)

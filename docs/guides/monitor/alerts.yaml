@@ -121,6 +121,13 @@ groups:
         annotations:
           summary: "only {{ $value | humanizePercentage }} of the disk of {{ $labels.node }} is free"
           remedy: "Add disk space, or find long queues with mqadmin top"
+      - alert: MemoryShort
+        expr: vernemq_memory_pressure >= 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} is close to its memory_budget, and drops or refuses messages when it gets closer"
+          remedy: "Run mqadmin node status to see what uses the memory. See The memory budget in docs/guides/sizing.md"
       - alert: DiskSlow
         expr: histogram_quantile(0.99, sum by (node, le) (rate(vernemq_message_store_sync_microseconds_bucket[5m]))) > 250000
         for: 10m

@@ -9,6 +9,8 @@ import (
 	"io"
 	"net"
 	"os"
+	"regexp"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -195,4 +197,22 @@ func (o overload) checkAccounts(t *testing.T, nodes []*clustertest.Node, offered
 	}
 	t.Log(accounts)
 	return nil
+}
+
+func TestDoctorReportsShortMemory(t *testing.T) {
+	skipShort(t)
+	t.Parallel()
+	n := startCluster(t, 1, "memory_budget = 128MB", "max_online_messages = -1", "max_online_bytes = 0")[0]
+	dialPlain(t, n, "sub", false, "t")
+	pub := dialPlain(t, n, "pub", false, "")
+	await(t, func() error {
+		pub.flood(packet.Publish{Topic: "t", QoS: 1, Payload: make([]byte, 8000)}, 3000, new(atomic.Int64))
+		if r := n.Admin(t.Context(), "doctor"); !strings.Contains(r.Stdout, "is short of memory") {
+			return fmt.Errorf("%+v", r)
+		}
+		return nil
+	})
+	if status := n.Admin(t.Context(), "node", "status").Stdout; !regexp.MustCompile(`memory_queues\W+\d{8}`).MatchString(status) {
+		t.Errorf("node status does not show the queue:\n%s", status)
+	}
 }
