@@ -37,7 +37,7 @@ func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
 	isOutdated := o.stream != nil && o.stream.isOutdated.Load()
 	if !isOutdated && o.comparedBy != record.Holder && o.cfg.isMember(record.Holder) && !o.cfg.Metadata.IsGivenUp() {
 		var err error
-		if isOutdated, err = o.compareStore(ctx, record.Holder); err != nil {
+		if isOutdated, err = o.compareWithHolders(ctx, record); err != nil {
 			l := o.cfg.Store.Lineage()
 			return record.Copied == 0 || record.Store == uint64(l.Store) && record.Copied <= uint64(l.Copied)
 		}
@@ -79,6 +79,16 @@ func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, 
 	l := o.cfg.Store.Lineage()
 	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, &clusterpb.HoldRequest{Store: uint64(l.Store), Copied: uint64(l.Copied)})
 	return isOutdated(o.cfg.Store, resp), err
+}
+
+// compareWithHolders is compareStore for a record. After a start during a change of holder, the new holder may have
+// nothing to compare with, so the former one is asked too.
+func (o *Owner) compareWithHolders(ctx context.Context, record state.Replica) (bool, error) {
+	isOutdated, err := o.compareStore(ctx, record.Holder)
+	if err != nil || isOutdated || record.FormerHolder == 0 || o.isVerified.Load() {
+		return isOutdated, err
+	}
+	return o.compareStore(ctx, record.FormerHolder)
 }
 
 // markAlone reports whether aloneFile is on the disk. If it cannot be written, neither can a batch.

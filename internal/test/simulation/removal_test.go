@@ -63,6 +63,16 @@ func beginChangeOfHolder(c *simulation.Cluster) *failover {
 func TestFormerHolderCountsDuringChange(t *testing.T) {
 	t.Parallel()
 	o := simulation.Options{Seed: 62, Nodes: 2, Spare: 1, Settings: map[string]string{"cluster.zone": "east", "message_store.copy_rate": "100KB"}}
+	t.Run("the node loses its store", func(t *testing.T) {
+		bubble(t, o, func(c *simulation.Cluster) {
+			f := beginChangeOfHolder(c)
+			f.deleteStore()
+			if _, err := runWithReopens(f.home); err != nil {
+				c.T.Fatal(err)
+			}
+			f.reconnect(f.home)
+		})
+	})
 	t.Run("the node is removed", func(t *testing.T) {
 		bubble(t, o, func(c *simulation.Cluster) {
 			f := beginChangeOfHolder(c)
