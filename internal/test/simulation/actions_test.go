@@ -101,7 +101,7 @@ func (w *workload) remove(n *simulation.Node, via []*simulation.Node, rng *rand.
 				return nil
 			}
 		}
-		return pick(rng, via...).Leave(n.FullName())
+		return pick(rng, via...).Remove(n.FullName())
 	})
 	n.ShutOutClients(true)
 }
@@ -166,7 +166,7 @@ func (w *workload) giveUp(dead []*simulation.Node, survivor *simulation.Node) {
 			case len(listedAs(n, survivor)) == 0:
 				return nil
 			case hasQuorum(survivor):
-				return survivor.Leave(n.FullName())
+				return survivor.Remove(n.FullName())
 			default:
 				return survivor.GiveUp(n.FullName())
 			}
@@ -192,7 +192,7 @@ func (w *workload) rejoin(n *simulation.Node, members []*simulation.Node) {
 		listed := listedAs(n, via)
 		switch {
 		case len(listed) > 0 && listed[0].ID != p.Node:
-			return errors.Join(errors.New("a former member has its name"), via.Leave(n.FullName()))
+			return errors.Join(errors.New("a former member has its name"), via.Remove(n.FullName()))
 		case len(listed) > 0 && hasQuorum(n) && len(listedAs(via, n)) > 0:
 			return nil
 		default:

@@ -166,7 +166,7 @@ func TestConnectDoesNotWaitForNodeWithoutLeader(t *testing.T) {
 // A member that was down during a join catches up even if the new member leads, which it has never heard of.
 func TestMemberFollowsLeaderThatJoinedMeanwhile(t *testing.T) {
 	t.Parallel()
-	bubble(t, simulation.Options{Seed: 59, Nodes: 3, Spare: 2}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 59, Nodes: 3, Spare: 2, Settings: oneCopy}, func(c *simulation.Cluster) {
 		absent := c.Nodes[0]
 		absent.Stop()
 		for _, n := range c.Nodes[3:] {

@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
 // ErrDown is the result of a command for a node whose broker does not run, or crashed during the command.
@@ -42,6 +43,19 @@ func (n *Node) Join(other *Node) error {
 // Leave takes the node called name out of the cluster, with its queues; asked of any node.
 func (n *Node) Leave(name string) error {
 	return n.leave(&pb.LeaveClusterRequest{Node: name, KillSessions: true})
+}
+
+// Remove is Leave for an operator who accepts that a node which is down takes the copies of other nodes with it.
+func (n *Node) Remove(name string) error {
+	refusal := n.Leave(name)
+	if apierror.ReasonOf(refusal) != pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED {
+		return refusal
+	}
+	n.c.History.Add(n.Name, "forcing the removal of %s: %v", name, refusal)
+	r := &pb.LeaveClusterRequest{Node: name, KillSessions: true, SummaryInterval: durationpb.New(time.Second), Timeout: durationpb.New(n.c.o.LeaveTimeout)}
+	return n.runCommand(func(ctx context.Context, c *cluster.Cluster) error {
+		return c.Remove(ctx, r, false, func(*pb.LeaveProgress) {})
+	})
 }
 
 // GiveUp lets the node continue without the node called name, although no majority is left.

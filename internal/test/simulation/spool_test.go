@@ -53,7 +53,7 @@ func TestNewFramesFollowThoseFromBeforeAWipe(t *testing.T) {
 // A node that leaves would take its spools with it.
 func TestLeaveWaitsForTheSpools(t *testing.T) {
 	t.Parallel()
-	bubble(t, simulation.Options{Seed: 1, Nodes: 5, LeaveTimeout: 10 * time.Second}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 1, Nodes: 5, LeaveTimeout: 10 * time.Second, Settings: oneCopy}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		leaving, owner := followers[0], followers[1]
 		sub := leaveSession(c, "sub", owner)
