@@ -179,6 +179,13 @@ type journalReports struct {
 	hasServedAlone bool
 }
 
+// isOtherServing reports whether another member accepts clients and has changes that this node lacks. The other of two
+// voters can find the leader a moment before this node does. It then no longer reports that it has served alone. With more
+// voters, this node may never reach the leader that another member has.
+func (r journalReports) isOtherServing(voters int) bool {
+	return r.hasServedAlone || r.isMerging && voters == 2
+}
+
 // askMembers is one round of watchJournals. It reports whether no question is left.
 func (c *Cluster) askMembers() (isDone bool) {
 	u := c.lockCatchUp()
@@ -189,7 +196,7 @@ func (c *Cluster) askMembers() (isDone bool) {
 
 	// DownAfter only limits the wait for a link or a leader. A merge that has begun may take any time.
 	var mustWait bool
-	isSecond := reports.hasServedAlone && !servedAlone // clients can use the other node meanwhile
+	isSecond := reports.isOtherServing(len(st.Voters)) && !servedAlone // clients can use the other node meanwhile
 	switch {
 	case u.isAside.Load():
 		mustWait = true
