@@ -19,7 +19,6 @@ type account struct {
 	copies, subscriptions int
 	clients               []*simulation.Client
 	sent                  int
-	former                map[loss.Reason]uint64 // counted by processes that have ended
 }
 
 func (a *account) subscriber(id string, version byte, durable bool, n *simulation.Node, filter string, qos byte) *simulation.Client {
@@ -44,9 +43,6 @@ func (a *account) publish(n int, publishers ...*simulation.Client) {
 
 func (a *account) losses() map[loss.Reason]uint64 {
 	sum := map[loss.Reason]uint64{}
-	for r, n := range a.former {
-		sum[r] += n
-	}
 	for _, n := range a.c.Nodes {
 		if n.Running() {
 			for r, count := range n.Parts().Losses.Total(loss.MaxSince).Total.Counts {
@@ -93,7 +89,7 @@ func TestTheAccountCloses(t *testing.T) {
 	t.Parallel()
 	settings := map[string]string{"max_offline_messages": "10", "max_online_messages": "15", "max_inflight_messages": "5", "receive_max_client": "5"}
 	bubble(t, simulation.Options{Seed: 7, Nodes: 3, Settings: settings}, func(c *simulation.Cluster) {
-		a := &account{c: c, former: map[loss.Reason]uint64{}}
+		a := &account{c: c}
 		pubs := []*simulation.Client{connect(c, "p0", 5, false, c.Nodes[0]), connect(c, "p1", 5, false, c.Nodes[1])}
 		steady := a.subscriber("steady", 5, true, c.Nodes[2], "t/#", 1)
 		a.subscriber("zero", 4, false, c.Nodes[0], "t/+/+", 0)
@@ -158,9 +154,7 @@ func TestTheAccountCloses(t *testing.T) {
 		a.publish(9, pubs...)
 		a.check("with a banned client")
 
-		for r, n := range c.Nodes[2].Parts().Losses.Total(loss.MaxSince).Total.Counts {
-			a.former[loss.Reason(r)] += n
-		}
+		time.Sleep(6 * time.Second) // the node saves its loss counts
 		c.Nodes[2].Kill()
 		a.publish(6, pubs...)
 		if err := c.Nodes[2].Start(); err != nil {
@@ -184,7 +178,7 @@ func TestOnlineOnlyTopics(t *testing.T) {
 	t.Parallel()
 	settings := map[string]string{"online_only_topics": "other, t/p0/#"}
 	bubble(t, simulation.Options{Seed: 7, Nodes: 2, Settings: settings}, func(c *simulation.Cluster) {
-		a := &account{c: c, former: map[loss.Reason]uint64{}}
+		a := &account{c: c}
 		pubs := []*simulation.Client{connect(c, "p0", 5, false, c.Nodes[0]), connect(c, "p1", 5, false, c.Nodes[0])}
 		sub := a.subscriber("sub", 5, true, c.Nodes[1], "t/#", 2)
 		a.publish(3, pubs...) // one of each QoS
@@ -215,7 +209,7 @@ func TestTheAccountClosesAtRandom(t *testing.T) {
 	for seed := range uint64(accountSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, simulation.Options{Seed: seed, Nodes: 3, Settings: settings}, func(c *simulation.Cluster) {
-				a := &account{c: c, former: map[loss.Reason]uint64{}}
+				a := &account{c: c}
 				pub := connect(c, "pub", 5, false, c.Nodes[0])
 				for i := range 5 {
 					cl := c.Client(fmt.Sprint("c", i), 5, i%2 == 0)

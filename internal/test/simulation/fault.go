@@ -36,7 +36,7 @@ func (n *Node) crash(how string, power bool) {
 		n.disk = n.disk.AfterKill(rng)
 	}
 	n.c.Net.kill(n.host, power)
-	n.retire(p)
+	n.running.Store(nil)
 	p.stop()
 }
 
@@ -79,35 +79,24 @@ func (n *Node) StepClock(by time.Duration) {
 // Lost identifies a count of `losses show`. Client is empty for the total of a reason.
 type Lost struct{ Client, Reason string }
 
-// Losses returns what `losses show` reports on all nodes, added to what it reported on each former process
-// when that ended.
+// Losses returns the losses that all present and former processes have counted.
 func (c *Cluster) Losses() map[Lost]int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	sum := maps.Clone(c.lost)
-	for _, n := range c.Nodes {
-		if p := n.running.Load(); p != nil {
-			addLosses(sum, p)
-		}
-	}
-	return sum
+	return maps.Clone(c.lost)
 }
 
-// retire forgets a process that has ended, but keeps its losses.
-func (n *Node) retire(p *process) {
-	n.c.mu.Lock()
-	defer n.c.mu.Unlock()
-	addLosses(n.c.lost, p)
-	n.running.Store(nil)
-}
-
-func addLosses(sum map[Lost]int, p *process) {
-	report := p.b.Parts().Losses.Clients(loss.MaxSince)
-	for _, row := range append(report.Rows, report.Total) {
-		for reason, count := range row.Counts {
-			if count > 0 {
-				sum[Lost{row.Name, loss.Reason(reason).String()}] += int(count)
-			}
+// countLosses follows the ledger of a process. Its totals are of no use, because they include what earlier ones saved.
+func (c *Cluster) countLosses(host *endpoint, ledger *loss.Ledger) {
+	ledger.Observe(func(x loss.Loss) {
+		if host.dead.Load() {
+			return
 		}
-	}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.lost[Lost{Reason: x.Reason.String()}] += max(x.Messages, 1)
+		if x.Client.ClientID != "" {
+			c.lost[Lost{x.Client.ClientID, x.Reason.String()}] += max(x.Messages, 1)
+		}
+	})
 }

@@ -154,6 +154,7 @@ func (n *Node) Start() error {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	p := &process{b: b, ctx: ctx, stop: stop, done: make(chan struct{})}
+	n.c.countLosses(n.host, b.Parts().Losses)
 	if n.c.o.CollectsEvidence {
 		w.attach(ctx, b.Parts())
 	}
@@ -250,7 +251,7 @@ func (n *Node) Stop() {
 	p.stop()
 	<-p.done
 	n.c.Net.kill(n.host, false)
-	n.retire(p)
+	n.running.Store(nil)
 }
 
 // FullName returns the name of the node in the cluster.

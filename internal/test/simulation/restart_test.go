@@ -48,7 +48,7 @@ func (b *busy) repeat(what string, do func(i int) error) {
 			select {
 			case <-b.stop:
 				return
-			case <-time.After(5 * time.Millisecond):
+			case <-time.After(20 * time.Millisecond):
 			}
 			began := time.Now()
 			err := do(i)

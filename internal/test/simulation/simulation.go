@@ -53,7 +53,7 @@ type Cluster struct {
 	clients *endpoint
 	mu      sync.Mutex
 	open    map[*Conn]bool // clients' connections
-	lost    map[Lost]int   // counted by processes that have ended
+	lost    map[Lost]int   // counted by all processes
 	wg      sync.WaitGroup
 
 	evidence evidence
