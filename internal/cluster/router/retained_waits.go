@@ -29,13 +29,12 @@ type retainedWaits struct {
 // reachable.
 const linkCheckInterval = 100 * time.Millisecond
 
-// retainedTimeout limits the wait for a member that is reachable but cannot commit its retained messages, as during a
-// netsplit. The subscriber then gets those that this node has.
-const retainedTimeout = 5 * time.Second
+// retainedRepeat is the time after which a member that has not answered is asked again. The question or the answer is lost
+// if the link fails and returns between two checks.
+const retainedRepeat = 2 * time.Second
 
 // AwaitRetained waits until Retained returns every message published before the call, so that a
-// subscription added before the call misses none. It does not wait for unreachable members, nor for
-// longer than retainedTimeout.
+// subscription added before the call misses none. It does not wait for unreachable members.
 func (r *Router) AwaitRetained(ctx context.Context) {
 	if r.HasCommittedRetained() && len(r.cfg.Links.Linked()) == 0 {
 		return
@@ -66,17 +65,9 @@ func (r *Router) awaitAllRetained() {
 	number := a.lastQuery
 	a.answers = answers
 	a.mu.Unlock()
-	for _, n := range nodes {
-		r.cfg.Links.Send(n, &peer.RetainedQuery{}, func(code peer.Code, err error) {
-			if code == peer.CodeOffline || errors.Is(err, peer.ErrBufferFull) { // notes are repeated until the buffer has room
-				r.sendNote(n, copies.Note{Kind: noteAwaitRetained, Number: number})
-				return
-			}
-			a.onAnswer(number, n)
-		})
-	}
-	ctx, cancel := context.WithTimeout(r.ctx, retainedTimeout)
-	defer cancel()
+	r.queryRetained(nodes, number)
+	repeat := time.NewTicker(retainedRepeat)
+	defer repeat.Stop()
 	own := a.ownValues.join(r.awaitOwnRetained)
 	for len(nodes) > 0 || own != nil {
 		select {
@@ -86,9 +77,24 @@ func (r *Router) awaitAllRetained() {
 			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return n == from })
 		case <-time.After(linkCheckInterval):
 			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return !r.cfg.Links.IsUp(n) })
-		case <-ctx.Done():
+		case <-repeat.C:
+			r.queryRetained(nodes, number)
+		case <-r.ctx.Done():
 			return
 		}
+	}
+}
+
+// queryRetained asks nodes to answer when they have committed their retained messages.
+func (r *Router) queryRetained(nodes []message.NodeID, number uint32) {
+	for _, n := range nodes {
+		r.cfg.Links.Send(n, &peer.RetainedQuery{}, func(code peer.Code, err error) {
+			if code == peer.CodeOffline || errors.Is(err, peer.ErrBufferFull) || errors.Is(err, peer.ErrUnknownOutcome) {
+				r.sendNote(n, copies.Note{Kind: noteAwaitRetained, Number: number}) // notes are repeated until they arrive
+				return
+			}
+			r.retainedWaits.onAnswer(number, n)
+		})
 	}
 }
 

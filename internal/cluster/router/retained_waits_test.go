@@ -62,29 +62,30 @@ func TestSubscribeWhileRetaining(t *testing.T) {
 }
 
 // TestAwaitRetainedGivesUp: a member with uncommitted messages, or with a full link, is waited for
-// while its link is up, for at most retainedTimeout. A cancelled context ends the wait at once.
+// while its link is up, until it answers. A cancelled context ends the wait at once.
 func TestAwaitRetainedGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, nil)
 		w.links.linked = []message.NodeID{other}
-		for _, full := range []error{peer.ErrBufferFull, nil} {
+		for _, full := range []error{peer.ErrBufferFull, peer.ErrUnknownOutcome, nil} {
+			began := time.Now()
 			w.links.answer = func(_ message.NodeID, f sentFrame) (peer.Code, error) {
 				switch {
-				case f.isNotes():
+				case f.isNotes(), time.Since(began) >= time.Minute:
 					return peer.CodeAccepted, nil
 				case full != nil:
 					return 0, full
 				}
 				return peer.CodeOffline, nil
 			}
-			began := time.Now()
 			w.AwaitRetained(t.Context())
-			if d := time.Since(began); d != retainedTimeout {
+			if d := time.Since(began); d != time.Minute {
 				t.Errorf("a member that is silent (%v) was waited for for %v", full, d)
 			}
 			synctest.Wait() // no goroutine uses the links any more
 		}
 		w.links.down[other] = true
+		w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return peer.CodeOffline, nil }
 		began := time.Now()
 		w.AwaitRetained(t.Context())
 		if d := time.Since(began); d != linkCheckInterval {
