@@ -3,6 +3,7 @@ package router
 import (
 	"hash/maphash"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
@@ -147,6 +148,8 @@ type hit struct {
 	sub   subOptions
 	ids   []uint32
 	place queue.Place
+	// copyName distinguishes the separate QoS 2 copies for one session. It is empty for the first; see transfer.KeyOfStored.
+	copyName string
 }
 
 // remoteNode is another node that gets a frame. The frames share recipients, so each match allocates its own.
@@ -215,6 +218,7 @@ type scratch struct {
 	hasNoLocal bool
 	// separate creates one hit per subscription (Config.SeparateOverlapping).
 	separate bool
+	copies   map[message.SessionID]int // the separate QoS 2 hits of each session
 }
 
 // isOwned reports whether only the destination of m refers to m after the reader's turn, to which w belongs.
@@ -259,7 +263,7 @@ func (s *scratch) addHit(id message.SessionID, sub subOptions) {
 		h = s.findHit(id)
 	}
 	if h == nil {
-		s.hits = append(s.hits, hit{id: id, sub: sub})
+		s.hits = append(s.hits, hit{id: id, sub: sub, copyName: s.nameCopy(id, sub)})
 		h = &s.hits[len(s.hits)-1]
 	}
 	h.sub.qos = max(h.sub.qos, sub.qos)
@@ -267,6 +271,20 @@ func (s *scratch) addHit(id message.SessionID, sub subOptions) {
 	if sub.identifier != 0 {
 		h.ids = append(h.ids, sub.identifier)
 	}
+}
+
+// nameCopy returns the copyName of a new hit.
+func (s *scratch) nameCopy(id message.SessionID, sub subOptions) string {
+	if !s.separate || sub.qos < 2 {
+		return ""
+	}
+	if s.copies == nil {
+		s.copies = map[message.SessionID]int{}
+	}
+	if s.copies[id]++; s.copies[id] == 1 {
+		return ""
+	}
+	return strconv.Itoa(s.copies[id])
 }
 
 // linearMerge is the number of hits below which a linear search for a session is faster than a map.
@@ -300,6 +318,7 @@ func (s *scratch) findHit(id message.SessionID) *hit {
 func (s *scratch) reset() {
 	clear(s.hits)
 	clear(s.hitOf)
+	clear(s.copies)
 	clear(s.nodes)
 	clear(s.groups)
 	s.hits, s.nodes, s.groups = s.hits[:0], s.nodes[:0], s.groups[:0]

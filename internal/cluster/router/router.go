@@ -348,6 +348,7 @@ func (r *Router) deliverToSessions(hits []hit, d *queue.Delivery, m *message.Mes
 		h := &hits[i]
 		s := h.sub.session()
 		setDelivery(d, m, &h.sub, h.ids)
+		d.Filter = h.copyName
 		d.Clean, d.Owned = s == nil, s == nil && a.isOwned && !a.isRepeated
 		done := p.onDeliveredFunc
 		if s != nil {

@@ -46,7 +46,7 @@ const (
 // entryOrigin says why the session gets a message.
 type entryOrigin struct {
 	ids           []uint32 // subscription identifiers
-	group, filter string   // the shared subscription; empty for other subscriptions
+	group, filter string   // the shared subscription; for a filter alone, see transfer.KeyOfStored
 	copy          Copy     // nil unless another node keeps a copy
 }
 
@@ -54,7 +54,7 @@ type entryOrigin struct {
 var plainOrigin entryOrigin
 
 func originOf(ids []uint32, group, filter string, c Copy) *entryOrigin {
-	if ids == nil && group == "" && c == nil {
+	if ids == nil && group == "" && filter == "" && c == nil {
 		return &plainOrigin
 	}
 	return &entryOrigin{ids, group, filter, c}

@@ -13,8 +13,8 @@ import (
 //
 // Its Mark consists of the sequence number of the message id, the bit markElsewhere, and a tag for the
 // subscription. The tag is needed because a session receives a message once through its own subscriptions
-// and once through each shared group. The separate copies of overlapping_subscriptions have the same key,
-// so the router sets Delivery.MayRepeat for them only when a client repeats its PUBLISH.
+// and once through each shared group. The separate copies of overlapping_subscriptions arrive with the same key,
+// so the router sets Delivery.MayRepeat for them only when a client repeats its PUBLISH. In the queue each has its own.
 type Key = msgstore.DedupKey
 
 // The layout of Key.Mark, which is stored and sent to other nodes.
@@ -32,14 +32,25 @@ func KeyOf(id message.ID, group, filter string) Key {
 	return Key{Origin: id.Origin, Incarnation: id.Incarnation, Mark: id.Sequence<<markSequenceShift | uint64(subscriptionTag(group, filter))}
 }
 
-// KeyOfStored returns the key of a queued message.
-func KeyOfStored(m msgstore.Stored) Key { return KeyOf(m.Message.ID, m.Entry.Group, m.Entry.Filter) }
+// KeyOfStored returns the key of a queued message. A Filter without a Group distinguishes the separate copies of a message.
+func KeyOfStored(m msgstore.Stored) Key {
+	k := KeyOf(m.Message.ID, m.Entry.Group, m.Entry.Filter)
+	if m.Entry.Group == "" && m.Entry.Filter != "" {
+		k.Mark |= uint64(hashTag("", m.Entry.Filter))
+	}
+	return k
+}
 
 // subscriptionTag returns the tag of a shared subscription, and 0 for the session's own subscriptions.
 func subscriptionTag(group, filter string) uint32 {
 	if group == "" {
 		return 0
 	}
+	return hashTag(group, filter)
+}
+
+// hashTag returns a tag that is not 0.
+func hashTag(group, filter string) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte("g" + group + "\x00" + filter))
 	return h.Sum32()&markTagMask | 1
