@@ -51,6 +51,7 @@ func (c *Cluster) discardStale() {
 func (c *Cluster) removeExpired() {
 	for cadence.Sleep(c.ctx, expiryInterval) {
 		c.discardStale()
+		c.ending.Prune(c.cfg.Meta.Session)
 		c.markCopied()
 		c.takeOverUnowned()
 		c.startRerouting()

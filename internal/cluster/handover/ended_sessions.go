@@ -3,10 +3,12 @@ package handover
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -26,12 +28,8 @@ type sessionEnd struct {
 	isLate   atomic.Bool   // another node had registered the session before
 }
 
-// lateFor is how long late ends are kept. The new owner asks at once; after this time its client
-// uses the session.
-const lateFor = time.Minute
-
 // Begin marks the end of a session as being recorded, until the returned function is called. isLate: the
-// end reached the metadata after the next registration of the session.
+// end reached the metadata after the next registration of the session. Such an end is kept until Prune deletes it.
 func (s *EndingSessions) Begin(id message.SessionID, e message.Epoch) (onRecorded func(isLate bool)) {
 	end := &sessionEnd{epoch: e, recorded: make(chan struct{})}
 	s.mu.Lock()
@@ -48,13 +46,24 @@ func (s *EndingSessions) Begin(id message.SessionID, e message.Epoch) (onRecorde
 		}
 	}
 	return func(isLate bool) {
-		if end.isLate.Store(isLate); isLate {
-			time.AfterFunc(lateFor, remove)
-		} else {
+		if end.isLate.Store(isLate); !isLate {
 			remove()
 		}
 		close(end.recorded)
 	}
+}
+
+// Prune deletes the late ends that no owner will ask about, because their stay is no longer a source of the session.
+func (s *EndingSessions) Prune(find func(message.SessionID) (*state.Session, bool)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.ends, func(id message.SessionID, end *sessionEnd) bool {
+		if !end.isLate.Load() {
+			return false
+		}
+		session, ok := find(id)
+		return !ok || !slices.ContainsFunc(session.Sources, func(src state.Source) bool { return src.Epoch == end.epoch })
+	})
 }
 
 // wasLate reports whether this epoch of the session had a late end.
@@ -79,4 +88,11 @@ func (s *EndingSessions) Await(ctx context.Context, id message.SessionID) error 
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// hasContinuedWithout reports whether a client was given the session while a source did not answer. An end on that source is
+// then too late, because it would delete the messages that were accepted since.
+func (r *Receiver) hasContinuedWithout(id message.SessionID, stay state.Source) bool {
+	s, ok := r.cfg.Metadata.Session(id)
+	return ok && (stay.Copied || s.UpperHalf != stay.UpperHalf || s.HasForgotten(stay)) // see choosePacketIDs
 }

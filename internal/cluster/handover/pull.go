@@ -31,6 +31,9 @@ func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.So
 		if err != nil {
 			return sending, err
 		}
+		if a.state == ended && r.hasContinuedWithout(s.ID, stay) {
+			a.state = deleted
+		}
 		r.cfg.Queues.MergeHistory(s.ID, a.part.History)
 		onAnswer(a.state.isDrained())
 		if next > 0 && a.state != ended { // the source has deleted the confirmed messages
