@@ -55,7 +55,7 @@ func newBackup(f *command.Factory) *cobra.Command {
 			return backup(cmd.Context(), f, words[0], &pb.CreateBackupRequest{Partial: partial, BytesPerSecond: uint64(rate) << 20})
 		},
 	}
-	cmd.Flags().BoolVar(&partial, "partial", false, "make the backup even if nodes are down; it then lacks the messages on those nodes")
+	cmd.Flags().BoolVar(&partial, "partial", false, "make the backup even if nodes are down; their messages are read from the second copies")
 	cmd.Flags().Uint32Var(&rate, "rate", 8, "read at most this many MiB of messages per second")
 	cmd.AddCommand(newVerify(f))
 	return cmd

@@ -2,6 +2,7 @@ package backupcmd
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,7 +45,12 @@ func listFigures(c *pb.BackupContents) []command.Figure {
 // warnAboutGaps prints a warning for each kind of data that is missing from a backup: the messages of unreachable nodes,
 // the latest metadata changes, and the messages of shared groups without a durable member.
 func warnAboutGaps(f *command.Factory, c *pb.BackupContents) {
-	if missing := c.GetMissingNodes(); len(missing) > 0 {
+	copied := c.GetCopiedNodes()
+	if len(copied) > 0 {
+		f.Note("warning: the backup is partial; the messages of %s are from the second copy, which may be out of date", output.Escape(strings.Join(copied, ", ")))
+	}
+	missing := slices.DeleteFunc(slices.Clone(c.GetMissingNodes()), func(node string) bool { return slices.Contains(copied, node) })
+	if len(missing) > 0 {
 		f.Note("warning: the backup is partial; it lacks the messages that were stored on %s", output.Escape(strings.Join(missing, ", ")))
 	}
 	if c.GetWithoutQuorum() {

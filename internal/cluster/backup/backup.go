@@ -41,6 +41,7 @@ type Config struct {
 	Store   *msgstore.Store
 	Queues  *queue.Manager
 	Router  Router
+	Copies  Copies
 	// QueueOptions returns the options for the queue of a session without a connection.
 	QueueOptions func() queue.Options
 	// Reconciled is closed when the metadata has the sessions that are on this node's disk.

@@ -37,8 +37,8 @@ type cut struct {
 	at    time.Time
 	view  *state.View
 	nodes []*snapshotClient
-	// missing are the names of the members that have no snapshot.
-	missing []string
+	// missing are the names of the members that have no snapshot of their own. copied are those whose second copy has one.
+	missing, copied []string
 	// withoutQuorum: the view may lack sessions that are in the snapshots.
 	withoutQuorum bool
 }
@@ -49,6 +49,8 @@ type snapshotClient struct {
 	name   string
 	stream clusterpb.BackupService_SnapshotClient
 	cancel context.CancelFunc
+	// replica is set if the node with this name sends its copy of the store of id.
+	replica *state.Replica
 	// bytesPerSecond is the rate of the backup. The node has to keep it too, because gRPC's flow control alone would make
 	// it read in long bursts, which delay its clients.
 	bytesPerSecond uint64
@@ -125,7 +127,9 @@ func (s *Service) prepareCut(ctx context.Context, c *cut, partial bool) (mayRetr
 	clients, isCurrent, errs := make([]*snapshotClient, len(members)), make([]bool, len(members)), make([]error, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		wg.Go(func() { clients[i], isCurrent[i], errs[i] = s.prepareNode(ctx, m) })
+		wg.Go(func() {
+			clients[i], isCurrent[i], errs[i] = s.prepareNode(ctx, m, &clusterpb.SnapshotRequest{Step: clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE})
+		})
 	}
 	wg.Wait()
 	var causes, behind []string
@@ -141,6 +145,7 @@ func (s *Service) prepareCut(ctx context.Context, c *cut, partial bool) (mayRetr
 	c.withoutQuorum = len(behind) > 0
 	switch {
 	case partial:
+		s.prepareCopies(ctx, c, members)
 	case len(causes) > 0:
 		return false, apierror.New(pb.ErrorReason_ERROR_REASON_BACKUP_INCOMPLETE, "the backup would lack the messages on "+strings.Join(causes, ", "))
 	case len(behind) > 0:
@@ -150,7 +155,7 @@ func (s *Service) prepareCut(ctx context.Context, c *cut, partial bool) (mayRetr
 	return false, nil
 }
 
-func (s *Service) prepareNode(ctx context.Context, m *state.Member) (_ *snapshotClient, isCurrent bool, err error) {
+func (s *Service) prepareNode(ctx context.Context, m *state.Member, first *clusterpb.SnapshotRequest) (_ *snapshotClient, isCurrent bool, err error) {
 	client, err := s.connect(ctx, m.ID)
 	if err != nil {
 		return nil, false, err
@@ -160,7 +165,7 @@ func (s *Service) prepareNode(ctx context.Context, m *state.Member) (_ *snapshot
 	var resp *clusterpb.SnapshotResponse
 	stream, err := client.Snapshot(ctx)
 	if err == nil {
-		_ = stream.Send(&clusterpb.SnapshotRequest{Step: clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE}) // Recv reports a failure
+		_ = stream.Send(first) // Recv reports a failure
 		resp, err = stream.Recv()
 	}
 	switch {

@@ -152,8 +152,8 @@ func (m *queueMerge) saveFrom(ctx context.Context, c *cursor, end uint64) error 
 		page.Entries = page.Entries[1:]
 		q, err := decodeEntry(m.id, entry)
 		switch {
-		case err != nil:
-		case !m.isCurrent(c.node.id, page):
+		case err != nil, c.node.wasFetched(m.session):
+		case !m.isCurrent(c.node.id, page), c.node.hasEndedQueue(m.session):
 			err = m.w.saveForGroup(q)
 		case !m.isDuplicate(q, storedQueue{c.node.id, page.GetQueue().GetClientId()}):
 			m.w.markSaved(q)

@@ -72,14 +72,16 @@ type saver struct {
 func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err error) {
 	header := &backupfile.Header{
 		Created: w.cut.at.UnixMilli(), Cluster: uint64(w.cut.view.ClusterID()), Version: w.s.cfg.Version,
-		MissingNodes: w.cut.missing, WithoutQuorum: w.cut.withoutQuorum,
+		MissingNodes: w.cut.missing, CopiedNodes: w.cut.copied, WithoutQuorum: w.cut.withoutQuorum,
 	}
 	for _, n := range w.cut.nodes {
 		resp, err := n.ask(clusterpb.SnapshotStep_SNAPSHOT_STEP_COUNT)
 		if err != nil {
 			return nil, err
 		}
-		header.Nodes, w.total = append(header.Nodes, n.name), w.total+resp.GetMessages()
+		if w.total += resp.GetMessages(); n.replica == nil {
+			header.Nodes = append(header.Nodes, n.name)
+		}
 	}
 	if w.file, err = backupfile.NewWriter(&w.out, header); err != nil {
 		return nil, err

@@ -33,8 +33,8 @@ func (n nodeService) Snapshot(stream clusterpb.BackupService_SnapshotServer) err
 	if err := n.checkCaller(stream.Context()); err != nil {
 		return err
 	}
-	sender := &snapshotSender{s: n.s, stream: stream, next: &clusterpb.SnapshotResponse{}}
-	defer sender.closeSnapshot()
+	sender := &snapshotSender{s: n.s, store: n.s.cfg.Store, stream: stream, next: &clusterpb.SnapshotResponse{}}
+	defer sender.close()
 	for {
 		req, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -42,7 +42,7 @@ func (n nodeService) Snapshot(stream clusterpb.BackupService_SnapshotServer) err
 		}
 		if err == nil {
 			sender.pacer = newPacer(req.GetBytesPerSecond())
-			err = sender.performStep(stream.Context(), req.GetStep())
+			err = sender.performStep(stream.Context(), req)
 		}
 		if err == nil {
 			sender.next.End = true
@@ -58,6 +58,8 @@ func (n nodeService) Snapshot(stream clusterpb.BackupService_SnapshotServer) err
 type snapshotSender struct {
 	s        *Service
 	stream   clusterpb.BackupService_SnapshotServer
+	store    *msgstore.Store // of this node, or the copy in copyDir
+	copyDir  string
 	snapshot *msgstore.Snapshot
 	next     *clusterpb.SnapshotResponse // the response that is being filled
 	pacer    pacer
@@ -70,8 +72,10 @@ func (d *snapshotSender) closeSnapshot() {
 	}
 }
 
-func (d *snapshotSender) performStep(ctx context.Context, step clusterpb.SnapshotStep) error {
-	switch {
+func (d *snapshotSender) performStep(ctx context.Context, req *clusterpb.SnapshotRequest) error {
+	switch step := req.GetStep(); {
+	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE_COPY:
+		return d.openCopy(message.NodeID(req.GetCopyOf()))
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE:
 		d.next.Current = d.s.isCurrent()
 		_, err := d.s.cfg.Store.Logs() // Store.Err would also refuse a full disk, which can still be read
@@ -80,7 +84,7 @@ func (d *snapshotSender) performStep(ctx context.Context, step clusterpb.Snapsho
 		d.closeSnapshot()
 		ctx, cancel := context.WithTimeout(ctx, maxPause)
 		defer cancel()
-		d.snapshot, _ = d.s.cfg.Store.Pause(ctx, maxPause)
+		d.snapshot, _ = d.store.Pause(ctx, maxPause)
 		d.next.TimedOut = d.snapshot == nil
 		return nil
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_RESUME:
@@ -102,7 +106,7 @@ func (d *snapshotSender) performStep(ctx context.Context, step clusterpb.Snapsho
 		}
 		return d.sendSpools(onlyHeads)
 	}
-	return status.Errorf(codes.Unimplemented, "unknown step %d", step)
+	return status.Errorf(codes.Unimplemented, "unknown step %d", req.GetStep())
 }
 
 // isCurrent reports whether the committed metadata has all sessions of this node.
@@ -153,12 +157,12 @@ func (d *snapshotSender) sendQueues(redispatch, onlyHeads bool) error {
 func (d *snapshotSender) sendSpools(onlyHeads bool) error {
 	var last message.NodeID
 	var sent head
-	return spool.ReadSnapshot(d.snapshot, func(node message.NodeID, frame []byte) (bool, error) {
+	return spool.ReadSnapshot(d.snapshot, func(node message.NodeID, frame msgstore.LogRecord) (bool, error) {
 		if node != last {
 			last, sent = node, head{}
 		}
-		d.next.Frames = append(d.next.Frames, &clusterpb.SpooledFrame{Node: uint64(node), Frame: frame})
-		return !onlyHeads || sent.add(len(frame)), d.throttle(len(frame))
+		d.next.Frames = append(d.next.Frames, &clusterpb.SpooledFrame{Node: uint64(node), Frame: frame.Data, Sequence: &frame.Seq})
+		return !onlyHeads || sent.add(len(frame.Data)), d.throttle(len(frame.Data))
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/spool"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -87,7 +88,7 @@ func (w *saver) readInTransit(ctx context.Context, step clusterpb.SnapshotStep, 
 				}
 			}
 			for _, frame := range resp.GetFrames() {
-				if err := cmp.Or(w.readSpooled(n.name, frame, fn), w.throttle(ctx, len(frame.GetFrame()))); err != nil {
+				if err := cmp.Or(w.readSpooled(n, frame, fn), w.throttle(ctx, len(frame.GetFrame()))); err != nil {
 					return err
 				}
 			}
@@ -109,12 +110,15 @@ func (w *saver) readRedispatched(ctx context.Context, page *clusterpb.QueuePage,
 	return nil
 }
 
-func (w *saver) readSpooled(holder string, spooled *clusterpb.SpooledFrame, fn func(backupfile.Queued) error) error {
+func (w *saver) readSpooled(holder *snapshotClient, spooled *clusterpb.SpooledFrame, fn func(backupfile.Queued) error) error {
 	frame, err := peer.DecodeSpooled(peer.Spooled{Frame: spooled.GetFrame()})
 	if err != nil {
-		return fmt.Errorf("could not read a message that node %s stored on disk for another node: %w", holder, err)
+		return fmt.Errorf("could not read a message that node %s stored on disk for another node: %w", holder.name, err)
 	}
 	for id, d := range w.s.cfg.Router.ListSpooled(w.cut.view, message.NodeID(spooled.GetNode()), frame) {
+		if spool.IsCopyable(frame) && w.cut.wasFrameFetched(id, holder.id, spooled) {
+			continue
+		}
 		if !id.IsBridge() && !w.s.cfg.QueueOptions().UpgradeQoS {
 			d.QoS = min(d.QoS, d.Message.QoS)
 		}

@@ -191,7 +191,9 @@ func (sn *Snapshot) Logs() (names []string, err error) {
 }
 
 // ReadLog calls fn with the records of a log, oldest first, until it returns false.
-func (sn *Snapshot) ReadLog(log string, fn func(data []byte) (more bool, err error)) error {
+func (sn *Snapshot) ReadLog(log string, fn func(LogRecord) (more bool, err error)) error {
 	prefix := appendLogRange(nil, log)
-	return walk(sn, prefix, prefix, func(_, v []byte) ([]byte, int, error) { return bytes.Clone(v), len(v), nil }, fn)
+	return walk(sn, prefix, prefix, func(key, v []byte) (LogRecord, int, error) {
+		return LogRecord{Seq: keySeq(key), Data: bytes.Clone(v)}, len(v), nil
+	}, fn)
 }

@@ -69,7 +69,7 @@ func TestSnapshotKeepsWhatIsDeletedLater(t *testing.T) {
 			return true, nil
 		})
 	})
-	err = errors.Join(err, sn.ReadLog("log", func([]byte) (bool, error) { records++; return true, nil }))
+	err = errors.Join(err, sn.ReadLog("log", func(LogRecord) (bool, error) { records++; return true, nil }))
 	if err != nil || last != count || records != count {
 		t.Errorf("%d messages and %d records, %v", last, records, err)
 	}

@@ -73,6 +73,7 @@ func newContents(h *Header) *pb.BackupContents {
 	return &pb.BackupContents{
 		Format: format, Created: timestamppb.New(time.UnixMilli(h.GetCreated())), Cluster: message.ClusterID(h.GetCluster()).String(),
 		Version: h.GetVersion(), Nodes: h.GetNodes(), MissingNodes: h.GetMissingNodes(), WithoutQuorum: h.GetWithoutQuorum(),
+		CopiedNodes: h.GetCopiedNodes(),
 	}
 }
 
