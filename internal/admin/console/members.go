@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"slices"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
@@ -47,7 +48,7 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 
 func quorumProblem(view *pb.ShowClusterResponse) problem {
 	effect := "Clients are served only as far as the allow_*_during_netsplit settings permit."
-	if self := readiness.FindSelf(view); self.GetReady() && !self.GetCordoned() && len(self.GetAutonomy().GetObstacles()) == 0 {
+	if readiness.ServesAlone(view) {
 		effect = view.GetNode() + " keeps serving clients, including those with durable sessions."
 	}
 	return problem{
@@ -88,6 +89,9 @@ func cordonProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 	p := problem{
 		Text: m.GetNode() + " is cordoned and accepts no new connections", Help: "To end the cordon:",
 		Command: "mqadmin node uncordon --node " + shellWord(m.GetNode()),
+	}
+	if !slices.ContainsFunc(view.GetMembers(), func(o *pb.Member) bool { return o.GetRunning() && !o.GetCordoned() }) {
+		p.severity, p.Text = outage, p.Text+", and neither does any other node"
 	}
 	if len(view.GetMembers()) == 1 { // a node that was removed from its cluster requires the flag
 		p.Help = "If it was removed from a cluster, join it to one first. To let it serve clients on its own:"

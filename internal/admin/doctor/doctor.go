@@ -19,6 +19,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 )
 
 const (
@@ -56,7 +57,7 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 	wg.Go(func() { majors, minors = console.ListProblems(ctx, conn, view) })
 	wg.Go(func() { e.checkConfig(ctx) })
 	wg.Go(func() { e.onEachNode(ctx, e.checkClock) })
-	if view.GetHasQuorum() { // otherwise the missing majority is the problem to report
+	if view.GetHasQuorum() || readiness.ServesAlone(view) && len(e.running) == 1 { // otherwise the missing majority is the problem to report
 		wg.Go(func() { e.checkMessages(ctx) })
 	}
 	wg.Wait()

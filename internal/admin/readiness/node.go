@@ -61,12 +61,9 @@ func HasReason(m *pb.Member, code string) bool {
 	return slices.ContainsFunc(m.GetNotReadyReasons(), func(r *pb.NotReadyReason) bool { return r.GetCode() == code })
 }
 
-// FindSelf returns the member that sent view, or nil if that node is no longer a member.
-func FindSelf(view *pb.ShowClusterResponse) *pb.Member {
-	for _, m := range view.GetMembers() {
-		if m.GetNode() == view.GetNode() {
-			return m
-		}
-	}
-	return nil
+// ServesAlone reports whether the node that sent view serves all clients even without a quorum.
+func ServesAlone(view *pb.ShowClusterResponse) bool {
+	return slices.ContainsFunc(view.GetMembers(), func(m *pb.Member) bool {
+		return m.GetNode() == view.GetNode() && m.GetReady() && !m.GetCordoned() && len(m.GetAutonomy().GetObstacles()) == 0
+	})
 }
