@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 )
 
 type keyService struct {
@@ -65,10 +66,13 @@ func (k keyService) DeleteApiKey(ctx context.Context, req *pb.DeleteApiKeyReques
 	if !req.GetDryRun() {
 		err = k.s.cfg.Keys.Delete(ctx, req.GetKey(), req.GetScope())
 	}
+	if errors.Is(err, apikey.ErrUnknown) && k.s.mayLackChanges() { // the majority may have the key
+		return nil, meta.ErrNoQuorum
+	}
 	if errors.Is(err, apikey.ErrUnknown) && !k.existsInAnyScope(req.GetKey()) { // with the wrong scope, the key would stay valid
 		err = findReason(err).MarkGoalReached()
 	}
-	return &pb.DeleteApiKeyResponse{Effect: newEffect(req, counts{"keys_deleted": 1})}, err
+	return &pb.DeleteApiKeyResponse{Effect: k.s.warnInEffect(newEffect(req, counts{"keys_deleted": 1}))}, err
 }
 
 func (k keyService) existsInAnyScope(reference string) bool {

@@ -64,7 +64,7 @@ func (v banService) AddBan(ctx context.Context, req *pb.AddBanRequest) (*pb.AddB
 		return nil, err
 	}
 	effect := newEffect(req, counts{"bans_added": oneIf(!replaced), "bans_replaced": oneIf(replaced && !isSame)})
-	return &pb.AddBanResponse{Ban: banToProto(b), Replaced: replaced, Effect: effect, Warnings: impact.DescribeBan(ctx, v.s.lists, t)}, nil
+	return &pb.AddBanResponse{Ban: banToProto(b), Replaced: replaced, Effect: v.s.warnInEffect(effect), Warnings: impact.DescribeBan(ctx, v.s.lists, t)}, nil
 }
 
 // find returns the active ban of these clients.
@@ -89,7 +89,7 @@ func (v banService) DeleteBan(ctx context.Context, req *pb.DeleteBanRequest) (*p
 	if err == nil && !existed {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_BAN_UNKNOWN, "there is no ban for "+t.String()).MarkGoalReached()
 	}
-	return &pb.DeleteBanResponse{Effect: newEffect(req, counts{"bans_deleted": 1})}, err
+	return &pb.DeleteBanResponse{Effect: v.s.warnInEffect(newEffect(req, counts{"bans_deleted": 1}))}, err
 }
 
 func (v banService) ShowBans(context.Context, *pb.ShowBansRequest) (*pb.ShowBansResponse, error) {

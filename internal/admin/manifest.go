@@ -20,7 +20,11 @@ type manifestService struct {
 }
 
 func (v manifestService) ExportManifest(ctx context.Context, req *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
-	return v.s.cfg.Manifests.ExportManifest(ctx, req)
+	resp, err := v.s.cfg.Manifests.ExportManifest(ctx, req)
+	if err == nil && !v.s.cfg.Cluster.Show().GetHasQuorum() {
+		resp.Warnings = append(resp.Warnings, "the other node is unreachable; the export lacks any ban or revocation that was made there in the meantime")
+	}
+	return resp, err
 }
 
 func (v manifestService) ApplyManifest(stream grpc.ClientStreamingServer[pb.ApplyManifestRequest, pb.ApplyManifestResponse]) error {
@@ -32,5 +36,6 @@ func (v manifestService) ApplyManifest(stream grpc.ClientStreamingServer[pb.Appl
 	if err != nil {
 		return err
 	}
+	resp.Report = v.s.warnInReport(resp.GetReport())
 	return stream.SendAndClose(resp)
 }

@@ -53,22 +53,22 @@ func (v userService) AddUser(ctx context.Context, req *pb.AddUserRequest) (*pb.A
 
 func (v userService) SetPassword(ctx context.Context, req *pb.SetPasswordRequest) (*pb.SetPasswordResponse, error) {
 	report, err := v.s.cfg.Users.SetPassword(ctx, req)
-	return &pb.SetPasswordResponse{Report: report}, err
+	return &pb.SetPasswordResponse{Report: v.s.warnInReport(report)}, err
 }
 
 func (v userService) DeleteUser(ctx context.Context, req *pb.DeleteUserRequest) (*pb.DeleteUserResponse, error) {
 	report, err := v.s.cfg.Users.DeleteUser(ctx, req)
-	return &pb.DeleteUserResponse{Report: report}, err
+	return &pb.DeleteUserResponse{Report: v.s.warnInReport(report)}, err
 }
 
 func (v userService) AddRule(ctx context.Context, req *pb.AddRuleRequest) (*pb.AddRuleResponse, error) {
 	report, err := v.s.cfg.Users.AddRule(ctx, req)
-	return &pb.AddRuleResponse{Report: report}, err
+	return &pb.AddRuleResponse{Report: v.s.warnInReport(report)}, err
 }
 
 func (v userService) DeleteRule(ctx context.Context, req *pb.DeleteRuleRequest) (*pb.DeleteRuleResponse, error) {
 	report, err := v.s.cfg.Users.DeleteRule(ctx, req)
-	return &pb.DeleteRuleResponse{Report: report}, err
+	return &pb.DeleteRuleResponse{Report: v.s.warnInReport(report)}, err
 }
 
 func (v userService) ImportUsers(stream grpc.ClientStreamingServer[pb.ImportUsersRequest, pb.ImportUsersResponse]) error {

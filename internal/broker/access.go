@@ -77,7 +77,11 @@ func (s keyStore) Keys() []apikey.Key {
 }
 
 func (s keyStore) Put(ctx context.Context, k apikey.Key) (bool, error) {
-	existed, err := s.b.meta.PutKey(ctx, &state.Key{
+	put := s.b.meta.PutKey
+	if k.IsLogout() {
+		put = s.b.meta.PutLogout
+	}
+	existed, err := put(ctx, &state.Key{
 		Hash: k.Hash[:], Scope: k.Scope, Role: k.Role, Expires: unixMillis(k.Expires), Created: unixMillis(k.Created), CreatedBy: k.CreatedBy,
 		Name: k.Name,
 	})

@@ -26,8 +26,8 @@ type Bans struct {
 
 // CheckLimit fails if there is no room for a ban of these clients.
 func (b *Bans) CheckLimit(t ban.Target) error {
-	limit, bans := b.Max(), b.Meta.View().Bans()
-	if len(bans) >= limit && !slices.ContainsFunc(bans, func(o *ban.Ban) bool { return o.Target == t }) {
+	limit, bans := b.Max(), b.List() // only a leader deletes expired bans, so they do not count
+	if len(bans) >= limit && !slices.ContainsFunc(bans, func(o ban.Ban) bool { return o.Target == t }) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED, fmt.Sprintf("the cluster already has %d bans, the limit set by max_bans", limit), "limit", "max_bans")
 	}
 	return nil
@@ -47,13 +47,29 @@ func (b *Bans) Add(ctx context.Context, n ban.Ban) (replaced bool, err error) {
 
 // Delete ends a ban and reports whether there was one.
 func (b *Bans) Delete(ctx context.Context, t ban.Target) (existed bool, err error) {
-	if existed, err = b.Meta.DropBan(ctx, t, 0); err != nil {
+	if existed, err = b.Meta.DropBan(ctx, t, 0); errors.Is(err, meta.ErrNoQuorum) {
+		existed, err = b.expireNow(ctx, t)
+	}
+	if err != nil {
 		return false, banError(err)
 	}
 	if existed {
 		b.Events.Add(banEvent(event.BanEnded, &ban.Ban{Target: t}, "deleted"))
 	}
 	return existed, nil
+}
+
+// expireNow ends a ban without a quorum. Unlike a deletion, an expired ban has a time, so it does not undo a ban that
+// another node makes later.
+func (b *Bans) expireNow(ctx context.Context, t ban.Target) (existed bool, err error) {
+	for _, old := range b.List() {
+		if old.Target == t {
+			old.Expires = time.Now().UnixMilli()
+			old.Created = max(old.Created, old.Expires)
+			return b.Meta.PutBan(ctx, &old)
+		}
+	}
+	return false, meta.ErrNoQuorum // another node may have such a ban
 }
 
 // List returns the bans that have not expired.

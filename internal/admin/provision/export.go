@@ -12,16 +12,21 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
 // ExportManifest returns the manifest of the cluster. It omits when and by whom entries were created, so clusters
 // with the same entries have the same manifest.
 func (s *Service) ExportManifest(ctx context.Context, r *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
-	if err := s.Meta.Sync(ctx); err != nil { // an outdated file would undo changes when it is applied
+	v, hasQuorum, err := s.readView(ctx)
+	if err != nil {
 		return nil, err
 	}
-	v, m := s.Meta.View(), &manifest.Manifest{}
+	if !hasQuorum && !hasAllCommitted(v) { // an outdated file would undo changes when it is applied
+		return nil, meta.ErrNoQuorum
+	}
+	m := &manifest.Manifest{}
 	for u := range v.Accounts().Users("") {
 		m.Users = append(m.Users, manifest.User{Name: u.Name, PasswordHash: u.Hash})
 	}

@@ -72,11 +72,15 @@ func (s *Service) change(ctx context.Context, dryRun bool, fill func(*plan) erro
 // if another call has changed the user that the plan depends on.
 func (s *Service) planAndCommit(ctx context.Context, dryRun bool, fill func(*plan) error) (*pb.ChangeReport, error) {
 	for {
-		if err := s.Meta.Sync(ctx); err != nil { // otherwise "nothing changed" could be wrong
+		view, hasQuorum, err := s.readView(ctx)
+		if err != nil {
 			return nil, err
 		}
-		p := &plan{view: s.Meta.View(), command: &metapb.Provision{}, report: &pb.ChangeReport{DryRun: dryRun}}
-		if err := fill(p); err != nil {
+		p := &plan{view: view, command: &metapb.Provision{}, report: &pb.ChangeReport{DryRun: dryRun}}
+		if err = fill(p); err == nil && !hasQuorum {
+			err = p.checkWithoutQuorum()
+		}
+		if err != nil {
 			return nil, err
 		}
 		if err := s.checkPlan(p); err != nil || dryRun {

@@ -105,6 +105,9 @@ func (f *Factory) PrintEffect(done string, effect *pb.Effect, err error) error {
 		f.SetChanged(true)
 		return f.Done(done)
 	}
+	for _, warning := range effect.GetWarnings() {
+		f.Note("warning: %s", warning)
+	}
 	return f.Changed(done, effect.GetCounts())
 }
 

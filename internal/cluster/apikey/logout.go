@@ -16,6 +16,9 @@ const (
 	maxLogouts = 100
 )
 
+// IsLogout reports whether k is the record of a logout instead of a key.
+func (k Key) IsLogout() bool { return k.Scope == logoutScope }
+
 // Login is a login to the console with an API key.
 type Login struct {
 	Key Key

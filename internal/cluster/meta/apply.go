@@ -225,7 +225,7 @@ func (s *Store) journalPending() {
 	defer s.applyMu.Unlock()
 	commands := make([]*metapb.Command, 0, len(ops))
 	for _, o := range ops {
-		if !o.volatile || o.session != (message.SessionID{}) { // a session may be durable on another member
+		if o.outlastsProcess() {
 			commands = append(commands, o.cmd)
 		}
 	}
@@ -239,11 +239,7 @@ func (s *Store) journalPending() {
 	s.viewDelta = nil
 	results := make([]state.Result, len(ops))
 	for i, o := range ops {
-		r, err := s.localState.Apply(s.localState.Index(), o.cmd)
-		if err != nil {
-			r.Err = err
-		}
-		results[i] = r
+		results[i], o.outcome = s.localState.ApplyJournalled(o.cmd)
 	}
 	index, events := s.localState.Index(), s.localState.TakeEvents()
 	s.mu.Unlock()
@@ -254,4 +250,5 @@ func (s *Store) journalPending() {
 	for _, i := range s.proposer.answerJournalled(ops, results) {
 		s.endAbandoned(ops[i], results[i])
 	}
+	s.compactJournal()
 }

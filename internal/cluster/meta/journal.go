@@ -40,6 +40,9 @@ type journal struct {
 	// written anew before anything is appended.
 	file vfs.File
 	size int64 // of the valid part
+	// unwritten is the valid part after a rewrite has failed. The file then has either that or its former content.
+	unwritten     []byte
+	compactedSize int64 // size after the last compaction
 }
 
 // openJournal opens or creates the journal and returns its commands. It cuts off an incomplete
@@ -92,31 +95,30 @@ func decodeJournal(b []byte) (commands []*metapb.Command, good int, err error) {
 	}
 }
 
-// append writes commands to disk.
-func (j *journal) append(commands []*metapb.Command) error {
-	var out []byte
+// appendFrames appends the encoding of commands to out.
+func appendFrames(out []byte, commands []*metapb.Command) ([]byte, error) {
 	for _, c := range commands {
 		b, err := proto.Marshal(c)
 		if err != nil {
-			return fmt.Errorf("writing overlay journal: %w", err)
+			return nil, fmt.Errorf("writing overlay journal: %w", err)
 		}
 		out = binary.BigEndian.AppendUint32(out, uint32(len(b)))
 		out = binary.BigEndian.AppendUint32(out, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 		out = append(out, b...)
 	}
+	return out, nil
+}
+
+// append writes commands to disk.
+func (j *journal) append(commands []*metapb.Command) error {
+	out, err := appendFrames(nil, commands)
 	if len(out) == 0 {
-		return nil
+		return err
 	}
-	if j.file == nil {
-		b, err := atomicfile.Read(j.fs, j.path)
-		if err == nil {
-			err = j.rewrite(b[:min(int64(len(b)), j.size)])
-		}
-		if err != nil {
-			return err
-		}
+	if err := j.repair(); err != nil {
+		return err
 	}
-	_, err := j.file.WriteAt(out, j.size)
+	_, err = j.file.WriteAt(out, j.size)
 	if err == nil {
 		err = j.file.Sync()
 	}
@@ -127,25 +129,51 @@ func (j *journal) append(commands []*metapb.Command) error {
 	return nil
 }
 
+// repair writes the valid part again if a write has failed.
+func (j *journal) repair() error {
+	switch {
+	case j.file != nil:
+		return nil
+	case j.unwritten != nil:
+		return j.rewrite(j.unwritten)
+	}
+	b, err := atomicfile.Read(j.fs, j.path)
+	if err != nil {
+		return err
+	}
+	return j.rewrite(b[:min(int64(len(b)), j.size)])
+}
+
+// replace makes commands the only ones in the file.
+func (j *journal) replace(commands []*metapb.Command) error {
+	content, err := appendFrames(append([]byte(journalMagic), journalFormat), commands)
+	if err != nil {
+		return err
+	}
+	j.compactedSize = int64(len(content))
+	return j.rewrite(content)
+}
+
 // clear deletes all commands. If it fails, the remaining commands do no harm, because the cluster
 // has them.
 func (j *journal) clear() error {
-	if j.size == int64(journalHeader) {
+	if j.size == int64(journalHeader) && j.unwritten == nil {
 		return nil
 	}
-	return j.rewrite(append([]byte(journalMagic), journalFormat))
+	return j.replace(nil)
 }
 
 // rewrite replaces the content of the file.
 func (j *journal) rewrite(content []byte) error {
-	j.size = int64(len(content))
+	j.size, j.unwritten = int64(len(content)), content
 	err := errors.Join(j.close(), atomicfile.Replace(j.fs, j.path, content))
 	if err == nil {
 		j.file, err = j.fs.OpenReadWrite(j.path, vfs.WriteCategoryUnspecified)
 	}
 	if err != nil {
-		return fmt.Errorf("truncating overlay journal: %w", err)
+		return fmt.Errorf("rewriting overlay journal: %w", err)
 	}
+	j.unwritten = nil
 	return nil
 }
 

@@ -24,6 +24,9 @@ type op struct {
 	data []byte
 	// journalled: the command was applied to localState and answered.
 	journalled bool
+	outcome    state.Outcome // in localState
+	// isRevocation: the command is accepted even if the journal is full.
+	isRevocation bool
 	// done gets the result once. It is nil when no caller waits for it.
 	done chan state.Result
 }
@@ -32,3 +35,6 @@ type op struct {
 func newOp(operation proto.Message, o Options) *op {
 	return &op{cmd: state.NewCommand(operation), overlay: o.WithoutQuorum}
 }
+
+// outlastsProcess reports whether the file of the journal needs the op. A session may be durable on another member.
+func (o *op) outlastsProcess() bool { return !o.volatile || o.session != (message.SessionID{}) }

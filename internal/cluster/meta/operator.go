@@ -18,16 +18,33 @@ func (s *Store) PutKey(ctx context.Context, k *state.Key) (existed bool, err err
 	return s.proposeForOne(ctx, &metapb.PutKey{Key: k}, false)
 }
 
-// DropKey removes an API key; existed reports whether there was one.
-func (s *Store) DropKey(ctx context.Context, hash []byte, scope string) (existed bool, err error) {
-	return s.proposeForOne(ctx, &metapb.DropKey{Hash: hash, Scope: scope}, true)
+// PutLogout is PutKey for a record that ends a login to the console. It needs no quorum.
+func (s *Store) PutLogout(ctx context.Context, k *state.Key) (existed bool, err error) {
+	return s.revokeOne(ctx, &metapb.PutKey{Key: k}, false)
 }
 
-// PutBan adds a ban, or replaces the one with the same target. It needs a quorum, because clients
-// could otherwise connect to unreachable members. It returns ErrOldMember if a member does not know
-// bans.
+// DropKey removes an API key; existed reports whether there was one. It needs no quorum.
+func (s *Store) DropKey(ctx context.Context, hash []byte, scope string) (existed bool, err error) {
+	return s.revokeOne(ctx, &metapb.DropKey{Hash: hash, Scope: scope}, true)
+}
+
+// PutBan adds a ban, or replaces the one with the same target. It needs no quorum. It returns ErrOldMember if a member
+// does not know bans.
 func (s *Store) PutBan(ctx context.Context, b *ban.Ban) (existed bool, err error) {
-	return s.proposeForOne(ctx, &metapb.PutBan{Ban: state.BanToPB(b)}, false)
+	return s.revokeOne(ctx, &metapb.PutBan{Ban: state.BanToPB(b)}, false)
+}
+
+// revokeOne is proposeForOne for an operation that takes access away.
+func (s *Store) revokeOne(ctx context.Context, operation proto.Message, assumed bool) (existed bool, err error) {
+	res, err := s.proposeOp(ctx, newRevocation(operation))
+	return err == nil && padAnswers(res.Existed, 1, assumed)[0], err
+}
+
+// newRevocation returns an op that takes access away. A node that serves clients must always be able to shut one out.
+func newRevocation(operation proto.Message) *op {
+	o := newOp(operation, Options{WithoutQuorum: true})
+	o.isRevocation = true
+	return o
 }
 
 // DropBan removes a ban, with expiredAt (Unix milliseconds) only if it has expired then. existed reports

@@ -15,6 +15,7 @@ func (p *proposer) setCutOff(off bool) {
 	defer p.mu.Unlock()
 	p.cutOff = off
 	if !off {
+		p.neededCount = 0
 		latch.Signal(p.batchReady)
 		return
 	}
@@ -82,12 +83,4 @@ func (p *proposer) prependJournalled(ops []*op) {
 	defer p.mu.Unlock()
 	p.ops = append(ops, p.ops...)
 	p.journalledCount += len(ops)
-}
-
-// IsJournalFull reports whether changes are refused because the journal has Config.MaxOverlay commands.
-func (s *Store) IsJournalFull() bool {
-	p := s.proposer
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.cutOff && p.journalledCount >= p.maxOverlay
 }

@@ -49,6 +49,7 @@ type proposer struct {
 	// may have been answered, or have given up, before the outcome was known.
 	journalledCount int
 	lateUntil       uint64
+	neededCount     int  // journalledCount after the last compaction of this netsplit
 	cutOff          bool // there is no quorum: only overlay ops are accepted
 	paused          bool // no batch is sent
 	fenced          bool // the state machine refused the incarnation
@@ -106,7 +107,7 @@ func (p *proposer) enqueue(o *op) error {
 	switch {
 	case p.cutOff && !o.overlay:
 		err = ErrNoQuorum
-	case p.cutOff && p.journalledCount >= p.maxOverlay:
+	case p.isFull() && !o.isRevocation:
 		err = ErrOverlayFull
 	}
 	if err != nil {

@@ -9,11 +9,15 @@ import (
 )
 
 // Provision changes users, ACL rules, bans, API keys and settings in one step, and returns the index of the change.
-// It needs a quorum, and returns state.ErrOldMember while a member does not know the command. It returns
+// Unless it is a revocation, it needs a quorum. It returns state.ErrOldMember while a member does not know the command. It returns
 // state.ErrUserChanged if the condition of the command does not hold, and also if its outcome is unknown. The caller
 // then has to read the user again.
 func (s *Store) Provision(ctx context.Context, p *metapb.Provision) (index uint64, err error) {
-	res, err := s.propose(ctx, p, Options{})
+	o := newOp(p, Options{})
+	if s.View().IsRevocation(p) {
+		o = newRevocation(p)
+	}
+	res, err := s.proposeOp(ctx, o)
 	if err == nil && p.GetIfAccount() != nil && len(res.Existed) == 0 { // the command arrived within a snapshot
 		err = state.ErrUserChanged
 	}

@@ -30,9 +30,11 @@ func (s *Store) serveProvisional(revived []*op) error {
 	}
 	st.SetLocal()
 	for _, o := range revived {
-		if _, err := st.Apply(st.Index(), o.cmd); err != nil {
+		r, err := st.Apply(st.Index(), o.cmd)
+		if err != nil {
 			return err
 		}
+		o.outcome.Succeeded = r.Err == nil // CreatedSession stays false, because a leader may have the command from the former process
 	}
 	st.TakeEvents()
 	s.clock.observe(st.LastStamp())

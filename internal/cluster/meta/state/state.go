@@ -222,11 +222,14 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		s.dropWill(op.DropWill)
 		return Result{}, nil
 	case *metapb.Command_PutBan:
+		if s.isOutdatedBan(c, op.PutBan.GetBan()) {
+			return Result{Err: ErrSuperseded}, nil
+		}
 		return s.putBan(op.PutBan.GetBan()), nil
 	case *metapb.Command_DropBan:
 		return s.dropBan(op.DropBan), nil
 	case *metapb.Command_Provision:
-		return s.provision(op.Provision), nil
+		return s.provision(s.limitProvision(c)), nil
 	case *metapb.Command_SetRestore:
 		return s.setRestore(op.SetRestore), nil
 	case *metapb.Command_PutReplica:

@@ -1,0 +1,26 @@
+package cli
+
+import (
+	"path/filepath"
+	"regexp"
+	"testing"
+)
+
+// TestSurvivorScript operates a cluster of two real brokers, of which one stops.
+func TestSurvivorScript(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
+	settings := []string{"netsplit_grace = 500ms"}
+	for _, operation := range []string{"register", "publish", "subscribe", "unsubscribe"} {
+		settings = append(settings, "allow_"+operation+"_during_netsplit = on")
+	}
+	nodes := []*realNode{newRealNode(t, 1, settings...), newRealNode(t, 2, settings...)}
+	for _, n := range nodes {
+		n.start(t)
+		t.Cleanup(func() { n.end(t) })
+	}
+	address := regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(run(t, nodes[0], "cluster", "show", "--wide"))
+	run(t, nodes[1], "cluster", "join", "discovery-node=n1@"+address)
+	scripts(t, nodes, nil, []string{filepath.Join("testdata", "pair", "survivor.txtar")})
+}

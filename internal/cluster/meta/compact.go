@@ -1,0 +1,79 @@
+package meta
+
+import (
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+)
+
+// A compaction reads the whole journal, so it runs only when the journal has grown by a part of its size.
+const (
+	// Smaller journals are compacted only because of Config.MaxOverlay.
+	compactFromCommands = 4096
+	compactFromBytes    = 16 << 20
+	// overshootDivisor: the journal may exceed Config.MaxOverlay by this part before a compaction finds it full.
+	overshootDivisor = 8
+)
+
+// IsJournalFull reports whether changes are refused because the journal has Config.MaxOverlay commands that are still needed.
+func (s *Store) IsJournalFull() bool {
+	s.proposer.mu.Lock()
+	defer s.proposer.mu.Unlock()
+	return s.proposer.isFull()
+}
+
+// isFull is IsJournalFull for a caller that holds mu.
+func (p *proposer) isFull() bool { return p.cutOff && p.neededCount >= p.maxOverlay }
+
+// compactJournal deletes superseded commands from the queue and from the file, if that is due. It belongs to the run loop,
+// so no leader is confirmed and no batch is taken meanwhile. The caller holds applyMu, so no op leaves the queue.
+func (s *Store) compactJournal() {
+	journal := s.proposer.listIfDue(s.journal.size >= max(2*s.journal.compactedSize, compactFromBytes))
+	if journal == nil {
+		return
+	}
+	s.committed().MarkSuperseded(journal)
+	s.journal.compactedSize = s.journal.size
+	if stored, hasChanged := s.proposer.removeSuperseded(journal); hasChanged {
+		if err := s.journal.replace(stored); err != nil {
+			s.log.Warn("could not compact the file that holds the changes made during a netsplit", "error", err)
+		}
+	}
+}
+
+// listIfDue returns the commands of the queue if a compaction is due, and otherwise nil.
+func (p *proposer) listIfDue(isFileLarge bool) []state.Journalled {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	due := min(max(2*p.neededCount, compactFromCommands), p.maxOverlay)
+	due = max(due, p.neededCount+p.neededCount/overshootDivisor+1)
+	if !p.cutOff || p.journalledCount < due && !isFileLarge {
+		return nil
+	}
+	journal := make([]state.Journalled, len(p.ops))
+	for i, o := range p.ops {
+		journal[i] = state.Journalled{Command: o.cmd, Outcome: o.outcome, IsPinned: i < p.everSent || !o.journalled}
+	}
+	return journal
+}
+
+// removeSuperseded removes the ops that are marked in the result of listIfDue. It returns the commands for the file.
+func (p *proposer) removeSuperseded(journal []state.Journalled) (stored []*metapb.Command, hasChanged bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var kept []*op
+	for i, o := range p.ops {
+		if i < len(journal) && journal[i].IsSuperseded {
+			p.journalledCount--
+			hasChanged = true
+			continue
+		}
+		if hasChanged {
+			o.data = nil // its sequence changes
+		}
+		if kept = append(kept, o); o.journalled && o.outlastsProcess() {
+			stored = append(stored, o.cmd)
+		}
+	}
+	p.ops, p.neededCount, p.lateUntil = kept, p.journalledCount, min(p.lateUntil, p.base+uint64(len(kept)))
+	return stored, hasChanged
+}

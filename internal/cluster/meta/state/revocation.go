@@ -1,0 +1,48 @@
+package state
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+)
+
+// A node accepts bans and revocations without a quorum. The cluster may commit them days later, after other changes of the
+// same entries, and they must not give back any access then.
+
+// IsRevocation reports whether p only takes access away. A new password counts, because it revokes the former one, and
+// its condition keeps it from restoring a deleted user.
+func (v *View) IsRevocation(p *metapb.Provision) bool {
+	addsUser := slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool {
+		return u.GetName() != p.GetIfAccount().GetName() || p.GetIfAccount().GetHash() == ""
+	})
+	addsAccess := slices.ContainsFunc(p.GetRules(), func(r *metapb.Rule) bool {
+		return r.GetAccess() != 0 && (v.level < LevelSeals || v.limitAccess(r) != r.GetAccess())
+	})
+	return !addsUser && !addsAccess && len(p.GetPutKeys())+len(p.GetDropBans())+proto.Size(p.GetSettings()) == 0
+}
+
+// limitAccess returns the part of the access of r that the stored rule gives too.
+func (v *View) limitAccess(r *metapb.Rule) uint32 {
+	return r.GetAccess() & uint32(v.accounts.Access(r.GetUser(), r.GetTopic()))
+}
+
+// isOutdatedBan reports whether a ban from a netsplit would replace one that was made later.
+func (s *State) isOutdatedBan(c *metapb.Command, b *metapb.Ban) bool {
+	old, ok := s.bans.Get(banTargetFromPB(b.GetTarget()).Key())
+	return ok && s.level >= LevelSeals && s.isOverlayMerge(c) && old.Created > b.GetCreated()
+}
+
+// limitProvision returns the operation of a Provision command, without the parts that later changes have overtaken.
+func (s *State) limitProvision(c *metapb.Command) *metapb.Provision {
+	if s.level < LevelSeals || !s.isOverlayMerge(c) {
+		return c.GetProvision()
+	}
+	p := proto.CloneOf(c.GetProvision())
+	for _, r := range p.GetRules() {
+		r.Access = s.limitAccess(r)
+	}
+	p.PutBans = slices.DeleteFunc(p.PutBans, func(b *metapb.Ban) bool { return s.isOutdatedBan(c, b) })
+	return p
+}
