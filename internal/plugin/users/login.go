@@ -100,9 +100,10 @@ func findDecoy(t *account.Table, name string) *authfile.Password {
 // the node catches up.
 func (p *Plugin) awaitTable(ctx context.Context) (t *account.Table, isUsable bool) {
 	isSettled := func() bool {
+		isCatchingUp := p.cfg.IsCatchingUp() // first, so that the table has the changes if it is false
 		t, isUsable = p.cfg.Metadata.Accounts()
-		isUsable = isUsable || p.cfg.AllowStale()
-		return isUsable || p.cfg.Metadata.IsIsolated()
+		isUsable = !isCatchingUp && (isUsable || p.cfg.AllowStale())
+		return isUsable || !isCatchingUp && p.cfg.Metadata.IsIsolated()
 	}
 	if !isSettled() {
 		ctx, cancel := context.WithTimeout(ctx, maxCatchUpWait)

@@ -46,6 +46,8 @@ type Config struct {
 	Sessions Sessions
 	// AllowStale reports whether users and rules apply although they may be out of date.
 	AllowStale func() bool
+	// IsCatchingUp reports whether the node is receiving changes, such as revocations, that another node has made alone.
+	IsCatchingUp func() bool
 	// OnHooksChanged is called when Uses has new answers.
 	OnHooksChanged func()
 	Metrics        *metrics.Registry

@@ -24,6 +24,7 @@ type node struct {
 	mu                             sync.Mutex
 	table                          *account.Table
 	isStale, isAlone, acceptsStale bool
+	isCatchingUp                   bool
 	closed                         []string
 	// filters are the subscriptions of the connected user ann.
 	filters []string
@@ -33,7 +34,8 @@ func newNode(t *testing.T, isStale bool) *node {
 	n, registry := &node{table: &account.Table{}, isStale: isStale}, hook.New(hook.Options{})
 	n.plugin = New(Config{
 		Metadata: n, Sessions: n, OnHooksChanged: func() { registry.Refresh(Name) },
-		AllowStale: func() bool { n.mu.Lock(); defer n.mu.Unlock(); return n.acceptsStale },
+		AllowStale:   func() bool { n.mu.Lock(); defer n.mu.Unlock(); return n.acceptsStale },
+		IsCatchingUp: func() bool { n.mu.Lock(); defer n.mu.Unlock(); return n.isCatchingUp },
 	})
 	if err := registry.Attach(Name, n.plugin); err != nil {
 		t.Fatal(err)
