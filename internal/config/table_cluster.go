@@ -116,7 +116,8 @@ func metadataSettings() []Setting {
 		{
 			Key: "metadata.max_overlay_commands", Type: TypeInt, Min: 1, Max: atLeast, Default: "1000000",
 			Doc: "The maximum number of metadata changes that a node accepts while it cannot reach a majority of the cluster. " +
-				"When the limit is reached, the node refuses further changes and reports that it is not ready.",
+				"Changes that later ones have overwritten do not count. The node counts at intervals, so it may accept about an eighth more. " +
+				"When the limit is reached, the node refuses further changes, except bans and revocations, and reports that it is not ready.",
 		},
 		{
 			Key: "metadata.max_tombstones", Type: TypeInt, Min: 1, Max: atLeast, Default: "1000000",
