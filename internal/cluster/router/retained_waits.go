@@ -58,7 +58,7 @@ func (r *Router) isRetainedComplete(index uint64) bool {
 // awaitAllRetained waits for the uncommitted retained messages of this node and of all reachable
 // nodes.
 func (r *Router) awaitAllRetained() {
-	nodes := r.cfg.Links.Linked()
+	nodes := slices.Clone(r.cfg.Links.Linked())
 	a, answers := &r.retainedWaits, make(chan message.NodeID, len(nodes))
 	a.mu.Lock()
 	a.lastQuery++
