@@ -338,7 +338,7 @@ func TestProblems(t *testing.T) {
 	_, text := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "boss").page("")
 	last := -1
 	for _, want := range []string{
-		"n2 has been down for 1 h 0 min", "mqadmin cluster remove node=n2", "The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
+		"n2 has been down for 1 h 0 min", "mqadmin cluster leave node=n2 --accept-risk=quorum-loss", "The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
 		"n1 dropped 20 messages in the last ten minutes", "The queue of c1 is full: 5 messages wait", "A certificate expires in 7 days: c1 in cert.pem, on n1",
 	} {
 		i := strings.Index(text, want)

@@ -117,7 +117,7 @@ func TestProblemsAreSortedBySeverityAndAmount(t *testing.T) {
 		h.Series[0].Name = metric
 		return answer[state]{Node: name, Value: state{history: h}}
 	}
-	view := &pb.ShowClusterResponse{Members: []*pb.Member{{Node: "cordoned", Running: true, Cordoned: true}, {Node: "down"}}}
+	view := &pb.ShowClusterResponse{Members: []*pb.Member{{Node: "cordoned", Running: true, Cordoned: true}, {Node: "down"}, {Node: "few", Running: true}}}
 	list := problemsOf(view, []answer[state]{node("refusing", refusedMetric, 1000), node("few", droppedMetric, 2), node("many", droppedMetric, 402)}, nil)
 	var got []string
 	for _, p := range list {
