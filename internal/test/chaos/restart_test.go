@@ -134,9 +134,12 @@ func (r *rollingRing) awaitMessages(ctx context.Context, count int) {
 	})
 }
 
-// awaitConsumers keeps the queues from growing with each restart on a slow machine.
+// awaitConsumers pauses the publishers if the consumers fall behind, as they do on a busy machine.
 func (r *rollingRing) awaitConsumers(ctx context.Context) {
 	const maxBacklog = 1000
+	if r.load.checkBacklog(maxBacklog) != nil {
+		r.load.commandPublishers("pause")
+	}
 	r.await(ctx, func(context.Context) error { return r.load.checkBacklog(maxBacklog) })
 }
 

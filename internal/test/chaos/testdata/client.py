@@ -2,7 +2,7 @@
 
 It prints one line for each event: the time, its id, its node, the kind of event, and details.
 Every message has its own topic, which ends all lines about that message.
-A publisher reads the commands "burst" and "finish". The end of the input ends the client.
+A publisher reads the commands "burst", "pause" (until the next burst) and "finish". The end of the input ends the client.
 """
 import datetime
 import itertools
@@ -81,8 +81,9 @@ class Client:
 
     def publish(self):
         while not self.commands.empty():
-            self.finishing = self.commands.get() == "finish"
-            self.burst = BURST
+            command = self.commands.get()
+            self.finishing = command == "finish"
+            self.burst, self.due = (BURST, 0) if command == "burst" else (0, float("inf"))
         if self.finishing:
             if self.completed == self.sent:
                 self.report("finished")
