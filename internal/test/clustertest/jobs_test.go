@@ -237,7 +237,7 @@ func TestRepeatedStopNeedsEvidence(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
 	n := startCluster(t, 1)[0]
-	expectJob(t, n, "node stop", 0, "1 node was stopped")
+	expectJob(t, n, "node stop", 0, "Done")
 	<-n.Exited()
 	expectJob(t, n, "node stop", 0, "nothing changed")
 

@@ -179,7 +179,7 @@ func TestWrongStart(t *testing.T) {
 			"", exitUsage,
 			[]string{`broker\.conf:\d+:\d+`, `max_inflight_mesages`, `did you mean "?max_inflight_messages`},
 		},
-		{"bad value", []string{"max_inflight_messages = many"}, "", exitUsage, []string{`broker\.conf:\d+:\d+`, `max_inflight_messages`, `many`}},
+		{"bad value", []string{"max_inflight_messages = many"}, "", exitUsage, []string{`broker\.conf:\d+:\d+`, `max_inflight_messages`, `expected an integer`}},
 		{"missing include", []string{"include missing.conf"}, "", exitUsage, []string{`broker\.conf:\d+`, `missing\.conf`}},
 		{
 			"webhook without a hook",
