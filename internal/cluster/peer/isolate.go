@@ -9,3 +9,7 @@ func (p *Port) SetIsolated(isIsolated bool) {
 	p.isIsolated.Store(isIsolated)
 	p.closeConns(p.isStale)
 }
+
+// StopSending fails all further frames with ErrClosed. It is for a process whose spool lacks frames that a later process will
+// send. After a newer frame, the receiver would take those for duplicates.
+func (p *Port) StopSending() { p.sendsNothing.Store(true) }

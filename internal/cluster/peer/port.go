@@ -34,8 +34,9 @@ type Port struct {
 	handshakes     *handshakeLimiter
 	// start is a random id of this process. A new start value tells receivers that the sender has
 	// restarted.
-	start      uint64
-	isIsolated atomic.Bool // see SetIsolated
+	start        uint64
+	isIsolated   atomic.Bool // see SetIsolated
+	sendsNothing atomic.Bool // see StopSending
 
 	callbacks     serial.Tasks // calls of Config.OnLink and OnRefused, which may be slow
 	receiver      Receiver
@@ -193,6 +194,10 @@ func (p *Port) Forward(to message.NodeID, f Publish, reply Reply) {
 }
 
 func (p *Port) sendQueued(to message.NodeID, e *queuedFrame, reply Reply, w wake.Waker) {
+	if p.sendsNothing.Load() {
+		reply.Answer(0, ErrClosed, wake.Waker{})
+		return
+	}
 	if l := p.link(to); l != nil {
 		e.reply = reply
 		l.send(e, w)

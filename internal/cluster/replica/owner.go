@@ -56,7 +56,9 @@ type Owner struct {
 func NewOwner(cfg Config) *Owner {
 	o := &Owner{cfg: cfg, woken: make(chan struct{}, 1)}
 	o.gate.timeout, o.gate.wake = func() time.Duration { return cfg.Settings().Timeout }, o.Wake
-	o.isOutdated.Store(cfg.Store.NeedsRepair())
+	if cfg.Store.NeedsRepair() {
+		o.markOutdated()
+	}
 	o.placement.cfg = &o.cfg
 	o.snapshots = cfg.Metrics.Counter("message_store_copy_snapshots", "Number of times that this node sent its whole message store to "+
 		"the node that holds the second copy. That happens after a crash, but not after a planned restart.")

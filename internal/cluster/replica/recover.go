@@ -47,10 +47,16 @@ func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
 		}
 	}
 	if isOutdated {
-		o.gate.close()
-		o.isOutdated.Store(true)
+		o.markOutdated()
 	}
 	return !isOutdated
+}
+
+// markOutdated keeps the store and its spools from having any effect until they are replaced.
+func (o *Owner) markOutdated() {
+	o.gate.close()
+	o.cfg.Port.StopSending()
+	o.isOutdated.Store(true)
 }
 
 // compareStore asks a holder whether the store is outdated. It waits for the answer, however slow the holder is, or until the

@@ -56,6 +56,7 @@ type Port interface {
 	Conn(ctx context.Context, node message.NodeID) (*grpc.ClientConn, error)
 	DialReplica(ctx context.Context, holder message.NodeID) (net.Conn, error)
 	ListenReplicas() net.Listener
+	StopSending()
 }
 
 // Settings can change at run time.

@@ -362,3 +362,30 @@ func TestRepairContinuesWhenTheHolderIsRemoved(t *testing.T) {
 		r.expectAll(r.home)
 	})
 }
+
+// A frame that the node sent during its repair would make the older frames in its spool count as duplicates.
+func TestRepairKeepsSpooledMessages(t *testing.T) {
+	t.Parallel()
+	o := damageOptions(7, 3)
+	o.Settings["message_store.copy_rate"] = "4KB"
+	bubble(t, o, func(c *simulation.Cluster) {
+		r := &damageRun{c: c, rng: rand.New(rand.NewPCG(7, 0)), home: c.Nodes[0], subs: map[string]*simulation.Client{}, sent: map[string][]string{}}
+		holder, target := holderOf(c, r.home)
+		r.addSession("far", "far", target)
+		target.Kill()
+		c.AwaitSettled()
+		for range 10 {
+			r.publishSome(r.home)
+		}
+		r.home.Kill()
+		r.damage(ownStore+`MANIFEST`, faultfs.Delete)
+		startNode(c, target)
+		c.AwaitSettled()
+		mover := connect(c, "mover", 5, true, target)
+		subscribe(c, mover, "other", 2)
+		mover.Disconnect()
+		time.AfterFunc(4*time.Second, func() { mover.Connect(holder) }) // each member then sends a mark to target
+		r.mustSupervise(scrubbed)
+		r.expectAll(target)
+	})
+}
