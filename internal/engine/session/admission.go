@@ -28,6 +28,7 @@ type admission struct {
 
 	mu      sync.Mutex // guards the fields below
 	running int
+	cut     float64           // by how much adaptLimit has lowered the limit
 	waiting []*waitingConnect // the oldest first
 	sweeper *time.Timer       // nil unless CONNECTs have waited since the last sweep
 	// admitted counts the waiting CONNECTs that were admitted since the last sweep. mostAdmitted is its highest value
@@ -52,12 +53,14 @@ func (c *conn) awaitAdmission() (release func(), err error) {
 			return nil, ErrNoMemory
 		}
 	}
-	if err := c.m.admission.acquire(func() bool { return c.closed.Load() || netio.PeerClosed(c.nc) }); err != nil {
+	if err := c.m.admission.acquire(c.isGone); err != nil {
 		c.m.count.connectsShed.Inc()
 		return nil, err
 	}
 	return sync.OnceFunc(c.m.admission.release), nil
 }
+
+func (c *conn) isGone() bool { return c.closed.Load() || netio.PeerClosed(c.nc) }
 
 // acquire waits for a turn. It asks isGone only after a wait: a client may send its messages right behind CONNECT and close.
 func (a *admission) acquire(isGone func() bool) error {
@@ -84,7 +87,24 @@ func (a *admission) acquire(isGone func() bool) error {
 // hasRoom reports whether one more registration may begin. a.mu is held.
 func (a *admission) hasRoom() bool {
 	limit := a.settings().MaxConcurrentConnects
-	return limit <= 0 || a.running < limit
+	return limit <= 0 || a.running < limit-min(int(a.cut), limit-1)
+}
+
+// slowRegistration is the duration from which a client that has closed is taken to have given up.
+const slowRegistration = 750 * time.Millisecond
+
+// adaptLimit is called after each registration. On a slow node even the admitted clients wait too long for each other, so a
+// round in which all give up halves the limit, down to a sixteenth. The duration alone is no reason: a slow disk needs large batches.
+func (a *admission) adaptLimit(took time.Duration, isGone func() bool) {
+	change := -0.5
+	if took >= slowRegistration {
+		if change = -1.0 / 16; isGone() {
+			change = 0.5
+		}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.cut = min(max(a.cut+change, 0), float64(a.settings().MaxConcurrentConnects)*15/16)
 }
 
 // release passes a turn on to the newest waiting CONNECT.

@@ -42,6 +42,37 @@ func TestStormKeepsRegistering(t *testing.T) {
 	})
 }
 
+// The node registers 100 clients per second, one after the other, so a full limit takes longer than they wait.
+func TestStormOnSlowNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := admission{settings: func() *Settings { return &Settings{MaxConcurrentConnects: 512, MaxConnectWait: time.Minute} }}
+		var clients sync.WaitGroup
+		var connected atomic.Int64
+		processor := make(chan struct{}, 1)
+		for range 300 * 60 {
+			time.Sleep(time.Second / 300)
+			began := time.Now()
+			isGone := func() bool { return time.Since(began) > 2*time.Second }
+			clients.Go(func() {
+				if a.acquire(isGone) != nil {
+					return
+				}
+				defer a.release()
+				processor <- struct{}{}
+				time.Sleep(10 * time.Millisecond)
+				<-processor
+				if a.adaptLimit(time.Since(began), isGone); !isGone() {
+					connected.Add(1)
+				}
+			})
+		}
+		if t.Log(connected.Load(), "of 6000 possible clients have connected"); connected.Load() < 4200 {
+			t.Error("want at least 70 %")
+		}
+		clients.Wait()
+	})
+}
+
 func TestHopelessConnectsAreRefusedEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := admission{settings: func() *Settings { return &Settings{MaxConcurrentConnects: 1, MaxConnectWait: 10 * time.Second} }}

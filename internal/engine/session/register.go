@@ -99,6 +99,8 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 		return Registration{}, err
 	}
 	defer release()
+	began := time.Now()
+	defer func() { c.m.admission.adaptLimit(time.Since(began), c.isGone) }()
 	registration, err := c.m.cfg.Registrar.Register(c.ctx, RegisterRequest{
 		ID: c.client.ID, CleanStart: r.CleanStart, Expiry: c.expiry, Durable: c.durable, Will: c.will, AllowNetsplit: c.settings.AllowRegister,
 		User: c.user(), Options: o,
