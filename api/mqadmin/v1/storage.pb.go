@@ -351,10 +351,10 @@ const file_mqadmin_v1_storage_proto_rawDesc = "" +
 	"\fVerifiedPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x18\n" +
-	"\adamaged\x18\x03 \x01(\bR\adamaged2y\n" +
-	"\x0eStorageService\x12g\n" +
+	"\adamaged\x18\x03 \x01(\bR\adamaged2z\n" +
+	"\x0eStorageService\x12h\n" +
 	"\n" +
-	"VerifyNode\x12\x1d.mqadmin.v1.VerifyNodeRequest\x1a\x1e.mqadmin.v1.VerifyNodeResponse\"\x18\xc8\xc1\x18\x02\xd2\xc1\x18\x10GET /node/verify0\x01B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"VerifyNode\x12\x1d.mqadmin.v1.VerifyNodeRequest\x1a\x1e.mqadmin.v1.VerifyNodeResponse\"\x19\xc8\xc1\x18\x02\xd2\xc1\x18\x11POST /node/verify0\x01B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_storage_proto_rawDescOnce sync.Once
