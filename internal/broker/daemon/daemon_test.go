@@ -83,7 +83,7 @@ func child(role string, args []string) int {
 		return 0
 	case "environment":
 		for _, e := range os.Environ() {
-			if strings.HasPrefix(e, "MQADMIN_") {
+			if strings.HasPrefix(e, "MQADMIN_") && !strings.HasPrefix(e, "MQADMIN_CLUSTERTEST_") { // make test sets that one
 				n.Failed(errors.New("inherited " + e))
 				return 1
 			}

@@ -88,7 +88,7 @@ func TestOutput(t *testing.T) {
 	if d := cmp.Diff("s3cret\nok\nok\n", stdout.String()); d != "" {
 		t.Error(d)
 	}
-	if d := cmp.Diff("1 key was added\nnote: save this key now, because it cannot be shown again; its id is 0123456789abcdef\n", stderr.String()); d != "" {
+	if d := cmp.Diff("note: save this key now, because it cannot be shown again; its id is 0123456789abcdef\n", stderr.String()); d != "" {
 		t.Error(d)
 	}
 	if got := keyIDs(f)(t.Context()); len(got) != 2 {

@@ -126,7 +126,7 @@ func TestDisconnect(t *testing.T) {
 			}
 			return &pb.DisconnectSessionResponse{Disconnected: true}, nil
 		}})
-		if err := clitest.Execute(t, newDisconnect(f, nil), tc.args...); err != nil || out.String() != "Done\n" || stderr.String() != "1 connection was closed\n" {
+		if err := clitest.Execute(t, newDisconnect(f, nil), tc.args...); err != nil || out.String() != "Done\n" || stderr.Len() > 0 {
 			t.Errorf("%q: %v, %q, %q", tc.args, err, out, stderr)
 		}
 	}
