@@ -25,7 +25,7 @@ func newClusterUsers(b *Broker) *clusterUsers {
 	return &clusterUsers{b: b, plugin: users.New(users.Config{
 		Metadata: b.meta, Sessions: b.sessions, Metrics: b.metrics,
 		AllowStale:     b.allowsStaleUsers,
-		IsCatchingUp:   b.cluster.IsCatchingUp,
+		IsCatchingUp:   b.cluster.HoldsAllClients,
 		OnHooksChanged: func() { b.hooks.Refresh(users.Name) },
 	})}
 }

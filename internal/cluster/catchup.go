@@ -48,7 +48,9 @@ type catchUp struct {
 	// isBehind: this node has been out of contact, and has not merged since. isWaiting: clients wait for the merge.
 	isBehind, isWaiting bool
 	servedAlone         bool
-	released            latch.Broadcast
+	// isAhead: this node has served alone, and the other of two has not reported the same. Its own sessions are then up to date.
+	isAhead  bool
+	released latch.Broadcast
 }
 
 // fallBehind makes clients wait until watchJournals has looked at the situation. mu is held.
@@ -70,7 +72,7 @@ func (c *Cluster) lockCatchUp() *catchUp {
 	u := &c.catchUp
 	u.mu.Lock()
 	if n := c.cfg.Stalls.Count(); n != u.stalls {
-		u.stalls, u.servedAlone = n, false
+		u.stalls, u.servedAlone, u.isAhead = n, false, false
 		u.fallBehind()
 	}
 	return u
@@ -107,6 +109,22 @@ func (c *Cluster) IsCatchingUp() bool {
 	u := c.lockCatchUp()
 	defer u.mu.Unlock()
 	return u.isWaiting
+}
+
+// HoldsAllClients is IsCatchingUp, except on a survivor whose partner is returning. Only the clients that need a queue from
+// the partner wait there.
+func (c *Cluster) HoldsAllClients() bool {
+	u := c.lockCatchUp()
+	defer u.mu.Unlock()
+	return u.isWaiting && (!u.isAhead || u.isAside.Load())
+}
+
+// awaitSessionKnown waits until this node can tell where the messages of a session are.
+func (c *Cluster) awaitSessionKnown(ctx context.Context, id message.SessionID) error {
+	if s, ok := c.cfg.Meta.Session(id); ok && (s.Owner != c.cfg.Self || len(s.Sources) > 0) || c.HoldsAllClients() {
+		return c.AwaitCaughtUp(ctx)
+	}
+	return nil
 }
 
 // AwaitCaughtUp waits while IsCatchingUp is true.
@@ -222,6 +240,7 @@ func (c *Cluster) askMembers() (isDone bool) {
 			u.isBehind = isBehind && !st.Quorum
 			u.servedAlone = u.isBehind
 		}
+		u.isAhead = u.servedAlone && len(st.Voters) == 2 && !reports.hasServedAlone && (u.isAhead || !mustWait)
 	}
 	if isBehind = u.isBehind; isReleased {
 		u.finished.Add(1)

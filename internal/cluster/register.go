@@ -25,7 +25,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if c.cfg.Meta.IsGivenUp() {
 		return session.Registration{}, session.ErrNotReady
 	}
-	if err := c.AwaitCaughtUp(ctx); err != nil {
+	if err := c.awaitSessionKnown(ctx, r.ID); err != nil {
 		return session.Registration{}, err
 	}
 	if err := c.ending.Await(ctx, r.ID); err != nil {
