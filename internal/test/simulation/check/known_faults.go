@@ -16,18 +16,19 @@ type KnownFault string
 func (f KnownFault) String() string { return "known fault: " + string(f) }
 
 const (
-	knownResent     KnownFault = "a resent PUBLISH is routed again after a fault has interrupted its first routing"
-	knownNewSession KnownFault = "a resent PUBLISH is routed again, to a new clean session"
-	knownOvertaken  KnownFault = "a resent PUBLISH races with messages that are still on their way"
-	knownCopy       KnownFault = "a queue from a second copy is not merged with its original"
-	knownRerouted   KnownFault = "a message in flight to a removed node is routed again"
-	knownBadDisk    KnownFault = "a message is stored again after a disk error"
-	knownForgotten  KnownFault = "the session has forgotten the message (max_remembered_messages)"
-	knownInboundID  KnownFault = "a node takes a new PUBLISH for an earlier one with the same packet identifier"
-	knownTwoSpools  KnownFault = "the spools of two nodes for a third are replayed in any order"
-	knownWithheld   KnownFault = "a fault interrupts a move, and a QoS 2 message is withheld while later ones are delivered"
-	knownBound      KnownFault = "a group's message waits for one member while another has room"
-	knownRedispatch KnownFault = "a group's message loses its place when its member changes"
+	knownResent      KnownFault = "a resent PUBLISH is routed again after a fault has interrupted its first routing"
+	knownNewSession  KnownFault = "a resent PUBLISH is routed again, to a new clean session"
+	knownOvertaken   KnownFault = "a resent PUBLISH races with messages that are still on their way"
+	knownCopy        KnownFault = "a queue from a second copy is not merged with its original"
+	knownRerouted    KnownFault = "a message in flight to a removed node is routed again"
+	knownBadDisk     KnownFault = "a message is stored again after a disk error"
+	knownForgotten   KnownFault = "the session has forgotten the message (max_remembered_messages)"
+	knownInboundID   KnownFault = "a node takes a new PUBLISH for an earlier one with the same packet identifier"
+	knownTwoSpools   KnownFault = "the spools of two nodes for a third are replayed in any order"
+	knownWithheld    KnownFault = "a fault interrupts a move, and a QoS 2 message is withheld while later ones are delivered"
+	knownSourceOrder KnownFault = "a former node is not asked in time, because an earlier one does not answer"
+	knownBound       KnownFault = "a group's message waits for one member while another has room"
+	knownRedispatch  KnownFault = "a group's message loses its place when its member changes"
 )
 
 func listKnownFaults() rules {
@@ -52,6 +53,8 @@ func listKnownFaults() rules {
 			}},
 			{knownTwoSpools, (*checker).wasInOtherSpool},
 			{knownWithheld, (*checker).wasWithheldInMove},
+			{knownRerouted, (*checker).wasSpooledForRemoved},
+			{knownSourceOrder, (*checker).wasBehindSilentSource},
 			{knownRedispatch, (*checker).hasMemberChanged},
 		},
 		late:       []rule[delay]{{knownBound, (*checker).wasBoundToOtherMember}},
@@ -108,7 +111,7 @@ func (k *checker) wasBoundToOtherMember(d delay) bool {
 		entries := k.listEntries(d.delivery, d.due)
 		hasEntry := slices.ContainsFunc(entries, func(e entry) bool { return e.Client == s.ID })
 		isApart := func(n string) bool { return k.areApart(n, d.Last().Node, from, d.due) }
-		return s != d.idle && (hasEntry || len(entries) == 0 && slices.ContainsFunc(k.listCarriers(d.delivery, s, d.due), isApart))
+		return s != d.idle && (hasEntry || (len(entries) == 0 || s == d.copies[0].by) && slices.ContainsFunc(k.listCarriers(d.delivery, s, d.due), isApart))
 	})
 }
 
@@ -194,5 +197,20 @@ func (k *checker) wasWithheldInMove(s swap) bool {
 		}
 		return s.First().At < t.From && t.repaired < arrived.At+transit && k.hasPlacement(arrived.by.ID, t.From, t.From, isMoving) &&
 			k.findPassed(k.listPaths(s.delivery)[0], arrived.by) > t.From
+	})
+}
+
+func (k *checker) wasSpooledForRemoved(s swap) bool {
+	return len(k.listEntries(s.delivery, s.Acknowledged)) == 0 && k.wasQueuedLate(s) && k.hasCarrier(s.delivery, s.Acknowledged, func(n string) bool {
+		return n != s.Last().Node && k.hasSuffered(record.Removed, n, s.First().At, s.copies[0].At)
+	})
+}
+
+func (k *checker) wasBehindSilentSource(s swap) bool {
+	own, overtaken := k.listPaths(s.delivery)[0], s.later.copies[0]
+	return own.Node != k.listPaths(s.later)[0].Node && k.hasPlacement(own.Client, overtaken.At, overtaken.At, func(p placement) bool {
+		i := slices.Index(p.Sources, own.Node)
+		isSilent := func(n string) bool { return k.areApart(n, p.Owner, own.At, overtaken.At) }
+		return p.SeenBy == overtaken.Node && i > 0 && slices.ContainsFunc(p.Sources[:i], isSilent)
 	})
 }

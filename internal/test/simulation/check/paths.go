@@ -123,7 +123,7 @@ func (k *checker) hasLeftBehind(s swap, host string, waiting record.Interval, la
 			return q.SeenBy == p.Owner && slices.Contains(q.Sources, host)
 		})
 		return isIncomplete && (k.skipsSources() && slices.Contains(p.Sources, host) ||
-			k.areApart(host, p.Owner, from-transit, to) && !k.hasBypassed(s, host) && !k.wasInCopy(s, host))
+			k.areApart(host, p.Owner, from-transit, to) && !k.hasBypassed(s, host) && !k.wasInCopy(s, host, later))
 	})
 }
 
@@ -138,10 +138,14 @@ func (k *checker) hasBypassed(s swap, node string) bool {
 }
 
 // wasInCopy reports whether the session was fetched in time from a copy of a node, and that copy had the message.
-func (k *checker) wasInCopy(s swap, node string) bool {
+func (k *checker) wasInCopy(s swap, node string, later entry) bool {
 	from, overtaken := s.First().At, s.later.copies[0]
 	isCopied := func(p placement) bool { return p.At > s.Acknowledged && slices.Contains(p.Copied, node) }
+	until := overtaken.At
+	if later.Node != "" {
+		until = min(until, later.At+transit)
+	}
 	wasCopied := func(p placement) bool { return slices.Contains(p.Copied, node) }
-	return k.hasPlacement(overtaken.by.ID, from, overtaken.At, isCopied) && !k.hasPlacement(overtaken.by.ID, from, from, wasCopied) &&
+	return k.hasPlacement(overtaken.by.ID, from, until, isCopied) && !k.hasPlacement(overtaken.by.ID, from, from, wasCopied) &&
 		!k.wasAlone(node, from, s.Acknowledged) && !k.hasOutage(record.NoCopy, node, from, s.Acknowledged)
 }
