@@ -145,7 +145,7 @@ func TestDocument(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, b := range []table{faultTable(nil), copyTable(nil), lossTable(nil), networkTable(nil), upgradeTable(outcome{}), reachTable(nil)} {
+	for _, b := range []table{restartTable(nil), faultTable(nil), copyTable(nil), lossTable(nil), networkTable(nil), upgradeTable(outcome{}), reachTable(nil)} {
 		_, text, _, err := b.cut(string(doc))
 		if err != nil {
 			t.Errorf("%s: %v", document, err)
