@@ -91,6 +91,8 @@ func TestYieldRunsEarlierReadersFirst(t *testing.T) {
 		Yield()
 		if got.Load() != i+1 {
 			late++
+		}
+		for got.Load() != i+1 { // otherwise one thread that waits for a processor makes all further rounds late
 			Yield()
 		}
 	}
