@@ -40,6 +40,7 @@ func TestRandomFaults(t *testing.T) {
 				w := &workload{
 					site: s, rng: rand.New(rand.NewPCG(uint64(seed), 0)),
 					lost: map[string]bool{}, expired: map[string]bool{}, inDoubt: map[string]bool{},
+					inherited: map[*simulation.Node]uint64{},
 				}
 				w.run()
 			})
@@ -60,6 +61,8 @@ type workload struct {
 	// inDoubt has the topics that were unfinished when a node crashed or the remote session was lost, or whose
 	// repetition was refused. Such a message may expire although it has arrived once (docs/guides/bridges.md).
 	inDoubt map[string]bool
+	// inherited counts the losses that a node has kept from its earlier processes. `bridge show` starts at zero.
+	inherited map[*simulation.Node]uint64
 }
 
 // Kinds of messages. The remote broker never accepts the last three.
@@ -187,7 +190,12 @@ func (w *workload) killOwner() (restart func()) {
 		w.publishFor(time.Duration(w.rng.IntN(15)) * time.Second)
 	}
 	return func() {
-		if w.start(owner); owner == w.node {
+		w.start(owner)
+		synctest.Wait()
+		if inLedger, shown := w.readLosses(owner); inLedger >= shown {
+			w.inherited[owner] = inLedger - shown
+		}
+		if owner == w.node {
 			w.Await("connecting again", func() error { _, err := w.client.Connect(owner); return err })
 		}
 	}
@@ -233,8 +241,14 @@ func (w *workload) publishOne(kind string) {
 
 // collectLosses adds the losses of a node, and checks that `bridge show` reports as many as `losses`.
 func (w *workload) collectLosses(n *simulation.Node) {
-	var inLedger, shown uint64
-	byReason, ofBridge := map[loss.Reason]uint64{}, n.Parts().Bridges().List()[0].Lost
+	if inLedger, shown := w.readLosses(n); inLedger != shown+w.inherited[n] {
+		w.T.Errorf("%s: bridge show reports %d losses, and losses show reports %d, of which %d are from before the start", n.Name, shown, inLedger, w.inherited[n])
+	}
+}
+
+// readLosses adds the losses of a node, and returns their number in `losses` and in `bridge show`.
+func (w *workload) readLosses(n *simulation.Node) (inLedger, shown uint64) {
+	ofBridge := n.Parts().Bridges().List()[0].Lost
 	for _, row := range n.Parts().Losses.Topics(loss.MaxSince).Rows {
 		row.Counts[loss.PublishFailed] = 0 // these were not acknowledged, and have not reached the bridge
 		if !strings.HasPrefix(row.Name, "q") || row.Sum() == 0 {
@@ -242,9 +256,6 @@ func (w *workload) collectLosses(n *simulation.Node) {
 		}
 		w.lost[row.Name] = true
 		inLedger += row.Sum()
-		for reason, count := range row.Counts {
-			byReason[loss.Reason(reason)] += count
-		}
 		if row.Sum() == row.Counts[loss.Expired] {
 			w.expired[row.Name] = true
 		}
@@ -252,9 +263,7 @@ func (w *workload) collectLosses(n *simulation.Node) {
 	for _, count := range ofBridge {
 		shown += count
 	}
-	if shown != inLedger {
-		w.fail("%s: bridge show reports the losses %v, and losses show reports %v", n.Name, ofBridge, byReason)
-	}
+	return inLedger, shown
 }
 
 func (w *workload) findWaiting() map[string]bool {
