@@ -85,7 +85,7 @@ func TestEveryCommandHasAContractCase(t *testing.T) {
 }
 
 func isChanging(r rest.Route) bool {
-	readingPosts := []protoreflect.Name{"CheckCluster", "DiffConfig", "WatchMessages"}
+	readingPosts := []protoreflect.Name{"CheckCluster", "DiffConfig", "VerifyNode", "WatchMessages"}
 	return r.Method != http.MethodGet && !slices.Contains(readingPosts, r.Call.Name())
 }
 

@@ -222,6 +222,7 @@ func waitPurged(t testing.TB, s *Store) {
 			t.Fatal(err)
 		}
 		if !left {
+			commit(t, s, func(*Batch) {}) // the committer counts the last records after it has written them
 			return
 		}
 	}

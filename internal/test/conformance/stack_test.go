@@ -295,5 +295,6 @@ func (noSpool) Nodes() ([]message.NodeID, error) { return nil, nil }
 type noReplica struct{}
 
 func (noReplica) Wake()                                   {}
+func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
 func (noReplica) Release(context.Context) (func(), error) { return func() {}, nil }

@@ -38,7 +38,7 @@ func TestMistakesAreFound(t *testing.T) {
 	for text, want := range map[string]string{
 		"`mqadmin session subscribe`":                              "no command subscribe",
 		"`session\nsubscribe`":                                     "no command subscribe",
-		"`broker reload`":                                          "no command reload",
+		"`broker rewind`":                                          "no command rewind",
 		"`mqadmin --context x cluster show --wid`":                 "no flag --wid",
 		"`--no-such-flag`":                                         "no command has the flag",
 		"`mqadmin cluster join discovery=n1`":                      "no key discovery",
