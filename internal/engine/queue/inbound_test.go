@@ -20,3 +20,23 @@ func TestDoubtfulIdentifier(t *testing.T) {
 		}
 	}
 }
+
+func TestPubrelFailsUntilItIsStored(t *testing.T) {
+	r, _ := newCopiedRig(t)
+	a, _ := r.attach(unlimited())
+	r.receive(a, 7)
+	release := func() error {
+		done := make(chan error, 1)
+		a.Pubrel(7, func(_ bool, err error) { done <- err })
+		return <-done
+	}
+	r.store.SetLog(&stoppedReplica{})
+	if first, second := release(), release(); first == nil || second == nil {
+		t.Errorf("without a store, PUBREL ends with %v, and its repetition with %v", first, second)
+	}
+	r.store.SetLog(nil)
+	r.must(release())
+	if _, state := r.receive(a, 7); state != InboundNew {
+		t.Errorf("the next message with the identifier has the state %v", state)
+	}
+}

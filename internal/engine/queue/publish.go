@@ -182,7 +182,14 @@ func (a *Attachment) Pubrel(pid uint16, done func(known bool, err error)) {
 		}
 		q.m.destinations.closeList(id, b)
 		b.DeleteInbound(q.id, pid)
-		return func(err error) { done(true, err) }
+		return func(err error) {
+			if err != nil { // a record that stayed on the disk would swallow a later message, so the next PUBREL deletes it again
+				q.lock()
+				q.inbound.restoreID(pid, msgstore.Inbound{ID: id, Routed: true})
+				q.mu.Unlock()
+			}
+			done(true, err)
+		}
 	})
 	if !known {
 		done(false, nil)
