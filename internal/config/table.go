@@ -213,6 +213,11 @@ func flowControlSettings() []Setting {
 				"See also max_remembered_nodes. " +
 				"Regardless of this setting, a session remembers up to 65535 messages from the last 30 seconds.",
 		},
+	}, overloadSettings()...)
+}
+
+func overloadSettings() []Setting {
+	return append([]Setting{
 		{
 			Key: "max_message_rate", Type: TypeInt, Min: 0, Max: atLeast, Default: "0", Runtime: true, Connect: true,
 			Doc: "The maximum number of PUBLISH packets per second from one client; 0 means no limit. " +

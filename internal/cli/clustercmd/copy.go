@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -84,11 +85,12 @@ func describeRescue(m *pb.Member, sessions uint64) string {
 }
 
 // describeHeldCopies returns a further sentence for the removal of a node that holds the copies of nodes that are down, or "".
-func describeHeldCopies(node string, down map[string]*pb.Member) (text string) {
+func describeHeldCopies(node string, down map[string]*pb.Member) string {
+	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(down)) {
 		if down[name].GetCopyHolder() == node {
-			text += fmt.Sprintf(". The removal also gives up the second copy of the queues of %s, which is down too", name)
+			fmt.Fprintf(&text, ". The removal also gives up the second copy of the queues of %s, which is down too", name)
 		}
 	}
-	return text
+	return text.String()
 }

@@ -10,7 +10,7 @@ import (
 
 // AppendPublish encodes a PUBLISH without allocating, apart from growing b.
 func AppendPublish(b []byte, version byte, p *Publish) []byte {
-	b, _, _, ok := appendPublishHead(b, version, p)
+	b, ok := AppendPublishHead(b, version, p)
 	if !ok {
 		return b
 	}
@@ -20,14 +20,6 @@ func AppendPublish(b []byte, version byte, p *Publish) []byte {
 // AppendPublishHead encodes a PUBLISH up to its payload, which the caller has to send next. It appends nothing and returns
 // false if the packet is too large for the protocol.
 func AppendPublishHead(b []byte, version byte, p *Publish) ([]byte, bool) {
-	b, _, _, ok := appendPublishHead(b, version, p)
-	return b, ok
-}
-
-// appendPublishHead appends all but the payload and returns where in b the
-// packet id and the expiry stand, 0 when they do not. It appends nothing and
-// returns false when the remaining length would be beyond MaxRemaining.
-func appendPublishHead(b []byte, version byte, p *Publish) (out []byte, id, expiry int, ok bool) {
 	props := 0
 	remaining := sizeString(p.Topic) + len(p.Payload)
 	if p.QoS > 0 {
@@ -38,20 +30,18 @@ func appendPublishHead(b []byte, version byte, p *Publish) (out []byte, id, expi
 		remaining += sizeVarint(props) + props
 	}
 	if remaining > MaxRemaining {
-		return b, 0, 0, false
+		return b, false
 	}
 	b = appendVarint(append(b, publishByte(p)), remaining)
 	b = appendString(b, p.Topic)
 	if p.QoS > 0 {
-		id = len(b)
 		b = binary.BigEndian.AppendUint16(b, p.PacketID)
 	}
 	if version < V5 {
-		return b, id, 0, true
+		return b, true
 	}
 	b = appendVarint(b, props)
 	if p.HasExpiry {
-		expiry = len(b) + 1
 		b = binary.BigEndian.AppendUint32(append(b, packets.PropMessageExpiryInterval), p.Expiry)
 	}
 	if p.TopicAlias != 0 {
@@ -60,7 +50,7 @@ func appendPublishHead(b []byte, version byte, p *Publish) (out []byte, id, expi
 	for _, s := range p.SubscriptionIDs {
 		b = appendVarint(append(b, packets.PropSubscriptionIdentifier), int(s))
 	}
-	return appendMessageProperties(b, p.Properties), id, expiry, true
+	return appendMessageProperties(b, p.Properties), true
 }
 
 // Bits of a PUBLISH's first byte (MQTT 5.0 §3.3.1).

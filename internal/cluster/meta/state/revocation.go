@@ -46,3 +46,11 @@ func (s *State) limitProvision(c *metapb.Command) *metapb.Provision {
 	p.PutBans = slices.DeleteFunc(p.PutBans, func(b *metapb.Ban) bool { return s.isOutdatedBan(c, b) })
 	return p
 }
+
+// putCurrentBan is putBan for a command, which may come from a netsplit.
+func (s *State) putCurrentBan(c *metapb.Command, b *metapb.Ban) Result {
+	if s.isOutdatedBan(c, b) {
+		return Result{Err: ErrSuperseded}
+	}
+	return s.putBan(b)
+}

@@ -222,10 +222,7 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		s.dropWill(op.DropWill)
 		return Result{}, nil
 	case *metapb.Command_PutBan:
-		if s.isOutdatedBan(c, op.PutBan.GetBan()) {
-			return Result{Err: ErrSuperseded}, nil
-		}
-		return s.putBan(op.PutBan.GetBan()), nil
+		return s.putCurrentBan(c, op.PutBan.GetBan()), nil
 	case *metapb.Command_DropBan:
 		return s.dropBan(op.DropBan), nil
 	case *metapb.Command_Provision:
