@@ -134,7 +134,7 @@ func (r *ring) restoreAndReceive(ctx context.Context, file string, saved *traffi
 }
 
 func TestBackupWithAnOlderNode(t *testing.T) {
-	if *oldBin == "" {
+	if *oldBin == "" || strings.Contains(clustertest.Run(t.Context(), filepath.Join(*oldBin, "mqadmin"), "--help").Stdout, "  backup ") {
 		t.Skip("needs -old-bin with programs that have no backup command")
 	}
 	ctx := t.Context()

@@ -17,7 +17,7 @@ const (
 	// calmTime is how long the traffic runs before and after each fault.
 	calmTime = 2 * time.Second
 	// formerRelease is the commit from which a rolling upgrade and a rollback must work.
-	formerRelease = "b07bc2ac"
+	formerRelease = "6d3c8042"
 )
 
 // injectFault starts a fault that involves the leader and one follower, and returns the functions that end it.
