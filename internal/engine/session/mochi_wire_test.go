@@ -261,6 +261,8 @@ func mochiTooLarge(t *testing.T) {
 		if got := n.metric("mqtt_publish_too_large_drop"); got != 2 {
 			t.Errorf("%d counted", got)
 		}
+		sub.send(&packet.Pingreq{}) // otherwise the next connection could overtake the last acknowledgement
+		expect[*packet.Pingresp](sub)
 		sub.nc.Close()
 		n.join(packet.V5, connect)
 		if i, _ := n.m.Get(message.SessionID{ClientID: "sub"}); i.Pending != 0 || i.Inflight != 0 {
