@@ -356,8 +356,9 @@ func (d *dispatch) onRemoteAnswer(code peer.Code, err error) {
 		d.pending.finishDestination(nil)
 	case errors.Is(err, peer.ErrAbandoned):
 		d.onAbandoned(err)
+	case d.copy != nil && !d.copy.Remove(): // the node has failed or restarted, and the copy went to another member first
+		d.pending.finishDestination(nil)
 	default:
-		d.copy.Remove()
 		if err == nil && code == peer.CodeError {
 			err = errNotStored
 		}
