@@ -26,6 +26,7 @@ const (
 	knownInboundID   KnownFault = "a node takes a new PUBLISH for an earlier one with the same packet identifier"
 	knownTwoSpools   KnownFault = "the spools of two nodes for a third are replayed in any order"
 	knownWithheld    KnownFault = "a fault interrupts a move, and a QoS 2 message is withheld while later ones are delivered"
+	knownBothNodes   KnownFault = "during a move, new messages are queued on both the former node and the owner"
 	knownSourceOrder KnownFault = "a former node is not asked in time, because an earlier one does not answer"
 	knownBound       KnownFault = "a group's message waits for one member while another has room"
 	knownRedispatch  KnownFault = "a group's message loses its place when its member changes"
@@ -56,6 +57,7 @@ func listKnownFaults() rules {
 			{knownRerouted, (*checker).wasSpooledForRemoved},
 			{knownSourceOrder, (*checker).wasBehindSilentSource},
 			{knownRedispatch, (*checker).hasMemberChanged},
+			{knownBothNodes, (*checker).wasQueuedOnBothNodes},
 		},
 		late:       []rule[delay]{{knownBound, (*checker).wasBoundToOtherMember}},
 		unreleased: []rule[arrival]{{knownCopy, (*checker).wasOpenInCopiedQueue}},
@@ -213,4 +215,15 @@ func (k *checker) wasBehindSilentSource(s swap) bool {
 		isSilent := func(n string) bool { return k.areApart(n, p.Owner, own.At, overtaken.At) }
 		return p.SeenBy == overtaken.Node && i > 0 && slices.ContainsFunc(p.Sources[:i], isSilent)
 	})
+}
+
+// wasQueuedOnBothNodes reports whether the two messages were first queued on different nodes, both during a move of the
+// session between these nodes.
+func (k *checker) wasQueuedOnBothNodes(s swap) bool {
+	own, later := k.listPaths(s.delivery)[0], k.listPaths(s.later)[0]
+	isMoving := func(p placement) bool {
+		return p.Owner == own.Node && slices.Contains(p.Sources, later.Node) || p.Owner == later.Node && slices.Contains(p.Sources, own.Node)
+	}
+	return s.QoS > 0 && own.Node != later.Node && k.hasPlacement(own.Client, own.At, own.At, isMoving) &&
+		k.hasPlacement(own.Client, later.At, later.At, isMoving)
 }
