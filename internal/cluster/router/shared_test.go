@@ -658,3 +658,28 @@ func TestRedispatchWaitsForGroupAfterWipe(t *testing.T) {
 		t.Errorf("the member got %v", w.queues.got["back"])
 	}
 }
+
+// A refusal may arrive after the copy of the message has gone to another member.
+func TestSharedRefusalAfterRedispatch(t *testing.T) {
+	w := newWorld(t, nil)
+	n := &neighbours{one: w}
+	n.addMember("first", other)
+	n.addMember("second", other)
+	var hasRefused atomic.Bool
+	redispatched := make(chan struct{}, 2)
+	w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) {
+		if hasRefused.Swap(true) {
+			redispatched <- struct{}{}
+			return peer.CodeAccepted, nil
+		}
+		w.copies.OnNodeChanged(other, true)
+		<-redispatched
+		return peer.CodeNoSession, nil
+	}
+	if r := w.publish(t, &message.Message{Topic: "t", QoS: 2}); r.Err != nil {
+		t.Fatal(r.Err)
+	}
+	if len(redispatched) > 0 {
+		t.Error("the group received the message twice")
+	}
+}
