@@ -23,7 +23,7 @@ var errRepairing = errors.New("the repair of damaged files has not succeeded; ch
 const (
 	// maxRepairSteps is enough for the metadata and the message store together.
 	maxRepairSteps = 5
-	// A node with damaged metadata asks the other members for sourceTimeout, and then reports what it waits for.
+	// A node with damaged metadata asks the other members for sourceTimeout, and then reports why it cannot start.
 	sourceRetry   = time.Second
 	sourceTimeout = 15 * time.Second
 )

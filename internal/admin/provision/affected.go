@@ -23,7 +23,7 @@ const (
 	withdrawsUser
 )
 
-// findWithdrawals returns what the plan takes away, by user name, and the rules after it. The empty name stands for all clients.
+// findWithdrawals returns the access that each user loses, and the rules after the plan. The empty name stands for all clients.
 func (p *plan) findWithdrawals() (byUser map[string]withdrawal, after *account.Table) {
 	byUser, after = map[string]withdrawal{}, p.view.Accounts().Clone()
 	for _, encoded := range p.command.GetRules() {

@@ -27,8 +27,8 @@ func (Secret) MarshalText() ([]byte, error) { return []byte(Mask), nil }
 
 var afterKey = regexp.MustCompile(`(?s)([^\pL\w.\\$-]).+`)
 
-// Key returns the name of a setting or field for an error message. It cuts off what follows a separator, because after
-// a typing mistake that is the value.
+// Key returns the name of a setting or field for an error message. It cuts off the text after a separator, because in
+// a mistyped line that text is the value.
 func Key(key string) string { return afterKey.ReplaceAllString(key, "$1…") }
 
 // Endpoint is URL for a text that should be an HTTP URL, but may lack its scheme.

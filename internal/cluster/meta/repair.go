@@ -42,7 +42,7 @@ type Repair struct {
 	Logger    *slog.Logger
 }
 
-// Run copies the log of another member. A node without other members keeps what it can read instead.
+// Run copies the log of another member. A node without other members keeps the readable part of its own log instead.
 func (r *Repair) Run(ctx context.Context) error {
 	damaged := filepath.Join(r.Dir, raftDir)
 	inv := readInventory(r.Disk.FS(), damaged)

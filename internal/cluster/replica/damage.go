@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/quarantine"
 )
 
-// A damaged replica counts as missing, so its owner sends a snapshot. Its files stay until then. What can be read of them is
+// A damaged replica counts as missing, so its owner sends a snapshot. Its files stay until then. Their readable records are
 // used only if the owner's store is lost too: an owner that returns deletes the messages that the replica should have had.
 
 // Copy is a replica that this node holds.
