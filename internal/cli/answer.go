@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -19,7 +20,7 @@ const httpStreamLimit = "10s"
 
 // Answer runs a vmq-admin command line for the broker's HTTP API. It calls the admin API through conn, and writes the
 // result to out in VerneMQ's JSON. The command cannot use the environment or files of this process, and only the
-// commands and flags in httpCommands are available. The error is an *AnswerError.
+// commands and flags marked by command.MarkHTTP are available. The error is an *AnswerError.
 func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, out io.Writer) error {
 	f := &command.Factory{
 		Name: "vmq-admin", HTTP: true, Getenv: func(string) string { return "" }, Close: func() {},
@@ -48,6 +49,19 @@ func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, 
 		return &AnswerError{*failure}
 	}
 	return nil
+}
+
+// checkAllowedOverHTTP refuses a parsed command unless it is marked for HTTP, with all the flags that it was given.
+func checkAllowedOverHTTP(cmd *cobra.Command) (err error) {
+	if !command.IsAllowedOverHTTP(cmd) && !command.IsGroup(cmd) { // a group only prints its help
+		return refuseOverHTTP("this command")
+	}
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if !command.IsFlagAllowedOverHTTP(f) {
+			err = refuseOverHTTP("--" + f.Name)
+		}
+	})
+	return err
 }
 
 // isEndless reports whether a command runs until it is interrupted, unless it is given --for. That flag has another

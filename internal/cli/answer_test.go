@@ -132,45 +132,36 @@ func TestOnlyEndlessCommandsStopOverHTTP(t *testing.T) {
 	}
 }
 
-// Every command and flag is available over HTTP unless it is named here, and the list has no others.
+// Every command and flag is available over HTTP unless it is named here.
 func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
 	local := []string{"completion", "context", "help", "migrate", "node profile", "node report", "node upgrade", "version"}
 	local = append(local, "user add", "user passwd", "user import", "export", "diff", "apply") // they use files or standard streams
 	local = append(local, "doctor", "pub", "sub")                                              // they are in the REST API instead
 	local = append(local, "backup", "restore")                                                 // they use files
-	found := 0
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
 		for _, sub := range cmd.Commands() {
 			visit(sub)
 		}
 		path := pathOf(cmd)
-		flags, isAllowed := httpCommands[path]
+		isAllowed := command.IsAllowedOverHTTP(cmd)
 		isLocal := slices.ContainsFunc(local, func(prefix string) bool { return strings.HasPrefix(path+" ", prefix+" ") })
 		if cmd.Runnable() && !command.IsGroup(cmd) && isAllowed == isLocal {
-			t.Errorf("%q must be in either httpCommands or this test", path)
+			t.Errorf("%q must either have command.MarkHTTP or be listed in this test", path)
 		}
 		if !isAllowed {
 			return
 		}
-		found++
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if !isFlagAllowedOverHTTP(cmd, f) && f.Name != "watch" && f.Name != "delay" { // both wait outside the limits of the admin API
-				t.Errorf("%s --%s is not in httpCommands; add it if it only calls the admin API", path, f.Name)
+			if !command.IsFlagAllowedOverHTTP(f) && f.Name != "watch" && f.Name != "delay" { // both wait outside the limits of the admin API
+				t.Errorf("%s --%s is refused over HTTP; pass it to command.MarkHTTP if it only calls the admin API", path, f.Name)
 			}
 			if cmd.Root().PersistentFlags().Lookup(f.Name) != nil && !slices.Contains([]string{"address", "key", "timeout"}, f.Name) {
 				t.Errorf("%s --%s hides a flag of the program; see takeConnectionFlags", path, f.Name)
 			}
 		})
-		for name := range strings.FieldsSeq(flags) {
-			if cmd.LocalFlags().Lookup(name) == nil {
-				t.Errorf("%s has no flag --%s", path, name)
-			}
-		}
 	}
-	if visit(Tree()); found != len(httpCommands) {
-		t.Errorf("httpCommands has %d commands that do not exist", len(httpCommands)-found)
-	}
+	visit(Tree())
 }
 
 func BenchmarkAnswer(b *testing.B) {

@@ -10,10 +10,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
@@ -91,153 +93,16 @@ func completion(c *cobra.Command, flag string) (cobra.CompletionFunc, bool) {
 }
 
 func TestWhatEndsOrDeletesIsMarked(t *testing.T) {
-	f, _, _ := clitest.Factory(t, &clitest.API{})
-	var got []string
-	walk(newRoot(f), func(c *cobra.Command) {
-		if c.Annotations[command.Destructive] != "" {
-			got = append(got, c.CommandPath())
+	verbs := strings.Fields("apply del delete delete-expired deregister disable disconnect drain force-leave kick leave purge " +
+		"reauthorize rebalance remove stop unload unsubscribe")
+	others := []string{"ban add", "config reset", "session disconnect batch", "session disconnect clients", "set"}
+	harmless := []string{"ban delete", "bridge stop"}
+	walk(Tree(), func(c *cobra.Command) {
+		ends := slices.Contains(verbs, c.Name()) && !slices.Contains(harmless, pathOf(c)) || slices.Contains(others, pathOf(c))
+		if ends && c.Annotations[command.Destructive] == "" {
+			t.Errorf("%s lacks command.MarkDestructive", pathOf(c))
 		}
 	})
-	if want := destructive(); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-// destructive lists the commands that end or delete something.
-func destructive() []string {
-	return []string{
-		"mqadmin acl delete", "mqadmin api-key delete", "mqadmin apply", "mqadmin ban add", "mqadmin clients kick",
-		"mqadmin cluster force-leave", "mqadmin cluster leave", "mqadmin cluster rebalance", "mqadmin cluster remove",
-		"mqadmin config reset", "mqadmin context remove",
-		"mqadmin listener delete", "mqadmin listener stop", "mqadmin node drain", "mqadmin node stop", "mqadmin plugin disable", "mqadmin queue purge",
-		"mqadmin retain delete", "mqadmin retain delete-expired", "mqadmin script unload",
-		"mqadmin session delete", "mqadmin session disconnect", "mqadmin session disconnect batch", "mqadmin session disconnect clients",
-		"mqadmin session reauthorize", "mqadmin session unsubscribe",
-		"mqadmin set",
-		"mqadmin subscriptions del", "mqadmin user delete", "mqadmin webhooks deregister",
-	}
-}
-
-func voter(name string) *pb.Member {
-	return &pb.Member{Node: name, Running: true, Role: pb.MemberRole_MEMBER_ROLE_VOTER, Applied: new(uint64(1))}
-}
-
-// everything answers every call and notes which.
-func everything(called map[string]bool) *clitest.API {
-	return &clitest.API{
-		ShowClusterFunc: func(*pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) {
-			called["ShowCluster"] = true
-			return &pb.ShowClusterResponse{HasQuorum: true, Node: "a", Members: []*pb.Member{voter("a"), voter("b"), voter("c")}}, nil
-		},
-		JoinClusterFunc: func(_ *pb.JoinClusterRequest, send func(*pb.JoinClusterResponse)) error {
-			called["JoinCluster"] = true
-			send(&pb.JoinClusterResponse{Event: &pb.JoinClusterResponse_Result{Result: &pb.JoinResult{}}})
-			return nil
-		},
-		LeaveClusterFunc: func(_ *pb.LeaveClusterRequest, send func(*pb.LeaveClusterResponse)) error {
-			called["LeaveCluster"] = true
-			send(&pb.LeaveClusterResponse{Event: &pb.LeaveClusterResponse_Result{Result: &pb.LeaveResult{}}})
-			return nil
-		},
-		StatusFunc: func() (*pb.GetNodeStatusResponse, error) {
-			called["GetNodeStatus"] = true
-			return &pb.GetNodeStatusResponse{}, nil
-		},
-		PlanRecoveryFunc: func(*pb.PlanRecoveryRequest) (*pb.PlanRecoveryResponse, error) {
-			called["PlanRecovery"] = true
-			return &pb.PlanRecoveryResponse{Lost: []*pb.LostMember{{Node: "n"}}}, nil
-		},
-		PingFunc: func() (*pb.PingNodeResponse, error) {
-			called["PingNode"] = true
-			return &pb.PingNodeResponse{Ready: true}, nil
-		},
-		ShowSessionsFunc: func(_ *pb.ShowSessionsRequest, send func(*pb.ShowSessionsResponse)) error {
-			called["ShowSessions"] = true
-			send(&pb.ShowSessionsResponse{Summary: &pb.ShowSessionsSummary{}})
-			return nil
-		},
-		DisconnectFunc: func(*pb.DisconnectSessionRequest) (*pb.DisconnectSessionResponse, error) {
-			called["DisconnectSession"] = true
-			return &pb.DisconnectSessionResponse{Disconnected: true}, nil
-		},
-		DisconnectAllFunc: func(_ *pb.DisconnectSessionsRequest, send func(*pb.DisconnectSessionsResponse)) error {
-			called["DisconnectSessions"] = true
-			send(&pb.DisconnectSessionsResponse{Event: &pb.DisconnectSessionsResponse_Result{Result: &pb.DisconnectResult{}}})
-			return nil
-		},
-		SubscribeFunc: func(*pb.SubscribeSessionRequest) (*pb.SubscribeSessionResponse, error) {
-			called["SubscribeSession"] = true
-			return &pb.SubscribeSessionResponse{}, nil
-		},
-		UnsubscribeFunc: func(*pb.UnsubscribeSessionRequest) error { called["UnsubscribeSession"] = true; return nil },
-		ReauthorizeFunc: func(*pb.ReauthorizeSessionRequest) (*pb.ReauthorizeSessionResponse, error) {
-			called["ReauthorizeSession"] = true
-			return &pb.ReauthorizeSessionResponse{}, nil
-		},
-		ImportSessionFunc: func(*pb.ImportSessionRequest) (*pb.ImportSessionResponse, error) {
-			called["ImportSession"] = true
-			return &pb.ImportSessionResponse{}, nil
-		},
-		ImportRetainedFunc: func(*pb.ImportRetainedRequest) (*pb.ImportRetainedResponse, error) {
-			called["ImportRetained"] = true
-			return &pb.ImportRetainedResponse{}, nil
-		},
-		ShowRetainedFunc: func(_ *pb.ShowRetainedRequest, send func(*pb.ShowRetainedResponse)) error {
-			called["ShowRetained"] = true
-			send(&pb.ShowRetainedResponse{Summary: &pb.ShowRetainedSummary{}})
-			return nil
-		},
-		DeleteRetainedFunc: func(*pb.DeleteRetainedRequest) (*pb.DeleteRetainedResponse, error) {
-			called["DeleteRetained"] = true
-			return &pb.DeleteRetainedResponse{}, nil
-		},
-		DeleteExpiredFunc: func() (*pb.DeleteExpiredRetainedResponse, error) {
-			called["DeleteExpiredRetained"] = true
-			return &pb.DeleteExpiredRetainedResponse{}, nil
-		},
-		ShowActivityFunc: func(*pb.ShowActivityRequest) (*pb.ShowActivityResponse, error) {
-			called["ShowActivity"] = true
-			return &pb.ShowActivityResponse{}, nil
-		},
-		ShowQueueFunc: func(_ *pb.ShowQueueRequest, send func(*pb.ShowQueueResponse)) error {
-			called["ShowQueue"] = true
-			send(&pb.ShowQueueResponse{Summary: &pb.ShowQueueSummary{}})
-			return nil
-		},
-		PurgeQueueFunc: func(*pb.PurgeQueueRequest) (*pb.PurgeQueueResponse, error) {
-			called["PurgeQueue"] = true
-			return &pb.PurgeQueueResponse{}, nil
-		},
-		ShowRoutesFunc: func(_ *pb.ShowRoutesRequest, send func(*pb.ShowRoutesResponse)) error {
-			called["ShowRoutes"] = true
-			send(&pb.ShowRoutesResponse{Summary: &pb.ShowRoutesSummary{}})
-			return nil
-		},
-		ShowMetricsFunc: func(*pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) {
-			called["ShowMetrics"] = true
-			return &pb.ShowMetricsResponse{Metrics: []*pb.Metric{
-				{Name: "mqtt_publish_received"}, {Name: "mqtt_publish_sent"}, {Name: "queue_message_drop"},
-			}}, nil
-		},
-		SumMetricsFunc: func(*pb.SumMetricsRequest) (*pb.SumMetricsResponse, error) {
-			called["SumMetrics"] = true
-			return &pb.SumMetricsResponse{Metrics: []*pb.Metric{{Name: "mqtt_publish_received"}}}, nil
-		},
-		ResetMetricsFunc: func() error { called["ResetMetrics"] = true; return nil },
-		BrokerAPI:        everythingOfBroker(called),
-		WatchingAPI:      everythingWatched(called),
-		OnUserCall:       func(method string) { called[method] = true },
-		CreateAPIKeyFunc: func(*pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error) {
-			called["CreateApiKey"] = true
-			return &pb.CreateApiKeyResponse{}, nil
-		},
-		DeleteAPIKeyFunc: func(*pb.DeleteApiKeyRequest) error { called["DeleteApiKey"] = true; return nil },
-		ShowAPIKeysFunc: func(*pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error) {
-			called["ShowApiKeys"] = true
-			return &pb.ShowApiKeysResponse{}, nil
-		},
-		ShowAuditFunc: func(*pb.ShowAuditRequest, func(*pb.ShowAuditResponse)) error { called["ShowAudit"] = true; return nil },
-	}
 }
 
 // TestExamplesWork runs every example of every help page, and so finds that
@@ -246,8 +111,8 @@ func TestExamplesWork(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
-	called := map[string]bool{}
-	f, _, stderr := clitest.Factory(t, everything(called))
+	var called sync.Map
+	f, _, stderr := clitest.SucceedingFactory(t, func(method string, _ proto.Message) { called.Store(method, true) })
 	home := t.TempDir()
 	t.Chdir(home) // some write files
 	f.Getenv = func(name string) string { return map[string]string{"XDG_CONFIG_HOME": home}[name] }
@@ -293,7 +158,8 @@ func TestExamplesWork(t *testing.T) {
 	protoregistry.GlobalFiles.RangeFilesByPackage("mqadmin.v1", func(fd protoreflect.FileDescriptor) bool {
 		for i := range fd.Services().Len() {
 			for j := range fd.Services().Get(i).Methods().Len() {
-				if name := string(fd.Services().Get(i).Methods().Get(j).Name()); !called[name] {
+				name := string(fd.Services().Get(i).Methods().Get(j).Name())
+				if _, ok := called.Load(name); !ok {
 					t.Errorf("no example calls %s", name)
 				}
 			}

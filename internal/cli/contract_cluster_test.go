@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/mqadmin/mqadmin/api/client"
@@ -36,7 +37,8 @@ type contractCluster struct {
 	files     atomic.Int64   // numbers the paths of {new}
 	running   sync.WaitGroup // clients and commands in the background
 
-	restURLs     map[string]string // by the socket of the node
+	callers      map[string]*grpc.ClientConn // connections to n1, by the role of their certificate
+	restURLs     map[string]string           // by the socket of the node
 	walkedRoutes map[protoreflect.FullName]bool
 }
 
@@ -46,7 +48,8 @@ func startContractCluster(t *testing.T) *contractCluster {
 		Sessions: []vernemqtest.Session{{ClientID: "old-1", Subscriptions: []message.Subscription{{Filter: "older/#", QoS: 1}}}},
 		Retained: map[string]string{"old/1": "one"}, Username: "admin", Password: "secret", APIKey: "key",
 	}).Start(t)
-	cert, key := admintest.New(t).Issue("broker", "")
+	ca := admintest.New(t)
+	cert, key := ca.Issue("broker", "")
 	c := &contractCluster{t: t, variables: map[string]string{"dir": t.TempDir(), "vernemq": old.Address, "vernemq-api": old.API, "cert": cert, "key": key}}
 	c.restURLs, c.walkedRoutes = map[string]string{}, map[protoreflect.FullName]bool{}
 	t.Cleanup(c.running.Wait)
@@ -56,13 +59,25 @@ func startContractCluster(t *testing.T) *contractCluster {
 	for i := 1; i <= 5; i++ {
 		mqtt, err := clustertest.FreeAddress() // with port 0, the address would change at the end of a cordon
 		c.check(err)
+		admin, err := clustertest.FreeAddress()
+		c.check(err)
 		n := newRealNode(t, i, "listener.tcp.default = "+mqtt, "plugins.vmq_webhooks = on", "plugins.vmq_bridge = on",
-			"listener.http.default.http_modules = [rest_api]", "listener.http.default.http_module.rest_api.auth.mode = noauth")
+			"listener.http.default.http_modules = [rest_api]", "listener.http.default.http_module.rest_api.auth.mode = noauth",
+			"admin.listener = "+admin, "admin.certfile = "+cert, "admin.keyfile = "+key, "admin.cafile = "+ca.File, "netsplit_grace = 500ms")
 		n.start(t)
 		t.Cleanup(func() { n.end(t) })
 		c.nodes, c.variables[fmt.Sprint("n", i)], c.variables[fmt.Sprint("socket", i)] = append(c.nodes, n), n.name, n.socket()
-		c.variables[fmt.Sprint("mqtt", i)] = mqtt
+		c.variables[fmt.Sprint("mqtt", i)], c.variables[fmt.Sprint("admin", i)] = mqtt, admin
 		c.restURLs[n.socket()] = "http://127.0.0.1:" + strings.TrimSpace(run(t, n, "listener", "show", "--jq", `.listeners[] | select(.type == "http").port`))
+	}
+	c.callers = map[string]*grpc.ClientConn{}
+	for _, role := range []string{"", "viewer"} {
+		config := client.Config{Address: c.variables["admin1"], CACert: ca.File, ServerName: "localhost"}
+		config.Cert, config.Key = ca.Issue("caller"+role, role)
+		conn, err := client.Dial(t.Context(), config)
+		c.check(err)
+		t.Cleanup(func() { conn.Close() })
+		c.callers[role] = conn
 	}
 	free, err := clustertest.FreeAddress()
 	c.check(err)

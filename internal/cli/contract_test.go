@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -39,16 +40,17 @@ const (
 type commandScope int
 
 const (
-	wholeCluster commandScope = iota // nothing, because the command covers all nodes anyway
-	perNode                          // runs the command on every node
-	oneNode                          // is refused, because the command works on one node at a time
-	noNode                           // is refused, because the command needs no broker
+	wholeCluster commandScope = iota + 1 // nothing, because the command covers all nodes anyway
+	perNode                              // runs the command on every node
+	oneNode                              // is refused, because the command works on one node at a time
+	noNode                               // is refused, because the command needs no broker
 )
 
 type contractCase struct {
 	line, stdin string
-	kind        commandKind
-	scope       commandScope
+	// kind and scope follow from the marks of the command, unless they are set.
+	kind  commandKind
+	scope commandScope
 	// before are the steps that give the command something to do.
 	before []string
 	// shows is a command whose output the change alters. It is empty if no command shows the change.
@@ -57,32 +59,60 @@ type contractCase struct {
 	stop string
 }
 
-const howToAddCase = `%s has no case in contractCases (internal/cli/contract_cases_test.go). Add one with arguments that work:
-	{line: "%[1]s ...", kind: reads},                               if it changes nothing
-	{line: "%[1]s ...", kind: converges, shows: "READING COMMAND"}, if it reaches a goal, so that a second run changes nothing
-	{line: "%[1]s ...", kind: repeats, shows: "READING COMMAND"},   if it acts each time
-Add scope: perNode if it has command.MarkPerNode, oneNode for MarkOneNode or MarkAnyOneNode, and noNode for MarkOffline.
-A changing command needs command.MarkChanging, a dry_run field in its request, and a call of f.Changed, command.Do or f.SetChanged.`
+const howToAddCase = `%s changes something, so it needs a case in contractCases (internal/cli/contract_cases_test.go):
+	{line: "%[1]s ...", before: []string{"A STEP THAT GIVES IT SOMETHING TO DO"}, shows: "READING COMMAND"},
+Add kind: repeats if it acts each time. It also needs a dry_run field in its request, and a call of f.Changed, command.Do or f.SetChanged.`
 
-func TestEveryCommandHasAContractCase(t *testing.T) {
-	root, kinds := Tree(), map[*cobra.Command]commandKind{}
-	for _, c := range contractCases() {
+// completeCases returns contractCases with the facts that the commands declare. A reading command without a case gets its
+// first example as one, which runs before the cases that take the cluster apart.
+func completeCases(t *testing.T) []contractCase {
+	t.Helper()
+	root, cases, hasCase := Tree(), contractCases(), map[*cobra.Command]bool{}
+	for i, c := range cases {
 		cmd, _, err := root.Find(strings.Fields(c.line))
-		if err != nil || c.kind == 0 {
-			t.Fatalf("%s: the command is unknown (%v), or the case has no kind", c.line, err)
+		if err != nil || command.IsGroup(cmd) {
+			t.Fatalf("%s: the command is unknown (%v)", c.line, err)
 		}
-		kinds[cmd] = max(kinds[cmd], c.kind)
+		cases[i], hasCase[cmd] = c.withMarks(cmd), true
 	}
+	var examples []contractCase
 	walk(root, func(cmd *cobra.Command) {
-		switch kind := kinds[cmd]; {
-		case !cmd.Runnable() || command.IsGroup(cmd) || cmd.Name() == "help":
-		case kind == 0:
+		switch {
+		case !cmd.Runnable() || command.IsGroup(cmd) || cmd.Name() == "help" || hasCase[cmd]:
+		case cmd.Flag("dry-run") != nil:
 			t.Errorf(howToAddCase, pathOf(cmd))
-		case (kind >= converges) != (cmd.Flag("dry-run") != nil):
-			t.Errorf("%s: a command must have command.MarkChanging exactly if the kind of its case is converges or repeats", pathOf(cmd))
+		default:
+			examples = append(examples, contractCase{line: firstExample(cmd)}.withMarks(cmd))
 		}
 	})
+	return slices.Insert(cases, slices.IndexFunc(cases, func(c contractCase) bool { return c.line == "node cordon" }), examples...)
 }
+
+// firstExample returns the first example in a command's help, without the program's name and the shell's quotes.
+func firstExample(cmd *cobra.Command) string {
+	line, _, _ := strings.Cut(cmd.Example, "\n")
+	return strings.ReplaceAll(strings.TrimPrefix(line, "  mqadmin "), "'", "")
+}
+
+func (c contractCase) withMarks(cmd *cobra.Command) contractCase {
+	kind, scope := reads, wholeCluster
+	if cmd.Flag("dry-run") != nil {
+		kind = converges
+	}
+	switch {
+	case !command.AsksBroker(cmd):
+		scope = noNode
+	case command.IsForOneNode(cmd):
+		scope = oneNode
+	case !cmd.Flag("all-nodes").Hidden:
+		scope = perNode
+	}
+	c.kind, c.scope = cmp.Or(c.kind, kind), cmp.Or(c.scope, scope)
+	return c
+}
+
+// Unlike TestContract, this test also runs with -short.
+func TestEveryCommandHasAContractCase(t *testing.T) { completeCases(t) }
 
 func isChanging(r rest.Route) bool {
 	readingPosts := []protoreflect.Name{"CheckCluster", "DiffConfig", "VerifyNode", "WatchMessages"}
@@ -127,11 +157,16 @@ func TestContract(t *testing.T) {
 	}
 	cluster := startContractCluster(t)
 	cluster.checkLimits()
-	for _, c := range contractCases() {
+	cases := completeCases(t)
+	for _, c := range cases {
+		if c.line == "node stop" { // the last node
+			cluster.checkWithoutMajority(cases)
+		}
 		r := contractRun{contractCluster: cluster, contractCase: c}
 		for _, step := range c.before {
 			cluster.prepare(step)
 		}
+		r.checkRefusals()
 		switch c.kind {
 		case reads, streams:
 			r.checkFormats("")

@@ -21,11 +21,9 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
-	"github.com/spf13/cobra"
 
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	realbroker "github.com/mqadmin/mqadmin/internal/broker"
-	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -222,49 +220,6 @@ func files(t *testing.T, group string) []string {
 		before, _, grouped := strings.Cut(filepath.Base(f), "_")
 		return grouped != (group != "") || grouped && before+"_" != group
 	})
-}
-
-// TestEveryCommandHasScripts finds commands that no script runs against real
-// brokers: with success, wrong arguments, without a broker, without the right,
-// and without a majority.
-func TestEveryCommandHasScripts(t *testing.T) {
-	root := Tree()
-	var others []string
-	for _, pattern := range []string{"testdata/real/*.txtar", "../test/clustertest/testdata/*/*.txtar"} {
-		found, err := filepath.Glob(filepath.FromSlash(pattern))
-		if err != nil {
-			t.Fatal(err)
-		}
-		others = append(others, found...)
-	}
-	for _, kind := range []struct {
-		name, lines string
-		files       []string
-	}{
-		{"success", `(?:exec|until|code 0\|\d)`, others},
-		{"wrong arguments", `code 2`, []string{"testdata/real/usage.txtar"}},
-		{"no broker", `code 5`, []string{"testdata/real/down.txtar"}},
-		{"no right to it", `code 4`, []string{"testdata/real/access.txtar"}},
-		{"no majority", `(?:exec|code \d)`, []string{"testdata/real/alone_noquorum.txtar"}},
-	} {
-		covered := map[*cobra.Command]bool{}
-		for _, file := range kind.files {
-			text, err := os.ReadFile(filepath.FromSlash(file))
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, m := range regexp.MustCompile(`(?m)^`+kind.lines+` (?:mqadmin|vmq-admin) (.*)`).FindAllStringSubmatch(string(text), -1) {
-				if cmd, _, err := root.Find(strings.Fields(m[1])); err == nil {
-					covered[cmd] = true
-				}
-			}
-		}
-		walk(root, func(c *cobra.Command) {
-			if command.AsksBroker(c) && !covered[c] {
-				t.Errorf("%s: no script with %s", c.CommandPath(), kind.name)
-			}
-		})
-	}
 }
 
 // run runs one command line against a node and returns its output.

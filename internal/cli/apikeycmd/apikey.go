@@ -97,6 +97,7 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 	}
 	kv.Bind(cmd, o.lifeArgs()...)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "expires", "name", "role", "scope")
 	return cmd
 }
 
@@ -122,6 +123,7 @@ func newAdd(f *command.Factory, runF func(context.Context, createOptions) error)
 	}
 	kv.Bind(cmd, append([]kv.Arg{{Key: "key", Usage: "the API key to add", Value: &o.secret, Required: true}}, o.lifeArgs()...)...)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "expires", "key", "name", "role", "scope")
 	return cmd
 }
 
@@ -171,6 +173,7 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 		kv.Arg{Key: "key", Usage: "the API key, its id or its name", Value: &o.key, Required: true, Complete: keyIDs(f)},
 		kv.Arg{Key: "scope", Usage: "the API that the key is valid for", Value: &o.scope, Enum: scopes()})
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "key", "scope")
 	return cmd
 }
 
@@ -213,6 +216,7 @@ func newShow(f *command.Factory, runF func(context.Context, string) error) *cobr
 	kv.Bind(cmd, kv.Arg{Key: "scope", Usage: "show only keys with this scope", Value: &scope, Enum: append(scopes(), "all")})
 	command.MarkReading(cmd)
 	command.MarkWide(cmd, "Created (UTC)", "Created by")
+	command.MarkHTTP(cmd, "scope")
 	return cmd
 }
 

@@ -27,6 +27,7 @@ func NewWhoami(f *command.Factory) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return showIdentity(cmd.Context(), f) },
 	}
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

@@ -69,6 +69,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
 	command.MarkWide(cmd, "For", "Remote", "Target", "Error", "Took")
+	command.MarkHTTP(cmd, "caller", "failed", "method", "since")
 	return cmd
 }
 

@@ -86,6 +86,7 @@ func newAdd(f *command.Factory, runF func(context.Context, addOptions) error) *c
 	kv.Bind(cmd, append(o.args(), kv.Arg{Key: "reason", Usage: "a note for \"ban show\"; it is not sent to clients", Value: &o.reason})...)
 	cmd.Flags().DurationVar(&o.duration, "for", 0, "duration of the ban (default: until it is deleted)")
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "address", "client-id", "for", "mountpoint", "reason", "user")
 	return cmd
 }
 
@@ -126,6 +127,7 @@ func newDelete(f *command.Factory, runF func(context.Context, target) error) *co
 	}
 	kv.Bind(cmd, t.args()...)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "address", "client-id", "mountpoint", "user")
 	return cmd
 }
 
@@ -140,6 +142,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	}
 	command.MarkReading(cmd)
 	command.MarkWide(cmd, "mountpoint", "created_at", "created_by")
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

@@ -58,6 +58,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 
@@ -123,6 +124,7 @@ func newStart(f *command.Factory) *cobra.Command {
 	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "name of the bridge (default: all bridges)", Complete: names(f)})
 	command.MarkPerNode(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "name")
 	return cmd
 }
 
@@ -142,5 +144,6 @@ func newStop(f *command.Factory) *cobra.Command {
 	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "name of the bridge", Required: true, Complete: names(f)})
 	command.MarkPerNode(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "name")
 	return cmd
 }

@@ -54,8 +54,6 @@ type API struct {
 	ResetMetricsFunc   func() error
 	BrokerAPI
 	WatchingAPI
-	// OnUserCall gets the method of each call about users and rules. These calls succeed and change nothing.
-	OnUserCall       func(method string)
 	CreateAPIKeyFunc func(*pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error)
 	DeleteAPIKeyFunc func(*pb.DeleteApiKeyRequest) error
 	ShowAPIKeysFunc  func(*pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error)
@@ -253,7 +251,6 @@ func (s auditServer) ShowAudit(r *pb.ShowAuditRequest, st grpc.ServerStreamingSe
 // Factory returns a Factory that is connected to api, and its stdout and stderr.
 func Factory(t testing.TB, api *API) (f *command.Factory, stdout, stderr *bytes.Buffer) {
 	t.Helper()
-	l := bufconn.Listen(1 << 16)
 	g := grpc.NewServer(grpc.UnknownServiceHandler(api.dispatch),
 		grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if err := api.node(ctx); err != nil {
@@ -275,9 +272,15 @@ func Factory(t testing.TB, api *API) (f *command.Factory, stdout, stderr *bytes.
 	pb.RegisterQueueServiceServer(g, queueServer{api: api})
 	pb.RegisterActivityServiceServer(g, activityServer{api: api})
 	pb.RegisterMetricsServiceServer(g, metricsServer{api: api})
-	api.registerUsers(g)
 	pb.RegisterApiKeyServiceServer(g, keyServer{api: api})
 	pb.RegisterAuditServiceServer(g, auditServer{api: api})
+	return connect(t, g)
+}
+
+// connect serves g until the test ends, and returns a Factory that is connected to it.
+func connect(t testing.TB, g *grpc.Server) (f *command.Factory, stdout, stderr *bytes.Buffer) {
+	t.Helper()
+	l := bufconn.Listen(1 << 16)
 	done := make(chan error, 1)
 	go func() { done <- g.Serve(l) }()
 	conn, err := grpc.NewClient("passthrough:///fake", grpc.WithTransportCredentials(insecure.NewCredentials()),

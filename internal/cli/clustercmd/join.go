@@ -44,6 +44,7 @@ func newJoin(f *command.Factory, runF func(context.Context, joinOptions) error) 
 	})
 	command.MarkOneNode(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "discovery-node")
 	return cmd
 }
 

@@ -64,6 +64,7 @@ func newLeave(f *command.Factory, runF func(context.Context, leaveOptions) error
 	cmd.Flags().BoolVarP(&o.killSessions, "kill_sessions", "k", false, "disconnect the node's clients, move its queues and remove it from the cluster")
 	cmd.Flags().BoolVar(&o.cancel, "cancel", false, "undo an earlier \"cluster leave\" without -k, so that the node accepts connections again")
 	o.bind(cmd)
+	command.MarkHTTP(cmd, "accept-risk", "cancel", "kill_sessions", "summary-interval")
 	return cmd
 }
 
@@ -85,6 +86,7 @@ func newForceLeave(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, kv.Arg{Key: "node", Usage: "name of the node that leaves", Value: &o.node, Required: true, Bare: true, Complete: f.NodeNames()})
 	o.bind(cmd)
+	command.MarkHTTP(cmd, "accept-risk", "summary-interval")
 	return cmd
 }
 

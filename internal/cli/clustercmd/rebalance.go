@@ -49,6 +49,7 @@ func newRebalance(f *command.Factory) *cobra.Command {
 	fs.Uint32Var(&req.TolerancePercent, "tolerance", 5, "how far a node's number of clients may differ from the average, in percent")
 	fs.StringSliceVar(&redirects, "redirect", nil, "addresses at which MQTT 5 clients reach the nodes, as NODE=HOST:PORT (comma-separated)")
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "rate", "redirect", "tolerance")
 	return cmd
 }
 

@@ -29,6 +29,7 @@ func newRemove(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, kv.Arg{Key: "node", Usage: "name of the node to remove", Value: &node, Required: true, Bare: true, Complete: f.NodeNames()})
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

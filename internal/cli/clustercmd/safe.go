@@ -51,6 +51,7 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 	cmd.Flags().BoolVar(&isWaiting, "wait", false, "wait until stopping is safe; the limit is --timeout, or one minute by default")
 	cmd.Flags().DurationVar(&delay, "delay", 0, "pause this long before the check, so that a load balancer can stop sending clients")
 	command.MarkOneNode(cmd)
+	command.MarkHTTP(cmd, "wait")
 	return cmd
 }
 

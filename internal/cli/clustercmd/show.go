@@ -56,6 +56,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	cmd.Flags().BoolVar(&o.wait, "wait-ready", false, "wait until the cluster is healthy, at most for --timeout")
 	command.MarkReading(cmd)
 	command.MarkWide(cmd, "Applied", "Lag", "Version", "Address", "Queued", "Spooled", "Holder", "Copy")
+	command.MarkHTTP(cmd, "check", "wait-ready")
 	return cmd
 }
 

@@ -41,6 +41,7 @@ func newWait(f *command.Factory) *cobra.Command {
 		},
 	}
 	cmd.Flags().Uint32Var(&size, "members", 1, "minimum number of nodes")
+	command.MarkHTTP(cmd, "members")
 	return cmd
 }
 

@@ -72,6 +72,11 @@ func Formats(cmd *cobra.Command) []string { return strings.Fields(cmd.Annotation
 // IsGroup reports whether a command only has subcommands.
 func IsGroup(cmd *cobra.Command) bool { return cmd.Annotations[group] != "" }
 
+// IsForOneNode reports whether a command works on one node at a time.
+func IsForOneNode(cmd *cobra.Command) bool {
+	return cmd.Annotations[oneNode] != "" || cmd.Annotations[anyOneNode] != ""
+}
+
 // AsksBroker reports whether a command does something and needs a broker for it.
 func AsksBroker(cmd *cobra.Command) bool {
 	return cmd.Runnable() && cmd.Annotations[group] == "" && cmd.Annotations[offline] == "" && cmd.Name() != "help"

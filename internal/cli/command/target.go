@@ -163,7 +163,7 @@ func (f *Factory) applyAllNodes(cmd *cobra.Command) error {
 	switch node := cmd.Flag("node"); {
 	case !f.AllNodes:
 		return nil
-	case cmd.Annotations[oneNode] != "" || cmd.Annotations[anyOneNode] != "":
+	case IsForOneNode(cmd):
 		return Usage("this command works on one node at a time, so it cannot be used with --all-nodes")
 	case node.Changed && node.NoOptDefVal != kv.Column:
 		return Usage("--all-nodes and --node cannot be used together")

@@ -69,6 +69,7 @@ func newEvents(f *command.Factory, runF func(context.Context, *pb.WatchEventsReq
 	fs.Uint32Var(&o.limit, "limit", 0, "maximum number of past events; the newest are shown")
 	fs.DurationVar(&o.since, "since", 0, "show only events within this period, such as 10m")
 	fs.DurationVar(&o.duration, "for", 0, "stop after this duration (default: when interrupted)")
+	command.MarkHTTP(cmd, "client-id", "follow", "for", "mountpoint", "since", "type", "user")
 	return cmd
 }
 

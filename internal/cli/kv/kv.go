@@ -259,10 +259,15 @@ func bareAt(args []Arg, words []string) string {
 // none.
 func Optional(f *pflag.Flag, none string) {
 	f.NoOptDefVal = none
+	Annotate(f, optionalValue, "true")
+}
+
+// Annotate adds values to an annotation of a flag.
+func Annotate(f *pflag.Flag, key string, values ...string) {
 	if f.Annotations == nil {
 		f.Annotations = map[string][]string{}
 	}
-	f.Annotations[optionalValue] = []string{"true"}
+	f.Annotations[key] = append(f.Annotations[key], values...)
 }
 
 // IsOptional reports whether f was marked by Optional.

@@ -114,14 +114,18 @@ func newSessionList(f *command.Factory, l listing) *cobra.Command {
 	switch {
 	case l.one:
 		kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &client, Required: true, Bare: true, Search: sessioncmd.ClientIDs(f)})
+		command.MarkHTTP(cmd, "client-id")
 	case l.kinds:
 		kv.Bind(cmd, kv.Arg{Key: "kind", Usage: "type of session {persistent|transient}", Value: &kind, Bare: true, Complete: func(context.Context) []string {
 			return []string{"persistent", "transient"}
 		}})
+		command.MarkHTTP(cmd, "kind")
 	case l.topics:
 		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "show only subscriptions that match this topic", Value: &topic, Bare: true})
+		command.MarkHTTP(cmd, "topic")
 	default:
 		cmd.Args = kv.NoWords
+		command.MarkHTTP(cmd)
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		filters := l.filters
@@ -166,6 +170,7 @@ func newKick(f *command.Factory) *cobra.Command {
 	kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &client, Required: true, Bare: true, Search: sessioncmd.ClientIDs(f)})
 	cmd.Flags().StringVarP(&mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "client-id", "mountpoint")
 	return cmd
 }
 
@@ -189,6 +194,7 @@ func newAdd(f *command.Factory) *cobra.Command {
 		}})
 	cmd.Flags().StringVarP(&mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "client-id", "mountpoint", "qos", "topic")
 	return cmd
 }
 
@@ -207,5 +213,6 @@ func newDel(f *command.Factory) *cobra.Command {
 		kv.Arg{Key: "topic", Usage: "topic filter, exactly as the client subscribed to it", Value: &req.Topic, Required: true, Bare: true})
 	cmd.Flags().StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "client-id", "mountpoint", "topic")
 	return cmd
 }

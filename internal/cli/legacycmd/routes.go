@@ -57,6 +57,7 @@ func newRouteList(f *command.Factory, noun, use string, one bool) *cobra.Command
 		return routes(cmd.Context(), f, o, filters)
 	}
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd, "topic")
 	return cmd
 }
 

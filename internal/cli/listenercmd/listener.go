@@ -112,12 +112,14 @@ func (c on) command(f *command.Factory, runF func(context.Context, options) erro
 	kv.Bind(cmd, p.args(f)...)
 	if c.kill {
 		cmd.Flags().BoolVarP(&o.kill, "kill_sessions", "k", false, "also disconnect the listener's clients")
+		command.MarkHTTP(cmd, "kill_sessions")
 	}
 	command.MarkPerNode(cmd)
 	if c.question != "" {
 		command.MarkDestructive(cmd)
 	}
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "address", "port")
 	return cmd
 }
 

@@ -98,12 +98,14 @@ func newStart(f *command.Factory, runF func(context.Context, startOptions) error
 	for _, s := range startFlags {
 		if s.flag {
 			fs.Bool(s.name, false, s.usage)
-			continue
+		} else {
+			fs.String(s.name, "", s.usage)
 		}
-		fs.String(s.name, "", s.usage)
+		command.MarkHTTP(cmd, s.name) // each is only sent to the admin API
 	}
 	command.MarkPerNode(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "address", "port", "mountpoint", "ssl", "websocket", "http", "keypasswd")
 	return cmd
 }
 

@@ -47,6 +47,7 @@ func newShowConfig(f *command.Factory, runF func(context.Context) error) *cobra.
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 
@@ -93,6 +94,7 @@ func newLevel(f *command.Factory, runF func(context.Context, levelOptions) error
 		})
 	command.MarkPerNode(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "level", "logger")
 	return cmd
 }
 

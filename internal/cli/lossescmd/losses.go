@@ -73,6 +73,7 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesReques
 	command.MarkReading(cmd)
 	command.MarkWide(cmd, "mountpoint", "partial", "last")
 	command.MarkPerNode(cmd)
+	command.MarkHTTP(cmd, "by", "client-id", "mountpoint", "since")
 	return cmd
 }
 

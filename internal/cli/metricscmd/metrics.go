@@ -85,6 +85,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	command.MoreFormats(cmd, string(prometheus))
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd, "aggregate", "describe", "group", "label", "mqtt_version", "reason_code", "return_code", "sum", "with-descriptions")
 	return cmd
 }
 
@@ -247,6 +248,7 @@ func newReset(f *command.Factory, runF func(context.Context) error) *cobra.Comma
 	}
 	command.MarkPerNode(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

@@ -37,6 +37,7 @@ func newCordon(f *command.Factory) *cobra.Command {
 	}
 	command.MarkChanging(cmd)
 	command.MarkOneNode(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 
@@ -75,6 +76,7 @@ func newUncordon(f *command.Factory) *cobra.Command {
 	cmd.Flags().BoolVar(&req.Standalone, "standalone", false, "let a node that was removed from its cluster serve clients on its own")
 	command.MarkChanging(cmd)
 	command.MarkPerNode(cmd)
+	command.MarkHTTP(cmd, "standalone")
 	return cmd
 }
 
@@ -98,6 +100,7 @@ func newDrain(f *command.Factory) *cobra.Command {
 	cmd.Flags().StringVar(&req.Redirect, "redirect", "", "address that MQTT 5 clients are told to use instead")
 	command.MarkDestructive(cmd)
 	command.MarkOneNode(cmd)
+	command.MarkHTTP(cmd, "rate", "redirect")
 	return cmd
 }
 

@@ -43,6 +43,7 @@ func newStatus(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 
@@ -111,6 +112,7 @@ func newPing(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

@@ -32,6 +32,7 @@ func newStop(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 	}
 	command.MarkDestructive(cmd)
 	command.MarkOneNode(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 
@@ -88,6 +89,7 @@ func newStart(f *command.Factory, runF func(context.Context) error) *cobra.Comma
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

@@ -35,6 +35,7 @@ func newVerify(f *command.Factory) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return verify(cmd.Context(), f) },
 	}
 	command.MarkOneNode(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

@@ -73,6 +73,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	kv.CompleteFlag(cmd, "hook", hooks(f))
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd, "hook", "internal", "plugin")
 	return cmd
 }
 
@@ -177,6 +178,7 @@ func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOpt
 		command.MarkDestructive(cmd)
 	}
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "arity", "function", "hook", "module", "name", "path")
 	return cmd
 }
 

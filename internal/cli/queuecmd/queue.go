@@ -74,6 +74,7 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowQueueRequest
 	}
 	o.Bind(cmd, list.Columns[*pb.QueueRow](), []string{"state", "qos", "topic", "payload"})
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 
@@ -103,6 +104,7 @@ func newPurge(f *command.Factory, runF func(context.Context, *pb.PurgeQueueReque
 	kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &req.ClientId, Required: true, Search: sessioncmd.ClientIDs(f)})
 	cmd.Flags().StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "client-id", "mountpoint")
 	return cmd
 }
 

@@ -89,6 +89,7 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowRetainedRequ
 	o.Bind(cmd, list.Columns[*pb.RetainedRow](), []string{"payload", "topic"})
 	cmd.Flags().IntVar(&o.rowTimeout, "rowtimeout", 100, "ignored; accepted for compatibility with vmq-admin")
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd, "rowtimeout")
 	return cmd
 }
 
@@ -132,6 +133,7 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 		return kv.Candidates(Topics(f)(cmd.Context(), typed)), cobra.ShellCompDirectiveNoFileComp
 	})
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "mountpoint", "topic")
 	return cmd
 }
 
@@ -196,6 +198,7 @@ func newDeleteExpired(f *command.Factory) *cobra.Command {
 		},
 	}
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

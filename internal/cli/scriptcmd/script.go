@@ -39,6 +39,7 @@ func newChange(f *command.Factory, cmd *cobra.Command, loaded bool, runF, change
 	kv.Bind(cmd, path)
 	command.MarkPerNode(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "path")
 	return cmd
 }
 

@@ -38,6 +38,7 @@ func newClients(f *command.Factory, runF func(context.Context, *pb.DisconnectSes
 	}
 	kv.Bind(cmd, kv.Arg{Key: "client-ids", Usage: "comma-separated MQTT client ids", Value: &o.clientIDs, Required: true})
 	o.bind(cmd)
+	command.MarkHTTP(cmd, "cleanup", "client-ids", "mountpoint")
 	return cmd
 }
 
@@ -64,6 +65,7 @@ func newBatch(f *command.Factory, runF func(context.Context, *pb.DisconnectSessi
 	kv.CompleteFlag(cmd, "node", command.Complete(f.NodeNames()))
 	kv.CompleteFlag(cmd, "filter-client-ids", cobra.NoFileCompletions)
 	o.bind(cmd)
+	command.MarkHTTP(cmd, "cleanup", "count", "filter-client-ids", "mountpoint")
 	return cmd
 }
 

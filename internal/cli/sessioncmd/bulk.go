@@ -189,6 +189,7 @@ func newDelete(f *command.Factory) *cobra.Command {
 	cmd.Flags().StringVar(&offlineFor, "offline-for", "", "select sessions that have been offline for at least this long, such as 90m (minutes) or 30d")
 	cmd.Flags().StringVarP(&mountpoint, "mountpoint", "m", "", "select only sessions of this mountpoint")
 	o.bind(cmd)
+	command.MarkHTTP(cmd, "mountpoint", "offline-for", "rate")
 	return cmd
 }
 

@@ -42,6 +42,7 @@ func newInspect(f *command.Factory, runF func(context.Context, *inspection) erro
 	kv.Bind(cmd, kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &i.clientID, Required: true, Search: ClientIDs(f)})
 	cmd.Flags().StringVarP(&i.mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd, "client-id", "mountpoint")
 	return cmd
 }
 

@@ -33,6 +33,7 @@ func newUnsubscribe(f *command.Factory, runF func(context.Context, *pb.Unsubscri
 	cmd.Flags().StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	cmd.Flags().BoolVarP(&req.Plugin, "plugin", "p", false, "notify plugins through the on_topic_unsubscribed hook")
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "client-id", "mountpoint", "plugin", "topic")
 	return cmd
 }
 
@@ -75,6 +76,7 @@ func newReauthorize(f *command.Factory, runF func(context.Context, *pb.Reauthori
 		kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &req.ClientId, Required: true, Search: ClientIDs(f)})
 	cmd.Flags().StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "client-id", "mountpoint", "username")
 	return cmd
 }
 

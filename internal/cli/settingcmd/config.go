@@ -68,6 +68,7 @@ func newConfigShow(f *command.Factory, runF func(context.Context, configOptions)
 	kv.CompleteFlag(cmd, "key", keyNames(f))
 	command.MarkReading(cmd)
 	command.MarkPerNode(cmd)
+	command.MarkHTTP(cmd, "app", "key")
 	return cmd
 }
 
@@ -148,6 +149,7 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 	o.bind(f, cmd)
 	command.MarkDestructive(cmd)
 	command.MarkPerNode(cmd)
+	command.MarkHTTP(cmd, "app", "global", "key", "local")
 	return cmd
 }
 

@@ -28,6 +28,7 @@ func newConfigDiff(f *command.Factory) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return diffConfig(cmd.Context(), f, req) },
 	}
 	cmd.Flags().BoolVar(&req.IncludeNodeSpecific, "node-specific", false, "also compare the settings that normally differ between nodes")
+	command.MarkHTTP(cmd, "node-specific")
 	return cmd
 }
 
@@ -74,6 +75,7 @@ func newConfigReload(f *command.Factory) *cobra.Command {
 	}
 	command.MarkChanging(cmd)
 	command.MarkPerNode(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

@@ -50,6 +50,7 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 	o.bind(f, cmd)
 	command.MarkDestructive(cmd)
 	command.MarkPerNode(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

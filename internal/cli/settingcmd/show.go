@@ -42,6 +42,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	o.bind(f, cmd)
 	command.MarkReading(cmd)
 	command.MarkPerNode(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 
@@ -102,6 +103,7 @@ func newDescribe(f *command.Factory, runF func(context.Context, []string) error)
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

@@ -54,6 +54,7 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 
@@ -105,6 +106,7 @@ func newCheck(f *command.Factory, runF func(context.Context, time.Duration) erro
 	cmd.Flags().VarP(command.InSeconds(&validity), "validity", "v", "period for which the certificates must stay valid")
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd, "validity")
 	return cmd
 }
 
@@ -160,6 +162,7 @@ func newReload(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 	}
 	command.MarkPerNode(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

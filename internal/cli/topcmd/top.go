@@ -66,6 +66,7 @@ func New(f *command.Factory) *cobra.Command {
 	fs.DurationVar(&o.interval, "interval", 2*time.Second, "length of each measurement")
 	fs.Uint32Var(&o.limit, "limit", 10, "maximum number of clients, topics and queues; on a terminal, the default is as many as fit")
 	fs.BoolVar(&o.once, "once", false, "measure once and exit")
+	command.MarkHTTP(cmd, "interval", "once", "show")
 	return cmd
 }
 

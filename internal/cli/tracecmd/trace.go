@@ -66,6 +66,7 @@ func newClient(f *command.Factory, runF func(context.Context, clientOptions) err
 	fs.Var(command.InMilliseconds(&o.rateInterval), "rate-interval", "period for --rate-max")
 	fs.IntVar(&o.truncate, "trunc-payload", 200, "maximum number of payload bytes to show")
 	fs.DurationVar(&o.duration, "for", 0, "stop after this duration (default: when interrupted)")
+	command.MarkHTTP(cmd, "client-id", "for", "mountpoint", "rate-interval", "rate-max", "trunc-payload")
 	return cmd
 }
 
@@ -203,6 +204,7 @@ func newStopAll(f *command.Factory, runF func(context.Context) error) *cobra.Com
 	}
 	command.MarkPerNode(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 

@@ -61,6 +61,7 @@ func newAddRule(f *command.Factory) *cobra.Command {
 		kv.Arg{Key: "access", Usage: "the access that the rule grants", Value: &req.Access, Required: true, Enum: []string{"read", "write", "readwrite"}})
 	addAllClientsFlag(cmd, &req.AllClients)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "access", "all-clients", "topic", "user")
 	return cmd
 }
 
@@ -88,6 +89,7 @@ func newDeleteRule(f *command.Factory) *cobra.Command {
 	kv.Bind(cmd, userArg(f, &req.User), kv.Arg{Key: "topic", Usage: "topic filter of the rule", Value: &req.Topic, Required: true})
 	addAllClientsFlag(cmd, &req.AllClients)
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "all-clients", "topic", "user")
 	return cmd
 }
 
@@ -109,6 +111,7 @@ func newShowRules(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, userArg(f, &user))
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd, "user")
 	return cmd
 }
 
@@ -156,6 +159,7 @@ func newCheck(f *command.Factory) *cobra.Command {
 		kv.Arg{Key: "access", Usage: "operation to test", Value: &req.Access, Required: true, Enum: []string{"read", "write"}},
 		kv.Arg{Key: "client-id", Usage: "client id, for rules with %c", Value: &req.ClientId},
 		kv.Arg{Key: "mountpoint", Usage: "mountpoint, for rules with %m", Value: &req.Mountpoint})
+	command.MarkHTTP(cmd, "access", "client-id", "mountpoint", "topic", "user")
 	return cmd
 }
 

@@ -106,6 +106,7 @@ func newDelete(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, nameArg(f, &req.Name, true))
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "name")
 	return cmd
 }
 
@@ -121,6 +122,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, nameArg(f, &name, false))
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd, "name")
 	return cmd
 }
 

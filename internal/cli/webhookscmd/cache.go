@@ -38,6 +38,7 @@ func newCacheShow(f *command.Factory, runF func(context.Context, bool) error) *c
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "reset")
 	return cmd
 }
 
@@ -80,6 +81,7 @@ func newCacheClear(f *command.Factory, runF func(context.Context, clearOptions) 
 	kv.Bind(cmd, kv.Arg{Key: "user", Usage: "clear only the responses for this user", Value: &o.user},
 		kv.Arg{Key: "client-id", Usage: "clear only the responses for this client", Value: &o.clientID})
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "client-id", "user")
 	return cmd
 }
 

@@ -56,6 +56,7 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkHTTP(cmd)
 	return cmd
 }
 
@@ -115,6 +116,7 @@ func newRegister(f *command.Factory, runF func(context.Context, registerOptions)
 	fs.Uint32Var(&o.timeout, "response_timeout", 5000, "timeout for the endpoint's response, in milliseconds")
 	command.MarkPerNode(cmd)
 	command.MarkChanging(cmd)
+	command.MarkHTTP(cmd, "base64payload", "endpoint", "hook", "no_payload", "response_timeout")
 	return cmd
 }
 
@@ -145,6 +147,7 @@ func newDeregister(f *command.Factory, runF func(context.Context, deregisterOpti
 	kv.Bind(cmd, place(f, &o.hook, &o.endpoint, true)...)
 	command.MarkPerNode(cmd)
 	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd, "endpoint", "hook")
 	return cmd
 }
 
