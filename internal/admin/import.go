@@ -8,6 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -59,6 +60,7 @@ func importedSubscriptions(list []*pb.ImportedSubscription) ([]message.Subscript
 			return nil, badQoS(s.GetQos())
 		}
 		sub := message.Subscription{Filter: s.GetTopic(), QoS: byte(s.GetQos()), NoLocal: s.GetNoLocal(), RetainAsPublished: s.GetRetainAsPublished()}
+		sub = hook.ExpandQueue(sub)
 		if i := slices.IndexFunc(subs, func(o message.Subscription) bool { return o.Filter == sub.Filter }); i >= 0 {
 			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("topic %q is given twice", sub.Filter), "argument", "subscriptions")
 		}

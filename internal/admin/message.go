@@ -77,9 +77,9 @@ func (m messageService) WatchMessages(req *pb.WatchMessagesRequest, stream grpc.
 	if err := m.checkTopic(req.GetTopic(), req.GetMountpoint(), topic.ValidateFilter); err != nil {
 		return err
 	}
-	if strings.HasPrefix(req.GetTopic(), "$share/") {
+	if strings.HasPrefix(req.GetTopic(), "$share/") || topic.HasQueuePrefix(req.GetTopic()) {
 		return invalidArgument("topic", "a shared subscription would take messages away from its real subscribers; "+
-			"subscribe to the filter without $share/GROUP/")
+			"subscribe to the filter without $share/GROUP/ or $queue/")
 	}
 	duration := req.GetDuration().AsDuration()
 	if req.GetDuration() != nil && duration <= 0 {

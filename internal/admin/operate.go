@@ -68,7 +68,7 @@ func (ss sessionService) SubscribeSession(ctx context.Context, req *pb.Subscribe
 		if err := ss.s.checkSubscribed(req.GetTopic()); err != nil {
 			return nil, err
 		}
-		sub := message.Subscription{Filter: req.GetTopic(), QoS: byte(req.GetQos())}
+		sub := message.Subscription{Filter: topic.ExpandQueue(req.GetTopic()), QoS: byte(req.GetQos())}
 		old, existed, err := ss.findSubscription(ctx, id, sub.Filter)
 		isSame := existed && old == sub // subscribing again would repeat the retained messages
 		if err == nil && !isSame && !req.GetDryRun() {
@@ -96,7 +96,12 @@ func (ss sessionService) findSubscription(ctx context.Context, id message.Sessio
 
 // checkSubscribed refuses a topic filter that a client could not subscribe to.
 func (s *Server) checkSubscribed(filter string) error {
-	if err := topic.ValidateFilter(filter, s.cfg.MaxTopicDepth()); err != nil {
+	expanded := topic.ExpandQueue(filter)
+	err := topic.ValidateFilter(expanded, s.cfg.MaxTopicDepth())
+	if err == nil && topic.HasQueuePrefix(expanded) {
+		err = topic.ErrShare
+	}
+	if err != nil {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("topic %q: %v", filter, err), "argument", "topic")
 	}
 	return nil
@@ -111,9 +116,14 @@ func (ss sessionService) UnsubscribeSession(ctx context.Context, req *pb.Unsubsc
 		return nil, missing("topic", "no topic was given")
 	}
 	return onOwner(ctx, ss.s, id, req.GetLocalOnly(), func() (*pb.UnsubscribeSessionResponse, error) {
-		_, existed, err := ss.findSubscription(ctx, id, req.GetTopic())
+		filter := req.GetTopic()
+		_, existed, err := ss.findSubscription(ctx, id, filter)
+		if !existed && topic.HasQueuePrefix(filter) { // only older versions stored the short form
+			filter = topic.ExpandQueue(filter)
+			_, existed, err = ss.findSubscription(ctx, id, filter)
+		}
 		if err == nil && !req.GetDryRun() {
-			existed, err = ss.s.cfg.LocalSessions.Unsubscribe(ctx, id, req.GetTopic(), req.GetPlugin())
+			existed, err = ss.s.cfg.LocalSessions.Unsubscribe(ctx, id, filter, req.GetPlugin())
 		}
 		if err == nil && !existed {
 			err = apierror.New(pb.ErrorReason_ERROR_REASON_SUBSCRIPTION_UNKNOWN,

@@ -29,6 +29,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/backup"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/presence"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/cluster/spool"
@@ -96,6 +97,7 @@ type Broker struct {
 	backups   *backup.Service
 	replica   *replica.Owner
 	holder    *replica.Holder
+	presence  *presence.Announcer
 	standIns  *standin.Service
 	listeners *listener.Manager
 	// sessionListeners are those of MQTT that have had connections.
@@ -338,7 +340,7 @@ func (b *Broker) openEngine() (err error) {
 	b.routing.Store(routerSettings(cfg))
 	b.router = router.New(router.Config{
 		Self: b.id.node, Incarnation: b.id.incarnation, Queues: b.queues, Links: b.port,
-		Metadata: b.meta, Subscriptions: b.meta, Routes: b.meta, Retained: b.meta,
+		Metadata: b.meta, Subscriptions: b.meta, Routes: b.meta, Retained: b.meta, NewID: func() message.ID { return b.nextIDs(1) },
 		Settings: b.routing.Load, SeparateOverlapping: cfg.Enum("overlapping_subscriptions") == "separate",
 		MaxCopies: int(cfg.Bytes("outgoing_clustering_buffer_size")),
 		Losses:    b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
@@ -346,10 +348,11 @@ func (b *Broker) openEngine() (err error) {
 	b.onClose(b.router.Close)
 	b.openStandIns()
 	b.nextIDs = (&messageIDs{node: b.id.node, incarnation: b.id.incarnation}).next
+	b.presence = newAnnouncer(b)
 	b.sessions = session.New(session.Config{
 		Settings: b.settings.load, Queues: b.queues, Router: b.router, Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
 		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, Notifier: b.notifier, Chain: b.chain, ConnackProperties: b.greetBridge,
-		Budget:       b.budget,
+		Budget: b.budget, Announcer: b.presence,
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.WithdrawWill(id, w) },
 		Banned:       b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 		StoresWillAuthors: b.meta.KeepsWillAuthors,
@@ -375,7 +378,8 @@ func (b *Broker) openEngine() (err error) {
 	b.settingsSync = settingsSync{b, make(chan struct{}, 1)}
 	b.gate.router.Store(b.router)
 	b.users = newClusterUsers(b)
-	observers := []meta.Observer{b.banned, b.users, b.cluster, b.router, b.settingsSync} // the router sends a session's messages here once the cluster expects them
+	// The router sends a session's messages here once the cluster expects them.
+	observers := []meta.Observer{b.banned, b.users, b.cluster, b.router, b.settingsSync, b.presence}
 	b.gate.attach(append(observers, b.sys.Observers...)...)
 	return nil
 }

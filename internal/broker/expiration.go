@@ -1,8 +1,11 @@
 package broker
 
 import (
+	"context"
 	"sync"
+	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/config"
 )
 
@@ -17,4 +20,39 @@ func (b *Broker) followExpiration() {
 	}
 	b.live.Follow(apply)
 	apply(nil, nil)
+}
+
+const (
+	// sweepInterval is the time between two deletions of expired messages from the queues.
+	sweepInterval = 5 * time.Second
+	// sweepsPerSpoolSweep makes the sweeps of spools rarer, because each reads the whole spool.
+	sweepsPerSpoolSweep = 12
+)
+
+// readLifetime returns the value of a default expiry, 0 for never.
+func readLifetime(c *config.Config, key string) time.Duration {
+	if d := c.Duration(key); d != config.Never {
+		return d
+	}
+	return 0
+}
+
+// sweepExpired deletes expired messages that no client reads, until ctx ends. It begins when default_message_expiry is
+// set, and continues after the setting is removed, because messages keep their expiry.
+func sweepExpired(ctx context.Context, b *Broker) {
+	for sweeps := 0; cadence.Sleep(ctx, sweepInterval); {
+		// A node that is catching up may have messages that another node has delivered.
+		if sweeps == 0 && b.routing.Load().MessageExpiry == 0 || b.cluster.IsCatchingUp() {
+			continue
+		}
+		sweeps++
+		if err := b.queues.DropExpired(ctx); err != nil && ctx.Err() == nil {
+			b.log.Warn("could not delete all expired messages from the queues; retrying", "error", err)
+		}
+		for _, m := range b.meta.Members() {
+			if sweeps%sweepsPerSpoolSweep == 0 && !m.Up && m.ID != b.id.node {
+				b.router.DropExpiredSpooled(ctx, m.ID)
+			}
+		}
+	}
 }

@@ -44,6 +44,7 @@ func routerSettings(c *config.Config) *router.Settings {
 	return &router.Settings{
 		Policy:             router.Policy(c.Enum("shared_subscription_policy")),
 		MaxRetainedMessage: int(unlimited(c.Bytes("max_retained_message_size"))), MaxRetainedBytes: unlimited(c.Bytes("max_retained_bytes")),
+		MessageExpiry: readLifetime(c, "default_message_expiry"), RetainedExpiry: readLifetime(c, "default_retained_expiry"),
 	}
 }
 

@@ -48,10 +48,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	group.Go(func() error { b.recordRestore(serve); return nil })
 	b.waiting("waiting for a majority of the cluster")
 	b.awaitQuorum(ctx)
-	b.settingsSync.applySettings()
-	b.followExpiration() // not earlier: the cluster's value overrides that of the file
-	group.Go(func() error { b.settingsSync.run(serve); return nil })
-	group.Go(func() error { b.bridgeSessions.run(serve); return nil }) // after the cluster's settings, which may have bridges
+	startConfigured(serve, b, group)
 	b.limits.warnIfTooLow(b.cfg, b.log)
 	switch {
 	case len(b.fatal) > 0: // it ends below, without having served a client
@@ -106,6 +103,17 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 		return b.setMetadataAside()
 	}
 	return err
+}
+
+// startConfigured applies the cluster's settings, which override those of the file, and starts the parts that depend on them.
+func startConfigured(ctx context.Context, b *Broker, group *errgroup.Group) {
+	b.settingsSync.applySettings()
+	b.followExpiration()
+	followPresence(b.live, b.presence)
+	group.Go(func() error { b.settingsSync.run(ctx); return nil })
+	group.Go(func() error { b.bridgeSessions.run(ctx); return nil })
+	group.Go(func() error { b.presence.Run(ctx); return nil })
+	group.Go(func() error { sweepExpired(ctx, b); return nil })
 }
 
 // openToClients opens all listeners.

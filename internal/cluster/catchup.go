@@ -155,6 +155,9 @@ func (c *Cluster) knowsAllRegistrations() bool {
 	return st.Quorum && !st.Provisional && c.cfg.Meta.HasLease() && len(c.listUnmerged()) == 0
 }
 
+// KnowsAllRegistrations is knowsAllRegistrations for other packages.
+func (c *Cluster) KnowsAllRegistrations() bool { return c.knowsAllRegistrations() }
+
 // listUnmerged returns the members that may be running, and have not reported an empty journal.
 func (c *Cluster) listUnmerged() (list []message.NodeID) {
 	for _, m := range c.cfg.Meta.Members() {

@@ -83,7 +83,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		onResetSeen = func() { c.confirmReset(r.ID, opened.Queue, reg.Epoch) }
 	}
 	return session.Registration{
-		OnResetSeen: onResetSeen, WithoutQuorum: reg.WithoutQuorum,
+		Stamp: reg.Stamp.Time, OnResetSeen: onResetSeen, WithoutQuorum: reg.WithoutQuorum,
 		Present: reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, PreviousIncomplete: opened.PreviousIncomplete, ReportAsNew: opened.ReportAsNew,
 		OtherUser: reg.Present && reg.User == nil, SubscriptionsRemoved: reg.SubscriptionsRemoved,
 		HandoverWait: (*session.HandoverWait)(opened.Wait),
@@ -147,6 +147,12 @@ func (c *Cluster) OnConnectionEnded(_ context.Context, e session.ConnectionEnd) 
 	c.wg.Go(func() {
 		stack.Grow()
 		defer c.unrecordedEnds.Add(-1)
+		if e.Announced != nil {
+			select {
+			case <-e.Announced:
+			case <-c.ctx.Done():
+			}
+		}
 		_, err := c.cfg.Meta.EndRegistration(c.ctx, meta.EndRegistrationRequest{ID: e.ID, Epoch: e.Epoch, Durable: kept, Expiry: e.Expiry, At: e.At})
 		onRecorded(errors.Is(err, state.ErrStaleEpoch))
 		if err != nil && !isSessionGone(err) && c.ctx.Err() == nil {

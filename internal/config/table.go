@@ -128,6 +128,24 @@ func sessionSettings() []Setting {
 				"If you increase the expiry time, the change applies to a session only after its client has connected again.",
 		},
 		{
+			Key: "default_message_expiry", Type: TypeDuration, Unit: Seconds, Words: []string{"never"}, Default: "never", Runtime: true,
+			Form: lifetimeForm, check: checkLifetime,
+			Doc: "Delete a queued message that has not been sent within this time, and count it as a loss. " +
+				"The setting applies to messages that are published after the change and have no expiry of their own, " +
+				"which includes all messages of MQTT 3 clients.",
+		},
+		{
+			Key: "default_retained_expiry", Type: TypeDuration, Unit: Seconds, Words: []string{"never"}, Default: "never", Runtime: true,
+			Form: lifetimeForm, check: checkLifetime,
+			Doc: "Delete a retained message after this time. " +
+				"The setting applies to messages that are published or imported after the change and have no expiry of their own.",
+		},
+		{
+			Key: "presence_events", Type: TypeFlag, Default: off, Runtime: true,
+			Doc: "Publish a JSON message on `$SYS/brokers/NODE/clients/CLIENT/connected` or `.../disconnected` " +
+				"when a client connects or disconnects, or when its node fails.",
+		},
+		{
 			Key: "max_last_will_delay", Type: TypePeriod, Words: []string{"client"}, Default: "client", Runtime: true, Connect: true,
 			Doc: "The maximum Will Delay Interval for MQTT 5 clients. If the value is `client`, the broker uses the delay that the client requests.",
 		},

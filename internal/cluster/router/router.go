@@ -20,6 +20,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -92,6 +93,8 @@ type Config struct {
 	Retained      RetainedStore
 	// Settings returns the present settings. It is called for each message that needs them.
 	Settings func() *Settings
+	// NewID returns an unused message id.
+	NewID func() message.ID
 	// SeparateOverlapping delivers one copy for each matching subscription of a session, instead of one copy
 	// for all (overlapping_subscriptions).
 	SeparateOverlapping bool
@@ -113,6 +116,9 @@ type Settings struct {
 	MaxRetainedMessage int
 	// MaxRetainedBytes limits the total size of all retained messages; 0 means no limit.
 	MaxRetainedBytes int64
+	// MessageExpiry and RetainedExpiry are the lifetimes of queued and of retained messages whose publisher has set
+	// none; 0 means no limit.
+	MessageExpiry, RetainedExpiry time.Duration
 }
 
 // Router has the routing tables. The metadata store updates them through the meta.Observer methods;
@@ -276,10 +282,11 @@ func (r *Router) Publish(m *message.Message, o session.PublishOptions, done func
 	}
 	p := r.newPending()
 	p.done = done
+	queued, retained := r.applyDefaultExpiries(m)
 	if m.Retain {
-		r.storeRetained(m, o.AllowNetsplit, p)
+		r.storeRetained(retained, o.AllowNetsplit, p)
 	}
-	r.routeMessage(m, &o, p)
+	r.routeMessage(queued, &o, p)
 	p.finishDestination(nil)
 }
 

@@ -278,7 +278,7 @@ func (c *Chain) OnUnsubscribe(ctx context.Context, u *Unsubscribe) {
 				c.invalid(s.plugin, PointOnUnsubscribe, err)
 				return
 			}
-			u.Filters = filters
+			u.Filters = expandRewritten(u.Filters, filters)
 		}
 		if res.Verdict != Next {
 			return

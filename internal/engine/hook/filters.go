@@ -33,6 +33,10 @@ func (m *SubscribeModifiers) apply(s *Subscribe) {
 	reasons := make([]packet.Reason, len(topics))
 	for i, t := range topics {
 		subs[i], reasons[i] = t.Subscription, t.Refuse
+		// A plugin that repeats a stored filter of an older version has not authorized its expansion.
+		if i >= len(s.Subscriptions) || s.Subscriptions[i].Filter != subs[i].Filter {
+			subs[i] = ExpandQueue(subs[i])
+		}
 		if subs[i].Identifier == 0 && len(s.Subscriptions) > 0 { // plugins need not set it
 			subs[i].Identifier = s.Subscriptions[min(i, len(s.Subscriptions)-1)].Identifier
 		}
@@ -41,6 +45,25 @@ func (m *SubscribeModifiers) apply(s *Subscribe) {
 	if slices.ContainsFunc(reasons, packet.Reason.Failed) {
 		s.Reasons = reasons
 	}
+}
+
+// ExpandQueue applies topic.ExpandQueue to a subscription. A shared subscription cannot have No Local [MQTT-3.8.3-4].
+func ExpandQueue(s message.Subscription) message.Subscription {
+	if filter := topic.ExpandQueue(s.Filter); filter != s.Filter {
+		s.Filter, s.NoLocal = filter, false
+	}
+	return s
+}
+
+// expandRewritten applies topic.ExpandQueue to the filters that a plugin has added to an UNSUBSCRIBE.
+func expandRewritten(requested, filters []string) []string {
+	filters = slices.Clone(filters)
+	for i, f := range filters {
+		if topic.HasQueuePrefix(f) && !slices.Contains(requested, f) {
+			filters[i] = topic.ExpandQueue(f)
+		}
+	}
+	return filters
 }
 
 // alignTopics returns one topic for each requested filter, followed by the remaining topics. If their numbers differ, a

@@ -129,6 +129,7 @@ func (q *Queue) receiveMessage(d *Delivery, now int64, b *msgstore.Batch) (e *en
 	e.seq = q.transfer.AssignSeqMatchedAt(d.MatchedAt)
 	q.placeEntry(e)
 	b.Enqueue(q.id, e.seq, e.msg, e.record())
+	q.expiries.add(e.seq, e.msg)
 	if d.Previous != nil {
 		d.Previous.deleteMessage(b)
 	}

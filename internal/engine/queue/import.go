@@ -145,6 +145,7 @@ func (q *Queue) importPart(b *msgstore.Batch, part Part, pull ImportPart) error 
 func (q *Queue) enqueueImported(b *msgstore.Batch, s Stored, at transfer.Placement) {
 	q.groups.addWaiting(s.Entry.Group, s.Entry.Filter)
 	b.Enqueue(q.id, at.Seq, s.Message, s.Entry)
+	q.expiries.add(at.Seq, s.Message)
 	if s.Entry.PacketID != 0 {
 		q.inflight.reserveID(s.Entry.PacketID)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/transfer"
@@ -82,22 +83,26 @@ func (q *Queue) removeUnstored(report func(*message.Message)) {
 // with the batch that deletes it; both under q.mu. Messages that arrive later stay, as do those of a batch that
 // the store refuses. The error is ErrMoving if the queue is being handed over.
 func (q *Queue) takeMessages(ctx context.Context, accept func(Stored) bool, onTaken func(*msgstore.Batch, Stored)) error {
+	return q.takeRange(ctx, 0, math.MaxUint64, accept, onTaken)
+}
+
+// takeRange is takeMessages for the sequence numbers from first up to, but not including, end.
+func (q *Queue) takeRange(ctx context.Context, first, end uint64, accept func(Stored) bool, onTaken func(*msgstore.Batch, Stored)) error {
 	check := func() error {
 		if q.closed || q.transfer.Stage() != transfer.Settled || q.hasMoved() {
 			return ErrMoving
 		}
 		return ctx.Err()
 	}
-	var end uint64
 	err := q.commitAndWait(ctx, func(*msgstore.Batch) error { // earlier batches must be on disk, or the pages would lack their messages
 		if err := check(); err != nil {
 			return err
 		}
 		err := q.loadHead()
-		end = q.transfer.NextSeq()
+		end = min(end, q.transfer.NextSeq())
 		return err
 	})
-	for from := uint64(0); err == nil && from < end; {
+	for from := first; err == nil && from < end; {
 		q.commit(func(b *msgstore.Batch) func(error) {
 			var page []Stored
 			if err = check(); err == nil {
@@ -161,6 +166,7 @@ func (q *Queue) onTaken(taken []Stored, err error) {
 	defer q.mu.Unlock()
 	for _, s := range taken {
 		q.backlog.insertStored(s.Seq)
+		q.expiries.add(s.Seq, s.Message)
 		q.groups.addWaiting(s.Entry.Group, s.Entry.Filter)
 	}
 }

@@ -67,6 +67,7 @@ type Queue struct {
 	// Messages.
 	*contents // nil while they are packed; see lock
 	packed    packedContents
+	expiries  expiryIndex
 	routing   *serial.Tasks // see RouteInOrder; nil before its first call
 
 	// The session.

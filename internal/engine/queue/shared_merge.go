@@ -63,6 +63,7 @@ func (q *Queue) mergePage(b *msgstore.Batch, page []Stored, known map[message.ID
 		q.groups.addWaiting(s.Entry.Group, s.Entry.Filter)
 		seq := q.transfer.AssignSeq()
 		b.Enqueue(q.id, seq, s.Message, s.Entry)
+		q.expiries.add(seq, s.Message)
 		q.backlog.addStored(seq)
 	}
 	return nil

@@ -142,6 +142,7 @@ type RegisterRequest struct {
 type Registration struct {
 	Present bool // the session existed (CONNACK session present)
 	Epoch   message.Epoch
+	Stamp   uint64       // time of the registration on the cluster's logical clock; unlike Epoch, it outlasts a netsplit
 	Queue   *queue.Queue // open, and no connection has attached to it
 	// PreviousIncomplete: the previous owner has not handed over everything in time, so its record of routed QoS 2
 	// messages of the client may be missing.
@@ -166,6 +167,9 @@ type ConnectionEnd struct {
 	Durable bool
 	Expiry  uint32 // session expiry interval at the end of the connection, in seconds
 	At      time.Time
+	// Announced, unless nil, is closed when the disconnect has been published. The registration must last until then,
+	// so that another node announces the disconnect if this one fails.
+	Announced <-chan struct{}
 }
 
 // ListenerInfo describes the listener of a connection, and the addresses of both sides.

@@ -75,8 +75,9 @@ type sessionData struct {
 	mode               queue.DeliverMode // unless Exclusive, several connections may share the session
 	durable            bool
 	previousIncomplete bool                          // see Registration.PreviousIncomplete
-	onResetSeen        func()                        // see Registration.OnResetSeen; nil once it was called
 	expiry             uint32                        // session expiry interval in seconds
+	onResetSeen        func()                        // see Registration.OnResetSeen; nil once it was called
+	stamp              uint64                        // see Registration.Stamp
 	startedAt          int64                         // Unix nanoseconds
 	epoch              atomic.Pointer[message.Epoch] // of the registration; SetEpoch changes it
 	queue              *queue.Queue                  // nil before the connection is attached

@@ -315,6 +315,7 @@ func (c *conn) finishConnect(p *packet.Connect, r *hook.Register, assigned strin
 	i := c.newIncident(clientConnected, "")
 	i.routine, i.detail = true, slog.Int("protocol", c.protocolLevel())
 	c.m.journal.write(i)
+	c.announceConnect(r.CleanStart)
 	r.Connack = ack
 	c.listener.Chain.OnRegister(r)
 	c.listener.Chain.OnClientWakeup(c.client.ID)

@@ -100,7 +100,7 @@ func (c *conn) detachSession(e *closeReason) {
 		return
 	}
 	c.m.cfg.Registrar.OnConnectionEnded(context.Background(), ConnectionEnd{
-		ID: c.client.ID, Epoch: *c.epoch.Load(), Durable: c.durable, Expiry: c.expiry, At: time.Now(),
+		ID: c.client.ID, Epoch: *c.epoch.Load(), Durable: c.durable, Expiry: c.expiry, At: time.Now(), Announced: c.announceDisconnect(e, isRefused),
 	})
 	c.m.removeLast(c)
 	if len(filters) > 0 {

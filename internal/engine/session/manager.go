@@ -98,6 +98,8 @@ type Config struct {
 	Banned func(id message.SessionID, user string, address netip.Addr) string
 	// Events records connects, disconnects and refusals; may be nil.
 	Events *event.Log
+	// Announcer publishes connects and disconnects; may be nil.
+	Announcer Announcer
 	// NextIDs returns the first of n new message ids of this node's incarnation. The sequences of the
 	// others follow it.
 	NextIDs func(n int) message.ID

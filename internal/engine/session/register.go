@@ -61,6 +61,9 @@ func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present boo
 		}
 	}
 	isNew, res := c.attachToQueue(&registration, check)
+	if registration.Present && res.Allowed() {
+		c.expandStoredQueues()
+	}
 	if len(dropped) > 0 { // in another goroutine, so that the session is not locked meanwhile
 		c.spawn(func() { c.listener.Chain.OnTopicUnsubscribed(c.client.ID, dropped) })
 	}
@@ -111,7 +114,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	})
 	if err == nil {
 		c.previousIncomplete, c.handoverWait = registration.PreviousIncomplete, registration.HandoverWait
-		c.onResetSeen = registration.OnResetSeen
+		c.onResetSeen, c.stamp = registration.OnResetSeen, registration.Stamp
 		c.m.addRegistered(c, registration.Epoch)
 	}
 	return registration, err

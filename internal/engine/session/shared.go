@@ -54,6 +54,7 @@ func (m *Manager) addSharing(c *conn) (closed, other *conn) {
 	}
 	other = s.conns[0]
 	c.epoch.Store(other.epoch.Load())
+	c.stamp = other.stamp
 	s.conns = slices.Insert(s.conns, 0, c)
 	return nil, other
 }

@@ -29,6 +29,9 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 	var filters []requestedFilter
 	for i, p := range batch {
 		p := p.(*packet.Subscribe)
+		for n, sub := range p.Subscriptions {
+			p.Subscriptions[n] = hook.ExpandQueue(sub)
+		}
 		hooks[i] = &hook.Subscribe{Client: c.client, Subscriptions: p.Subscriptions, User: p.User}
 		answer := &packet.Suback{PacketID: p.PacketID, Reasons: make([]packet.Reason, len(p.Subscriptions))}
 		filters, answer.ReasonString = c.authorizeSubscribe(filters, hooks[i])
@@ -78,7 +81,7 @@ func (c *conn) authorizeSubscribe(list []requestedFilter, h *hook.Subscribe) (_ 
 		}
 		if f.reason.Failed() { // [MQTT-3.9.3-2]
 			f.reason, f.cause = packet.ServerReason(packet.TypeSuback, f.reason, packet.NotAuthorized), h.Cause
-		} else if errors.Is(topic.ValidateFilter(sub.Filter, c.settings.TopicMaxDepth), topic.ErrLevels) {
+		} else if topic.HasQueuePrefix(sub.Filter) || errors.Is(topic.ValidateFilter(sub.Filter, c.settings.TopicMaxDepth), topic.ErrLevels) {
 			// The connection stays open, because the client would reconnect with the same filters again and again.
 			f.reason = packet.TopicFilterInvalid
 			c.m.count.invalidTopic[c.versionIndex()].Inc()
@@ -162,7 +165,7 @@ func (c *conn) processUnsubscribe(p *packet.Unsubscribe) {
 	if c.retainedTasks != nil {
 		c.retainedTasks.late.Wait()
 	}
-	h := &hook.Unsubscribe{Client: c.client, Filters: p.Filters, User: p.User}
+	h := &hook.Unsubscribe{Client: c.client, Filters: c.expandUnsubscribed(p.Filters), User: p.User}
 	c.listener.Chain.OnUnsubscribe(c.ctx, h)
 	existed, err := c.removeSubscriptions(h.Filters)
 	if c.ctx.Err() != nil {

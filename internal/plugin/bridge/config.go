@@ -163,8 +163,8 @@ func (c *Config) mayEcho() bool {
 
 // mayMeet reports whether two filters may match the same topic.
 func mayMeet(a, b string) bool {
-	_, a, _ = topic.SplitShare(a)
-	_, b, _ = topic.SplitShare(b)
+	_, a, _ = topic.SplitShare(topic.ExpandQueue(a))
+	_, b, _ = topic.SplitShare(topic.ExpandQueue(b))
 	x, y := strings.Split(a, "/"), strings.Split(b, "/")
 	for ; len(x) > 0 && len(y) > 0; x, y = x[1:], y[1:] {
 		if x[0] == "#" || y[0] == "#" {
@@ -201,7 +201,7 @@ func (c *Config) subscriptions(filter func(*Rule) string, ok func(*Rule) bool) (
 		if !ok(r) {
 			continue
 		}
-		shared := topic.IsShared(r.Pattern)
+		shared := topic.IsShared(topic.ExpandQueue(r.Pattern))
 		s := message.Subscription{Filter: filter(r), QoS: r.QoS, NoLocal: !shared, RetainAsPublished: true, RetainHandling: 1}
 		if at := slices.IndexFunc(out, func(o message.Subscription) bool { return o.Filter == s.Filter }); at >= 0 {
 			out[at].QoS = max(out[at].QoS, s.QoS)

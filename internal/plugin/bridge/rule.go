@@ -83,7 +83,7 @@ func (r *Rule) check() error {
 	return nil
 }
 
-func (r *Rule) localFilter() string  { return join(r.Local, r.Pattern) }
+func (r *Rule) localFilter() string  { return topic.ExpandQueue(join(r.Local, r.Pattern)) }
 func (r *Rule) remoteFilter() string { return join(r.Remote, r.Pattern) }
 
 // toRemote returns the remote name of a local topic, "" if the rule does not send it.
@@ -103,10 +103,8 @@ func (r *Rule) toLocal(name string) string {
 }
 
 func translate(filter, name, from, to string) string {
-	if _, inner, shared := topic.SplitShare(filter); shared {
-		filter = inner
-	}
-	if !topic.Match(filter, name) {
+	// A remote broker that does not know $queue treats it as a part of the topic.
+	if _, inner, _ := topic.SplitShare(topic.ExpandQueue(filter)); !topic.Match(inner, name) && !topic.Match(filter, name) {
 		return ""
 	}
 	if from != "" {

@@ -91,8 +91,11 @@ func claimLevel(level string) (name string, ok bool) {
 func (t *template) fill(claims map[string]any) (pattern string, ok bool) {
 	levels := slices.Clone(t.levels)
 	first := 0 // the first level of the topic
-	if levels[0] == "$share" {
+	switch levels[0] {
+	case "$share":
 		first = 2
+	case "$queue":
+		first = 1
 	}
 	for i, level := range levels {
 		name, ok := claimLevel(level)

@@ -1,6 +1,10 @@
 package rights
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
 
 const sharePrefix = "$share/"
 
@@ -65,7 +69,7 @@ func (n *names) coversFilter(pattern, filter string) bool {
 	if !shared {
 		return n.covers(pattern, filter)
 	}
-	if p, ok := strings.CutPrefix(pattern, sharePrefix); ok {
+	if p, ok := strings.CutPrefix(topic.ExpandQueue(pattern), sharePrefix); ok {
 		return n.coversFrom(p, inner, groupDepth)
 	}
 	_, inner, ok := strings.Cut(inner, "/")

@@ -1,0 +1,30 @@
+package broker
+
+import (
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/presence"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+func newAnnouncer(b *Broker) *presence.Announcer {
+	return presence.New(presence.Config{
+		Self: b.id.node, Name: b.name, Metadata: b.meta, IsLinked: b.port.IsUp,
+		IsSettled: func() bool { return b.cluster.KnowsAllRegistrations() },
+		Publish:   func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) },
+		Logger:    b.log.With("part", "presence"),
+	})
+}
+
+// followPresence applies presence_events, now and after each change.
+func followPresence(live *config.Live, a *presence.Announcer) {
+	var mu sync.Mutex // keeps the first call from overwriting a later value
+	apply := func(_, _ *config.Config) {
+		mu.Lock()
+		defer mu.Unlock()
+		a.SetEnabled(live.Config().Flag("presence_events"))
+	}
+	live.Follow(apply)
+	apply(nil, nil)
+}

@@ -1,0 +1,188 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+const (
+	// sweepSpan is the number of consecutive sequence numbers that share an entry of an expiryIndex.
+	sweepSpan = 1024
+	// maxSweeps is the number of queues that are swept at the same time, so that their deletions share disk syncs.
+	maxSweeps = 16
+)
+
+// expiryIndex maps the first sequence number of a span to the earliest expiry in it, so that a sweep reads only the spans
+// with expired messages. It is nil until a sweep finds a backlog. Guarded by Queue.mu.
+type expiryIndex map[uint64]int64
+
+// add records a stored message.
+func (x expiryIndex) add(seq uint64, m *message.Message) {
+	if x == nil || m.Expires == 0 {
+		return
+	}
+	if span := seq - seq%sweepSpan; x[span] == 0 || m.Expires < x[span] {
+		x[span] = m.Expires
+	}
+}
+
+// takeDue removes the spans that have expired messages, and returns them in order.
+func (x expiryIndex) takeDue(now int64) (spans []uint64) {
+	for span, earliest := range x {
+		if earliest <= now {
+			spans = append(spans, span)
+			delete(x, span)
+		}
+	}
+	slices.Sort(spans)
+	return spans
+}
+
+// DropExpired deletes the waiting messages that have expired, and counts them as losses. Messages in flight stay, because
+// the client may have them. Queues that are moving are left to a later call. Calls must not overlap.
+func (m *Manager) DropExpired(ctx context.Context) error {
+	var g errgroup.Group
+	g.SetLimit(maxSweeps)
+	now := time.Now().UnixMilli()
+	for _, own := range m.allQueues() {
+		for _, q := range own.queues() {
+			if ctx.Err() == nil && !m.isStopping.Load() && q.sweepMemory(now) {
+				g.Go(func() error { return q.sweepDisk(ctx, now) })
+			}
+		}
+	}
+	return g.Wait()
+}
+
+// sweepMemory drops the expired messages that are only in memory, and reports whether the disk may have some too.
+func (q *Queue) sweepMemory(now int64) (mustReadDisk bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed || q.readLengths().waiting == 0 {
+		q.expiries = nil
+		return false
+	}
+	keep := func(e *entry) bool {
+		if e.seq != 0 || !e.msg.Expired(now) {
+			return true
+		}
+		q.m.expired.Inc()
+		q.discardEntry(e, loss.Expired)
+		return false
+	}
+	if q.contents != nil {
+		q.backlog.memory.Filter(keep)
+		if h := q.backlog.blocked; h != nil {
+			h.memory.Filter(keep)
+		}
+	}
+	for _, earliest := range q.expiries {
+		if earliest <= now {
+			return true
+		}
+	}
+	return q.stored && q.expiries == nil
+}
+
+// sweepDisk drops the stored messages that have expired.
+func (q *Queue) sweepDisk(ctx context.Context, now int64) error {
+	if q.hasMoved() {
+		return nil
+	}
+	err := q.indexExpiries(ctx)
+	if err == nil {
+		err = q.dropDueSpans(ctx, now)
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if err != nil {
+		q.expiries = nil // it is incomplete
+	}
+	if err == nil || errors.Is(err, ErrMoving) {
+		return nil
+	}
+	return fmt.Errorf("session %s: %w", q.id, err)
+}
+
+// indexExpiries builds the index from the disk, unless the queue has one.
+func (q *Queue) indexExpiries(ctx context.Context) error {
+	q.mu.Lock()
+	isIndexed, isPacked := q.expiries != nil, q.contents == nil
+	if !isIndexed {
+		q.expiries = expiryIndex{}
+	}
+	q.mu.Unlock()
+	if isIndexed {
+		return nil
+	}
+	if !isPacked { // messages may be on their way to the disk
+		if err := q.flush(ctx); err != nil {
+			return err
+		}
+	}
+	how := msgstore.Inspection{BeforeRead: func(int) error { return ctx.Err() }}
+	return q.m.cfg.Store.InspectQueue(q.id, 0, how, func(s msgstore.Inspected) bool {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.expiries.add(s.Seq, s.Message)
+		return true
+	})
+}
+
+func (q *Queue) dropDueSpans(ctx context.Context, now int64) error {
+	q.mu.Lock()
+	spans := q.expiries.takeDue(now)
+	q.mu.Unlock()
+	if len(spans) == 0 {
+		return nil
+	}
+	for _, span := range spans {
+		if q.m.isStopping.Load() { // the store is about to be sealed
+			return ErrMoving
+		}
+		err := q.takeRange(ctx, span, span+sweepSpan, func(s Stored) bool { return q.selectExpired(s, now) }, func(_ *msgstore.Batch, s Stored) {
+			q.m.expired.Inc()
+			q.reportDrop(loss.Expired, s.Message)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	err := q.flush(ctx)
+	q.mu.Lock()
+	a := q.att
+	q.packIfIdle()
+	q.mu.Unlock()
+	a.wake()
+	return err
+}
+
+// selectExpired reports whether a waiting message is to be dropped now, and otherwise returns it to the index. q.mu is held.
+func (q *Queue) selectExpired(s Stored, now int64) bool {
+	switch {
+	case s.Entry.PacketID != 0 || isRelease(s.Message):
+		return false
+	case !s.Message.Expired(now) || q.transfer.IsWithheld(s.Seq):
+		q.expiries.add(s.Seq, s.Message)
+		return false
+	}
+	b := &q.backlog
+	isBlocked := b.blocked != nil && (b.blocked.stored.has(s.Seq) || b.blocked.unchecked.has(s.Seq))
+	if b.surplus.count > 0 && s.Seq < b.surplus.end && !isBlocked { // a message that exceeded the limit takes its place
+		b.surplus.count--
+		b.onDisk++
+		if b.order.place(s.Seq) <= b.position { // it has been read, and so has used up its place
+			b.surplus.keep++
+		}
+	}
+	return true
+}
