@@ -146,11 +146,11 @@ func (v userService) CheckAccess(_ context.Context, req *pb.CheckAccessRequest) 
 	if access != account.Read && access != account.Write {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "access must be read (subscribe) or write (publish)", "argument", "access")
 	}
-	validate, noun := topic.ValidateFilter, "topic filter"
+	validate, noun, name := topic.ValidateFilter, "topic filter", topic.ExpandQueue(req.GetTopic())
 	if access == account.Write {
-		validate, noun = topic.ValidateName, "topic to publish to"
+		validate, noun, name = topic.ValidateName, "topic to publish to", req.GetTopic()
 	}
-	if err := validate(req.GetTopic(), v.s.cfg.MaxTopicDepth()); err != nil {
+	if err := validate(name, v.s.cfg.MaxTopicDepth()); err != nil {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("invalid %s: %v", noun, err), "argument", "topic")
 	}
 	client := &hook.Client{
@@ -160,5 +160,5 @@ func (v userService) CheckAccess(_ context.Context, req *pb.CheckAccessRequest) 
 	if client.ID.ClientID == "" {
 		client.ID.ClientID = "\x00" // no topic has this level, whereas %c would match an empty level
 	}
-	return v.s.cfg.Access.CheckAccess(client, access == account.Write, req.GetTopic()), nil
+	return v.s.cfg.Access.CheckAccess(client, access == account.Write, name), nil
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // ACLLine is a topic or pattern line of an ACL file.
@@ -39,6 +41,9 @@ func newRules(lines []ACLLine) *rules {
 	for _, l := range lines {
 		if l.Read {
 			r.tree(accessRead, l.User, l.User != "").add(l.Filter, l.IsPattern)
+		}
+		if l.Read && topic.HasQueuePrefix(l.Filter) {
+			r.tree(accessRead, l.User, l.User != "").add(topic.ExpandQueue(l.Filter), l.IsPattern)
 		}
 		if l.Write {
 			r.tree(accessWrite, l.User, l.User != "").add(l.Filter, l.IsPattern)
