@@ -37,6 +37,9 @@ type table struct {
 	// waits: a plugin at the hook may wait, for example for another host.
 	waits [numPoints]bool
 
+	denySources      []DenySource
+	clientIDCheckers []ClientIDChecker
+
 	authOnRegister      []subscriber[AuthOnRegister]
 	authOnPublish       []publishAuthorizer
 	authOnSubscribe     []subscriber[AuthOnSubscribe]

@@ -15,8 +15,20 @@ import (
 // AuthOnRegister decides whether the client may connect. With anonymous
 // (allow_anonymous, or the listener's own value) it allows every client without
 // calling a plugin. A client that has completed an authentication method is
-// allowed unless a plugin refuses it.
+// allowed unless a plugin refuses it. In all cases its user must be allowed the client id.
 func (c *Chain) AuthOnRegister(ctx context.Context, r *Register, anonymous bool) Result {
+	res := c.authenticateClient(ctx, r, anonymous)
+	if t := c.load(); t != nil && res.Allowed() {
+		for _, checker := range t.clientIDCheckers {
+			if refusal := checker.CheckClientID(&r.Client); refusal.Verdict == Refuse {
+				return refusal
+			}
+		}
+	}
+	return res
+}
+
+func (c *Chain) authenticateClient(ctx context.Context, r *Register, anonymous bool) Result {
 	if anonymous {
 		return Allow()
 	}
@@ -97,6 +109,10 @@ func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait
 		*refusal = exhausted("")
 		return false
 	}
+	if isDenied(t.denySources, &p.Client, "", p.Topic) {
+		*refusal = refuseDenied()
+		return false
+	}
 	var asked *plugin
 	defer func() {
 		if v := recover(); v != nil {
@@ -126,6 +142,10 @@ func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait
 					return false
 				}
 				m.apply(p)
+				if m.Topic != nil && isDenied(t.denySources, &p.Client, "", p.Topic) {
+					*refusal = refuseDenied()
+					return false
+				}
 			}
 			return true
 		}
@@ -182,6 +202,9 @@ func (c *Chain) AuthOnSubscribe(ctx context.Context, s *Subscribe) Result {
 
 // authOnSubscribe calls the plugins in their order. decided: one of them has decided.
 func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (res Result, decided bool) {
+	if t.hasDeniedFilter(s) {
+		return refuseDenied(), false // the other filters are then decided one by one
+	}
 	cause, undecided := "", false
 	for _, sub := range t.authOnSubscribe {
 		m, res := guard(c, sub, PointAuthOnSubscribe, func(h AuthOnSubscribe) (*SubscribeModifiers, Result) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -35,6 +36,7 @@ type Registry struct {
 	log     *slog.Logger
 	metrics *metrics.Registry
 	onPanic func(plugin string, p Point, value any, stack []byte)
+	changed chan struct{}
 
 	mu      sync.Mutex // guards the fields below
 	plugins []*plugin
@@ -60,7 +62,7 @@ func New(o Options) *Registry {
 	if o.OnPanic == nil {
 		o.OnPanic = func(string, Point, any, []byte) {}
 	}
-	return &Registry{log: o.Logger, metrics: o.Metrics, onPanic: o.OnPanic, chains: map[chainKey]*Chain{}}
+	return &Registry{log: o.Logger, metrics: o.Metrics, onPanic: o.OnPanic, changed: make(chan struct{}, 1), chains: map[chainKey]*Chain{}}
 }
 
 // Attach appends a plugin to the order. It takes effect with the next call of each
@@ -169,6 +171,7 @@ func (r *Registry) rebuild() {
 	for _, c := range r.chains {
 		c.table.Store(r.build(c))
 	}
+	latch.Signal(r.changed)
 }
 
 // chosen returns the attached plugins with the given names, or without names all. r.mu is held.
@@ -189,6 +192,7 @@ func (r *Registry) chosen(names []string) []*plugin {
 func (r *Registry) build(c *Chain) *table {
 	t := &table{}
 	auth, authz := r.chosen(c.auth), r.chosen(c.authz)
+	t.clientIDCheckers, t.denySources = findImplementers[ClientIDChecker](auth), findImplementers[DenySource](authz)
 	t.authOnRegister = subscribers[AuthOnRegister](auth, PointAuthOnRegister)
 	t.onAuth = subscribers[OnAuth](auth, PointOnAuth)
 	for _, s := range subscribers[AuthOnPublish](authz, PointAuthOnPublish) {

@@ -15,6 +15,11 @@ type Permissions interface {
 	AllowsTopic(name string) bool
 	// AllowsGroup is for messages of a shared subscription.
 	AllowsGroup(group, filter string) bool
+	// Denies reports whether a deny rule forbids a topic, whatever the methods above return. group is empty for the session's
+	// own subscriptions, whose denied messages are discarded. Those of a group are blocked, because other members may read them.
+	Denies(group, topic string) bool
+	// HasDenyRules reports whether Denies can return true.
+	HasDenyRules() bool
 }
 
 // blocked has the waiting messages that the client may not receive at present. Stored ones keep their place on disk and
@@ -31,11 +36,24 @@ func (h *blocked) isForbidden(topic, group, filter string) bool {
 	switch {
 	case h == nil || h.permissions == nil:
 		return false
+	case h.permissions.Denies(group, topic):
+		return true
 	case group != "":
 		return !h.permissions.AllowsGroup(group, filter)
 	}
 	return !h.permissions.AllowsTopic(topic)
 }
+
+func (h *blocked) hasDenyRules() bool {
+	return h != nil && h.permissions != nil && h.permissions.HasDenyRules()
+}
+
+func (h *blocked) isDenied(group, topic string) bool {
+	return h != nil && h.permissions != nil && h.permissions.Denies(group, topic)
+}
+
+// isDiscarded reports whether a message is denied, and no other session can take it.
+func (h *blocked) isDiscarded(group, topic string) bool { return group == "" && h.isDenied("", topic) }
 
 func (h *blocked) isEntryForbidden(e *entry) bool {
 	return h != nil && h.isForbidden(e.msg.Topic, e.group, e.filter)
@@ -126,10 +144,18 @@ func (q *Queue) unblockMessages() {
 // a former connection may have seen keeps its packet identifier. q.mu is held.
 func (q *Queue) blockInFlight() {
 	for _, e := range q.inflight.entries() {
-		if e.seq == 0 || e.sentHere || e.state == entryReceived || !q.blockIfForbidden(e) {
+		if e.seq == 0 || e.sentHere || e.state == entryReceived {
 			continue
 		}
 		wasSent := e.state == entrySent
+		if !wasSent && q.backlog.blocked.isDiscarded(e.group, e.msg.Topic) {
+			q.inflight.removeEntry(e)
+			q.discardEntry(e, loss.NotAuthorized)
+			continue
+		}
+		if !q.blockIfForbidden(e) {
+			continue
+		}
 		q.inflight.removeEntry(e)
 		if wasSent {
 			q.inflight.reserveID(e.pid)
@@ -145,13 +171,13 @@ func (q *Queue) blockInFlight() {
 }
 
 // blockIfForbidden blocks a message that the permissions forbid, and reports whether it did. The caller then removes e
-// from its former place. QoS 0 is dropped, as for an offline client. q.mu is held.
+// from its former place. QoS 0 is dropped, as for an offline client, and so is a denied message. q.mu is held.
 func (q *Queue) blockIfForbidden(e *entry) bool {
 	h := q.backlog.blocked
 	switch {
 	case !h.isEntryForbidden(e):
 		return false
-	case e.qos == 0:
+	case e.qos == 0, e.pid == 0 && h.isDiscarded(e.group, e.msg.Topic):
 		q.discardEntry(e, loss.NotAuthorized)
 	case e.seq == 0:
 		h.memory.Push(e)
@@ -184,6 +210,7 @@ func (q *Queue) refuseForGroup(d *Delivery) error {
 	switch {
 	case !d.RefuseIfOffline || !q.backlog.blocked.isForbidden(d.Message.Topic, d.Group, d.Filter):
 		return nil
+	case q.backlog.blocked.isDenied(d.Group, d.Message.Topic): // offering it again would not help
 	case !q.stored && d.Redispatched: // the router stores nothing in clean sessions, but offers the message to a full one again
 		return ErrFull
 	}
@@ -213,9 +240,14 @@ func (q *Queue) admitBlocked(m *message.Message) bool {
 // countUnblocked returns the number of waiting messages that count against MaxOnline and MaxOffline. q.mu is held.
 func (q *Queue) countUnblocked() int { return q.countWaiting() - q.backlog.blocked.len() }
 
-// isReceiving reports whether a connection takes the messages of a shared group. q.mu is held.
+// isReceiving reports whether a connection takes all messages of a shared group. q.mu is held.
 func (q *Queue) isReceiving(g groupKey) bool {
-	return q.att != nil && !q.backlog.blocked.isForbidden("", g.group, g.filter)
+	return !q.backlog.blocked.hasDenyRules() && q.isReceivingTopic(g, "")
+}
+
+// isReceivingTopic is isReceiving for the messages of one topic. q.mu is held.
+func (q *Queue) isReceivingTopic(g groupKey, topic string) bool {
+	return q.att != nil && !q.backlog.blocked.isForbidden(topic, g.group, g.filter)
 }
 
 // isReceivingAll reports whether the queue has a connection without restrictions. q.mu is held.

@@ -165,7 +165,7 @@ func (q *Queue) reportDelivery(a *Attachment, qos int, err error, d *Delivery) {
 }
 
 // acceptMessage checks d against the limits of the queue and returns its entry. Neither
-// entry nor error means that the message is done with: it has expired, or the client is
+// entry nor error means that the message is done with: it has expired or is denied, or the client is
 // offline and the message is not kept for it. q.mu is held.
 func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 	if q.closed {
@@ -184,6 +184,10 @@ func (q *Queue) acceptMessage(d *Delivery, now int64) (*entry, error) {
 			q.reportLoss(loss.Offline, d.Message)
 			return nil, nil
 		}
+	}
+	if q.backlog.blocked.isDiscarded(d.Group, d.Message.Topic) { // not a loss: the subscription excludes the topic
+		q.m.withheld.Inc()
+		return nil, nil
 	}
 	if err := q.refuseForGroup(d); err != nil {
 		return nil, err

@@ -131,6 +131,9 @@ func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
 	q.lock()
 	defer q.mu.Unlock()
 	waitsOnDisk := q.stored && d.outgoingQoS(q.opts.UpgradeQoS) > 0
+	if q.backlog.blocked.isDenied(d.Group, d.Message.Topic) {
+		return false
+	}
 	return q.att != nil && (q.opts.MaxOnline < 0 || q.countUnblocked() < q.opts.MaxOnline) && (waitsOnDisk || !q.isMemoryFull())
 }
 

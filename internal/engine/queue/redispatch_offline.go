@@ -149,7 +149,7 @@ func (q *Queue) moveGroupMessages() {
 		if _, known := online[key]; !known {
 			online[key] = q.m.cfg.HasOnlineMember(q.sessionID(), key.group, key.filter)
 		}
-		if !online[key] || q.isReceiving(key) || q.transfer.IsWithheld(s.Seq) {
+		if !online[key] || q.isReceivingTopic(key, s.Message.Topic) || q.transfer.IsWithheld(s.Seq) {
 			q.groups.addWaiting(key.group, key.filter)
 			return false
 		}

@@ -131,6 +131,7 @@ type RegisterRequest struct {
 	Will          *queue.Will // nil for none. Register sets its Token if the metadata keeps a copy
 	AllowNetsplit bool        // accepts the client without quorum
 	User          message.User
+	IfSameUser    bool          // Register returns ErrReserved if the session belongs to another user
 	Options       queue.Options // those of the session's queue
 	// OnOwned, if not nil, is called when this node owns the session, before the queue is opened. It
 	// ends the session's former connection on this node.

@@ -65,6 +65,7 @@ type Settings struct {
 
 	// Changed permissions.
 	ReauthorizeOnResume bool          // reauthorize_on_resume
+	ReserveSessions     bool          // reserve_sessions
 	MaxSuspension       time.Duration // max_subscription_suspension; 0: no limit
 
 	// Wills.
@@ -109,6 +110,8 @@ type Config struct {
 	ConnackProperties func(*hook.Register) []message.UserProperty
 	// WithdrawWill deletes the copy of a will to which the Registrar has given a token.
 	WithdrawWill func(id message.SessionID, w *queue.Will)
+	// CheckReservation returns ErrReserved if a session belongs to another user. It is required with Settings.ReserveSessions.
+	CheckReservation func(ctx context.Context, id message.SessionID, u message.User) error
 	// StoresWillAuthors reports whether all nodes can read a will with its author; may be nil.
 	StoresWillAuthors func() bool
 	// Notifier notifies plugins of published wills; may be nil.

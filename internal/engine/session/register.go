@@ -12,6 +12,9 @@ import (
 // openSession makes this node the owner of the session and attaches c to the queue. present is the
 // value for CONNACK. If the client is refused, ok is false; finish then ends what was begun.
 func (c *conn) openSession(r *hook.Register, p *packet.Connect) (present, ok bool) {
+	if res := c.checkReservation(); !res.Allowed() {
+		return false, c.refuse(res)
+	}
 	unlock, err := c.m.lockSession(c.ctx, c.client.ID, c)
 	if err != nil {
 		return false, c.refuse(deny(packet.ServerUnavailable, "%v", err))
@@ -31,6 +34,9 @@ func (c *conn) openSession(r *hook.Register, p *packet.Connect) (present, ok boo
 func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present bool, res hook.Result) {
 	c.startedAt = time.Now().UnixNano()
 	check := r.Modifiers != nil && r.Modifiers.CheckSubscriptions
+	if res := c.checkLocalReservation(); !res.Allowed() { // a client that shares a session is not registered
+		return false, res
+	}
 	other, ok := c.joinSession()
 	switch {
 	case !ok:
@@ -44,6 +50,9 @@ func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present boo
 	}
 	var former []*conn
 	registration, err := c.openQueue(r, p, other, func() { former = append(former, c.endFormer()...) })
+	if errors.Is(err, ErrReserved) {
+		return false, refuseReserved(err)
+	}
 	if errors.Is(err, errBusy) || errors.Is(err, ErrNoMemory) {
 		return false, deny(packet.ServerBusy, "%v", err)
 	}
@@ -106,7 +115,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	defer func() { c.m.admission.adaptLimit(time.Since(began), c.isGone) }()
 	registration, err := c.m.cfg.Registrar.Register(c.ctx, RegisterRequest{
 		ID: c.client.ID, CleanStart: r.CleanStart, Expiry: c.expiry, Durable: c.durable, Will: c.will, AllowNetsplit: c.settings.AllowRegister,
-		User: c.user(), Options: o,
+		User: c.user(), IfSameUser: c.isBoundByReservations(), Options: o,
 		OnOwned: func() {
 			release() // fetching the queue from a slow node must not delay other clients
 			onOwned()

@@ -4,16 +4,21 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// restriction limits a connection to the messages of its current subscriptions, except for the suspended ones. Only a
-// connection whose queue may have other messages needs one.
+// restriction keeps messages from a connection. Only a connection whose queue may have messages that it must not
+// receive needs one.
 type restriction struct {
+	// isNarrowed limits the connection to the messages of its current subscriptions, except for the suspended ones.
+	isNarrowed atomic.Bool
+
 	mu sync.Mutex // guards the fields below, and orders the calls of Attachment.Restrict
 	// attachment is nil until the connection has its queue.
 	attachment *queue.Attachment
@@ -21,10 +26,24 @@ type restriction struct {
 	suspended map[string]time.Time
 	// isUnrecorded says that later connections need a restriction too, and that the Registrar does not know it yet.
 	isUnrecorded bool
+	// denials are the deny rules that the queue has.
+	denials hook.Denials
 }
 
-// restrict returns the restriction of the connection, and creates it if necessary. The session is locked.
+// restrict narrows the connection, and returns its restriction. The session is locked.
 func (c *conn) restrict() *restriction {
+	r := c.ensureRestriction()
+	r.isNarrowed.Store(true)
+	return r
+}
+
+func (c *conn) isNarrowed() bool {
+	r := c.restriction.Load()
+	return r != nil && r.isNarrowed.Load()
+}
+
+// ensureRestriction returns the restriction of the connection, and creates it if necessary. The session is locked.
+func (c *conn) ensureRestriction() *restriction {
 	r := c.restriction.Load()
 	if r == nil {
 		r = &restriction{attachment: c.attachment, suspended: map[string]time.Time{}}
@@ -35,6 +54,9 @@ func (c *conn) restrict() *restriction {
 
 // startRestriction applies the restriction, if there is one, to the queue to which c has just attached.
 func (c *conn) startRestriction() {
+	if c.findDenials() != nil {
+		c.ensureRestriction()
+	}
 	if r := c.restriction.Load(); r != nil {
 		r.mu.Lock()
 		r.attachment = c.attachment
@@ -43,7 +65,7 @@ func (c *conn) startRestriction() {
 	}
 }
 
-// updatePermissions passes the subscriptions of a restricted connection to its queue.
+// updatePermissions passes the subscriptions and deny rules of a restricted connection to its queue.
 func (c *conn) updatePermissions() {
 	r := c.restriction.Load()
 	if r == nil {
@@ -51,10 +73,17 @@ func (c *conn) updatePermissions() {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.attachment != nil {
-		isSuspended := func(s message.Subscription) bool { return !r.suspended[s.Filter].IsZero() }
-		r.attachment.Restrict(newPermissions(slices.DeleteFunc(slices.Clone(c.m.cfg.Router.Subscriptions(c.client.ID)), isSuspended)))
+	denials, isNarrowed := c.findDenials(), r.isNarrowed.Load()
+	if r.attachment == nil || !isNarrowed && slices.Equal(denials, r.denials) {
+		return
 	}
+	p := &permissions{allowsAll: true}
+	if isNarrowed {
+		isSuspended := func(s message.Subscription) bool { return !r.suspended[s.Filter].IsZero() }
+		p = newPermissions(slices.DeleteFunc(slices.Clone(c.m.cfg.Router.Subscriptions(c.client.ID)), isSuspended))
+	}
+	p.client, p.denials, r.denials = &c.client, denials, denials
+	r.attachment.Restrict(p)
 }
 
 // recordRestriction makes the later connections of the session restricted, if a subscription was suspended. Otherwise
@@ -84,6 +113,10 @@ type permissions struct {
 	exact  map[string]bool
 	wild   []string
 	groups map[sharedFilter]bool
+	// allowsAll: only the deny rules apply.
+	allowsAll bool
+	client    *hook.Client
+	denials   hook.Denials
 }
 
 type sharedFilter struct{ group, filter string }
@@ -106,10 +139,16 @@ func newPermissions(subs []message.Subscription) *permissions {
 
 // AllowsTopic implements queue.Permissions.
 func (p *permissions) AllowsTopic(name string) bool {
-	return p.exact[name] || slices.ContainsFunc(p.wild, func(filter string) bool { return topic.Match(filter, name) })
+	return p.allowsAll || p.exact[name] || slices.ContainsFunc(p.wild, func(filter string) bool { return topic.Match(filter, name) })
 }
 
 // AllowsGroup implements queue.Permissions.
 func (p *permissions) AllowsGroup(group, filter string) bool {
-	return p.groups[sharedFilter{group, filter}]
+	return p.allowsAll || p.groups[sharedFilter{group, filter}]
 }
+
+// Denies implements queue.Permissions.
+func (p *permissions) Denies(group, name string) bool { return p.denials.Denies(p.client, group, name) }
+
+// HasDenyRules implements queue.Permissions.
+func (p *permissions) HasDenyRules() bool { return len(p.denials) > 0 }

@@ -75,6 +75,6 @@ func (c *conn) shareSession(other *conn, o queue.Options) (Registration, error) 
 		return Registration{}, err
 	}
 	q, err := other.queue.Join(c.expiry, o)
-	isRestricted := other.restriction.Load() != nil || other.user() != c.user()
+	isRestricted := other.isNarrowed() || other.user() != c.user()
 	return Registration{Present: true, Epoch: *other.epoch.Load(), Queue: q, SubscriptionsRemoved: isRestricted}, err
 }

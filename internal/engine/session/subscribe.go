@@ -37,6 +37,7 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 		filters, answer.ReasonString = c.authorizeSubscribe(filters, hooks[i])
 		answers[i] = answer
 	}
+	c.updateDenials() // a deny rule may have come together with the rule that allows a filter
 	c.limitSubscriptions(filters)
 	granted := c.enterSubscriptions(filters)
 	c.reportDeniedFilters(filters)

@@ -102,7 +102,7 @@ func (c *conn) announceMemberships(subs []message.Subscription) {
 
 // removeSubscriptions removes the filters of an UNSUBSCRIBE from the router.
 func (c *conn) removeSubscriptions(filters []string) (existed []bool, _ error) {
-	if c.restriction.Load() != nil {
+	if c.isNarrowed() {
 		unlock, err := c.m.lockSession(c.ctx, c.client.ID, nil) // otherwise announceMemberships could add one again
 		if err != nil {
 			return nil, err

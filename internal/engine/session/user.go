@@ -49,7 +49,7 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 		return isNew, hook.Allow()
 	}
 	s, user := c.subject(true), c.user()
-	isUnrecorded, isIncomplete := c.restriction.Load() != nil && !isNew, registration.PreviousIncomplete
+	isUnrecorded, isIncomplete := c.isNarrowed() && !isNew, registration.PreviousIncomplete
 	c.spawn(func() { // until this is stored, each CONNECT authorizes the subscriptions again
 		narrowed := isUnrecorded && (isIncomplete || c.hasUnsubscribedMessages())
 		if err := c.m.cfg.Registrar.NoteUser(c.ctx, s, &user, narrowed); err != nil && c.ctx.Err() == nil {

@@ -31,8 +31,12 @@ func (m *Manager) reauthorizeWill(id message.SessionID, w *queue.Will) (bool, er
 	}
 	id.ClientID = w.Message.Publisher // the queue of a further connection has another name
 	cause := m.checkBan(id, a.User.Name, netip.Addr{}).Cause
+	client := &hook.Client{ID: id, Username: a.User.Name, HasUsername: a.User.Named}
+	if cause == "" && m.cfg.Chain.IsTopicDenied(a.Plugins, client, w.Message.Topic) {
+		cause = hook.DeniedCause
+	}
 	if cause == "" && a.NeedsRule {
-		found, err := m.cfg.Chain.HasWriteRule(a.Plugins, &hook.Client{ID: id, Username: a.User.Name, HasUsername: a.User.Named}, w.Message.Topic)
+		found, err := m.cfg.Chain.HasWriteRule(a.Plugins, client, w.Message.Topic)
 		if err != nil {
 			return false, err
 		}

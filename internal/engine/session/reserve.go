@@ -1,0 +1,49 @@
+package session
+
+import (
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// This file refuses a client whose session belongs to another user (reserve_sessions). The registration decides between
+// concurrent clients. The checks here come earlier, so that a refused client takes no step that affects the owner.
+
+// ErrReserved is returned for a client whose session belongs to another user.
+var ErrReserved = errors.New("the session belongs to another user, and reserve_sessions is on")
+
+func (c *conn) isBoundByReservations() bool {
+	return c.settings.ReserveSessions && c.listener.Internal == nil
+}
+
+// checkReservation asks the cluster, unless the session is connected to this node.
+func (c *conn) checkReservation() hook.Result {
+	if !c.isBoundByReservations() {
+		return hook.Allow()
+	}
+	if owner := c.m.newestConn(c.client.ID); owner != nil && (!owner.closed.Load() || owner.user() == c.user()) {
+		return c.checkLocalReservation()
+	}
+	switch err := c.m.cfg.CheckReservation(c.ctx, c.client.ID, c.user()); {
+	case errors.Is(err, ErrReserved):
+		return refuseReserved(err)
+	case err != nil:
+		return deny(packet.ServerUnavailable, "the user of the session could not be determined: %v", err)
+	}
+	return hook.Allow()
+}
+
+// checkLocalReservation refuses c if another user has an open connection to the session on this node.
+func (c *conn) checkLocalReservation() hook.Result {
+	if c.isBoundByReservations() {
+		for _, owner := range c.m.connsOf(c.client.ID) {
+			if !owner.closed.Load() && owner.client.HasUsername && owner.user() != c.user() {
+				return refuseReserved(ErrReserved)
+			}
+		}
+	}
+	return hook.Allow()
+}
+
+func refuseReserved(err error) hook.Result { return deny(packet.ClientIdentifierNotValid, "%v", err) }
