@@ -24,6 +24,7 @@ type Users interface {
 	SetSessions(impact.Sessions)
 	AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.ChangeReport, error)
 	SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.ChangeReport, error)
+	SetUser(ctx context.Context, r *pb.SetUserRequest) (*pb.ChangeReport, error)
 	DeleteUser(ctx context.Context, r *pb.DeleteUserRequest) (*pb.ChangeReport, error)
 	ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*pb.ChangeReport, error)
 	AddRule(ctx context.Context, r *pb.AddRuleRequest) (*pb.ChangeReport, error)
@@ -54,6 +55,11 @@ func (v userService) AddUser(ctx context.Context, req *pb.AddUserRequest) (*pb.A
 func (v userService) SetPassword(ctx context.Context, req *pb.SetPasswordRequest) (*pb.SetPasswordResponse, error) {
 	report, err := v.s.cfg.Users.SetPassword(ctx, req)
 	return &pb.SetPasswordResponse{Report: v.s.warnInReport(report)}, err
+}
+
+func (v userService) SetUser(ctx context.Context, req *pb.SetUserRequest) (*pb.SetUserResponse, error) {
+	report, err := v.s.cfg.Users.SetUser(ctx, req)
+	return &pb.SetUserResponse{Report: v.s.warnInReport(report)}, err
 }
 
 func (v userService) DeleteUser(ctx context.Context, req *pb.DeleteUserRequest) (*pb.DeleteUserResponse, error) {
@@ -97,7 +103,7 @@ func (v userService) ShowUsers(_ context.Context, req *pb.ShowUsersRequest) (*pb
 			resp.NextPageToken = base64.RawURLEncoding.EncodeToString([]byte(u.Name))
 			break
 		}
-		resp.Users = append(resp.Users, &pb.MqttUser{Name: u.Name, Rules: uint32(len(t.RulesOf(u.Name)))})
+		resp.Users = append(resp.Users, &pb.MqttUser{Name: u.Name, ClientId: string(u.ClientID), Rules: uint32(len(t.RulesOf(u.Name)))})
 	}
 	return resp, nil
 }

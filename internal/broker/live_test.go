@@ -174,6 +174,7 @@ func probes(dir string) map[string]probe {
 		"retry_interval":                        atConnect("3s", "RetryInterval"),
 		"suppress_lwt_on_session_takeover":      atConnect("on", "SuppressWillOnTakeover"),
 		"reauthorize_on_resume":                 atConnect("off", "ReauthorizeOnResume"),
+		"reserve_sessions":                      atConnect("on", "ReserveSessions"),
 		"max_subscription_suspension":           atConnect("90s", "MaxSuspension"),
 		"topic_alias_max_broker":                atConnect("4", "TopicAliasMaxBroker"),
 		"topic_alias_max_client":                atConnect("4", "TopicAliasMaxClient"),

@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/plugin/users"
 )
@@ -74,7 +75,7 @@ func (u *clusterUsers) RuleWarnings() []string {
 		return []string{usersOffWarning}
 	}
 	if u.b.cfg.LocalOnly() {
-		return []string{"this node runs without a configuration file, so it allows all topics regardless of the rules"}
+		return []string{"this node runs without a configuration file, so it allows all topics that no rule denies"}
 	}
 	if acl := findRunning[*authfile.ACL](u.b); acl != nil {
 		if line, isOpen := acl.FindLine(&hook.Client{}, false, "#"); isOpen {
@@ -91,6 +92,10 @@ func (u *clusterUsers) CheckAccess(c *hook.Client, write bool, topic string) *pb
 	point := hook.PointAuthOnSubscribe
 	if write {
 		point = hook.PointAuthOnPublish
+	}
+	refusal, exceptions := u.checkDenyRules(c, topic)
+	if refusal != nil {
+		return refusal
 	}
 	resp := &pb.CheckAccessResponse{}
 	for _, p := range u.b.hooks.Plugins() {
@@ -110,11 +115,33 @@ func (u *clusterUsers) CheckAccess(c *hook.Client, write bool, topic string) *pb
 			resp.UncheckedPlugins = append(resp.UncheckedPlugins, p.Name)
 		}
 		if resp.GetAllowed() {
-			resp.Plugin = p.Name
+			resp.Plugin, resp.Exceptions = p.Name, exceptions
 			break
 		}
 	}
 	return resp
+}
+
+// checkDenyRules returns a refusal if a deny rule matches all topics of a filter, and otherwise the rules that match some.
+func (u *clusterUsers) checkDenyRules(c *hook.Client, filter string) (refusal *pb.CheckAccessResponse, exceptions []*pb.AclRule) {
+	group, inner, _ := topic.SplitShare(filter)
+	check := func(plugin, file string, lines []authfile.ACLLine) {
+		for _, l := range lines {
+			rule := admin.RuleToProto(account.Rule{User: l.User, Topic: l.Filter, Access: account.Deny})
+			if all, some := l.CompareDenied(c, group, inner); all && refusal == nil {
+				refusal = &pb.CheckAccessResponse{Plugin: plugin, Rule: rule, File: file, Line: uint32(l.Number)}
+			} else if some {
+				exceptions = append(exceptions, rule)
+			}
+		}
+	}
+	if u.b.plugins.has(users.Name) {
+		check(users.Name, "", u.plugin.ListDenyLines(c))
+	}
+	if acl := findRunning[*authfile.ACL](u.b); acl != nil {
+		check(authfile.ACLName, acl.File(), acl.ListDenyLines(c))
+	}
+	return refusal, exceptions
 }
 
 // checkACLFile completes resp if a line of the ACL file allows the operation.

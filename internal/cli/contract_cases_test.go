@@ -69,6 +69,7 @@ func contractCases() []contractCase {
 		{line: "api-key show"},
 		{line: "api-key delete key=0123456789abcdefghijklmnopqrstuv", shows: "api-key show"},
 		{line: "user add name=ann --password-stdin", stdin: "first", shows: "export"},
+		{line: "user set name=ann client-id=ann-*", shows: "export"},
 		{line: "user passwd name=ann --password-stdin", stdin: "second", shows: "export"},
 		{line: "user import acl-file={dir}/acl", shows: "export"},
 		{line: "user show"},

@@ -42,7 +42,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	hadWill := c.hasWillElsewhere(r.ID)
 	reg, err := c.cfg.Meta.Register(ctx, meta.RegisterRequest{
 		ID: r.ID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry, EpochOnDisk: r.Will != nil, User: user,
-		Will: c.replicateWill(r.Will),
+		Will: c.replicateWill(r.Will), IfSameUser: r.IfSameUser,
 	}, meta.Options{WithoutQuorum: r.AllowNetsplit})
 	if err != nil {
 		return session.Registration{}, sessionError(err)
@@ -127,6 +127,8 @@ func sessionError(err error) error {
 		return fmt.Errorf("%w: %w", session.ErrNotReady, err)
 	case errors.Is(err, state.ErrStaleEpoch), errors.Is(err, state.ErrSuperseded):
 		return fmt.Errorf("%w: %w", session.ErrTakenOver, err)
+	case errors.Is(err, state.ErrReserved):
+		return session.ErrReserved
 	case errors.Is(err, state.ErrOldMember):
 		return fmt.Errorf("%w: %w", session.ErrOldMember, err)
 	}

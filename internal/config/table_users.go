@@ -1,5 +1,8 @@
 package config
 
+// ReserveSessions is the key of the setting that reserves each session for its user.
+const ReserveSessions = "reserve_sessions"
+
 // userSettings are the settings of the users and ACL rules that the cluster stores.
 func userSettings() []Setting {
 	return []Setting{
@@ -16,6 +19,12 @@ func userSettings() []Setting {
 				"A node with an outdated copy may accept a deleted user or an old password. " +
 				"During a netsplit, clients can log in only if allow_register_during_netsplit is also on. " +
 				"Unless you set it, a cluster of two nodes with allow_register_during_netsplit = on behaves as if it were on.",
+		},
+		{
+			Key: ReserveSessions, Type: TypeFlag, Default: off, Runtime: true, Connect: true,
+			Doc: "Refuse a client if another user has a session with its client id, whether that session is online or offline. " +
+				"The id is free again when the session ends, expires or is deleted. Sessions without a user name are not reserved. " +
+				"A node applies the setting to the clients that connect to it, so turn it on for all nodes.",
 		},
 		{
 			Key: "vmq_users.max_users", Type: TypeInt, Min: 0, Max: atLeast, Default: "1000000", Runtime: true,

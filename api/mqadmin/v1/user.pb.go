@@ -142,7 +142,7 @@ func (x *ChangeReport) GetAffected() *AffectedSessions {
 }
 
 // AffectedSessions counts the sessions that lose the rule for a subscription, whose user is
-// deleted, or that are connected with a former password.
+// deleted, or that are connected with a former password or a client id that is no longer allowed.
 type AffectedSessions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of sessions.
@@ -285,7 +285,9 @@ type MqttUser struct {
 	// The user name that clients send.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The number of ACL rules for this user.
-	Rules         uint32 `protobuf:"varint,2,opt,name=rules,proto3" json:"rules,omitempty"`
+	Rules uint32 `protobuf:"varint,2,opt,name=rules,proto3" json:"rules,omitempty"`
+	// The pattern of the client ids that the user may connect with. It is empty if all are allowed.
+	ClientId      string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -334,7 +336,14 @@ func (x *MqttUser) GetRules() uint32 {
 	return 0
 }
 
-// An AclRule gives access to the topics that match a topic filter.
+func (x *MqttUser) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+// An AclRule gives or denies access to the topics that match a topic filter.
 type AclRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user. The field is empty if all_clients is set.
@@ -345,7 +354,7 @@ type AclRule struct {
 	// user name, the client id and the mountpoint.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The access that the rule grants: read (subscribe), write (publish) or
-	// readwrite.
+	// readwrite. The value deny forbids both, whatever other rules and plugins allow.
 	Access        string `protobuf:"bytes,4,opt,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -417,7 +426,10 @@ type AddUserRequest struct {
 	// The password. The cluster stores only a hash of the password.
 	Password string `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
 	// If true, the call reports what would change, but changes nothing.
-	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// The client ids that the user may connect with, as in SetUser. If the field is empty, a new user
+	// may use all ids. A node whose version lacks SetUser ignores this field.
+	ClientId      string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -471,6 +483,13 @@ func (x *AddUserRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *AddUserRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
 }
 
 // AddUserResponse reports the change.
@@ -629,6 +648,116 @@ func (x *SetPasswordResponse) GetReport() *ChangeReport {
 	return nil
 }
 
+// SetUserRequest has the client id pattern of a user.
+type SetUserRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The user name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The client ids that the user may connect with. `*` stands for any text, so `*` alone allows all ids.
+	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// If true, the call reports what would change, but changes nothing.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetUserRequest) Reset() {
+	*x = SetUserRequest{}
+	mi := &file_mqadmin_v1_user_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetUserRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetUserRequest) ProtoMessage() {}
+
+func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_user_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetUserRequest.ProtoReflect.Descriptor instead.
+func (*SetUserRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *SetUserRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetUserRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *SetUserRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// SetUserResponse reports the change.
+type SetUserResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What has changed.
+	Report        *ChangeReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetUserResponse) Reset() {
+	*x = SetUserResponse{}
+	mi := &file_mqadmin_v1_user_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetUserResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetUserResponse) ProtoMessage() {}
+
+func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_user_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetUserResponse.ProtoReflect.Descriptor instead.
+func (*SetUserResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *SetUserResponse) GetReport() *ChangeReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
 // DeleteUserRequest names the user.
 type DeleteUserRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -642,7 +771,7 @@ type DeleteUserRequest struct {
 
 func (x *DeleteUserRequest) Reset() {
 	*x = DeleteUserRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -654,7 +783,7 @@ func (x *DeleteUserRequest) String() string {
 func (*DeleteUserRequest) ProtoMessage() {}
 
 func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -667,7 +796,7 @@ func (x *DeleteUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserRequest.ProtoReflect.Descriptor instead.
 func (*DeleteUserRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{9}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteUserRequest) GetName() string {
@@ -695,7 +824,7 @@ type DeleteUserResponse struct {
 
 func (x *DeleteUserResponse) Reset() {
 	*x = DeleteUserResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +836,7 @@ func (x *DeleteUserResponse) String() string {
 func (*DeleteUserResponse) ProtoMessage() {}
 
 func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +849,7 @@ func (x *DeleteUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUserResponse.ProtoReflect.Descriptor instead.
 func (*DeleteUserResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{10}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteUserResponse) GetReport() *ChangeReport {
@@ -746,7 +875,7 @@ type ShowUsersRequest struct {
 
 func (x *ShowUsersRequest) Reset() {
 	*x = ShowUsersRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -758,7 +887,7 @@ func (x *ShowUsersRequest) String() string {
 func (*ShowUsersRequest) ProtoMessage() {}
 
 func (x *ShowUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -771,7 +900,7 @@ func (x *ShowUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowUsersRequest.ProtoReflect.Descriptor instead.
 func (*ShowUsersRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{11}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ShowUsersRequest) GetName() string {
@@ -808,7 +937,7 @@ type ShowUsersResponse struct {
 
 func (x *ShowUsersResponse) Reset() {
 	*x = ShowUsersResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -820,7 +949,7 @@ func (x *ShowUsersResponse) String() string {
 func (*ShowUsersResponse) ProtoMessage() {}
 
 func (x *ShowUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -833,7 +962,7 @@ func (x *ShowUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowUsersResponse.ProtoReflect.Descriptor instead.
 func (*ShowUsersResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{12}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ShowUsersResponse) GetUsers() []*MqttUser {
@@ -866,7 +995,7 @@ type ImportUsersRequest struct {
 
 func (x *ImportUsersRequest) Reset() {
 	*x = ImportUsersRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -878,7 +1007,7 @@ func (x *ImportUsersRequest) String() string {
 func (*ImportUsersRequest) ProtoMessage() {}
 
 func (x *ImportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -891,7 +1020,7 @@ func (x *ImportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ImportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{13}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ImportUsersRequest) GetPasswordFile() []byte {
@@ -926,7 +1055,7 @@ type ImportUsersResponse struct {
 
 func (x *ImportUsersResponse) Reset() {
 	*x = ImportUsersResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1067,7 @@ func (x *ImportUsersResponse) String() string {
 func (*ImportUsersResponse) ProtoMessage() {}
 
 func (x *ImportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1080,7 @@ func (x *ImportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ImportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{14}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ImportUsersResponse) GetReport() *ChangeReport {
@@ -974,7 +1103,7 @@ type AddRuleRequest struct {
 	// (client id) and %m (mountpoint).
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The access that the rule grants: read (subscribe), write (publish) or
-	// readwrite.
+	// readwrite. The value deny forbids both, whatever other rules and plugins allow.
 	Access string `protobuf:"bytes,4,opt,name=access,proto3" json:"access,omitempty"`
 	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -984,7 +1113,7 @@ type AddRuleRequest struct {
 
 func (x *AddRuleRequest) Reset() {
 	*x = AddRuleRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +1125,7 @@ func (x *AddRuleRequest) String() string {
 func (*AddRuleRequest) ProtoMessage() {}
 
 func (x *AddRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +1138,7 @@ func (x *AddRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRuleRequest.ProtoReflect.Descriptor instead.
 func (*AddRuleRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{15}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AddRuleRequest) GetUser() string {
@@ -1058,7 +1187,7 @@ type AddRuleResponse struct {
 
 func (x *AddRuleResponse) Reset() {
 	*x = AddRuleResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[16]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1070,7 +1199,7 @@ func (x *AddRuleResponse) String() string {
 func (*AddRuleResponse) ProtoMessage() {}
 
 func (x *AddRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[16]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1083,7 +1212,7 @@ func (x *AddRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRuleResponse.ProtoReflect.Descriptor instead.
 func (*AddRuleResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{16}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AddRuleResponse) GetReport() *ChangeReport {
@@ -1111,7 +1240,7 @@ type DeleteRuleRequest struct {
 
 func (x *DeleteRuleRequest) Reset() {
 	*x = DeleteRuleRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[17]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1123,7 +1252,7 @@ func (x *DeleteRuleRequest) String() string {
 func (*DeleteRuleRequest) ProtoMessage() {}
 
 func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[17]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1136,7 +1265,7 @@ func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRuleRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{17}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteRuleRequest) GetUser() string {
@@ -1178,7 +1307,7 @@ type DeleteRuleResponse struct {
 
 func (x *DeleteRuleResponse) Reset() {
 	*x = DeleteRuleResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[18]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1319,7 @@ func (x *DeleteRuleResponse) String() string {
 func (*DeleteRuleResponse) ProtoMessage() {}
 
 func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[18]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1332,7 @@ func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRuleResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{18}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteRuleResponse) GetReport() *ChangeReport {
@@ -1229,7 +1358,7 @@ type ShowRulesRequest struct {
 
 func (x *ShowRulesRequest) Reset() {
 	*x = ShowRulesRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[19]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1370,7 @@ func (x *ShowRulesRequest) String() string {
 func (*ShowRulesRequest) ProtoMessage() {}
 
 func (x *ShowRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[19]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1383,7 @@ func (x *ShowRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowRulesRequest.ProtoReflect.Descriptor instead.
 func (*ShowRulesRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{19}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ShowRulesRequest) GetUser() string {
@@ -1291,7 +1420,7 @@ type ShowRulesResponse struct {
 
 func (x *ShowRulesResponse) Reset() {
 	*x = ShowRulesResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[20]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1432,7 @@ func (x *ShowRulesResponse) String() string {
 func (*ShowRulesResponse) ProtoMessage() {}
 
 func (x *ShowRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[20]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1445,7 @@ func (x *ShowRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowRulesResponse.ProtoReflect.Descriptor instead.
 func (*ShowRulesResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{20}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ShowRulesResponse) GetRules() []*AclRule {
@@ -1352,7 +1481,7 @@ type CheckAccessRequest struct {
 
 func (x *CheckAccessRequest) Reset() {
 	*x = CheckAccessRequest{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[21]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1364,7 +1493,7 @@ func (x *CheckAccessRequest) String() string {
 func (*CheckAccessRequest) ProtoMessage() {}
 
 func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[21]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1377,7 +1506,7 @@ func (x *CheckAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessRequest.ProtoReflect.Descriptor instead.
 func (*CheckAccessRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{21}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CheckAccessRequest) GetUser() string {
@@ -1420,10 +1549,10 @@ type CheckAccessResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A rule allows the operation.
 	Allowed bool `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	// The plugin whose ACL rule allows the operation. The field is empty if no rule allows the
-	// operation.
+	// The plugin whose ACL rule allows or denies the operation. The field is empty if there is no
+	// such rule.
 	Plugin string `protobuf:"bytes,2,opt,name=plugin,proto3" json:"plugin,omitempty"`
-	// The rule that allows the operation. The field is absent if there is no such rule.
+	// The rule that allows or denies the operation. The field is absent if there is no such rule.
 	Rule *AclRule `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
 	// Path of the ACL file that contains the rule. The field is empty if the rule
 	// is not from a file.
@@ -1434,13 +1563,15 @@ type CheckAccessResponse struct {
 	// subscribes, the broker also asks these plugins. The client may therefore get a different result
 	// than this call reports.
 	UncheckedPlugins []string `protobuf:"bytes,6,rep,name=unchecked_plugins,json=uncheckedPlugins,proto3" json:"unchecked_plugins,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The deny rules that exclude some topics from an allowed subscription.
+	Exceptions    []*AclRule `protobuf:"bytes,7,rep,name=exceptions,proto3" json:"exceptions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckAccessResponse) Reset() {
 	*x = CheckAccessResponse{}
-	mi := &file_mqadmin_v1_user_proto_msgTypes[22]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +1583,7 @@ func (x *CheckAccessResponse) String() string {
 func (*CheckAccessResponse) ProtoMessage() {}
 
 func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_user_proto_msgTypes[22]
+	mi := &file_mqadmin_v1_user_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +1596,7 @@ func (x *CheckAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckAccessResponse.ProtoReflect.Descriptor instead.
 func (*CheckAccessResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{22}
+	return file_mqadmin_v1_user_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CheckAccessResponse) GetAllowed() bool {
@@ -1510,6 +1641,13 @@ func (x *CheckAccessResponse) GetUncheckedPlugins() []string {
 	return nil
 }
 
+func (x *CheckAccessResponse) GetExceptions() []*AclRule {
+	if x != nil {
+		return x.Exceptions
+	}
+	return nil
+}
+
 var File_mqadmin_v1_user_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_user_proto_rawDesc = "" +
@@ -1536,20 +1674,22 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\x05added\x18\x01 \x01(\rR\x05added\x12\x18\n" +
 	"\aupdated\x18\x02 \x01(\rR\aupdated\x12\x18\n" +
 	"\adeleted\x18\x03 \x01(\rR\adeleted\x12\x1c\n" +
-	"\tunchanged\x18\x04 \x01(\rR\tunchanged\"4\n" +
+	"\tunchanged\x18\x04 \x01(\rR\tunchanged\"Q\n" +
 	"\bMqttUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05rules\x18\x02 \x01(\rR\x05rules\"l\n" +
+	"\x05rules\x18\x02 \x01(\rR\x05rules\x12\x1b\n" +
+	"\tclient_id\x18\x03 \x01(\tR\bclientId\"l\n" +
 	"\aAclRule\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1f\n" +
 	"\vall_clients\x18\x02 \x01(\bR\n" +
 	"allClients\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x16\n" +
-	"\x06access\x18\x04 \x01(\tR\x06access\"^\n" +
+	"\x06access\x18\x04 \x01(\tR\x06access\"{\n" +
 	"\x0eAddUserRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"C\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x1b\n" +
+	"\tclient_id\x18\x04 \x01(\tR\bclientId\"C\n" +
 	"\x0fAddUserResponse\x120\n" +
 	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\"b\n" +
 	"\x12SetPasswordRequest\x12\x12\n" +
@@ -1557,6 +1697,12 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"G\n" +
 	"\x13SetPasswordResponse\x120\n" +
+	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\"Z\n" +
+	"\x0eSetUserRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"C\n" +
+	"\x0fSetUserResponse\x120\n" +
 	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\"@\n" +
 	"\x11DeleteUserRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
@@ -1609,17 +1755,21 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\tclient_id\x18\x04 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x05 \x01(\tR\n" +
-	"mountpoint\"\xc5\x01\n" +
+	"mountpoint\"\xfa\x01\n" +
 	"\x13CheckAccessResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x16\n" +
 	"\x06plugin\x18\x02 \x01(\tR\x06plugin\x12'\n" +
 	"\x04rule\x18\x03 \x01(\v2\x13.mqadmin.v1.AclRuleR\x04rule\x12\x12\n" +
 	"\x04file\x18\x04 \x01(\tR\x04file\x12\x12\n" +
 	"\x04line\x18\x05 \x01(\rR\x04line\x12+\n" +
-	"\x11unchecked_plugins\x18\x06 \x03(\tR\x10uncheckedPlugins2\x81\a\n" +
+	"\x11unchecked_plugins\x18\x06 \x03(\tR\x10uncheckedPlugins\x123\n" +
+	"\n" +
+	"exceptions\x18\a \x03(\v2\x13.mqadmin.v1.AclRuleR\n" +
+	"exceptions2\xde\a\n" +
 	"\vUserService\x12W\n" +
 	"\aAddUser\x12\x1a.mqadmin.v1.AddUserRequest\x1a\x1b.mqadmin.v1.AddUserResponse\"\x13\xc8\xc1\x18\x03\xd2\xc1\x18\vPOST /users\x12l\n" +
-	"\vSetPassword\x12\x1e.mqadmin.v1.SetPasswordRequest\x1a\x1f.mqadmin.v1.SetPasswordResponse\"\x1c\xc8\xc1\x18\x03\xd2\xc1\x18\x14POST /users/password\x12b\n" +
+	"\vSetPassword\x12\x1e.mqadmin.v1.SetPasswordRequest\x1a\x1f.mqadmin.v1.SetPasswordResponse\"\x1c\xc8\xc1\x18\x03\xd2\xc1\x18\x14POST /users/password\x12[\n" +
+	"\aSetUser\x12\x1a.mqadmin.v1.SetUserRequest\x1a\x1b.mqadmin.v1.SetUserResponse\"\x17\xc8\xc1\x18\x03\xd2\xc1\x18\x0fPOST /users/set\x12b\n" +
 	"\n" +
 	"DeleteUser\x12\x1d.mqadmin.v1.DeleteUserRequest\x1a\x1e.mqadmin.v1.DeleteUserResponse\"\x15\xc8\xc1\x18\x03\xd2\xc1\x18\rDELETE /users\x12\\\n" +
 	"\tShowUsers\x12\x1c.mqadmin.v1.ShowUsersRequest\x1a\x1d.mqadmin.v1.ShowUsersResponse\"\x12\xc8\xc1\x18\x01\xd2\xc1\x18\n" +
@@ -1643,7 +1793,7 @@ func file_mqadmin_v1_user_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_user_proto_rawDescData
 }
 
-var file_mqadmin_v1_user_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_mqadmin_v1_user_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_mqadmin_v1_user_proto_goTypes = []any{
 	(*ChangeReport)(nil),        // 0: mqadmin.v1.ChangeReport
 	(*AffectedSessions)(nil),    // 1: mqadmin.v1.AffectedSessions
@@ -1654,20 +1804,22 @@ var file_mqadmin_v1_user_proto_goTypes = []any{
 	(*AddUserResponse)(nil),     // 6: mqadmin.v1.AddUserResponse
 	(*SetPasswordRequest)(nil),  // 7: mqadmin.v1.SetPasswordRequest
 	(*SetPasswordResponse)(nil), // 8: mqadmin.v1.SetPasswordResponse
-	(*DeleteUserRequest)(nil),   // 9: mqadmin.v1.DeleteUserRequest
-	(*DeleteUserResponse)(nil),  // 10: mqadmin.v1.DeleteUserResponse
-	(*ShowUsersRequest)(nil),    // 11: mqadmin.v1.ShowUsersRequest
-	(*ShowUsersResponse)(nil),   // 12: mqadmin.v1.ShowUsersResponse
-	(*ImportUsersRequest)(nil),  // 13: mqadmin.v1.ImportUsersRequest
-	(*ImportUsersResponse)(nil), // 14: mqadmin.v1.ImportUsersResponse
-	(*AddRuleRequest)(nil),      // 15: mqadmin.v1.AddRuleRequest
-	(*AddRuleResponse)(nil),     // 16: mqadmin.v1.AddRuleResponse
-	(*DeleteRuleRequest)(nil),   // 17: mqadmin.v1.DeleteRuleRequest
-	(*DeleteRuleResponse)(nil),  // 18: mqadmin.v1.DeleteRuleResponse
-	(*ShowRulesRequest)(nil),    // 19: mqadmin.v1.ShowRulesRequest
-	(*ShowRulesResponse)(nil),   // 20: mqadmin.v1.ShowRulesResponse
-	(*CheckAccessRequest)(nil),  // 21: mqadmin.v1.CheckAccessRequest
-	(*CheckAccessResponse)(nil), // 22: mqadmin.v1.CheckAccessResponse
+	(*SetUserRequest)(nil),      // 9: mqadmin.v1.SetUserRequest
+	(*SetUserResponse)(nil),     // 10: mqadmin.v1.SetUserResponse
+	(*DeleteUserRequest)(nil),   // 11: mqadmin.v1.DeleteUserRequest
+	(*DeleteUserResponse)(nil),  // 12: mqadmin.v1.DeleteUserResponse
+	(*ShowUsersRequest)(nil),    // 13: mqadmin.v1.ShowUsersRequest
+	(*ShowUsersResponse)(nil),   // 14: mqadmin.v1.ShowUsersResponse
+	(*ImportUsersRequest)(nil),  // 15: mqadmin.v1.ImportUsersRequest
+	(*ImportUsersResponse)(nil), // 16: mqadmin.v1.ImportUsersResponse
+	(*AddRuleRequest)(nil),      // 17: mqadmin.v1.AddRuleRequest
+	(*AddRuleResponse)(nil),     // 18: mqadmin.v1.AddRuleResponse
+	(*DeleteRuleRequest)(nil),   // 19: mqadmin.v1.DeleteRuleRequest
+	(*DeleteRuleResponse)(nil),  // 20: mqadmin.v1.DeleteRuleResponse
+	(*ShowRulesRequest)(nil),    // 21: mqadmin.v1.ShowRulesRequest
+	(*ShowRulesResponse)(nil),   // 22: mqadmin.v1.ShowRulesResponse
+	(*CheckAccessRequest)(nil),  // 23: mqadmin.v1.CheckAccessRequest
+	(*CheckAccessResponse)(nil), // 24: mqadmin.v1.CheckAccessResponse
 }
 var file_mqadmin_v1_user_proto_depIdxs = []int32{
 	2,  // 0: mqadmin.v1.ChangeReport.users:type_name -> mqadmin.v1.ChangeCount
@@ -1678,36 +1830,40 @@ var file_mqadmin_v1_user_proto_depIdxs = []int32{
 	1,  // 5: mqadmin.v1.ChangeReport.affected:type_name -> mqadmin.v1.AffectedSessions
 	0,  // 6: mqadmin.v1.AddUserResponse.report:type_name -> mqadmin.v1.ChangeReport
 	0,  // 7: mqadmin.v1.SetPasswordResponse.report:type_name -> mqadmin.v1.ChangeReport
-	0,  // 8: mqadmin.v1.DeleteUserResponse.report:type_name -> mqadmin.v1.ChangeReport
-	3,  // 9: mqadmin.v1.ShowUsersResponse.users:type_name -> mqadmin.v1.MqttUser
-	0,  // 10: mqadmin.v1.ImportUsersResponse.report:type_name -> mqadmin.v1.ChangeReport
-	0,  // 11: mqadmin.v1.AddRuleResponse.report:type_name -> mqadmin.v1.ChangeReport
-	0,  // 12: mqadmin.v1.DeleteRuleResponse.report:type_name -> mqadmin.v1.ChangeReport
-	4,  // 13: mqadmin.v1.ShowRulesResponse.rules:type_name -> mqadmin.v1.AclRule
-	4,  // 14: mqadmin.v1.CheckAccessResponse.rule:type_name -> mqadmin.v1.AclRule
-	5,  // 15: mqadmin.v1.UserService.AddUser:input_type -> mqadmin.v1.AddUserRequest
-	7,  // 16: mqadmin.v1.UserService.SetPassword:input_type -> mqadmin.v1.SetPasswordRequest
-	9,  // 17: mqadmin.v1.UserService.DeleteUser:input_type -> mqadmin.v1.DeleteUserRequest
-	11, // 18: mqadmin.v1.UserService.ShowUsers:input_type -> mqadmin.v1.ShowUsersRequest
-	13, // 19: mqadmin.v1.UserService.ImportUsers:input_type -> mqadmin.v1.ImportUsersRequest
-	15, // 20: mqadmin.v1.UserService.AddRule:input_type -> mqadmin.v1.AddRuleRequest
-	17, // 21: mqadmin.v1.UserService.DeleteRule:input_type -> mqadmin.v1.DeleteRuleRequest
-	19, // 22: mqadmin.v1.UserService.ShowRules:input_type -> mqadmin.v1.ShowRulesRequest
-	21, // 23: mqadmin.v1.UserService.CheckAccess:input_type -> mqadmin.v1.CheckAccessRequest
-	6,  // 24: mqadmin.v1.UserService.AddUser:output_type -> mqadmin.v1.AddUserResponse
-	8,  // 25: mqadmin.v1.UserService.SetPassword:output_type -> mqadmin.v1.SetPasswordResponse
-	10, // 26: mqadmin.v1.UserService.DeleteUser:output_type -> mqadmin.v1.DeleteUserResponse
-	12, // 27: mqadmin.v1.UserService.ShowUsers:output_type -> mqadmin.v1.ShowUsersResponse
-	14, // 28: mqadmin.v1.UserService.ImportUsers:output_type -> mqadmin.v1.ImportUsersResponse
-	16, // 29: mqadmin.v1.UserService.AddRule:output_type -> mqadmin.v1.AddRuleResponse
-	18, // 30: mqadmin.v1.UserService.DeleteRule:output_type -> mqadmin.v1.DeleteRuleResponse
-	20, // 31: mqadmin.v1.UserService.ShowRules:output_type -> mqadmin.v1.ShowRulesResponse
-	22, // 32: mqadmin.v1.UserService.CheckAccess:output_type -> mqadmin.v1.CheckAccessResponse
-	24, // [24:33] is the sub-list for method output_type
-	15, // [15:24] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	0,  // 8: mqadmin.v1.SetUserResponse.report:type_name -> mqadmin.v1.ChangeReport
+	0,  // 9: mqadmin.v1.DeleteUserResponse.report:type_name -> mqadmin.v1.ChangeReport
+	3,  // 10: mqadmin.v1.ShowUsersResponse.users:type_name -> mqadmin.v1.MqttUser
+	0,  // 11: mqadmin.v1.ImportUsersResponse.report:type_name -> mqadmin.v1.ChangeReport
+	0,  // 12: mqadmin.v1.AddRuleResponse.report:type_name -> mqadmin.v1.ChangeReport
+	0,  // 13: mqadmin.v1.DeleteRuleResponse.report:type_name -> mqadmin.v1.ChangeReport
+	4,  // 14: mqadmin.v1.ShowRulesResponse.rules:type_name -> mqadmin.v1.AclRule
+	4,  // 15: mqadmin.v1.CheckAccessResponse.rule:type_name -> mqadmin.v1.AclRule
+	4,  // 16: mqadmin.v1.CheckAccessResponse.exceptions:type_name -> mqadmin.v1.AclRule
+	5,  // 17: mqadmin.v1.UserService.AddUser:input_type -> mqadmin.v1.AddUserRequest
+	7,  // 18: mqadmin.v1.UserService.SetPassword:input_type -> mqadmin.v1.SetPasswordRequest
+	9,  // 19: mqadmin.v1.UserService.SetUser:input_type -> mqadmin.v1.SetUserRequest
+	11, // 20: mqadmin.v1.UserService.DeleteUser:input_type -> mqadmin.v1.DeleteUserRequest
+	13, // 21: mqadmin.v1.UserService.ShowUsers:input_type -> mqadmin.v1.ShowUsersRequest
+	15, // 22: mqadmin.v1.UserService.ImportUsers:input_type -> mqadmin.v1.ImportUsersRequest
+	17, // 23: mqadmin.v1.UserService.AddRule:input_type -> mqadmin.v1.AddRuleRequest
+	19, // 24: mqadmin.v1.UserService.DeleteRule:input_type -> mqadmin.v1.DeleteRuleRequest
+	21, // 25: mqadmin.v1.UserService.ShowRules:input_type -> mqadmin.v1.ShowRulesRequest
+	23, // 26: mqadmin.v1.UserService.CheckAccess:input_type -> mqadmin.v1.CheckAccessRequest
+	6,  // 27: mqadmin.v1.UserService.AddUser:output_type -> mqadmin.v1.AddUserResponse
+	8,  // 28: mqadmin.v1.UserService.SetPassword:output_type -> mqadmin.v1.SetPasswordResponse
+	10, // 29: mqadmin.v1.UserService.SetUser:output_type -> mqadmin.v1.SetUserResponse
+	12, // 30: mqadmin.v1.UserService.DeleteUser:output_type -> mqadmin.v1.DeleteUserResponse
+	14, // 31: mqadmin.v1.UserService.ShowUsers:output_type -> mqadmin.v1.ShowUsersResponse
+	16, // 32: mqadmin.v1.UserService.ImportUsers:output_type -> mqadmin.v1.ImportUsersResponse
+	18, // 33: mqadmin.v1.UserService.AddRule:output_type -> mqadmin.v1.AddRuleResponse
+	20, // 34: mqadmin.v1.UserService.DeleteRule:output_type -> mqadmin.v1.DeleteRuleResponse
+	22, // 35: mqadmin.v1.UserService.ShowRules:output_type -> mqadmin.v1.ShowRulesResponse
+	24, // 36: mqadmin.v1.UserService.CheckAccess:output_type -> mqadmin.v1.CheckAccessResponse
+	27, // [27:37] is the sub-list for method output_type
+	17, // [17:27] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_user_proto_init() }
@@ -1722,7 +1878,7 @@ func file_mqadmin_v1_user_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_user_proto_rawDesc), len(file_mqadmin_v1_user_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

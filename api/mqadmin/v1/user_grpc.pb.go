@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	UserService_AddUser_FullMethodName     = "/mqadmin.v1.UserService/AddUser"
 	UserService_SetPassword_FullMethodName = "/mqadmin.v1.UserService/SetPassword"
+	UserService_SetUser_FullMethodName     = "/mqadmin.v1.UserService/SetUser"
 	UserService_DeleteUser_FullMethodName  = "/mqadmin.v1.UserService/DeleteUser"
 	UserService_ShowUsers_FullMethodName   = "/mqadmin.v1.UserService/ShowUsers"
 	UserService_ImportUsers_FullMethodName = "/mqadmin.v1.UserService/ImportUsers"
@@ -41,7 +42,7 @@ const (
 // with VERSION_MISMATCH.
 type UserServiceClient interface {
 	// AddUser adds a user. If the user already exists with the same password, the
-	// call changes nothing.
+	// call only sets the client id pattern, if the request has one.
 	//
 	// The call can fail with these status codes:
 	//
@@ -57,6 +58,14 @@ type UserServiceClient interface {
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - NOT_FOUND, with the error reason USER_UNKNOWN
 	SetPassword(ctx context.Context, in *SetPasswordRequest, opts ...grpc.CallOption) (*SetPasswordResponse, error)
+	// SetUser changes the client ids that a user may connect with. Connected
+	// clients stay connected.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason USER_UNKNOWN
+	SetUser(ctx context.Context, in *SetUserRequest, opts ...grpc.CallOption) (*SetUserResponse, error)
 	// DeleteUser deletes a user and the user's rules, and disconnects the user's
 	// clients. If the user does not exist, the call changes nothing.
 	//
@@ -98,7 +107,7 @@ type UserServiceClient interface {
 	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowRules(ctx context.Context, in *ShowRulesRequest, opts ...grpc.CallOption) (*ShowRulesResponse, error)
 	// CheckAccess reports whether a client may publish or subscribe, and which
-	// rule allows it. The call checks both the ACL rules stored in the cluster
+	// rule decides. The call checks both the ACL rules stored in the cluster
 	// and the ACL file of the node.
 	//
 	// The call can fail with the status code INVALID_ARGUMENT. The error reason is then
@@ -128,6 +137,16 @@ func (c *userServiceClient) SetPassword(ctx context.Context, in *SetPasswordRequ
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SetPasswordResponse)
 	err := c.cc.Invoke(ctx, UserService_SetPassword_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *userServiceClient) SetUser(ctx context.Context, in *SetUserRequest, opts ...grpc.CallOption) (*SetUserResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetUserResponse)
+	err := c.cc.Invoke(ctx, UserService_SetUser_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +237,7 @@ func (c *userServiceClient) CheckAccess(ctx context.Context, in *CheckAccessRequ
 // with VERSION_MISMATCH.
 type UserServiceServer interface {
 	// AddUser adds a user. If the user already exists with the same password, the
-	// call changes nothing.
+	// call only sets the client id pattern, if the request has one.
 	//
 	// The call can fail with these status codes:
 	//
@@ -234,6 +253,14 @@ type UserServiceServer interface {
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - NOT_FOUND, with the error reason USER_UNKNOWN
 	SetPassword(context.Context, *SetPasswordRequest) (*SetPasswordResponse, error)
+	// SetUser changes the client ids that a user may connect with. Connected
+	// clients stay connected.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason USER_UNKNOWN
+	SetUser(context.Context, *SetUserRequest) (*SetUserResponse, error)
 	// DeleteUser deletes a user and the user's rules, and disconnects the user's
 	// clients. If the user does not exist, the call changes nothing.
 	//
@@ -275,7 +302,7 @@ type UserServiceServer interface {
 	// The call can fail with the status code INVALID_ARGUMENT.
 	ShowRules(context.Context, *ShowRulesRequest) (*ShowRulesResponse, error)
 	// CheckAccess reports whether a client may publish or subscribe, and which
-	// rule allows it. The call checks both the ACL rules stored in the cluster
+	// rule decides. The call checks both the ACL rules stored in the cluster
 	// and the ACL file of the node.
 	//
 	// The call can fail with the status code INVALID_ARGUMENT. The error reason is then
@@ -296,6 +323,9 @@ func (UnimplementedUserServiceServer) AddUser(context.Context, *AddUserRequest) 
 }
 func (UnimplementedUserServiceServer) SetPassword(context.Context, *SetPasswordRequest) (*SetPasswordResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetPassword not implemented")
+}
+func (UnimplementedUserServiceServer) SetUser(context.Context, *SetUserRequest) (*SetUserResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetUser not implemented")
 }
 func (UnimplementedUserServiceServer) DeleteUser(context.Context, *DeleteUserRequest) (*DeleteUserResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteUser not implemented")
@@ -371,6 +401,24 @@ func _UserService_SetPassword_Handler(srv interface{}, ctx context.Context, dec 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(UserServiceServer).SetPassword(ctx, req.(*SetPasswordRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _UserService_SetUser_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetUserRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(UserServiceServer).SetUser(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: UserService_SetUser_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(UserServiceServer).SetUser(ctx, req.(*SetUserRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -504,6 +552,10 @@ var UserService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetPassword",
 			Handler:    _UserService_SetPassword_Handler,
+		},
+		{
+			MethodName: "SetUser",
+			Handler:    _UserService_SetUser_Handler,
 		},
 		{
 			MethodName: "DeleteUser",

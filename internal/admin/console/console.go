@@ -80,6 +80,7 @@ func New(c Config) *Console {
 		"GET topics": s.topics, "GET messages": s.messages, "POST messages/publish": s.publish, "POST messages/subscribe": s.subscribe,
 		"GET bridges": s.bridges, "POST bridges/start": s.startBridge, "POST bridges/stop": s.stopBridge,
 		"GET users": s.users, "GET user": s.user, "POST users/add": s.addUser, "POST users/password": s.setPassword, "POST users/delete": s.deleteUser,
+		"POST users/set":  s.setUser,
 		"GET permissions": s.permissions, "POST permissions/add": s.addRule, "POST permissions/delete": s.deleteRule,
 		"GET keys": s.keys, "POST keys/create": s.createKey, "POST keys/revoke": s.revokeKey,
 		"GET bans": s.bans, "POST bans/add": s.addBan, "POST bans/delete": s.deleteBan,

@@ -35,6 +35,11 @@ func (a *api) SetPassword(_ context.Context, r *pb.SetPasswordRequest) (*pb.SetP
 	return &pb.SetPasswordResponse{Report: &pb.ChangeReport{}}, nil
 }
 
+func (a *api) SetUser(_ context.Context, r *pb.SetUserRequest) (*pb.SetUserResponse, error) {
+	a.changed = r
+	return &pb.SetUserResponse{Report: &pb.ChangeReport{}}, nil
+}
+
 func (a *api) DeleteUser(_ context.Context, r *pb.DeleteUserRequest) (*pb.DeleteUserResponse, error) {
 	a.changed = r
 	return &pb.DeleteUserResponse{Report: &pb.ChangeReport{Changed: true, Warnings: []string{"the plugin is turned off"}}}, nil

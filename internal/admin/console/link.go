@@ -55,6 +55,7 @@ var done = map[string]string{
 	"unbanned":       "The ban was deleted.",
 	"unchanged":      "Nothing had to be changed.",
 	"user-added":     "The user was added.",
+	"user-set":       "The allowed client IDs were changed. Connected clients stay connected.",
 	"password-set":   "The password was changed. Connected clients stay connected.",
 	"user-deleted":   "The user and the user's rules were deleted, and the user's clients were disconnected.",
 	"rule-added":     "The rule was saved.",

@@ -36,6 +36,7 @@ func TestFormsCallTheAPI(t *testing.T) {
 		want               proto.Message // nil if the API must not be called
 	}{
 		{"users/add", "name=ann&password=p", "user?name=ann&done=user-added", &pb.AddUserRequest{Name: "ann", Password: "p"}},
+		{"users/set", "name=ann&client=ann-*", "done=unchanged", &pb.SetUserRequest{Name: "ann", ClientId: "ann-*"}},
 		{"users/password", "name=ann&password=p", "done=unchanged", &pb.SetPasswordRequest{Name: "ann", Password: "p"}},
 		{"users/delete", "name64=YQpi", "The plugin is turned off.", &pb.DeleteUserRequest{Name: "a\nb"}},
 		{"permissions/add", "user=ann&topic=a/%23&access=read&from=user", "user?name=ann&done=rule-added", &pb.AddRuleRequest{User: "ann", Topic: "a/#", Access: "read"}},

@@ -32,6 +32,7 @@ type ruleList struct {
 	User string
 	// IsStored: the cluster has a password for the user.
 	IsStored          bool
+	ClientID          string // the pattern of the user
 	Rules             []*pb.AclRule
 	First, Next, Done string
 }
@@ -58,7 +59,9 @@ func (s *Console) user(r *request) error {
 	if err != nil {
 		return err
 	}
-	p.IsStored = len(resp.GetUsers()) > 0
+	if p.IsStored = len(resp.GetUsers()) > 0; p.IsStored {
+		p.ClientID = resp.GetUsers()[0].GetClientId()
+	}
 	s.render(r, http.StatusOK, "user", name(user), p)
 	return nil
 }
@@ -116,6 +119,12 @@ func (s *Console) setPassword(r *request) error {
 	return s.finishChange(r, resp, err, userURL(user), "password-set")
 }
 
+func (s *Console) setUser(r *request) error {
+	user := r.formText("name")
+	resp, err := pb.NewUserServiceClient(r.conn).SetUser(r.Context(), &pb.SetUserRequest{Name: user, ClientId: r.PostForm.Get("client")})
+	return s.finishChange(r, resp, err, userURL(user), "user-set")
+}
+
 func (s *Console) deleteUser(r *request) error {
 	resp, err := pb.NewUserServiceClient(r.conn).DeleteUser(r.Context(), &pb.DeleteUserRequest{Name: r.formText("name")})
 	return s.finishChange(r, resp, err, pageURL("users"), "user-deleted")
@@ -148,7 +157,7 @@ func userURL(user string) string { return pageURL("user", "name", user) }
 
 // describeAccess returns the access of a rule in the terms of MQTT.
 func describeAccess(access string) string {
-	if text, ok := map[string]string{"read": "subscribe", "write": "publish", "readwrite": "publish and subscribe"}[access]; ok {
+	if text, ok := map[string]string{"read": "subscribe", "write": "publish", "readwrite": "publish and subscribe", "deny": "none (deny)"}[access]; ok {
 		return text
 	}
 	return strconv.Quote(access)

@@ -26,6 +26,8 @@ type Manifest struct {
 type User struct {
 	Line               int
 	Name, PasswordHash string
+	// ClientID is the pattern of the allowed client ids.
+	ClientID string
 }
 
 // Rule is an entry of the section rules.
@@ -77,7 +79,7 @@ type entry[T any] interface {
 }
 
 func (u *User) fields() (*int, []field) {
-	return &u.Line, []field{{key: "name", text: &u.Name}, {key: "password_hash", text: &u.PasswordHash}}
+	return &u.Line, []field{{key: "name", text: &u.Name}, {key: "password_hash", text: &u.PasswordHash}, {key: "client_id", text: &u.ClientID}}
 }
 
 func (r *Rule) fields() (*int, []field) {

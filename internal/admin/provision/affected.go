@@ -21,6 +21,7 @@ const (
 	withdrawsRead withdrawal = 1 << iota
 	withdrawsPassword
 	withdrawsUser
+	withdrawsClientIDs
 )
 
 // findWithdrawals returns the access that each user loses, and the rules after the plan. The empty name stands for all clients.
@@ -28,13 +29,17 @@ func (p *plan) findWithdrawals() (byUser map[string]withdrawal, after *account.T
 	byUser, after = map[string]withdrawal{}, p.view.Accounts().Clone()
 	for _, encoded := range p.command.GetRules() {
 		r := account.Rule{User: encoded.GetUser(), Topic: encoded.GetTopic(), Access: account.Access(encoded.GetAccess())}
-		if former := after.SetRule(r); former&^r.Access&account.Read != 0 {
+		if r.Access.RevokesRead(after.SetRule(r)) {
 			byUser[r.User] |= withdrawsRead
 		}
 	}
 	for _, u := range p.command.GetPutAccounts() {
-		if after.Hash(u.GetName()) != "" {
+		if former := after.Hash(u.GetName()); former != "" && former != u.GetHash() {
 			byUser[u.GetName()] |= withdrawsPassword
+		}
+		if u.GetClientId() != "" {
+			byUser[u.GetName()] |= withdrawsClientIDs
+			after.SetUser(account.User{Name: u.GetName(), Hash: u.GetHash(), ClientID: account.IDPattern(u.GetClientId())})
 		}
 	}
 	for _, name := range p.command.GetDropAccounts() {
@@ -56,8 +61,8 @@ func (s *Service) reportAffected(ctx context.Context, p *plan) {
 			search.Field, search.Value = "user", name
 		}
 	}
-	couldRead, canRead := users.NewReadCheck(p.view.Accounts()), users.NewReadCheck(after)
-	var all, suspended, orphaned, connected impact.Count
+	isRevoked := users.NewRevocationCheck(p.view.Accounts(), after)
+	var all, suspended, orphaned, connected, excluded impact.Count
 	isComplete := search.Run(ctx, s.sessions, func(row *pb.SessionRow) {
 		c := &hook.Client{ID: message.SessionID{Mountpoint: row.GetMountpoint(), ClientID: row.GetClientId()}, Username: row.GetUser(), HasUsername: row.GetUser() != ""}
 		if byUser[c.Username]&withdrawsUser != 0 {
@@ -66,9 +71,13 @@ func (s *Service) reportAffected(ctx context.Context, p *plan) {
 			}
 			return
 		}
-		if filter := row.GetTopic(); filter != "" && couldRead(c, filter) && !canRead(c, filter) {
+		if filter := row.GetTopic(); filter != "" && isRevoked(c, filter) {
 			all.Add(row)
 			suspended.Add(row)
+		}
+		if byUser[c.Username]&withdrawsClientIDs != 0 && !after.ClientID(c.Username).Matches(c.ID.ClientID) {
+			all.Add(row)
+			excluded.Add(row)
 		}
 		if byUser[c.Username]&withdrawsPassword != 0 && row.GetIsOnline() {
 			all.Add(row)
@@ -76,11 +85,15 @@ func (s *Service) reportAffected(ctx context.Context, p *plan) {
 		}
 	})
 	r := p.report
-	r.Warnings = suspended.AppendWarning(r.Warnings, "clients that lose the rule for a subscription",
-		"unless another plugin allows the subscription, its messages are withheld or go to other members of its shared group; "+
-			`to remove it, use "session reauthorize"`)
+	effect := "unless another plugin allows the subscription, its messages are withheld or go to other members of its shared group; "
+	if after.HasDenyRules() {
+		effect += "other messages that a deny rule forbids are discarded; "
+	}
+	r.Warnings = suspended.AppendWarning(r.Warnings, "clients that lose the rule for a subscription", effect+`to remove it, use "session reauthorize"`)
 	r.Warnings = orphaned.AppendWarning(r.Warnings, "sessions of deleted users that keep collecting messages", `to end them, use "session delete user=NAME"`)
 	r.Warnings = connected.AppendWarning(r.Warnings, "clients that stay connected with the old password", `to disconnect them, use "session disconnect user=NAME"`)
+	r.Warnings = excluded.AppendWarning(r.Warnings, "sessions with a client id that their user may no longer use",
+		`connected clients stay connected, but cannot reconnect; to end a session, use "session delete"`)
 	if !isComplete {
 		r.Warnings = append(r.Warnings, impact.IncompleteWarning)
 	}

@@ -1,10 +1,12 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -110,11 +112,9 @@ func (a *applier) planUsers() error {
 		if err := names.add(u.Name, u.Line); err != nil {
 			return err
 		}
-		if act := a.putUser(account.User{Name: u.Name, Hash: u.PasswordHash}); act == actionUpdate {
-			a.list(act, "user", u.Name, "password hash")
-		} else {
-			a.list(act, "user", u.Name, "")
-		}
+		requested := account.User{Name: u.Name, Hash: u.PasswordHash, ClientID: account.NewIDPattern(u.ClientID)}
+		act := a.putUser(requested)
+		a.list(act, "user", u.Name, describeUser(act, a.view.Accounts().User(u.Name), requested))
 	}
 	for u := range a.view.Accounts().Users("") {
 		if !names.has(u.Name) && a.pruneEntry("user", u.Name, "") {
@@ -124,8 +124,20 @@ func (a *applier) planUsers() error {
 	return nil
 }
 
+// describeUser returns the detail of a difference.
+func describeUser(act action, former, requested account.User) string {
+	var parts []string
+	if act == actionUpdate && former.Hash != requested.Hash {
+		parts = append(parts, "password hash")
+	}
+	if former.ClientID != requested.ClientID {
+		parts = append(parts, "client id "+describeUpdate(act, string(cmp.Or(former.ClientID, "*")), string(cmp.Or(requested.ClientID, "*"))))
+	}
+	return strings.Join(parts, ", ")
+}
+
 func checkUser(u manifest.User) error {
-	if err := checkName(u.Name); err != nil {
+	if err := cmp.Or(checkName(u.Name), checkIDPattern(u.ClientID)); err != nil {
 		return err
 	}
 	if u.PasswordHash == "" {

@@ -34,6 +34,17 @@ func checkName(name string) error {
 	return nil
 }
 
+// checkIDPattern returns an error for a pattern that no client id can match, or that is almost certainly mistyped.
+func checkIDPattern(text string) error {
+	switch {
+	case len(text) > maxString:
+		return fmt.Errorf("the client id pattern exceeds the limit of %d bytes", maxString)
+	case !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl):
+		return fmt.Errorf("the client id pattern %.100q contains a control character or is not valid UTF-8", text)
+	}
+	return nil
+}
+
 // checkRuleKey checks the user and the topic of a rule. A rule for all clients must be requested explicitly, so that
 // a missing user name never gives access to everyone.
 func checkRuleKey(user string, allClients bool, topic string) error {
@@ -63,7 +74,12 @@ func parseRule(user string, allClients bool, topic, access string) (account.Rule
 	}
 	a, ok := account.ParseAccess(access)
 	if !ok {
-		return account.Rule{}, fmt.Errorf("access must be read, write or readwrite, not %.100q", access)
+		return account.Rule{}, fmt.Errorf("access must be read, write, readwrite or deny, not %.100q", access)
+	}
+	if a == account.Deny {
+		if err := authfile.CheckDenyPattern(topic); err != nil {
+			return account.Rule{}, err
+		}
 	}
 	return account.Rule{User: user, Topic: topic, Access: a}, nil
 }

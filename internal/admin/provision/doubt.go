@@ -2,6 +2,7 @@ package provision
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
@@ -53,10 +54,19 @@ func (d *doubts) list() []string {
 	return append(d.warnings, fmt.Sprintf("further warnings that are not shown: %d", d.omitted))
 }
 
+// findIDPatternDoubts warns about the wildcards and lists of other notations.
+func findIDPatternDoubts(text string) []string {
+	if strings.ContainsAny(text, "?+#%,|^$[") || strings.TrimSpace(text) != text {
+		return []string{fmt.Sprintf("in the client id pattern %.100q, only * is a wildcard; clients must send all other characters as they are", text)}
+	}
+	return nil
+}
+
 func findManifestDoubts(m *manifest.Manifest) []string {
 	var d doubts
 	for _, u := range m.Users {
 		d.addUser(manifestFile, u.Line, u.Name, u.PasswordHash)
+		d.add(manifestFile, u.Line, findIDPatternDoubts(u.ClientID)...)
 	}
 	for _, r := range m.Rules {
 		d.add(manifestFile, r.Line, authfile.DoubtAboutName(r.User), authfile.DoubtAboutFilter(r.Topic))

@@ -28,7 +28,7 @@ func (s *Service) ExportManifest(ctx context.Context, r *pb.ExportManifestReques
 	}
 	m := &manifest.Manifest{}
 	for u := range v.Accounts().Users("") {
-		m.Users = append(m.Users, manifest.User{Name: u.Name, PasswordHash: u.Hash})
+		m.Users = append(m.Users, manifest.User{Name: u.Name, PasswordHash: u.Hash, ClientID: string(u.ClientID)})
 	}
 	for r := range v.Accounts().Rules("") {
 		m.Rules = append(m.Rules, manifest.Rule{User: r.User, AllClients: r.User == "", Topic: r.Topic, Access: r.Access.String()})

@@ -37,12 +37,13 @@ func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*p
 	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		p.report.Users, p.report.Rules = &pb.ChangeCount{}, &pb.ChangeCount{}
 		for _, u := range users {
+			u.ClientID = p.view.Accounts().ClientID(u.Name) // a password file has no patterns
 			p.putUser(u)
 		}
 		for _, rule := range rules {
 			p.putRule(rule)
 		}
-		p.report.Warnings = slices.Concat(s.findWarnings(len(users) > 0, len(rules) > 0), aboutUsers.list(), aboutRules.list())
+		p.report.Warnings = slices.Concat(p.report.Warnings, s.findWarnings(len(users) > 0, len(rules) > 0), aboutUsers.list(), aboutRules.list())
 		if slices.ContainsFunc(users, isSCRAM) {
 			p.report.Warnings = append(p.report.Warnings,
 				"users with SCRAM entries can log in with their password, but to use the method SCRAM-SHA-256 they must also remain in the password file")
@@ -102,6 +103,12 @@ func readACLFile(data []byte, d *doubts) ([]account.Rule, error) {
 		}
 		r := account.Rule{User: l.User, Topic: l.Filter}
 		r.Access = byKey[r.Key()].Access | account.NewAccess(l.Read, l.Write)
+		if l.Deny || r.Access&account.Deny != 0 {
+			if err := authfile.CheckDenyPattern(l.Filter); err != nil {
+				return nil, invalidFile(aclFile, l.Number, err.Error())
+			}
+			r.Access = account.Deny
+		}
 		byKey[r.Key()] = r
 	}
 	return sortedValues(byKey), nil

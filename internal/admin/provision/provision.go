@@ -97,7 +97,7 @@ func (s *Service) checkPlan(p *plan) error {
 	if !p.report.GetChanged() {
 		return nil
 	}
-	if p.view.Level() < state.LevelAccounts {
+	if p.view.Level() < state.LevelOfProvision(p.command) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
 			"a node of the cluster runs an older version that does not support this command; upgrade all nodes first")
 	}
@@ -191,10 +191,14 @@ func (p *plan) count(c *pb.ChangeCount, a action) bool {
 }
 
 func (p *plan) putUser(u account.User) action {
-	former := p.view.Accounts().Hash(u.Name)
-	a := chooseAction(former != "", former == u.Hash)
+	former := p.view.Accounts().User(u.Name)
+	a := chooseAction(former.Hash != "", former == u)
 	if p.count(p.report.GetUsers(), a) {
-		p.command.PutAccounts = append(p.command.PutAccounts, state.AccountToPB(u))
+		encoded := &metapb.Account{Name: u.Name, Hash: u.Hash}
+		if u.ClientID != former.ClientID { // otherwise a new password could undo a concurrent change of the pattern
+			encoded.ClientId = new(string(u.ClientID))
+		}
+		p.command.PutAccounts = append(p.command.PutAccounts, encoded)
 	}
 	return a
 }
@@ -207,6 +211,9 @@ func (p *plan) deleteUser(name string) {
 func (p *plan) putRule(r account.Rule) action {
 	former := p.view.Accounts().Access(r.User, r.Topic)
 	a := chooseAction(former != 0, former == r.Access)
+	if a == actionUpdate && former == account.Deny && len(p.report.Warnings) < maxDoubts {
+		p.report.Warnings = append(p.report.Warnings, fmt.Sprintf("the new rule replaces the deny rule on %s", nameRule(r)))
+	}
 	if p.count(p.report.GetRules(), a) {
 		p.command.Rules = append(p.command.Rules, state.RuleToPB(r))
 	}

@@ -1,7 +1,9 @@
 package provision
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -16,40 +18,67 @@ func (s *Service) Accounts() *account.Table { return s.Meta.View().Accounts() }
 
 // AddUser adds a user, unless the user exists with this password.
 func (s *Service) AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.ChangeReport, error) {
-	return s.putPassword(ctx, r.GetName(), r.GetPassword(), r.GetDryRun(), true)
+	return s.putPassword(ctx, r.GetName(), r.GetPassword(), r.GetClientId(), r.GetDryRun(), true)
 }
 
 // SetPassword changes the password of an existing user.
 func (s *Service) SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.ChangeReport, error) {
-	return s.putPassword(ctx, r.GetName(), r.GetPassword(), r.GetDryRun(), false)
+	return s.putPassword(ctx, r.GetName(), r.GetPassword(), "", r.GetDryRun(), false)
 }
 
-func (s *Service) putPassword(ctx context.Context, name, password string, dryRun, isNew bool) (*pb.ChangeReport, error) {
-	if err := checkName(name); err != nil {
+// SetUser changes the client id pattern of an existing user.
+func (s *Service) SetUser(ctx context.Context, r *pb.SetUserRequest) (*pb.ChangeReport, error) {
+	if err := cmp.Or(checkName(r.GetName()), checkIDPattern(r.GetClientId())); err != nil {
+		return nil, invalidArgument(err)
+	}
+	if r.GetClientId() == "" {
+		return nil, invalidArgument(errors.New("the client id pattern is missing; to allow all client ids, use *"))
+	}
+	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
+		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, append(s.Node.UserWarnings(""), findIDPatternDoubts(r.GetClientId())...)
+		u := p.view.Accounts().User(r.GetName())
+		if u.Hash == "" {
+			return unknownUser(u.Name)
+		}
+		p.command.IfAccount = state.AccountToPB(u)
+		u.ClientID = account.NewIDPattern(r.GetClientId())
+		p.putUser(u)
+		return nil
+	})
+}
+
+func unknownUser(name string) error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_USER_UNKNOWN, fmt.Sprintf("the cluster has no user %q", name), "name", name)
+}
+
+// putPassword keeps the client id pattern of the user if clientID is empty.
+func (s *Service) putPassword(ctx context.Context, name, password, clientID string, dryRun, isNew bool) (*pb.ChangeReport, error) {
+	if err := cmp.Or(checkName(name), checkIDPattern(clientID)); err != nil {
 		return nil, invalidArgument(err)
 	}
 	if password == "" || len(password) > maxString {
 		return nil, invalidArgument(fmt.Errorf("the password must have 1 to %d bytes", maxString))
 	}
 	return s.change(ctx, dryRun, func(p *plan) error {
-		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, s.Node.UserWarnings("")
-		former := account.User{Name: name, Hash: p.view.Accounts().Hash(name)}
+		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, append(s.Node.UserWarnings(""), findIDPatternDoubts(clientID)...)
+		former := p.view.Accounts().User(name)
+		pattern := account.NewIDPattern(cmp.Or(clientID, string(former.ClientID)))
+		p.command.IfAccount = state.AccountToPB(former) // a concurrent call may add or delete the user
 		if stored, err := authfile.ParsePassword(former.Hash); err == nil && stored.Matches([]byte(password)) {
-			p.putUser(former)
+			p.putUser(account.User{Name: name, Hash: former.Hash, ClientID: pattern})
 			return nil
 		}
 		switch {
 		case isNew && former.Hash != "":
 			return apierror.New(pb.ErrorReason_ERROR_REASON_USER_EXISTS, fmt.Sprintf("user %q already exists with another password", name), "name", name)
 		case !isNew && former.Hash == "":
-			return apierror.New(pb.ErrorReason_ERROR_REASON_USER_UNKNOWN, fmt.Sprintf("the cluster has no user %q", name), "name", name)
+			return unknownUser(name)
 		}
 		hash, err := authfile.HashPassword([]byte(password))
 		if err != nil {
 			return err
 		}
-		p.command.IfAccount = state.AccountToPB(former) // a concurrent call may add or delete the user
-		p.putUser(account.User{Name: name, Hash: hash})
+		p.putUser(account.User{Name: name, Hash: hash, ClientID: pattern})
 		return nil
 	})
 }

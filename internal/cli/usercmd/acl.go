@@ -17,8 +17,8 @@ import (
 func newACL(f *command.Factory) *cobra.Command {
 	return command.NewGroup("acl", "Manage the topic permissions of the cluster",
 		"Manages the rules that let MQTT clients publish and subscribe. The cluster stores the rules, so they\n"+
-			"apply on all nodes. Rules can only grant access. A publish or subscription is refused unless a rule\n"+
-			"or another plugin allows it.",
+			"apply on all nodes. A publish or subscription is refused unless a rule or another plugin allows it.\n"+
+			"A deny rule overrides all other rules and plugins.",
 		"  mqadmin acl add user=ann topic=plant/# access=readwrite\n  mqadmin acl show",
 		newAddRule(f), newDeleteRule(f), newShowRules(f), newCheck(f))
 }
@@ -42,12 +42,16 @@ func newAddRule(f *command.Factory) *cobra.Command {
 	req := &pb.AddRuleRequest{}
 	cmd := &cobra.Command{
 		Use:   "add",
-		Short: "Allow access to topics",
+		Short: "Allow or deny access to topics",
 		Long: "Adds a rule that grants access to the topics that match a topic filter. Read access allows\n" +
 			"subscribing, and write access allows publishing. A rule applies to one user or to all clients. In\n" +
 			"the filter, the placeholders %u, %c and %m stand for the user name, the client id and the\n" +
-			"mountpoint. If a rule with the same user and filter exists, the new rule replaces it.",
+			"mountpoint. If a rule with the same user and filter exists, the new rule replaces it.\n\n" +
+			"A rule with access=deny forbids publishing and receiving, whatever other rules and plugins allow. A\n" +
+			"wider subscription stays possible, but gets no messages on the denied topics. Such messages that are\n" +
+			"already queued are discarded, or go to other members of their shared group.",
 		Example: "  mqadmin acl add user=ann topic=plant/# access=readwrite\n" +
+			"  mqadmin acl add user=ann topic=plant/secret/# access=deny\n" +
 			"  mqadmin acl add --all-clients topic=devices/%u/# access=write",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkSubject(req.GetUser(), req.GetAllClients()); err != nil {
@@ -58,7 +62,7 @@ func newAddRule(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, userArg(f, &req.User),
 		kv.Arg{Key: "topic", Usage: "topic filter", Value: &req.Topic, Required: true},
-		kv.Arg{Key: "access", Usage: "the access that the rule grants", Value: &req.Access, Required: true, Enum: []string{"read", "write", "readwrite"}})
+		kv.Arg{Key: "access", Usage: "the access that the rule grants", Value: &req.Access, Required: true, Enum: []string{"read", "write", "readwrite", "deny"}})
 	addAllClientsFlag(cmd, &req.AllClients)
 	command.MarkChanging(cmd)
 	command.MarkHTTP(cmd, "access", "all-clients", "topic", "user")
@@ -79,7 +83,8 @@ func newDeleteRule(f *command.Factory) *cobra.Command {
 			if err := checkSubject(req.GetUser(), req.GetAllClients()); err != nil {
 				return err
 			}
-			question := fmt.Sprintf("Delete the rule for %s on %s? Subscriptions that need it will be suspended.", describeSubject(req.GetUser()), req.GetTopic())
+			question := fmt.Sprintf("Delete the rule for %s on %s? Subscriptions that need it will be suspended, and a deny rule will no longer apply.",
+				describeSubject(req.GetUser()), req.GetTopic())
 			if err := f.Confirm(question); err != nil {
 				return err
 			}
@@ -146,7 +151,7 @@ func newCheck(f *command.Factory) *cobra.Command {
 		Use:   "check",
 		Short: "Test whether a user may publish or subscribe",
 		Long: "Reports whether a client may publish to a topic (write) or subscribe to a filter (read), and which\n" +
-			"rule allows it. The exit code is 8 if no rule allows the access. If you omit user=, the command\n" +
+			"rule decides. The exit code is 8 if the access is not allowed. If you omit user=, the command\n" +
 			"checks the access of a client that has no user name.\n\n" +
 			"The command checks the rules stored in the cluster and the ACL file of the node. The check does not\n" +
 			"call other plugins, such as webhooks. The check does not take a listener's authz_plugins option into\n" +
@@ -171,6 +176,9 @@ func check(ctx context.Context, f *command.Factory, req *pb.CheckAccessRequest) 
 	if others := resp.GetUncheckedPlugins(); len(others) > 0 {
 		f.Note("note: these plugins were not checked, and may change the result for a real client: %s", strings.Join(others, ", "))
 	}
+	for _, r := range resp.GetExceptions() {
+		f.Note("note: a deny rule for %s excludes %s from this subscription", describeSubject(r.GetUser()), r.GetTopic())
+	}
 	if err := printDecision(f, resp); err != nil || resp.GetAllowed() {
 		return err
 	}
@@ -179,7 +187,11 @@ func check(ctx context.Context, f *command.Factory, req *pb.CheckAccessRequest) 
 		verb = "publish"
 	}
 	client := cmp.Or(req.GetUser(), "a client without a user name")
-	return &command.Failure{Code: command.ExitCheck, Reason: "CHECK_FAILED", Message: fmt.Sprintf("no rule allows %s to %s to %s", client, verb, req.GetTopic())}
+	cause := "no rule allows"
+	if resp.GetRule() != nil {
+		cause = "a deny rule forbids"
+	}
+	return &command.Failure{Code: command.ExitCheck, Reason: "CHECK_FAILED", Message: fmt.Sprintf("%s %s to %s to %s", cause, client, verb, req.GetTopic())}
 }
 
 func printDecision(f *command.Factory, resp *pb.CheckAccessResponse) error {
@@ -196,6 +208,8 @@ func printDecision(f *command.Factory, resp *pb.CheckAccessResponse) error {
 		return t.Close()
 	}
 	switch {
+	case !resp.GetAllowed() && rule != nil:
+		return f.Done(fmt.Sprintf("Denied by %s: deny %s for %s", cmp.Or(source, "a rule of the cluster"), rule.GetTopic(), describeSubject(rule.GetUser())))
 	case !resp.GetAllowed():
 		return f.Done("Denied")
 	case rule == nil:

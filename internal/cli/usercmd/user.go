@@ -12,6 +12,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
 // pageSize is the number of users or rules that one call returns.
@@ -28,7 +29,7 @@ func newUser(f *command.Factory) *cobra.Command {
 			"they apply on all nodes. A user also needs ACL rules to publish or subscribe. Add the rules with the\n"+
 			"\"acl\" commands.",
 		"  mqadmin user add name=ann --password-stdin\n  mqadmin user show",
-		newAdd(f), newPasswd(f), newDelete(f), newShow(f), newImport(f))
+		newAdd(f), newPasswd(f), newSet(f), newDelete(f), newShow(f), newImport(f))
 }
 
 // nameArg returns the key name= for an existing user.
@@ -52,16 +53,22 @@ func newAdd(f *command.Factory) *cobra.Command {
 		Short: "Add a user",
 		Long: "Adds a user on all nodes. The command asks for the password, or reads it with --password-stdin. If\n" +
 			"the user exists with the same password, nothing changes. If the user exists with another password,\n" +
-			"the command fails. To change a password, use \"user passwd\".",
+			"the command fails. To change a password, use \"user passwd\". With client-id=, the user can connect\n" +
+			"only with matching client ids; see \"user set\".",
 		Example: "  mqadmin user add name=ann --password-stdin",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if cmd.Flags().Changed("client-id") || req.GetClientId() != "" {
+				if err := checkPatternSupport(cmd.Context(), f, req); err != nil {
+					return err
+				}
+			}
 			if req.Password, err = readPassword(f, fromStdin); err != nil {
 				return err
 			}
 			return change(cmd.Context(), f, pb.UserServiceClient.AddUser, req)
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "name", Usage: "user name", Value: &req.Name, Required: true, Bare: true})
+	kv.Bind(cmd, kv.Arg{Key: "name", Usage: "user name", Value: &req.Name, Required: true, Bare: true}, clientIDArg(&req.ClientId, false))
 	addPasswordFlag(cmd, &fromStdin)
 	command.MarkChanging(cmd)
 	return cmd
@@ -115,7 +122,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "List users",
-		Long: "Lists the users that the cluster stores, with the number of ACL rules for each user. Users in\n" +
+		Long: "Lists the users that the cluster stores, with their number of ACL rules and client ids. Users in\n" +
 			"password files or databases are not listed.",
 		Example: "  mqadmin user show\n  mqadmin user show name=ann",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return showUsers(cmd.Context(), f, name) },
@@ -128,14 +135,14 @@ func newShow(f *command.Factory) *cobra.Command {
 
 func showUsers(ctx context.Context, f *command.Factory, name string) error {
 	req := &pb.ShowUsersRequest{Name: name, Limit: pageSize}
-	t, all := f.Table("name", "rules"), []command.Message{}
+	t, all := f.Table("name", "rules", "client_id"), []command.Message{}
 	for {
 		resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ShowUsers, req)
 		if err != nil {
 			return err
 		}
 		for _, u := range resp.GetUsers() {
-			if err := t.Row(u.GetName(), u.GetRules()); err != nil {
+			if err := t.Row(u.GetName(), u.GetRules(), output.OrNone(u.GetClientId())); err != nil {
 				return err
 			}
 			all = append(all, command.Message{Message: u})

@@ -13,6 +13,8 @@ type User struct {
 	Name string
 	// Hash is the hash of the password, in one of the forms of the password file.
 	Hash string
+	// ClientID limits the client ids of the user.
+	ClientID IDPattern
 }
 
 // Access is a set of permissions. The numbers are stored in the metadata.
@@ -23,6 +25,8 @@ const (
 	Read      Access = 1
 	Write     Access = 2
 	ReadWrite        = Read | Write
+	// Deny forbids reading and writing, whatever other rules allow. It is never combined with a permission.
+	Deny Access = 4
 )
 
 // NewAccess returns the set of the given permissions.
@@ -45,13 +49,15 @@ func (a Access) String() string {
 		return "write"
 	case ReadWrite:
 		return "readwrite"
+	case Deny:
+		return "deny"
 	}
 	return "none"
 }
 
-// ParseAccess parses read, write or readwrite, in any letter case.
+// ParseAccess parses read, write, readwrite or deny, in any letter case.
 func ParseAccess(word string) (Access, bool) {
-	for _, a := range []Access{Read, Write, ReadWrite} {
+	for _, a := range []Access{Read, Write, ReadWrite, Deny} {
 		if strings.EqualFold(word, a.String()) {
 			return a, true
 		}
@@ -59,7 +65,12 @@ func ParseAccess(word string) (Access, bool) {
 	return 0, false
 }
 
-// Rule gives access to the topics that a filter matches. There is at most one rule for each user and filter.
+// RevokesRead reports whether a client may lose a subscription when a replaces the former access of a rule.
+func (a Access) RevokesRead(former Access) bool {
+	return former&^a&Read != 0 || a == Deny && former != Deny
+}
+
+// Rule gives or denies access to the topics that a filter matches. There is at most one rule for each user and filter.
 type Rule struct {
 	// User is empty if the rule applies to all clients. The user need not be in the table, because other plugins
 	// authenticate clients too.
@@ -77,19 +88,30 @@ func (r Rule) Key() string { return r.User + "\x00" + r.Topic }
 type Table struct {
 	users btree.Map[string, string] // the hash by the name
 	rules btree.Map[string, Access] // by Rule.Key
+	// clientIDs has the patterns that are not empty, by the user name.
+	clientIDs btree.Map[string, IDPattern]
+	denyRules int
 }
 
 // Clone returns a copy that may be changed. It takes the same short time for any size.
 func (t *Table) Clone() *Table {
 	c := *t // btree's Copy writes to its receiver, which must not be the shared table
-	return &Table{users: *c.users.Copy(), rules: *c.rules.Copy()}
+	return &Table{users: *c.users.Copy(), rules: *c.rules.Copy(), clientIDs: *c.clientIDs.Copy(), denyRules: c.denyRules}
 }
 
 // SetUser adds or replaces a user.
-func (t *Table) SetUser(u User) { t.users.Set(u.Name, u.Hash) }
+func (t *Table) SetUser(u User) {
+	t.users.Set(u.Name, u.Hash)
+	if u.ClientID == "" {
+		t.clientIDs.Delete(u.Name)
+	} else {
+		t.clientIDs.Set(u.Name, u.ClientID)
+	}
+}
 
 // DeleteUser deletes a user, but not the user's rules. It reports whether the user existed.
 func (t *Table) DeleteUser(name string) bool {
+	t.clientIDs.Delete(name)
 	_, existed := t.users.Delete(name)
 	return existed
 }
@@ -101,6 +123,12 @@ func (t *Table) SetRule(r Rule) (former Access) {
 	} else {
 		former, _ = t.rules.Set(r.Key(), r.Access)
 	}
+	if former == Deny {
+		t.denyRules--
+	}
+	if r.Access == Deny {
+		t.denyRules++
+	}
 	return former
 }
 
@@ -109,6 +137,23 @@ func (t *Table) Hash(name string) string {
 	hash, _ := t.users.Get(name)
 	return hash
 }
+
+// ClientID returns the pattern of the client ids that a user may use.
+func (t *Table) ClientID(name string) IDPattern {
+	p, _ := t.clientIDs.Get(name)
+	return p
+}
+
+// User returns the user of a name. The hash is empty if there is no such user.
+func (t *Table) User(name string) User {
+	return User{Name: name, Hash: t.Hash(name), ClientID: t.ClientID(name)}
+}
+
+// HasDenyRules reports whether a rule has the access Deny.
+func (t *Table) HasDenyRules() bool { return t.denyRules > 0 }
+
+// HasIDPatterns reports whether the client ids of any user are limited.
+func (t *Table) HasIDPatterns() bool { return t.clientIDs.Len() > 0 }
 
 // Access returns the access of the rule for a user and a filter, or 0 if there is no such rule.
 func (t *Table) Access(user, topic string) Access {
@@ -125,7 +170,7 @@ func (t *Table) RuleCount() int { return t.rules.Len() }
 // Users returns the users in the order of their names, beginning at the name from.
 func (t *Table) Users(from string) iter.Seq[User] {
 	return func(yield func(User) bool) {
-		t.users.Ascend(from, func(name, hash string) bool { return yield(User{Name: name, Hash: hash}) })
+		t.users.Ascend(from, func(name, hash string) bool { return yield(User{Name: name, Hash: hash, ClientID: t.ClientID(name)}) })
 	}
 }
 
@@ -155,8 +200,10 @@ func (t *Table) RulesOf(user string) []Rule {
 type Revoked struct {
 	// Users are the names of the deleted users.
 	Users []string
-	// Reads reports whether a rule has lost its read access.
+	// Reads reports whether a rule has lost its read access, or a deny rule is new.
 	Reads bool
+	// DenyRules reports whether a deny rule was added or removed.
+	DenyRules bool
 }
 
 // RevokedSince compares the table with a former one.
@@ -172,13 +219,22 @@ func (t *Table) RevokedSince(former *Table) (r Revoked) {
 			break
 		}
 	}
+	r.DenyRules = t.denyRules != former.denyRules
+	if t.HasDenyRules() {
+		for rule := range t.Rules("") {
+			if rule.Access == Deny && former.Access(rule.User, rule.Topic) != Deny {
+				r.Reads, r.DenyRules = true, true
+				break
+			}
+		}
+	}
 	return r
 }
 
 // CountMissingIn returns how many users and rules of the table another one lacks, or has with other values.
 func (t *Table) CountMissingIn(other *Table) (users, rules int) {
 	for u := range t.Users("") {
-		if other.Hash(u.Name) != u.Hash {
+		if other.User(u.Name) != u {
 			users++
 		}
 	}

@@ -39,7 +39,10 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb
 	resp := &pb.RestoreBackupResponse{Changed: true, DryRun: dryRun, DeletedSessions: countClientSessions(view)}
 	if dryRun {
 		resp.Contents, err = readFile(file, countExceptions(view, resp))
-		return resp, err
+		if err != nil {
+			return resp, err
+		}
+		return resp, checkAccessLimits(view, resp.GetContents())
 	}
 	waiting, cancel := context.WithTimeout(ctx, answerTimeout) // an interrupted restore may still be ending
 	defer cancel()
@@ -53,6 +56,9 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb
 		return nil, err
 	}
 	if view, err = s.checkTarget(ctx); err != nil { // the upload may have taken long
+		return nil, err
+	}
+	if err := checkAccessLimits(view, resp.GetContents()); err != nil {
 		return nil, err
 	}
 	if err := checkNoSessions(view); err != nil {

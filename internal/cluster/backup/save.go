@@ -72,7 +72,7 @@ type saver struct {
 func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err error) {
 	header := &backupfile.Header{
 		Created: w.cut.at.UnixMilli(), Cluster: uint64(w.cut.view.ClusterID()), Version: w.s.cfg.Version,
-		MissingNodes: w.cut.missing, CopiedNodes: w.cut.copied, WithoutQuorum: w.cut.withoutQuorum,
+		MissingNodes: w.cut.missing, CopiedNodes: w.cut.copied, WithoutQuorum: w.cut.withoutQuorum, HasAccessLimits: hasAccessLimits(w.cut.view),
 	}
 	for _, n := range w.cut.nodes {
 		resp, err := n.ask(clusterpb.SnapshotStep_SNAPSHOT_STEP_COUNT)
@@ -159,7 +159,8 @@ func (w *saver) saveSessions(ctx context.Context) (err error) {
 		if s.Durable {
 			subs := w.cut.view.Subscriptions(s.ID)
 			err = cmp.Or(w.file.AddSession(backupfile.Session{
-				ID: s.ID, Expiry: s.Expiry, OfflineSince: s.OfflineSince, User: s.User, SubscriptionsRemoved: s.SubscriptionsRemoved, Subscriptions: subs,
+				ID: s.ID, Expiry: s.Expiry, OfflineSince: s.OfflineSince, User: s.User, LastLogin: s.LastLogin,
+				SubscriptionsRemoved: s.SubscriptionsRemoved, Subscriptions: subs,
 			}), w.throttle(ctx, len(subs)*recordCost))
 		}
 		return err == nil

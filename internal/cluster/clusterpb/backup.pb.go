@@ -667,8 +667,10 @@ type BackupHeader struct {
 	MissingNodes  []string `protobuf:"bytes,5,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
 	WithoutQuorum bool     `protobuf:"varint,6,opt,name=without_quorum,json=withoutQuorum,proto3" json:"without_quorum,omitempty"`
 	CopiedNodes   []string `protobuf:"bytes,7,rep,name=copied_nodes,json=copiedNodes,proto3" json:"copied_nodes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The cluster has deny rules, client id patterns or reserved sessions. The file then has format 2.
+	HasAccessLimits bool `protobuf:"varint,12,opt,name=has_access_limits,json=hasAccessLimits,proto3" json:"has_access_limits,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *BackupHeader) Reset() {
@@ -750,6 +752,13 @@ func (x *BackupHeader) GetCopiedNodes() []string {
 	return nil
 }
 
+func (x *BackupHeader) GetHasAccessLimits() bool {
+	if x != nil {
+		return x.HasAccessLimits
+	}
+	return false
+}
+
 type BackupSession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    *SessionID             `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -763,6 +772,8 @@ type BackupSession struct {
 	SubscriptionsRemoved bool    `protobuf:"varint,6,opt,name=subscriptions_removed,json=subscriptionsRemoved,proto3" json:"subscriptions_removed,omitempty"`
 	// Records of internal/mqtt/message, one after the other.
 	Subscriptions []byte `protobuf:"bytes,7,opt,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	// The user name of the last client, if `user` does not have it.
+	LastLogin     *string `protobuf:"bytes,12,opt,name=last_login,json=lastLogin,proto3,oneof" json:"last_login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -844,6 +855,13 @@ func (x *BackupSession) GetSubscriptions() []byte {
 		return x.Subscriptions
 	}
 	return nil
+}
+
+func (x *BackupSession) GetLastLogin() string {
+	if x != nil && x.LastLogin != nil {
+		return *x.LastLogin
+	}
+	return ""
 }
 
 type BackupMessage struct {
@@ -1056,7 +1074,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x05queue\x18\x05 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDH\x00R\x05queue\x12=\n" +
 	"\amessage\x18\x06 \x01(\v2!.mqadmin.cluster.v1.BackupMessageH\x00R\amessage\x12=\n" +
 	"\atrailer\x18\a \x01(\v2!.mqadmin.cluster.v1.BackupTrailerH\x00R\atrailerB\a\n" +
-	"\x05value\"\xe1\x01\n" +
+	"\x05value\"\x8d\x02\n" +
 	"\fBackupHeader\x12\x18\n" +
 	"\acreated\x18\x01 \x01(\x03R\acreated\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x18\n" +
@@ -1064,7 +1082,8 @@ const file_backup_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\tR\x05nodes\x12#\n" +
 	"\rmissing_nodes\x18\x05 \x03(\tR\fmissingNodes\x12%\n" +
 	"\x0ewithout_quorum\x18\x06 \x01(\bR\rwithoutQuorum\x12!\n" +
-	"\fcopied_nodes\x18\a \x03(\tR\vcopiedNodes\"\x97\x02\n" +
+	"\fcopied_nodes\x18\a \x03(\tR\vcopiedNodes\x12*\n" +
+	"\x11has_access_limits\x18\f \x01(\bR\x0fhasAccessLimits\"\xca\x02\n" +
 	"\rBackupSession\x12-\n" +
 	"\x02id\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x02id\x12\x16\n" +
 	"\x06expiry\x18\x02 \x01(\rR\x06expiry\x12#\n" +
@@ -1073,8 +1092,11 @@ const file_backup_proto_rawDesc = "" +
 	"\n" +
 	"user_named\x18\x05 \x01(\bR\tuserNamed\x123\n" +
 	"\x15subscriptions_removed\x18\x06 \x01(\bR\x14subscriptionsRemoved\x12$\n" +
-	"\rsubscriptions\x18\a \x01(\fR\rsubscriptionsB\a\n" +
-	"\x05_user\"\xd1\x01\n" +
+	"\rsubscriptions\x18\a \x01(\fR\rsubscriptions\x12\"\n" +
+	"\n" +
+	"last_login\x18\f \x01(\tH\x01R\tlastLogin\x88\x01\x01B\a\n" +
+	"\x05_userB\r\n" +
+	"\v_last_login\"\xd1\x01\n" +
 	"\rBackupMessage\x12\x1a\n" +
 	"\amessage\x18\x01 \x01(\fH\x00R\amessage\x12\x19\n" +
 	"\asame_as\x18\x02 \x01(\fH\x00R\x06sameAs\x12\x10\n" +

@@ -126,6 +126,8 @@ type RegisterRequest struct {
 	// IfEpoch, unless zero, makes the registration fail with ErrSuperseded if the session has another epoch. It has no
 	// effect below state.LevelWills.
 	IfEpoch message.Epoch
+	// IfSameUser makes it fail with ErrReserved if the session belongs to another user. It has no effect below state.LevelSeals.
+	IfSameUser bool
 }
 
 // Register makes this node the owner of a session and gives it a new epoch. If ctx ends before the
@@ -137,7 +139,7 @@ func (s *Store) Register(ctx context.Context, r RegisterRequest, o Options) (sta
 	for {
 		res, err := s.proposeForSession(ctx, r.ID, r.Durable || r.EpochOnDisk, &metapb.Register{
 			Mountpoint: r.ID.Mountpoint, Client: r.ID.ClientID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry,
-			User: state.UserToPB(r.User), Will: r.Will, IfEpoch: state.EpochToPB(r.IfEpoch),
+			User: state.UserToPB(r.User), Will: r.Will, IfEpoch: state.EpochToPB(r.IfEpoch), IfSameUser: r.IfSameUser,
 		}, o)
 		if err == nil {
 			return *res.Registration, nil

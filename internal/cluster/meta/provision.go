@@ -35,3 +35,10 @@ func (s *Store) Accounts() (t *account.Table, isCurrent bool) {
 
 // IsIsolated reports whether this node has found no leader within Config.NetsplitGrace.
 func (s *Store) IsIsolated() bool { return s.isNetsplit() }
+
+// KeepsLogins reports whether registrations record their users, and apply RegisterRequest.IfSameUser.
+func (s *Store) KeepsLogins() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Level() >= state.LevelSeals
+}

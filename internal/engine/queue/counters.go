@@ -33,7 +33,7 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.unhandled = r.Counter("queue_message_unhandled", "Messages discarded because their session ended. "+
 		"The count also includes messages that the broker does not queue for offline sessions. "+
 		"These are QoS 0 messages and messages that match online_only_topics.")
-	m.withheld = r.Counter("mqtt_publish_withheld", "Times that a message was not sent because the client was no longer authorized for "+
+	m.withheld = r.Counter("mqtt_publish_withheld", "Times that a message was not sent because the client was not authorized for "+
 		"its subscription. A QoS 1 or 2 message stays in the queue, and is counted again whenever it is checked.")
 	m.purged = r.Counter("queue_message_purged", "Queued messages that were deleted with `mqadmin queue purge`.")
 	m.storeErrors = r.Counter("queue_store_errors", "Queue updates that the message store failed to write.")

@@ -12,7 +12,7 @@ import (
 const ACLName = "vmq_acl"
 
 // ACL is the plugin for the ACL file. Requests that no line of the file allows are left to the next
-// plugin, and refused without one. Deliveries are not checked.
+// plugin, and refused without one. Deny lines override all plugins; see deny.go.
 //
 // The topic of a PUBLISH must match a write line. A filter of a SUBSCRIBE must be covered by a read
 // line: the line matches every topic that the filter matches. (VerneMQ compares the filter as if it
@@ -76,7 +76,7 @@ func (a *ACL) AuthOnPublish(_ context.Context, p *hook.Publish) (*hook.PublishMo
 	if r == nil {
 		return nil, hook.Pass().Because(a.file.whyNotLoaded())
 	}
-	if r.allows(accessWrite, &p.Client, p.Topic) {
+	if r.allows(accessWrite, &p.Client, p.Topic) && !r.Denies(&p.Client, "", p.Topic) { // the file may have changed since the chain has asked
 		return nil, hook.Allow()
 	}
 	return nil, hook.Pass().Because("no line of the ACL file allows publishing to this topic")
@@ -108,14 +108,17 @@ type access int
 const (
 	accessRead access = iota
 	accessWrite
+	accessDeny
 	numAccess
 )
 
 // rules is a loaded ACL file.
 type rules struct {
-	lines  []ACLLine
-	all    [numAccess]*node            // topic lines before the first user, pattern lines
-	byUser [numAccess]map[string]*node // topic lines behind a user line
+	lines []ACLLine
+	// deniesAll: a deny line applies to all clients.
+	deniesAll bool
+	all       [numAccess]*node            // topic lines before the first user, pattern lines
+	byUser    [numAccess]map[string]*node // topic lines behind a user line
 }
 
 // node is one level of the lines with a common beginning.

@@ -171,7 +171,7 @@ func TestACLErrors(t *testing.T) {
 		{"topic a/#/b", "# must be the last level"},
 		{"topic a+/b", "whole level"},
 		{"topic a/b#", "whole level"},
-		{"topic deny a", "deny is not supported"},
+		{"pattern deny a-%u", "must be a whole topic level"},
 		{"pattern read ", "expected a topic filter"},
 		{"user", "expected user NAME"},
 		{"user  ", "expected user NAME"},

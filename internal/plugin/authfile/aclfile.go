@@ -16,6 +16,8 @@ type ACLLine struct {
 	User        string
 	Filter      string
 	Read, Write bool
+	// Deny excludes Read and Write.
+	Deny bool
 	// IsPattern reports whether the levels %u, %c and %m of the filter are substituted.
 	IsPattern bool
 	// Doubts are the reasons why the line may not have the intended effect.
@@ -45,6 +47,11 @@ func newRules(lines []ACLLine) *rules {
 		if l.Read && topic.HasQueuePrefix(l.Filter) {
 			r.tree(accessRead, l.User, l.User != "").add(topic.ExpandQueue(l.Filter), l.IsPattern)
 		}
+		if l.Deny {
+			r.tree(accessDeny, l.User, l.User != "").add(l.Filter, l.IsPattern)
+			r.tree(accessDeny, l.User, l.User != "").add(topic.ExpandQueue(l.Filter), l.IsPattern)
+			r.deniesAll = r.deniesAll || l.User == ""
+		}
 		if l.Write {
 			r.tree(accessWrite, l.User, l.User != "").add(l.Filter, l.IsPattern)
 		}
@@ -52,8 +59,8 @@ func newRules(lines []ACLLine) *rules {
 	return r
 }
 
-// ParseACL parses an ACL file: comments, blank lines, "topic [read|write|readwrite] FILTER",
-// "user NAME" and "pattern [read|write|readwrite] FILTER". Blanks and tabs separate the parts and
+// ParseACL parses an ACL file: comments, blank lines, "topic [read|write|readwrite|deny] FILTER",
+// "user NAME" and "pattern [read|write|readwrite|deny] FILTER". Blanks and tabs separate the parts and
 // are ignored at the ends; names and filters may contain them. Topic lines before the first user
 // line apply to all clients, later ones to the user of the last user line. Pattern lines always
 // apply to all clients.
@@ -89,12 +96,18 @@ func ParseACL(path string, data []byte) ([]ACLLine, error) {
 			if l.IsPattern = keyword == "pattern"; !l.IsPattern {
 				l.User = user
 			}
+			if l.Deny = slices.Contains(which, accessDeny); l.Deny && l.IsPattern {
+				if err := CheckDenyPattern(filter); err != nil {
+					return fail(keyword + ": " + err.Error())
+				}
+			}
 			l.Doubts = l.findDoubts(user, rest)
 			lines = append(lines, l)
 			return nil
 		}
 		return fail("expected a line that starts with topic, user or pattern")
 	})
+	addDenyDoubts(lines)
 	return lines, err
 }
 
@@ -140,20 +153,19 @@ func accessOf(word string) []access {
 		return []access{accessRead}
 	case "write":
 		return []access{accessWrite}
+	case "deny":
+		return []access{accessDeny}
 	case "readwrite":
 		return []access{accessRead, accessWrite}
 	}
 	return nil
 }
 
-// parseRule parses "[read|write|readwrite] FILTER". msg describes an error.
+// parseRule parses "[read|write|readwrite|deny] FILTER". msg describes an error.
 func parseRule(s string) (filter string, which []access, msg string) {
 	word, rest := cutWord(s)
 	which = accessOf(word)
-	switch {
-	case rest != "" && word == "deny":
-		return "", nil, "deny is not supported: the broker refuses all access that the ACL file does not explicitly allow"
-	case rest == "" || which == nil:
+	if rest == "" || which == nil {
 		which, rest = []access{accessRead, accessWrite}, s
 	}
 	rest = cutComment(rest)

@@ -49,14 +49,17 @@ type FileOptions struct {
 	Interval time.Duration
 	Logger   *slog.Logger
 	Metrics  *metrics.Registry
+	// OnChanged is called when new content is in effect. It may be nil.
+	OnChanged func()
 }
 
 // file keeps the parsed content of a file up to date.
 type file[T any] struct {
-	plugin string
-	parse  func(path string, data []byte) (*T, error)
-	read   func(path string) ([]byte, error)
-	log    *slog.Logger
+	plugin    string
+	parse     func(path string, data []byte) (*T, error)
+	read      func(path string) ([]byte, error)
+	log       *slog.Logger
+	onChanged func() // may be nil
 
 	good   atomic.Pointer[T] // nil until the first good load
 	failed atomic.Bool
@@ -77,7 +80,7 @@ func newFile[T any](plugin string, o FileOptions, parse func(string, []byte) (*T
 	}
 	f := &file[T]{
 		plugin: plugin, parse: parse, read: o.ReadFile, log: o.Logger, path: o.Path, interval: o.Interval,
-		wake: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), onChanged: o.OnChanged,
 	}
 	o.Metrics.Gauge("auth_file_error", "The value is 1 while the password file or ACL file of a plugin cannot be loaded, and 0 otherwise.", func() int64 {
 		if f.failed.Load() {
@@ -107,6 +110,9 @@ func (f *file[T]) load() error {
 	}
 	first := f.good.Swap(v) == nil
 	f.sum = sum
+	if f.onChanged != nil {
+		f.onChanged()
+	}
 	if w, ok := any(v).(interface{ warning() string }); ok && w.warning() != "" {
 		f.log.Warn(w.warning(), "plugin", f.plugin, "file", f.path)
 	}

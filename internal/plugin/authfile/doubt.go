@@ -47,7 +47,7 @@ func DoubtAboutFilter(filter string) string {
 // findDoubts returns the likely mistakes in a line. user is that of the last user line, and text follows the keyword.
 func (l *ACLLine) findDoubts(user, text string) (doubts []string) {
 	if word, rest := cutWord(cutComment(text)); rest != "" && accessOf(word) == nil && !strings.Contains(word, "/") {
-		doubts = append(doubts, fmt.Sprintf("%.40q is not read, write or readwrite, so it is part of the topic filter", word))
+		doubts = append(doubts, fmt.Sprintf("%.40q is not read, write, readwrite or deny, so it is part of the topic filter", word))
 	}
 	hasPlaceholder := placeholder.MatchString(l.Filter)
 	if l.IsPattern && user != "" && !hasPlaceholder {

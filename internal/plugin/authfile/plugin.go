@@ -61,7 +61,7 @@ func newKind(name, fileKey, intervalKey string, hooks any, open func(FileOptions
 		Open: func(env plugin.Env, c *config.Config) (plugin.Instance, error) {
 			p := &instance{fileKey: fileKey, intervalKey: intervalKey, fileAuth: open(FileOptions{
 				Path: c.String(fileKey), ReadFile: os.ReadFile, Interval: c.Duration(intervalKey),
-				Logger: env.Logger.With("part", "auth"), Metrics: env.Metrics,
+				Logger: env.Logger.With("part", "auth"), Metrics: env.Metrics, OnChanged: env.OnHooksChanged,
 			})}
 			p.applyLimits(c)
 			return p, nil

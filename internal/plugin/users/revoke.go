@@ -67,9 +67,14 @@ func (p *Plugin) recheckSubscriptions(ctx context.Context) {
 	p.cfg.Sessions.ReauthorizeConnected(ctx, isRevoked)
 }
 
-// isRevoked reports whether former rules allowed a subscription and the current ones do not.
+// isRevoked reports whether former rules allowed a subscription and the current ones do not, or a new rule denies it.
 func (p *Plugin) isRevoked(c *hook.Client, filter string, former ...*ruleSet) bool {
-	return !p.rules.Load().allows(c, false, filter) && slices.ContainsFunc(former, func(s *ruleSet) bool { return s.allows(c, false, filter) })
+	current := p.rules.Load()
+	return slices.ContainsFunc(former, func(s *ruleSet) bool { return current.revokes(s, c, filter) })
+}
+
+func (s *ruleSet) revokes(former *ruleSet, c *hook.Client, filter string) bool {
+	return !s.allows(c, false, filter) && (former.allows(c, false, filter) || s.deniesFilter(c, filter) && !former.deniesFilter(c, filter))
 }
 
 // OnSubscribe finds subscriptions whose rule was deleted between their authorization and their SUBACK. The search
@@ -96,8 +101,8 @@ func (p *Plugin) HasWriteRule(c *hook.Client, topic string) (bool, error) {
 	return s.allows(c, true, topic), nil
 }
 
-// NewReadCheck returns a function that reports whether the rules of a table let a client subscribe to a filter.
-func NewReadCheck(t *account.Table) func(c *hook.Client, filter string) bool {
-	s := newRuleSet(t)
-	return func(c *hook.Client, filter string) bool { return s.allows(c, false, filter) }
+// NewRevocationCheck returns a function that reports whether a change of the rules takes a subscription from a client.
+func NewRevocationCheck(before, after *account.Table) func(c *hook.Client, filter string) bool {
+	former, s := newRuleSet(before), newRuleSet(after)
+	return func(c *hook.Client, filter string) bool { return s.revokes(former, c, filter) }
 }

@@ -16,6 +16,8 @@ type ruleSet struct {
 	forAll func() authfile.Matcher
 	// byUser has an authfile.Matcher for each user with rules. Other names are not stored, as clients choose them.
 	byUser sync.Map
+	// denying is the oldest set with the same deny rules, so that other changes do not affect queues. It is nil without deny rules.
+	denying *ruleSet
 }
 
 func newRuleSet(t *account.Table) *ruleSet {
@@ -26,30 +28,36 @@ func newRuleSet(t *account.Table) *ruleSet {
 func newMatcher(rules []account.Rule) authfile.Matcher {
 	lines := make([]authfile.ACLLine, len(rules))
 	for i, r := range rules {
-		lines[i] = authfile.ACLLine{Number: i, Filter: r.Topic, Read: r.Access&account.Read != 0, Write: r.Access&account.Write != 0, IsPattern: true}
+		lines[i] = authfile.ACLLine{
+			Number: i, Filter: r.Topic, Read: r.Access&account.Read != 0, Write: r.Access&account.Write != 0, Deny: r.Access == account.Deny, IsPattern: true,
+		}
 	}
 	return authfile.NewMatcher(lines)
 }
 
-// allows reports whether a rule lets the client publish to the topic or, without write, subscribe to it.
-func (s *ruleSet) allows(c *hook.Client, write bool, topic string) bool {
-	if s.forAll().Allows(c, write, topic) {
-		return true
-	}
-	if c.Username == "" {
+// allows reports whether the rules let the client publish to the topic or, without write, subscribe to it.
+func (s *ruleSet) allows(c *hook.Client, write bool, name string) bool {
+	if s.deniesFilter(c, name) {
 		return false
 	}
-	v, _ := s.byUser.Load(c.Username)
-	m, ok := v.(authfile.Matcher)
-	if !ok {
-		rules := s.table.RulesOf(c.Username)
-		if len(rules) == 0 {
-			return false
-		}
-		m = newMatcher(rules)
-		s.byUser.Store(c.Username, m)
+	if s.forAll().Allows(c, write, name) {
+		return true
 	}
-	return m.Allows(c, write, topic)
+	m, ok := s.findMatcher(c.Username)
+	return ok && m.Allows(c, write, name)
+}
+
+// findMatcher returns the rules of a user, if there are any.
+func (s *ruleSet) findMatcher(user string) (authfile.Matcher, bool) {
+	v, _ := s.byUser.Load(user)
+	m, ok := v.(authfile.Matcher)
+	if !ok && user != "" {
+		if rules := s.table.RulesOf(user); len(rules) > 0 {
+			m, ok = newMatcher(rules), true
+			s.byUser.Store(user, m)
+		}
+	}
+	return m, ok
 }
 
 // FindRule returns a rule that lets the client publish to the topic or, without write, subscribe to it. It prefers

@@ -86,7 +86,13 @@ func New(cfg Config) *Plugin {
 
 // Update puts a changed table into effect. Calls of Update and Replace must not overlap.
 func (p *Plugin) Update(t *account.Table, revoked account.Revoked) {
-	former := p.rules.Swap(newRuleSet(t))
+	former, next := p.rules.Load(), newRuleSet(t)
+	if t.HasDenyRules() {
+		if next.denying = former.denying; revoked.DenyRules || next.denying == nil {
+			next.denying = next
+		}
+	}
+	p.rules.Store(next)
 	if t.UserCount() > 0 {
 		p.hadUsers.Store(true)
 	}
@@ -97,7 +103,7 @@ func (p *Plugin) Update(t *account.Table, revoked account.Revoked) {
 	if revoked.Reads {
 		p.revocations.addRules(former)
 	}
-	if (t.UserCount() > 0) != (former.table.UserCount() > 0) || (t.RuleCount() > 0) != (former.table.RuleCount() > 0) {
+	if (t.UserCount() > 0) != (former.table.UserCount() > 0) || (t.RuleCount() > 0) != (former.table.RuleCount() > 0) || next.denying != former.denying {
 		p.cfg.OnHooksChanged()
 	}
 	latch.Signal(p.revocations.rulesAdded) // a new rule may end a suspension

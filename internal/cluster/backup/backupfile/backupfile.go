@@ -25,6 +25,9 @@ import (
 const (
 	magic  = "MQBACKUP"
 	format = 1
+	// FormatWithLimits has the same structure. Its number keeps a file with Header.HasAccessLimits from older versions, which
+	// would restore the permissions without their limits.
+	FormatWithLimits = 2
 	// window is the size of the zstd window in bytes.
 	window = 1 << 20
 	// maxRecord is the size limit of a record. A message may have 256 MiB, the limit of MQTT.
@@ -45,8 +48,8 @@ type Session struct {
 	Expiry uint32
 	// OfflineSince is in Unix milliseconds, and 0 if the client was connected.
 	OfflineSince int64
-	// User and SubscriptionsRemoved are as in state.Session.
-	User                 *message.User
+	// User, LastLogin and SubscriptionsRemoved are as in state.Session.
+	User, LastLogin      *message.User
 	SubscriptionsRemoved bool
 	Subscriptions        []message.Subscription
 }
@@ -69,9 +72,16 @@ type Entry struct {
 	IsReceived bool
 }
 
+func formatOf(h *Header) byte {
+	if h.GetHasAccessLimits() {
+		return FormatWithLimits
+	}
+	return format
+}
+
 func newContents(h *Header) *pb.BackupContents {
 	return &pb.BackupContents{
-		Format: format, Created: timestamppb.New(time.UnixMilli(h.GetCreated())), Cluster: message.ClusterID(h.GetCluster()).String(),
+		Format: uint32(formatOf(h)), Created: timestamppb.New(time.UnixMilli(h.GetCreated())), Cluster: message.ClusterID(h.GetCluster()).String(),
 		Version: h.GetVersion(), Nodes: h.GetNodes(), MissingNodes: h.GetMissingNodes(), WithoutQuorum: h.GetWithoutQuorum(),
 		CopiedNodes: h.GetCopiedNodes(),
 	}

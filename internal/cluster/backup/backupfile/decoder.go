@@ -119,6 +119,9 @@ func (d *decoder) decodeSession(r *clusterpb.BackupSession) error {
 	if r.User != nil {
 		s.User = &message.User{Name: r.GetUser(), Named: r.GetUserNamed()}
 	}
+	if r.LastLogin != nil {
+		s.LastLogin = &message.User{Name: r.GetLastLogin(), Named: true}
+	}
 	for rest := r.GetSubscriptions(); len(rest) > 0; {
 		var sub message.Subscription
 		var err error

@@ -41,7 +41,7 @@ func (w *summingWriter) Write(b []byte) (int, error) {
 // NewWriter writes the beginning of a file to out.
 func NewWriter(out io.Writer, h *Header) (*Writer, error) {
 	w := &Writer{file: &summingWriter{w: out, sum: sha256.New()}, contents: newContents(h)}
-	if _, err := w.file.Write(append([]byte(magic), format)); err != nil {
+	if _, err := w.file.Write(append([]byte(magic), formatOf(h))); err != nil {
 		return nil, err
 	}
 	var err error
@@ -82,6 +82,9 @@ func (w *Writer) AddSession(s Session) error {
 	r := &clusterpb.BackupSession{Id: encodeID(s.ID), Expiry: s.Expiry, OfflineSince: s.OfflineSince, SubscriptionsRemoved: s.SubscriptionsRemoved}
 	if s.User != nil {
 		r.User, r.UserNamed = &s.User.Name, s.User.Named
+	}
+	if s.LastLogin != nil && s.LastLogin.Named {
+		r.LastLogin = &s.LastLogin.Name
 	}
 	for _, sub := range s.Subscriptions {
 		r.Subscriptions = sub.AppendBinary(r.Subscriptions)

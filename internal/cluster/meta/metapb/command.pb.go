@@ -1459,7 +1459,9 @@ type Register struct {
 	IfEpoch *Epoch `protobuf:"bytes,14,opt,name=if_epoch,json=ifEpoch,proto3" json:"if_epoch,omitempty"`
 	// Since level 11: the last index that the origin had applied when it answered
 	// the command without a quorum.
-	SeenIndex     uint64 `protobuf:"varint,15,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
+	SeenIndex uint64 `protobuf:"varint,15,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
+	// Since level 16: the command has no effect if the session belongs to another user.
+	IfSameUser    bool `protobuf:"varint,20,opt,name=if_same_user,json=ifSameUser,proto3" json:"if_same_user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1555,6 +1557,13 @@ func (x *Register) GetSeenIndex() uint64 {
 		return x.SeenIndex
 	}
 	return 0
+}
+
+func (x *Register) GetIfSameUser() bool {
+	if x != nil {
+		return x.IfSameUser
+	}
+	return false
 }
 
 type Release struct {
@@ -3353,9 +3362,11 @@ func (x *Provision) GetSettings() *ChangeSettings {
 
 // Account is an MQTT user with the hash of the password.
 type Account struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Hash          string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Hash  string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	// Since level 16: the pattern of the allowed client ids, empty for all. Absent: an existing user keeps the pattern.
+	ClientId      *string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3404,13 +3415,20 @@ func (x *Account) GetHash() string {
 	return ""
 }
 
+func (x *Account) GetClientId() string {
+	if x != nil && x.ClientId != nil {
+		return *x.ClientId
+	}
+	return ""
+}
+
 // Rule is an ACL rule.
 type Rule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty for a rule that applies to all clients.
 	User  string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
-	// 1: read, 2: write, 3: both.
+	// 1: read, 2: write, 3: both. Since level 16, 4: deny.
 	Access        uint32 `protobuf:"varint,3,opt,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3792,7 +3810,9 @@ type Session struct {
 	// At the level of resets: the client may not have received the CONNACK that belongs to `forgotten`.
 	ResetPending bool `protobuf:"varint,31,opt,name=reset_pending,json=resetPending,proto3" json:"reset_pending,omitempty"`
 	// Since level 15.
-	Copied        []*CopiedQueue `protobuf:"bytes,32,rep,name=copied,proto3" json:"copied,omitempty"`
+	Copied []*CopiedQueue `protobuf:"bytes,32,rep,name=copied,proto3" json:"copied,omitempty"`
+	// Since level 16: the user of the last client. Absent if `user` has it.
+	LastLogin     *User `protobuf:"bytes,40,opt,name=last_login,json=lastLogin,proto3" json:"last_login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3998,6 +4018,13 @@ func (x *Session) GetResetPending() bool {
 func (x *Session) GetCopied() []*CopiedQueue {
 	if x != nil {
 		return x.Copied
+	}
+	return nil
+}
+
+func (x *Session) GetLastLogin() *User {
+	if x != nil {
+		return x.LastLogin
 	}
 	return nil
 }
@@ -4525,7 +4552,7 @@ const file_command_proto_rawDesc = "" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"@\n" +
 	"\bNodeDown\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"\xb4\x02\n" +
+	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"\xd6\x02\n" +
 	"\bRegister\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -4539,7 +4566,9 @@ const file_command_proto_rawDesc = "" +
 	"\x04will\x18\a \x01(\v2\x12.mqadmin.meta.WillR\x04will\x12.\n" +
 	"\bif_epoch\x18\x0e \x01(\v2\x13.mqadmin.meta.EpochR\aifEpoch\x12\x1d\n" +
 	"\n" +
-	"seen_index\x18\x0f \x01(\x04R\tseenIndex\"\xae\x01\n" +
+	"seen_index\x18\x0f \x01(\x04R\tseenIndex\x12 \n" +
+	"\fif_same_user\x18\x14 \x01(\bR\n" +
+	"ifSameUser\"\xae\x01\n" +
 	"\aRelease\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -4695,10 +4724,13 @@ const file_command_proto_rawDesc = "" +
 	"\tdrop_bans\x18\x06 \x03(\v2\x17.mqadmin.meta.BanTargetR\bdropBans\x12,\n" +
 	"\bput_keys\x18\a \x03(\v2\x11.mqadmin.meta.KeyR\aputKeys\x122\n" +
 	"\tdrop_keys\x18\b \x03(\v2\x15.mqadmin.meta.DropKeyR\bdropKeys\x128\n" +
-	"\bsettings\x18\t \x01(\v2\x1c.mqadmin.meta.ChangeSettingsR\bsettings\"1\n" +
+	"\bsettings\x18\t \x01(\v2\x1c.mqadmin.meta.ChangeSettingsR\bsettings\"a\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04hash\x18\x02 \x01(\tR\x04hash\"H\n" +
+	"\x04hash\x18\x02 \x01(\tR\x04hash\x12 \n" +
+	"\tclient_id\x18\x03 \x01(\tH\x00R\bclientId\x88\x01\x01B\f\n" +
+	"\n" +
+	"_client_id\"H\n" +
 	"\x04Rule\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x16\n" +
@@ -4727,7 +4759,7 @@ const file_command_proto_rawDesc = "" +
 	"\acreated\x18\x05 \x01(\x03R\acreated\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\x06 \x01(\tR\tcreatedBy\x12\x12\n" +
-	"\x04name\x18\a \x01(\tR\x04name\"\xbb\x06\n" +
+	"\x04name\x18\a \x01(\tR\x04name\"\xee\x06\n" +
 	"\aSession\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -4758,7 +4790,9 @@ const file_command_proto_rawDesc = "" +
 	"\bnarrowed\x18\x16 \x01(\bR\bnarrowed\x12%\n" +
 	"\x0ewithout_quorum\x18\x1e \x01(\bR\rwithoutQuorum\x12#\n" +
 	"\rreset_pending\x18\x1f \x01(\bR\fresetPending\x121\n" +
-	"\x06copied\x18  \x03(\v2\x19.mqadmin.meta.CopiedQueueR\x06copied\"\xd4\x01\n" +
+	"\x06copied\x18  \x03(\v2\x19.mqadmin.meta.CopiedQueueR\x06copied\x121\n" +
+	"\n" +
+	"last_login\x18( \x01(\v2\x12.mqadmin.meta.UserR\tlastLogin\"\xd4\x01\n" +
 	"\aReplica\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\x06R\x06holder\x12\x14\n" +
@@ -4945,15 +4979,16 @@ var file_command_proto_depIdxs = []int32{
 	0,  // 71: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
 	3,  // 72: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
 	52, // 73: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
-	49, // 74: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
-	54, // 75: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
-	4,  // 76: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
-	52, // 77: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
-	78, // [78:78] is the sub-list for method output_type
-	78, // [78:78] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	3,  // 74: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
+	49, // 75: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
+	54, // 76: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
+	4,  // 77: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
+	52, // 78: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
+	79, // [79:79] is the sub-list for method output_type
+	79, // [79:79] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	79, // [79:79] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -4998,6 +5033,7 @@ func file_command_proto_init() {
 		(*Command_DropReplica)(nil),
 		(*Command_CopySource)(nil),
 	}
+	file_command_proto_msgTypes[41].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -150,7 +150,7 @@ func SessionToPB(s *Session) *metapb.Session {
 		OfflineSince: s.OfflineSince, UpperHalf: s.UpperHalf, Stamp: s.Stamp.Time, StampNode: uint64(s.Stamp.Node),
 		Wiped: s.CleanStartStamp, OverlayIndex: s.OverlayIndex, Present: s.Present, Previous: uint64(s.Previous), Since: s.Since,
 		Forgotten: s.Forgotten, Absence: s.Absence, User: UserToPB(s.User), Narrowed: s.SubscriptionsRemoved,
-		WithoutQuorum: s.WithoutQuorum, ResetPending: s.ResetPending,
+		WithoutQuorum: s.WithoutQuorum, ResetPending: s.ResetPending, LastLogin: UserToPB(s.LastLogin),
 	}
 	for _, src := range s.Sources {
 		p.Sources = append(p.Sources, SourceToPB(src))
@@ -170,7 +170,7 @@ func sessionFromPB(p *metapb.Session) *Session {
 		CleanStartStamp: p.GetWiped(), OverlayIndex: p.GetOverlayIndex(), Present: p.GetPresent(), Previous: message.NodeID(p.GetPrevious()),
 		Since: p.GetSince(), Forgotten: p.GetForgotten(), Absence: p.GetAbsence(),
 		User: userFromPB(p.GetUser()), SubscriptionsRemoved: p.GetNarrowed(), WithoutQuorum: p.GetWithoutQuorum(),
-		ResetPending: p.GetResetPending(),
+		ResetPending: p.GetResetPending(), LastLogin: userFromPB(p.GetLastLogin()),
 	}
 	for _, src := range p.GetSources() {
 		s.Sources = append(s.Sources, sourceFromPB(src))

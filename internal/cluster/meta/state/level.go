@@ -47,7 +47,7 @@ func LevelOf(c *metapb.Command) uint32 {
 	case *metapb.Command_DropWill:
 		return LevelWills
 	case *metapb.Command_Provision:
-		return LevelAccounts
+		return LevelOfProvision(c.GetProvision())
 	case *metapb.Command_PutKey:
 		if c.GetPutKey().GetKey().GetName() != "" {
 			return LevelAccounts

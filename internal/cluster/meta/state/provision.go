@@ -2,6 +2,7 @@ package state
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
@@ -18,6 +19,16 @@ type AccountsChanged struct {
 
 // Accounts returns the users and ACL rules.
 func (v *View) Accounts() *account.Table { return v.accounts }
+
+// LevelOfProvision returns the level that p belongs to. An older node would store deny rules and client id patterns
+// without applying them.
+func LevelOfProvision(p *metapb.Provision) uint32 {
+	if slices.ContainsFunc(p.GetRules(), func(r *metapb.Rule) bool { return r.GetAccess() == uint32(account.Deny) }) ||
+		slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) {
+		return LevelSeals
+	}
+	return LevelAccounts
+}
 
 // provision applies all changes of the command, or none if its condition does not hold. The result has one
 // element in Existed, which distinguishes it from the result of a command that arrived within a snapshot.
@@ -53,14 +64,18 @@ func (s *State) changeAccounts(p *metapb.Provision) {
 			e.Revoked.Users = append(e.Revoked.Users, name)
 		}
 	}
-	for _, u := range p.GetPutAccounts() {
-		e.Table.SetUser(accountFromPB(u))
+	for _, encoded := range p.GetPutAccounts() {
+		u := accountFromPB(encoded)
+		if encoded.ClientId == nil {
+			u.ClientID = e.Table.ClientID(u.Name)
+		}
+		e.Table.SetUser(u)
 	}
 	for _, encoded := range p.GetRules() {
 		r := ruleFromPB(encoded)
-		if former := e.Table.SetRule(r); former&^r.Access&account.Read != 0 {
-			e.Revoked.Reads = true
-		}
+		former := e.Table.SetRule(r)
+		e.Revoked.Reads = e.Revoked.Reads || r.Access.RevokesRead(former)
+		e.Revoked.DenyRules = e.Revoked.DenyRules || (former == account.Deny) != (r.Access == account.Deny)
 	}
 	s.accounts = e.Table
 	s.emit(e)
@@ -81,10 +96,16 @@ func (v *View) writeAccounts(w *recordWriter) {
 }
 
 // AccountToPB returns the encoding of a user.
-func AccountToPB(u account.User) *metapb.Account { return &metapb.Account{Name: u.Name, Hash: u.Hash} }
+func AccountToPB(u account.User) *metapb.Account {
+	p := &metapb.Account{Name: u.Name, Hash: u.Hash}
+	if u.ClientID != "" {
+		p.ClientId = new(string(u.ClientID))
+	}
+	return p
+}
 
 func accountFromPB(p *metapb.Account) account.User {
-	return account.User{Name: p.GetName(), Hash: p.GetHash()}
+	return account.User{Name: p.GetName(), Hash: p.GetHash(), ClientID: account.IDPattern(p.GetClientId())}
 }
 
 // RuleToPB returns the encoding of an ACL rule.

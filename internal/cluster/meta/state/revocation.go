@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 )
 
@@ -15,17 +16,27 @@ import (
 // its condition keeps it from restoring a deleted user.
 func (v *View) IsRevocation(p *metapb.Provision) bool {
 	addsUser := slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool {
-		return u.GetName() != p.GetIfAccount().GetName() || p.GetIfAccount().GetHash() == ""
+		return u.GetName() != p.GetIfAccount().GetName() || p.GetIfAccount().GetHash() == "" || v.replacesIDPattern(u)
 	})
 	addsAccess := slices.ContainsFunc(p.GetRules(), func(r *metapb.Rule) bool {
-		return r.GetAccess() != 0 && (v.level < LevelSeals || v.limitAccess(r) != r.GetAccess())
+		return r.GetAccess() != 0 && v.level < LevelSeals || v.limitAccess(p, r) != r.GetAccess()
 	})
 	return !addsUser && !addsAccess && len(p.GetPutKeys())+len(p.GetDropBans())+proto.Size(p.GetSettings()) == 0
 }
 
-// limitAccess returns the part of the access of r that the stored rule gives too.
-func (v *View) limitAccess(r *metapb.Rule) uint32 {
-	return r.GetAccess() & uint32(v.accounts.Access(r.GetUser(), r.GetTopic()))
+// limitAccess returns the part of the access of r that the stored rule gives too. A deny rule stays, unless p deletes its user.
+func (v *View) limitAccess(p *metapb.Provision, r *metapb.Rule) uint32 {
+	const deny = uint32(account.Deny)
+	stored := uint32(v.accounts.Access(r.GetUser(), r.GetTopic()))
+	if r.GetAccess() == deny || stored == deny && !slices.Contains(p.GetDropAccounts(), r.GetUser()) {
+		return deny
+	}
+	return r.GetAccess() & stored
+}
+
+// replacesIDPattern reports whether u may allow client ids that the stored user cannot use.
+func (v *View) replacesIDPattern(u *metapb.Account) bool {
+	return u.ClientId != nil && v.accounts.ClientID(u.GetName()) != ""
 }
 
 // isOutdatedBan reports whether a ban from a netsplit would replace one that was made later.
@@ -41,7 +52,12 @@ func (s *State) limitProvision(c *metapb.Command) *metapb.Provision {
 	}
 	p := proto.CloneOf(c.GetProvision())
 	for _, r := range p.GetRules() {
-		r.Access = s.limitAccess(r)
+		r.Access = s.limitAccess(p, r)
+	}
+	for _, u := range p.GetPutAccounts() {
+		if s.replacesIDPattern(u) {
+			u.ClientId = nil
+		}
 	}
 	p.PutBans = slices.DeleteFunc(p.PutBans, func(b *metapb.Ban) bool { return s.isOutdatedBan(c, b) })
 	return p

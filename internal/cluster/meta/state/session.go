@@ -15,6 +15,12 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	if s.isRefusedByRestore(c, id) {
 		return Result{Err: ErrRestoring}
 	}
+	if s.isRefusedByReservation(c, old) {
+		if s.isOverlayMerge(c) { // its client was accepted, and has lost the session
+			return Result{Err: ErrSuperseded}
+		}
+		return Result{Err: ErrReserved}
+	}
 	if e := r.GetIfEpoch(); e != nil && s.level >= LevelWills && (old == nil || !old.HasEpoch(epochFromPB(e))) {
 		if old != nil && s.isOverlayMerge(c) { // a survivor has adopted the session, and may have queued messages for it
 			s.addLosingSource(c, r, old)
@@ -66,6 +72,7 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	if !n.Present {
 		n.User = s.firstUser(r)
 	}
+	s.setLogin(n, chooseLogin(r, old))
 	s.leaveGroups(id)
 	s.replaceWill(c, r, n) // first, as observers close the former connection when the session changes
 	s.putSession(old, n)
@@ -252,6 +259,7 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 	if s.level < levelUser { // some member would not store these fields
 		in.User, in.SubscriptionsRemoved = nil, false
 	}
+	s.setLogin(in, in.Login())
 	in.ResetPending = in.ResetPending && s.level >= levelResets
 	if s.level < LevelReplicas {
 		in.forgetCopied()
@@ -274,6 +282,7 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 		n.ResetPending = n.ResetPending || in.ResetPending
 		if n.SubscriptionsRemoved = n.SubscriptionsRemoved || in.SubscriptionsRemoved; n.User == nil || in.User == nil || *n.User != *in.User {
 			n.User = nil // the session now has the subscriptions of both users
+			s.setLogin(n, cur.Login())
 		}
 		if src := (Source{Node: message.NodeID(c.GetOrigin()), Epoch: in.Epoch}); cur.Owner != src.Node && !slices.Contains(cur.Sources, src) {
 			n.Sources = append([]Source{src}, cur.Sources...)

@@ -101,6 +101,8 @@ type Session struct {
 	// User is the user who was authorised for the subscriptions. It is nil if another user has
 	// resumed the session since, or if the session is older than levelUser.
 	User *message.User
+	// LastLogin is the result of Login if User differs from it. It is stored from LevelSeals on.
+	LastLogin *message.User
 
 	// Incarnation is that of the owner at the registration.
 	Incarnation uint32

@@ -32,6 +32,7 @@ func (s *State) recordUser(r *metapb.NoteUser) Result {
 	n := *cur
 	if u := userFromPB(r.GetUser()); u != nil {
 		n.User = u
+		s.setLogin(&n, cur.Login())
 	}
 	n.SubscriptionsRemoved = n.SubscriptionsRemoved || r.GetNarrowed()
 	s.putSession(cur, &n)

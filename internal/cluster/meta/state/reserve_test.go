@@ -1,0 +1,76 @@
+package state
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+func TestRegistrationKeepsSessionForItsUser(t *testing.T) {
+	for _, isDurable := range []bool{false, true} {
+		m := NewMachine(t)
+		m.state.level = LevelSeals
+		register := func(user string) Result {
+			m.index++
+			r, err := m.state.Apply(m.index, m.maker.from(1, NewCommand(&metapb.Register{
+				Client: "c", CleanStart: true, Durable: isDurable, IfSameUser: true, User: &metapb.User{Name: user, Named: user != ""},
+			})))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return r
+		}
+		register("") // reserves nothing
+		epoch := register("ann").Registration.Epoch
+		m.apply(1, NewCommand(&metapb.NoteUser{Client: "c", Epoch: EpochToPB(epoch), User: &metapb.User{Name: "$unchecked"}}))
+		m.Restart()
+		for user, want := range map[string]error{"eve": ErrReserved, "": ErrReserved} {
+			if err := register(user).Err; !errors.Is(err, want) {
+				t.Errorf("durable %v, user %q: %v", isDurable, user, err)
+			}
+		}
+		if err := register("ann").Err; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestReservationEndsWithExpiry(t *testing.T) {
+	s := Session{Durable: true, Expiry: 1, OfflineSince: 1000, Absence: AbsenceEnded, User: &message.User{Name: "ann", Named: true}}
+	if before, after := s.BelongsToOther(message.User{}, 2000), s.BelongsToOther(message.User{}, 2001); !before || after {
+		t.Errorf("before the expiry %v, after it %v", before, after)
+	}
+}
+
+func TestLimitsNeedTheirLevelAndOutlastNetsplits(t *testing.T) {
+	rule := func(a account.Access) *metapb.Provision {
+		return &metapb.Provision{Rules: []*metapb.Rule{{User: "ann", Topic: "a", Access: uint32(a)}}}
+	}
+	pattern := func(text string) *metapb.Provision {
+		return &metapb.Provision{IfAccount: &metapb.Account{Name: "ann", Hash: "h"}, PutAccounts: []*metapb.Account{{Name: "ann", Hash: "h", ClientId: &text}}}
+	}
+	m := NewMachine(t)
+	m.state.level = LevelSeals
+	m.apply(1, NewCommand(&metapb.Provision{PutAccounts: []*metapb.Account{{Name: "ann", Hash: "h"}}}))
+	for _, p := range []*metapb.Provision{rule(account.Deny), pattern("ann-*")} {
+		if LevelOf(NewCommand(p)) != LevelSeals || !m.View().IsRevocation(p) {
+			t.Errorf("%v must be a revocation of the new level", p)
+		}
+		m.apply(1, NewCommand(p))
+	}
+	for _, p := range []*metapb.Provision{rule(0), rule(account.Read), pattern(""), pattern("a*")} {
+		if m.View().IsRevocation(p) {
+			t.Errorf("%v counts as a revocation", p)
+		}
+		late := NewCommand(p)
+		late.Overlay = true
+		m.apply(2, late)
+	}
+	m.Restart()
+	if a := m.View().Accounts(); !a.HasDenyRules() || a.ClientID("ann") != "ann-*" {
+		t.Errorf("access %v, pattern %q", a.Access("ann", "a"), a.ClientID("ann"))
+	}
+}

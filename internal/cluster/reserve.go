@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+var errUnknownLogin = errors.New("the session is connected to another node, and was opened while a node ran an older version")
+
+// CheckReservation returns session.ErrReserved if a session belongs to a user other than u.
+func (c *Cluster) CheckReservation(ctx context.Context, id message.SessionID, u message.User) error {
+	if err := c.awaitSessionKnown(ctx, id); err != nil {
+		return err
+	}
+	if c.checkLogin(id, u) == nil && c.cfg.Meta.KeepsLogins() { // the registration checks it again
+		return nil
+	}
+	if err := c.cfg.Meta.Sync(ctx); err != nil && !errors.Is(err, meta.ErrNoQuorum) { // the session may just have begun or ended
+		return err
+	}
+	return c.checkLogin(id, u)
+}
+
+// checkLogin is CheckReservation with the metadata that this node has.
+func (c *Cluster) checkLogin(id message.SessionID, u message.User) error {
+	switch s, ok := c.cfg.Meta.Session(id); {
+	case !ok:
+	case s.BelongsToOther(u, time.Now().UnixMilli()):
+		return session.ErrReserved
+	case s.Login() == nil && s.IsConnected() && s.Owner != c.cfg.Self:
+		return errUnknownLogin
+	}
+	return nil
+}
