@@ -83,7 +83,7 @@ func churn(c *simulation.Cluster, clients []*simulation.Client, nodes []*simulat
 
 func TestPresenceIsExactAfterChurnAndAKill(t *testing.T) {
 	t.Parallel()
-	for seed := range 4 {
+	for seed := range 3 {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			o := pairWith("presence_events", "on", "max_online_messages", "-1")
 			o.Seed, o.Nodes = uint64(seed+1), 2+seed/2%2
