@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"slices"
@@ -143,7 +144,7 @@ func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
 		for _, sub := range cmd.Commands() {
 			visit(sub)
 		}
-		path := pathOf(cmd)
+		path := cmp.Or(command.SameAs(cmd), pathOf(cmd))
 		isAllowed := command.IsAllowedOverHTTP(cmd)
 		isLocal := slices.ContainsFunc(local, func(prefix string) bool { return strings.HasPrefix(path+" ", prefix+" ") })
 		if cmd.Runnable() && !command.IsGroup(cmd) && isAllowed == isLocal {

@@ -150,10 +150,9 @@ func newRoot(f *command.Factory) *cobra.Command {
 func newTree(f *command.Factory) *cobra.Command {
 	root := command.NewGroup(f.Name, "Manage a cluster of MQTT brokers",
 		"Inspects and manages a cluster of MQTT brokers. By default, mqadmin connects to the broker on this\n"+
-			"host. Use --address or --context to connect to another broker.\n\n"+
-			"Arguments have the form key=value and can be mixed with flags.",
-		"  mqadmin cluster show\n  mqadmin session show",
-		newCommands(f)...)
+			"host. Use --address or --context to connect to another broker.",
+		"  mqadmin cluster show\n  mqadmin session show")
+	addCommands(f, root)
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.DisableSuggestions = true // command.Subcommand suggests, at every level
 	root.SetOut(f.IO.Out)
@@ -163,6 +162,7 @@ func newTree(f *command.Factory) *cobra.Command {
 	root.SetUsageFunc(func(cmd *cobra.Command) error { help(cmd, f.IO.Err); return nil })
 	root.SetFlagErrorFunc(flagError)
 	globals(f, root)
+	kv.ExtendDurations(root.PersistentFlags())
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		f.TimeoutSet = root.PersistentFlags().Changed("timeout")
 		if f.TimeoutSet && f.Timeout <= 0 {
@@ -255,36 +255,11 @@ func newVersion(f *command.Factory) *cobra.Command {
 	return cmd
 }
 
-// newExitCodes is a help topic: it runs nothing.
-func newExitCodes() *cobra.Command {
-	return &cobra.Command{
-		Use:   "exit-codes",
-		Short: "Exit codes and their meanings",
-		Long:  "Exit codes:\n" + command.ExitCodes,
-	}
-}
-
-// newEnvironment is a help topic: it runs nothing.
-func newEnvironment() *cobra.Command {
-	return &cobra.Command{
-		Use:   "environment",
-		Short: "Environment variables that this program reads",
-		Long: "Flags override environment variables, and environment variables override the context (the saved connection settings).\n\n  " +
-			command.SocketEnv + "      path of the broker's admin socket, like --socket\n  " + command.AddressEnv +
-			"     host:port of a broker's admin listener, like --address\n  " + command.TokenFileEnv + "  file that contains an API " +
-			"key, like --token-file\n  " + command.TokenEnv + "       an API key\n  " + command.ContextEnv + "     name of a context, " +
-			"like --context\n" +
-			"  XDG_CONFIG_HOME     directory that contains mqadmin/config.yaml, the file of contexts (default ~/.config)\n" +
-			"  NO_COLOR, FORCE_COLOR, CLICOLOR_FORCE, TERM=dumb\n" +
-			"                      control whether --color=auto uses color",
-	}
-}
-
 func newHelp(root *cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "help [command]...",
 		Short:   "Show help for a command or topic",
-		Long:    "Shows help for a command, or for a help topic. The help topics are \"exit-codes\" and \"environment\".",
+		Long:    "Shows help for a command, or for a help topic such as \"grammar\".",
 		Example: "  mqadmin help cluster join\n  mqadmin help exit-codes",
 		RunE: func(_ *cobra.Command, words []string) error {
 			cmd, rest, err := root.Find(words)
@@ -303,7 +278,7 @@ func newHelp(root *cobra.Command) *cobra.Command {
 
 // flagValues describes the values of flags by their type.
 var flagValues = map[string]string{
-	"bool": "true or false", "duration": "a duration such as 30s or 5m", "int": "a number", "uint32": "a number that is not negative",
+	"bool": "true or false", "duration": "a duration such as 30s, 5min or 7d", "int": "a number", "uint32": "a number that is not negative",
 }
 
 // flagError describes a mistake in a flag, with the probable correction of an unknown one.

@@ -36,33 +36,39 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/webhookscmd"
 )
 
-// newCommands returns the commands at the top of the tree.
-func newCommands(f *command.Factory) []*cobra.Command {
-	return slices.Concat(settingcmd.New(f), legacycmd.New(f), usercmd.New(f), backupcmd.New(f), []*cobra.Command{
-		apikeycmd.New(f), apikeycmd.NewWhoami(f),
-		auditcmd.New(f),
-		bancmd.New(f),
-		bridgecmd.New(f),
-		clustercmd.New(f),
-		doctorcmd.New(f),
-		eventscmd.New(f),
-		listenercmd.New(f),
-		logcmd.New(f),
-		lossescmd.New(f),
-		messagecmd.NewPub(f), messagecmd.NewSub(f),
-		metricscmd.New(f),
-		migratecmd.New(f),
-		nodecmd.New(f),
-		plugincmd.New(f),
-		profilecmd.New(f),
-		queuecmd.New(f),
-		retaincmd.New(f),
-		scriptcmd.New(f),
-		sessioncmd.New(f),
-		tlscmd.New(f),
-		topcmd.New(f),
-		tracecmd.New(f),
-		webhookscmd.New(f),
-		newVersion(f), newExitCodes(), newEnvironment(),
-	})
+// Sections of the help that other code refers to.
+const (
+	programSection = "This program"
+	// compatSection has the commands that only "help compat" lists, because a noun has the same task.
+	compatSection = "Other spellings"
+)
+
+// addCommands adds the commands at the top of the tree, in the sections of the help.
+func addCommands(f *command.Factory, root *cobra.Command) {
+	add := func(section string, cmds ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: section, Title: section})
+		for _, cmd := range cmds {
+			cmd.GroupID = section
+		}
+		root.AddCommand(cmds...)
+	}
+	add("Cluster", newCluster(f), nodecmd.New(f), backupcmd.New(f), migratecmd.New(f))
+	add("Clients and messages", sessioncmd.New(f), legacycmd.NewSubscriptions(f), queuecmd.New(f), retaincmd.New(f), legacycmd.NewRoutes(f),
+		messagecmd.NewPub(f), messagecmd.NewSub(f))
+	add("Access", append(usercmd.New(f), bancmd.New(f), apikeycmd.New(f), tlscmd.New(f), auditcmd.New(f), apikeycmd.NewWhoami(f))...)
+	add("Diagnosis", doctorcmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), metricscmd.New(f), tracecmd.New(f), logcmd.New(f))
+	add("Settings", settingcmd.New(f), listenercmd.New(f), plugincmd.New(f), bridgecmd.New(f), scriptcmd.New(f), webhookscmd.New(f))
+	add(programSection, profilecmd.New(f), newVersion(f))
+	add(compatSection, append(slices.Concat(settingcmd.NewVerbs(f), usercmd.NewManifestVerbs(f), legacycmd.New(f)), backupcmd.NewRestore(f))...)
+	root.SetCompletionCommandGroupID(programSection)
+	root.AddCommand(newGrammarTopic(), newFlagsTopic(), newCompatTopic(), newExitCodes(), newEnvironment())
+	command.AddSynonyms(root)
+}
+
+func newCluster(f *command.Factory) *cobra.Command {
+	cluster := clustercmd.New(f)
+	for _, verb := range usercmd.NewManifestVerbs(f) {
+		cluster.AddCommand(command.Respell(verb, verb.Name(), "cluster "+verb.Name()))
+	}
+	return cluster
 }

@@ -123,7 +123,7 @@ func contractCases() []contractCase {
 		{line: "node upgrade", kind: fails},
 
 		{line: "node profile kind=heap file={new}"},
-		{line: "node report file={new}"},
+		{line: "node report file={new} --for 0s"}, // a process has one CPU profile, which TestRealScript uses
 		{line: "cluster wait --members 2"},
 		{line: "node cordon", shows: members},
 		{line: "node uncordon", shows: members},

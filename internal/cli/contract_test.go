@@ -79,6 +79,7 @@ func completeCases(t *testing.T) []contractCase {
 	walk(root, func(cmd *cobra.Command) {
 		switch {
 		case !cmd.Runnable() || command.IsGroup(cmd) || cmd.Name() == "help" || hasCase[cmd]:
+		case command.SameAs(cmd) != "": // TestSpellingsAreEqual compares it with its original
 		case cmd.Flag("dry-run") != nil:
 			t.Errorf(howToAddCase, pathOf(cmd))
 		default:
@@ -156,6 +157,7 @@ func TestContract(t *testing.T) {
 		t.Skip("slow; not with -short")
 	}
 	cluster := startContractCluster(t)
+	cluster.checkGuesses()
 	cluster.checkLimits()
 	cases := completeCases(t)
 	for _, c := range cases {

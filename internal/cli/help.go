@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
@@ -31,8 +32,15 @@ func help(cmd *cobra.Command, out io.Writer) {
 func page(cmd *cobra.Command, w io.Writer) {
 	program := cmd.Root().Name()
 	fmt.Fprintf(w, "%s\n", strings.TrimSpace(cmd.Long))
-	if !cmd.Runnable() {
-		return // a topic
+	switch {
+	case !cmd.HasParent():
+		printOverview(w, cmd)
+		return
+	case !cmd.Runnable(): // a topic
+		if cmd.Name() == flagsTopic {
+			section(w, "Global flags", cmd.Root().PersistentFlags(), func(*pflag.Flag) bool { return true })
+		}
+		return
 	}
 	fmt.Fprintf(w, "\nUsage:\n  %s\n", usageLine(cmd))
 	if len(cmd.Aliases) > 0 {
@@ -48,44 +56,40 @@ func page(cmd *cobra.Command, w io.Writer) {
 	section(w, "Flags", cmd.LocalNonPersistentFlags(), func(f *pflag.Flag) bool {
 		return f.Annotations[kv.KeyFlag] == nil && !isField(f) && f.Name != "help"
 	})
-	if cmd.HasParent() {
-		fmt.Fprintf(w, "\nFor global flags, such as --format and --timeout, see: %s --help\n", program)
-		return
-	}
-	section(w, "Global flags", cmd.PersistentFlags(), func(f *pflag.Flag) bool { return f.Name != "help" })
+	fmt.Fprintf(w, "\nFor global flags, such as --format and --timeout, see: %s help flags\n", program)
 }
 
-// nouns returns the groups of commands in the top-level help. The group without names gets all remaining commands.
-func nouns() []nounGroup {
-	return []nounGroup{
-		{"Commands for the cluster", []string{"cluster", "node", "metrics", "top", "events"}},
-		{"Commands for clients and messages", []string{"session", "subscriptions", "routes", "retain", "trace", "queue", "losses"}},
-		{"Commands for settings and plugins", nil},
-		{"Commands for access control", []string{"api-key", "audit", "ban", "tls", "whoami"}},
-		{"Commands for this program", []string{"completion", "context", "version"}},
-		{"Commands compatible with emqttd_ctl", []string{"clients", "sessions", "status", "topics"}},
-	}
-}
+// grammar is the form of a command, after the program's name.
+const grammar = "NOUN VERB [NAME] [key=value]... [flags]"
 
-type nounGroup struct {
-	title string
-	names []string
-}
-
-// groups prints the commands of the top-level help.
-func groups(w io.Writer, commands [][2]string) {
-	rest := slices.Clone(commands)
-	for _, g := range nouns() {
-		rest = slices.DeleteFunc(rest, func(c [2]string) bool { return slices.Contains(g.names, c[0]) })
-	}
-	width := widest(commands)
-	for _, g := range nouns() {
-		rows := rest
-		if g.names != nil {
-			rows = slices.DeleteFunc(slices.Clone(commands), func(c [2]string) bool { return !slices.Contains(g.names, c[0]) })
+// printOverview prints the program's own help, which lists each task once.
+func printOverview(w io.Writer, root *cobra.Command) {
+	fmt.Fprintf(w, "\nUsage:\n  %s %s\n", root.Name(), grammar)
+	rows, width := map[string][][2]string{}, 0
+	var topics []string
+	for _, c := range root.Commands() {
+		if c.IsAdditionalHelpTopicCommand() {
+			topics = append(topics, c.Name())
+			continue
 		}
-		table(w, g.title, width, rows)
+		rows[c.GroupID] = append(rows[c.GroupID], [2]string{nameInOverview(c), c.Short})
+		width = max(width, len(nameInOverview(c)))
 	}
+	for _, g := range root.Groups() {
+		if g.ID != compatSection {
+			table(w, g.Title, width, rows[g.ID])
+		}
+	}
+	fmt.Fprintf(w, "\nRun \"%s help NOUN\" for its verbs, such as show, inspect, add and delete.\n", root.Name())
+	fmt.Fprintf(w, "Run \"%s help TOPIC\" for one of these topics: %s.\n", root.Name(), strings.Join(topics, ", "))
+}
+
+// nameInOverview returns the singular of a noun, unless its things are only ever seen together.
+func nameInOverview(cmd *cobra.Command) string {
+	if slices.Contains([]string{"events", "losses", "metrics"}, cmd.Name()) {
+		return cmd.Name()
+	}
+	return command.Singular(cmd.Name())
 }
 
 func usageLine(cmd *cobra.Command) string {
@@ -105,21 +109,13 @@ func usageLine(cmd *cobra.Command) string {
 func isField(f *pflag.Flag) bool { return kv.IsOptional(f) && f.NoOptDefVal == kv.Column }
 
 func subcommands(w io.Writer, cmd *cobra.Command) {
-	var commands, topics [][2]string
+	var commands [][2]string
 	for _, c := range cmd.Commands() {
-		switch {
-		case c.IsAdditionalHelpTopicCommand():
-			topics = append(topics, [2]string{c.Name(), c.Short})
-		case c.IsAvailableCommand():
+		if c.IsAvailableCommand() {
 			commands = append(commands, [2]string{c.Name(), c.Short})
 		}
 	}
-	if cmd.HasParent() {
-		columns(w, "Commands", commands)
-	} else {
-		groups(w, commands)
-	}
-	columns(w, "Help topics", topics)
+	columns(w, "Commands", commands)
 }
 
 func section(w io.Writer, title string, flags *pflag.FlagSet, keep func(*pflag.Flag) bool) {
@@ -135,6 +131,9 @@ func section(w io.Writer, title string, flags *pflag.FlagSet, keep func(*pflag.F
 
 func flagSpelling(f *pflag.Flag) string {
 	if f.Annotations[kv.KeyFlag] != nil {
+		if f.Shorthand != "" {
+			return "-" + f.Shorthand + ", " + f.Name + "="
+		}
 		return f.Name + "="
 	}
 	s := "--" + f.Name

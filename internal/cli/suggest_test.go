@@ -34,10 +34,10 @@ func TestSuggestions(t *testing.T) {
 	for line, want := range map[string]string{
 		"cluser": "cluster", "get": "show", "cluster jion": "join",
 		// A word for reading never suggests a command that ends something.
-		"node show": "status", "node list": "status", "cluster list": "show", "session ls": "show", "metrics list": "show",
+		"node shw": "show", "node info": "show", "cluster lst": "list", "session view": "show",
 		"listener status": "show", "retain get": "show",
 		// A word for ending something may suggest a similar command.
-		"node stp": "stop", "retain delet": "delete", "context delete": "remove", "session disconect": "disconnect",
+		"node stp": "stop", "retain delet": "delete", "context destroy": "delete", "session disconect": "disconnect",
 		"node fly": "",
 	} {
 		if got := suggestion(t, root, line); got != want {

@@ -61,7 +61,7 @@ func TestNodeAndAll(t *testing.T) {
 		{line: "node ping -a", absent: "all", code: 5, stderr: "error: node ping: lost the connection to the broker: a@h is away\n"},
 		{
 			line: "node ping -a -n b@h", code: 2,
-			stderr: "error: node ping: --all and --node cannot be used together\nhint: run \"mqadmin node ping --help\"\n",
+			stderr: "error: node ping: --all-nodes and --node cannot be used together\nhint: run \"mqadmin node ping --help\"\n",
 		},
 		{line: "version --node x", code: 2, stderr: "error: version: unknown flag: --node\nhint: run \"mqadmin version --help\"\n"},
 	} {

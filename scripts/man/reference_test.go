@@ -89,7 +89,7 @@ func titleOf(cmd *cobra.Command) string {
 	return cmd.CommandPath()
 }
 
-// renderHelp returns the help text of a command. Only the text of the program itself lists the global flags.
+// renderHelp returns the help text of a command. The global flags are left out.
 func renderHelp(cmd *cobra.Command) (string, error) {
 	out, err := runProgram(append(strings.Fields(cmd.CommandPath()), "--help")...)
 	text := string(out)

@@ -61,7 +61,7 @@ func (o *createOptions) parse() error {
 // lifeArgs are the keys that create and add share.
 func (o *createOptions) lifeArgs() []kv.Arg {
 	return []kv.Arg{
-		{Key: "name", Usage: "a name that lists and the audit log show next to the id", Value: &o.name},
+		{Key: "name", Usage: "a name that lists and the audit log show next to the id", Value: &o.name, Bare: true},
 		{Key: "scope", Usage: "the API that the key is valid for", Value: &o.scope, Enum: scopes()},
 		{Key: "role", Usage: "permissions of a key with the scope mgmt", Value: &o.role, Enum: roles()},
 		{Key: "expires", Usage: "lifetime or expiry time, such as 30d or 2027-01-31T23:59:59", Value: &o.expires},
@@ -147,6 +147,9 @@ func create(ctx context.Context, f *command.Factory, o createOptions) error {
 	}
 	f.NoteChanges(command.Counts{"keys_added": 1})
 	f.Note("note: save this key now, because it cannot be shown again; its id is %s", resp.GetKey().GetId())
+	if f.OutputFormat() == output.CSV { // which omits messages
+		return f.Summary("", command.Figure{Name: "key", Value: resp.GetSecret()}, command.Figure{Name: "id", Value: resp.GetKey().GetId()})
+	}
 	return f.Done(resp.GetSecret())
 }
 
@@ -199,9 +202,8 @@ func keyIDs(f *command.Factory) func(context.Context) []string {
 func newShow(f *command.Factory, runF func(context.Context, string) error) *cobra.Command {
 	var scope string
 	cmd := &cobra.Command{
-		Use:     "show",
-		Aliases: []string{"list"},
-		Short:   "List API keys",
+		Use:   "show",
+		Short: "List API keys",
 		Long: "Lists API keys, sorted by scope and id. The Key column shows the id of each key, because the cluster\n" +
 			"does not store the key itself. The id is the first part of the key's hash. By default, and with\n" +
 			"scope=all, the list includes all scopes.",

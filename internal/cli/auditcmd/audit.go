@@ -41,7 +41,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 		Use:   "show",
 		Short: "Print the newest entries of the audit log",
 		Long: "Prints the audit log of the connected node, with one row per API call, oldest first. The command\n" +
-			"also reads the rotated log files. Use --all to merge the logs of all nodes. Secrets in arguments\n" +
+			"also reads the rotated log files. Use --all-nodes to merge the logs of all nodes. Secrets in arguments\n" +
 			"appear as ***. The settings log.audit and log.audit.reads control which calls are recorded.",
 		Example: "  mqadmin audit show\n" +
 			"  mqadmin audit show --since=24h --caller=root --failed\n" +

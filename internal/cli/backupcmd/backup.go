@@ -14,6 +14,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
 )
@@ -21,8 +22,53 @@ import (
 // standardStream is the file name that stands for standard input or output.
 const standardStream = "-"
 
-// New returns the commands backup and restore.
-func New(f *command.Factory) []*cobra.Command { return []*cobra.Command{newBackup(f), newRestore(f)} }
+// New returns the command "backup". With a file instead of a verb, it is the same as "backup create".
+func New(f *command.Factory) *cobra.Command {
+	cmd := newBackup(f)
+	cmd.Short = "Save the running cluster to a file, and restore it"
+	cmd.Long = "These commands write, check and restore backup files. \"backup FILE\" is short for \"backup create FILE\"."
+	cmd.Args = func(cmd *cobra.Command, words []string) error {
+		if cmd.CalledAs() != cmd.Name() && len(words) > 0 { // "backups list"
+			return command.Subcommand(cmd, words)
+		}
+		if len(words) == 1 && command.IsVerb(words[0]) {
+			f.Note("warning: %[1]q is not a command, so a backup is written to the file %[1]s; if you mean that, use \"backup create %[1]s\"", words[0])
+		}
+		return oneFile(cmd, words)
+	}
+	verify := newVerify(f)
+	kv.KeepWords(cmd)
+	kv.KeepWords(verify)
+	cmd.AddCommand(verify, bindFile(command.Respell(newBackup(f), "backup", "backup create")),
+		bindFile(command.Respell(newRestore(f), "restore", "backup restore")))
+	return cmd
+}
+
+// NewRestore returns "restore", the short spelling of "backup restore".
+func NewRestore(f *command.Factory) *cobra.Command {
+	cmd := newRestore(f)
+	kv.KeepWords(cmd)
+	return cmd
+}
+
+// bindFile turns the argument of a command into the key file=, so that a mistyped key is not taken for a file name.
+func bindFile(cmd *cobra.Command) *cobra.Command {
+	var file string
+	use, check, run := cmd.Use, cmd.Args, cmd.RunE
+	kv.Bind(cmd, kv.Arg{Key: "file", Usage: "the backup file, or -", Value: &file, Bare: true})
+	cmd.Use, cmd.ValidArgsFunction = use, nil // the shell completes file names
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		var words []string
+		if file != "" {
+			words = []string{file}
+		}
+		if err := check(cmd, words); err != nil {
+			return err
+		}
+		return run(cmd, words)
+	}
+	return cmd
+}
 
 // oneFile checks that a command has a file name as its only argument.
 func oneFile(_ *cobra.Command, words []string) error {
@@ -46,7 +92,7 @@ func newBackup(f *command.Factory) *cobra.Command {
 			"standard output. The file is not encrypted, so it is created with permissions that let only its\n" +
 			"owner read it. The command needs the admin role, and fails if a node is down unless you add\n" +
 			"--partial.",
-		Example: "  mqadmin backup cluster.backup\n  mqadmin backup cluster.backup --partial --rate 100\n  mqadmin backup verify cluster.backup",
+		Example: "  mqadmin backup cluster.backup\n  mqadmin backup cluster.backup --partial --rate 100",
 		Args:    oneFile,
 		RunE: func(cmd *cobra.Command, words []string) error {
 			if rate == 0 {
@@ -57,7 +103,6 @@ func newBackup(f *command.Factory) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&partial, "partial", false, "make the backup even if nodes are down; their messages are read from the second copies")
 	cmd.Flags().Uint32Var(&rate, "rate", 8, "read at most this many MiB of messages per second")
-	cmd.AddCommand(newVerify(f))
 	return cmd
 }
 

@@ -52,7 +52,7 @@ func newShow(f *command.Factory) *cobra.Command {
 			"The column \"buffer size\" shows the number of messages that are queued for the remote broker. Only\n" +
 			"the node that runs the bridge reports its buffer size. The number of dropped messages is counted\n" +
 			"separately on each node, from the time that the node started.",
-		Example: "  mqadmin bridge show\n  mqadmin bridge show --all",
+		Example: "  mqadmin bridge show\n  mqadmin bridge show --all-nodes",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return show(cmd.Context(), f) },
 	}
@@ -121,7 +121,7 @@ func newStart(f *command.Factory) *cobra.Command {
 				&pb.StartBridgeRequest{Name: name})
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "name of the bridge (default: all bridges)", Complete: names(f)})
+	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "name of the bridge (default: all bridges)", Bare: true, Complete: names(f)})
 	command.MarkPerNode(cmd)
 	command.MarkChanging(cmd)
 	command.MarkHTTP(cmd, "name")
@@ -134,9 +134,9 @@ func newStop(f *command.Factory) *cobra.Command {
 		Use:   "stop",
 		Short: "Stop a bridge",
 		Long: "Stops a bridge on this node until you start it again or restart the broker. If the same bridge is\n" +
-			"configured on another node, the other node takes over the bridge. Use --all to stop the bridge on\n" +
+			"configured on another node, the other node takes over the bridge. Use --all-nodes to stop the bridge on\n" +
 			"every node. Messages are queued while the bridge is stopped.",
-		Example: "  mqadmin bridge stop name=hq --all",
+		Example: "  mqadmin bridge stop name=hq --all-nodes",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return command.Do(cmd.Context(), f, "Done", pb.NewBridgeServiceClient, pb.BridgeServiceClient.StopBridge, &pb.StopBridgeRequest{Name: name})
 		},

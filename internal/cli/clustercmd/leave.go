@@ -11,6 +11,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
 type leaveOptions struct {
@@ -61,6 +62,7 @@ func newLeave(f *command.Factory, runF func(context.Context, leaveOptions) error
 	kv.Bind(cmd, kv.Arg{
 		Key: "node", Usage: "name of the node that leaves", Value: &o.node, Complete: f.NodeNames(),
 	})
+	kv.BindName(cmd, "node")
 	cmd.Flags().BoolVarP(&o.killSessions, "kill_sessions", "k", false, "disconnect the node's clients, move its queues and remove it from the cluster")
 	cmd.Flags().BoolVar(&o.cancel, "cancel", false, "undo an earlier \"cluster leave\" without -k, so that the node accepts connections again")
 	o.bind(cmd)
@@ -180,6 +182,9 @@ func leave(ctx context.Context, f *command.Factory, o leaveOptions) error {
 		}
 		if r := resp.GetResult(); r != nil {
 			report.Close()
+			if r.GetOutcome() == pb.LeaveOutcome_LEAVE_OUTCOME_CORDONED && f.OutputFormat() == output.Human {
+				f.Note("warning: without -k, %s stays in the cluster; to remove it, run: %s cluster remove %[1]s", o.node, f.Name)
+			}
 			return f.PrintEffect(leaveText(r.GetOutcome()), r.GetEffect(), nil)
 		}
 	}

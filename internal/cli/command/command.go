@@ -232,6 +232,13 @@ func (f *Factory) Confirm(question string) error {
 	return ErrRefused
 }
 
+// WarnIfUnconfirmed is for a sweeping deletion that scripts have always been able to make without --yes.
+func (f *Factory) WarnIfUnconfirmed(what string) {
+	if !f.Yes && !f.DryRun && (!f.IO.InTTY || !f.IO.OutTTY) {
+		f.Note("warning: %s, and there is no terminal to ask for confirmation; preview with --dry-run, and confirm with --yes", what)
+	}
+}
+
 // NewGroup returns a command that only has subcommands.
 func NewGroup(use, short, long, example string, children ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{

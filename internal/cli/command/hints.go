@@ -61,7 +61,7 @@ var hints = map[string]string{
 
 	"BACKUP_INCOMPLETE":  `bring all nodes into service, or add --partial to save what the running nodes have`,
 	"HAS_SESSIONS":       `restore into a new cluster before its clients connect; to list the sessions, run: {mqadmin} session show`,
-	"RESTORE_UNFINISHED": `repeat the restore, or give it up with: {mqadmin} restore --cancel`,
+	"RESTORE_UNFINISHED": `repeat the restore, or give it up with: {mqadmin} backup restore --cancel`,
 }
 
 func hint(info *errdetails.ErrorInfo, program string) string {

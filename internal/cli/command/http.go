@@ -30,6 +30,6 @@ func IsAllowedOverHTTP(cmd *cobra.Command) bool { return cmd.Annotations[overHTT
 
 // IsFlagAllowedOverHTTP reports whether the HTTP API may use a flag of an allowed command.
 func IsFlagAllowedOverHTTP(flag *pflag.Flag) bool {
-	const shared = "all all-nodes dry-run format help limit must-change node order-by page-token timeout wide yes"
+	const shared = "all all-nodes dry-run format help limit must-change no-limit node order-by page-token timeout wide yes"
 	return flag.Annotations[overHTTP] != nil || flag.NoOptDefVal == kv.Column || slices.Contains(strings.Fields(shared), flag.Name)
 }

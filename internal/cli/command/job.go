@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
@@ -94,14 +94,7 @@ func PartialFailures(failures []*pb.NodeFailure) error {
 
 // ParseAge parses a positive duration such as 90m, 30d or 2w.
 func ParseAge(text string) (time.Duration, bool) {
-	const day, longest = 24 * time.Hour, 100 * 365 * 24 * time.Hour
-	for suffix, unit := range map[string]time.Duration{"d": day, "w": 7 * day} {
-		if number, ok := strings.CutSuffix(text, suffix); ok {
-			n, err := strconv.ParseInt(number, 10, 64)
-			return time.Duration(n) * unit, err == nil && n > 0 && n <= int64(longest/unit)
-		}
-	}
-	d, err := time.ParseDuration(text)
+	d, err := kv.ParseDuration(text)
 	return d, err == nil && d > 0
 }
 

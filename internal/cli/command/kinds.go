@@ -18,6 +18,8 @@ const (
 	oneNode = "mqadmin_one_node"
 	// anyOneNode marks a command that reads from one node and cannot run on all nodes.
 	anyOneNode = "mqadmin_any_one_node"
+	// nodeFilter marks a command that covers the cluster unless --node limits it.
+	nodeFilter = "mqadmin_node_filter"
 	// offline marks a command that needs no broker.
 	offline = "mqadmin_offline"
 	// reading marks a read-only command, which gets --watch.
@@ -49,6 +51,9 @@ func MarkOneNode(cmds ...*cobra.Command) { mark(oneNode, "true", cmds) }
 
 // MarkAnyOneNode marks commands that read from one node and cannot run on all nodes. Unlike MarkOneNode, it allows a failover.
 func MarkAnyOneNode(cmds ...*cobra.Command) { mark(anyOneNode, "true", cmds) }
+
+// MarkNodeFilter marks changing commands that cover the cluster, and that limit themselves to f.Node if it is set.
+func MarkNodeFilter(cmds ...*cobra.Command) { mark(nodeFilter, "true", cmds) }
 
 // MarkOffline marks commands that need no broker. They do not get --node.
 func MarkOffline(cmds ...*cobra.Command) { mark(offline, "true", cmds) }

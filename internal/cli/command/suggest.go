@@ -64,6 +64,7 @@ func suggest(parent *cobra.Command, word string) string {
 		}
 		for _, name := range append([]string{c.Name()}, c.Aliases...) {
 			d, ok := kv.Misspelt(word, name)
+			ok = ok && len(name) > 2 // ls and rm resemble too many words
 			if ok && (best == "" || d < least) && !isMilder(parent.Root(), word, name, d, harmOf(c)) {
 				best, least = name, d
 			}

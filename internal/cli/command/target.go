@@ -104,6 +104,7 @@ func (f *Factory) Equip(root *cobra.Command) {
 			cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "report what would change, without changing it")
 			cmd.Flags().BoolVar(&f.MustChange, "must-change", false, "fail if there is nothing to change")
 		}
+		kv.ExtendDurations(cmd.Flags())
 		f.wrapRun(cmd)
 	}
 }
@@ -123,6 +124,17 @@ func (f *Factory) addFlags(cmd *cobra.Command) {
 		fs.DurationVar(&f.Watch, "watch", 0, "repeat the command at this interval until you press Ctrl-C")
 		kv.Optional(fs.Lookup("watch"), DefaultWatch.String())
 	}
+	if cmd.Annotations[reading] != "" && fs.Lookup("limit") == nil { // it always prints all rows
+		for _, name := range []string{"all", "no-limit"} {
+			if fs.Lookup(name) == nil {
+				fs.Bool(name, false, "has no effect")
+				fs.Lookup(name).Hidden = true
+			}
+		}
+	}
+	if all := fs.Lookup("all"); all != nil { // its meaning depends on the command, so help teaches the precise names
+		all.Hidden = true
+	}
 	if cmd.Annotations[wide] != "" {
 		fs.BoolVar(&f.Wide, "wide", false, "also show the columns "+strings.ReplaceAll(cmd.Annotations[wide], ",", ", "))
 	}
@@ -134,12 +146,15 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 		if err := f.applyAllNodes(cmd); err != nil {
 			return err
 		}
+		if cmd.Annotations[changing] != "" && cmd.Annotations[perNode]+cmd.Annotations[oneNode]+cmd.Annotations[nodeFilter] == "" {
+			f.WarnIfNodeIsNoLimit()
+		}
 		f.hidden = strings.Split(cmd.Annotations[wide], ",")
 		f.isNodeImplied = isNodeImplied(cmd)
 		once := func() error { return run(cmd, words) }
 		switch {
 		case f.All && f.Node != "":
-			return Usage("--all and --node cannot be used together")
+			return Usage("--all-nodes and --node cannot be used together")
 		case f.Watch < 0:
 			return Usage("--watch must be a positive duration, such as 2s")
 		case f.All:
@@ -155,6 +170,13 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 			return err
 		}
 		return newUnchangedError("")
+	}
+}
+
+// WarnIfNodeIsNoLimit is for a change that applies to the whole cluster, whichever node --node sends it to.
+func (f *Factory) WarnIfNodeIsNoLimit() {
+	if f.Node != "" && (f.IO.ErrTTY || f.DryRun) { // scripts rely on a silent success
+		f.Note("warning: this change is not limited to %s; --node only selects the node that carries it out", f.Node)
 	}
 }
 

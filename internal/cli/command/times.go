@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
 // Times is a flag that vmq-admin defines as a number of seconds or milliseconds. It also accepts a duration such as
@@ -44,7 +46,7 @@ func (t Times) Set(s string) error {
 		*t.n = n
 		return nil
 	}
-	d, err := time.ParseDuration(s)
+	d, err := kv.ParseDuration(s)
 	if err != nil || d%t.unit != 0 {
 		return errors.New("expected " + t.Type() + ", or a duration such as 30s")
 	}

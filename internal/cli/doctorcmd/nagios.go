@@ -13,6 +13,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
@@ -86,7 +87,7 @@ func (t timeoutFlag) Set(text string) (err error) {
 	if _, err := strconv.Atoi(text); err == nil {
 		text += "s"
 	}
-	if *t.value, err = time.ParseDuration(text); err != nil || *t.value <= 0 {
+	if *t.value, err = kv.ParseDuration(text); err != nil || *t.value <= 0 {
 		return errors.New("expected a positive number of seconds, or a duration such as 30s")
 	}
 	return nil

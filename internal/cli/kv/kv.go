@@ -3,6 +3,7 @@
 package kv
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ type Arg struct {
 	Value    *string
 	Required bool
 	// Bare makes the key optional: an argument without "=" is its value (cluster join NODE). Several bare keys take such
-	// arguments in order.
+	// arguments in order. If a command has no bare key, its first required key is one.
 	Bare bool
 	// Enum lists the valid values, which are also completed. If it is nil, any value is valid.
 	Enum []string
@@ -78,18 +79,25 @@ func (o *once) Set(s string) error {
 
 // Bind adds keys to cmd: a flag for each, the parsing of key=value arguments, the usage line and completion.
 func Bind(cmd *cobra.Command, args ...Arg) {
+	if i := slices.IndexFunc(args, func(a Arg) bool { return a.Required }); i >= 0 && bareAt(args, nil) == "" {
+		args[i].Bare = true
+	}
 	for i := range args {
 		a := &args[i]
 		if a.Enum != nil {
 			a.Usage += " {" + strings.Join(a.Enum, "|") + "}"
 			a.Complete = func(context.Context) []string { return a.Enum }
 		}
-		f := cmd.Flags().VarPF(&once{key: a.Key, value: a.Value, enum: a.Enum}, a.Key, "", a.Usage)
+		f := cmd.Flags().VarPF(&once{key: a.Key, value: a.Value, enum: a.Enum}, a.Key, Shorthand(a.Key), a.Usage)
 		if a.completes() {
 			CompleteFlag(cmd, a.Key, flagCompleter(*a))
 		}
 		f.Annotations = map[string][]string{KeyFlag: {"true"}}
-		word := a.Key + "=<" + strings.ReplaceAll(a.Key, "-", " ") + ">"
+		word := a.Key + "="
+		if a.Bare {
+			word = "[" + word + "]"
+		}
+		word += "<" + strings.ReplaceAll(a.Key, "-", " ") + ">"
 		if !a.Required {
 			word = "[" + word + "]"
 		}
@@ -112,9 +120,13 @@ func set(cmd *cobra.Command, args []Arg, words []string) error {
 			if key == "" {
 				return unexpected(args, w)
 			}
+			// "api-key create viewer" must not create an admin's key with the name viewer.
+			if i := slices.IndexFunc(args, func(a Arg) bool { return slices.Contains(a.Enum, w) }); i >= 0 && args[i].Key != key {
+				return &Error{Message: fmt.Sprintf("%q is ambiguous: write %s=%[1]s or %[3]s=%[1]s", w, args[i].Key, key)}
+			}
 		}
 		if !known(args, key) {
-			return unknownKey(cmd, args, key)
+			return cmp.Or(ExplainFlagAsKey(cmd, w), unknownKey(args, key))
 		}
 		if err := cmd.Flags().Set(key, value); err != nil {
 			cause := errors.Unwrap(err) // pflag wraps the error of once.Set
@@ -172,14 +184,12 @@ func unexpected(args []Arg, word string) error {
 	return e
 }
 
-func unknownKey(cmd *cobra.Command, args []Arg, key string) error {
+func unknownKey(args []Arg, key string) error {
 	e := &Error{Message: fmt.Sprintf("unknown key %q", key)}
 	dashed := strings.ReplaceAll(key, "_", "-")
 	switch s := Suggest(dashed, keys(args)); {
 	case s != "":
 		e.Message += fmt.Sprintf(" (did you mean %q?)", s)
-	case cmd.Flags().Lookup(key) != nil:
-		e.Hint = key + " is a flag: --" + key
 	case len(args) > 0:
 		e.Hint = "valid keys are " + strings.Join(keys(args), "=, ") + "="
 	}
@@ -187,11 +197,11 @@ func unknownKey(cmd *cobra.Command, args []Arg, key string) error {
 }
 
 // NoWords is the Args function of a command without arguments.
-func NoWords(_ *cobra.Command, words []string) error {
+func NoWords(cmd *cobra.Command, words []string) error {
 	if len(words) == 0 {
 		return nil
 	}
-	return unexpected(nil, words[0])
+	return cmp.Or(ExplainFlagAsKey(cmd, words[0]), unexpected(nil, words[0]))
 }
 
 // flagCompleter completes --key VALUE.
@@ -214,7 +224,11 @@ func completer(args []Arg) cobra.CompletionFunc {
 				}
 			case hasValue:
 			case a.Bare && a.Key == next && a.completes():
-				out = append(out, a.candidates(cmd.Context(), typed)...)
+				values := a.candidates(cmd.Context(), typed)
+				if typed != "" && strings.HasPrefix(a.Key, typed) && !slices.ContainsFunc(values, func(v string) bool { return strings.HasPrefix(v, typed) }) {
+					values = []string{a.Key + "=\t" + a.Usage}
+				}
+				out = append(out, values...)
 			case !cmd.Flags().Changed(a.Key) && (!a.Bare || !a.completes()):
 				out = append(out, a.Key+"=\t"+a.Usage)
 			}

@@ -81,9 +81,9 @@ func TestRefusedLines(t *testing.T) {
 		"do client-id=a client-id=b":       "client-id is given twice",
 		"do --client-id=a client-id=b":     "client-id is given twice",
 		"do --client-id a --client-id b":   "client-id is given twice",
-		"do client_id=a":                   `unknown key "client_id" (did you mean "client-id"?)`,
+		"do client_id=a client-id=b":       "client-id is given twice",
 		"do clientid=a":                    `unknown key "clientid" (did you mean "client-id"?)`,
-		"do client-id=a cleanup=true":      `unknown key "cleanup"`,
+		"do client-id=a cleanup=":          "cleanup has an empty value",
 		"do client-id=a x y":               "topic is given twice",
 		"do client-id=a zzzzzzzzzz=1":      `unknown key "zzzzzzzzzz"`,
 		"dp client-id=a":                   `unknown command "dp" for "root"`,
@@ -97,7 +97,7 @@ func TestRefusedLines(t *testing.T) {
 }
 
 func TestHints(t *testing.T) {
-	err := run(&result{}, "do client-id=a cleanup=true")
+	err := run(&result{}, "do client-id=a -- cleanup=true")
 	if e, ok := errors.AsType[*Error](err); !ok || e.Hint != "cleanup is a flag: --cleanup" {
 		t.Errorf("got %v", err)
 	}

@@ -10,9 +10,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/spelling"
 )
 
-// Normalize rewrites a command line before cobra parses it: "--user foo" of an
-// optional-value flag becomes "--user=foo", and "-" and "_" in flag names are
-// one letter. Completion requests are left alone.
+// Normalize rewrites a command line into the spellings that its command has declared, before cobra parses it. It also joins an
+// optional value to its flag: "--user foo" becomes "--user=foo". Completion requests are left alone.
 func Normalize(root *cobra.Command, args []string) []string {
 	if len(args) > 0 && strings.HasPrefix(args[0], "__complete") {
 		return args
@@ -22,32 +21,48 @@ func Normalize(root *cobra.Command, args []string) []string {
 		cmd = root
 	}
 	out := make([]string, 0, len(args))
-	for i := 0; i < len(args); i++ {
-		tok := args[i]
-		if tok == "--" {
-			return append(out, args[i:]...)
+	path := strings.Count(cmd.CommandPath(), " ") // the words of the command's name that are still to come
+	for len(args) > 0 {
+		words, used := args[:1], 1
+		switch word := args[0]; {
+		case word == "--":
+			return append(out, args...)
+		case len(word) > 1 && word[0] == '-':
+			words, used = respellFlag(cmd, args)
+		case path > 0:
+			path--
+		default:
+			words = []string{respellArgument(cmd, word)}
 		}
-		f, name, hasValue := flagOf(cmd, tok)
-		if f == nil {
-			out = append(out, tok)
-			continue
-		}
-		if strings.HasPrefix(tok, "--") && name != f.Name {
-			tok = "--" + f.Name + strings.TrimPrefix(tok, "--"+name)
-		}
-		next := i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") && !isFilter(cmd, args[i+1])
-		switch {
-		case !hasValue && next && IsOptional(f):
-			i++
-			tok = "--" + f.Name + "=" + args[i]
-		case !hasValue && f.NoOptDefVal == "" && i+1 < len(args):
-			i++
-			out = append(out, tok)
-			tok = args[i] // the flag's value in any form
-		}
-		out = append(out, tok)
+		out, args = append(out, words...), args[used:]
 	}
 	return out
+}
+
+// respellFlag returns the flag at the start of args with its value, and the number of arguments that these replace.
+func respellFlag(cmd *cobra.Command, args []string) (words []string, used int) {
+	tok := args[0]
+	f, name, hasValue := flagOf(cmd, tok)
+	value, isLong := strings.CutPrefix(tok, "--"+name)
+	hasNext := !hasValue && len(args) > 1
+	isValueNext := hasNext && !strings.HasPrefix(args[1], "-") && !isArgument(cmd, args[1])
+	if f != nil && isLong {
+		tok = "--" + f.Name + value
+	}
+	switch field := lookupFilter(cmd, name); {
+	case f == nil && field != "" && hasValue:
+		return []string{field + value}, 1
+	case f == nil && field != "" && isValueNext:
+		return []string{field + "=" + args[1]}, 2
+	case f == nil:
+	case isValueNext && IsOptional(f) && len(tok) == 2:
+		return []string{"--" + f.Name + "=" + args[1]}, 2
+	case isValueNext && IsOptional(f):
+		return []string{tok + "=" + args[1]}, 2
+	case hasNext && f.NoOptDefVal == "":
+		return []string{tok, args[1]}, 2
+	}
+	return []string{tok}, 1
 }
 
 // FillEmptyFlags rewrites "--flag=" to the flag without a value, if it needs none. HTTP libraries write
@@ -66,23 +81,20 @@ func FillEmptyFlags(root *cobra.Command, args []string) []string {
 	return out
 }
 
-// isFilter reports whether a word such as field=value compares a field whose flag has an optional
-// value. It is an argument of its own, also behind such a flag.
-func isFilter(cmd *cobra.Command, word string) bool {
+// isArgument reports whether a word such as field=value is an argument of its own, also behind a flag with an optional value.
+func isArgument(cmd *cobra.Command, word string) bool {
 	at := strings.IndexAny(word, "=!<>")
 	if at <= 0 {
 		return false
 	}
-	f := lookup(cmd, word[:at])
-	return f != nil && f.NoOptDefVal == Column
+	return lookupKey(cmd, word[:at]) != nil || lookupFilter(cmd, word[:at]) != ""
 }
 
-// flagOf finds the flag that a token names. A group of short flags such as -kc
-// names none here, and one with its value attached (-i5) has a value.
+// flagOf finds the flag that a token names. In a group of short flags such as -km, that is the first one that takes a value.
 func flagOf(cmd *cobra.Command, tok string) (f *pflag.Flag, name string, hasValue bool) {
 	if long, ok := strings.CutPrefix(tok, "--"); ok {
 		name, _, hasValue = strings.Cut(long, "=")
-		return lookup(cmd, name), name, hasValue
+		return Lookup(cmd, name), name, hasValue
 	}
 	if len(tok) < 2 || tok[0] != '-' {
 		return nil, "", false
@@ -92,19 +104,10 @@ func flagOf(cmd *cobra.Command, tok string) (f *pflag.Flag, name string, hasValu
 	if f == nil {
 		f = cmd.InheritedFlags().ShorthandLookup(name)
 	}
-	return f, name, len(tok) > 2
-}
-
-func lookup(cmd *cobra.Command, name string) *pflag.Flag {
-	for _, n := range []string{name, strings.ReplaceAll(name, "-", "_"), strings.ReplaceAll(name, "_", "-")} {
-		if f := cmd.Flags().Lookup(n); f != nil {
-			return f
-		}
-		if f := cmd.InheritedFlags().Lookup(n); f != nil {
-			return f
-		}
+	if f != nil && f.NoOptDefVal != "" && len(tok) > 2 && tok[2] != '=' && tok[2] != '-' {
+		return flagOf(cmd, "-"+tok[2:])
 	}
-	return nil
+	return f, name, len(tok) > 2
 }
 
 // Suggest returns the candidate that word is most likely a misspelling of, or

@@ -15,9 +15,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/sessioncmd"
 )
 
-// New returns the commands at the top of the tree.
+// New returns the commands whose tasks also belong to other nouns.
 func New(f *command.Factory) []*cobra.Command {
-	return []*cobra.Command{newClients(f), newSessions(f), newSubscriptions(f), newRoutes(f, "routes"), newRoutes(f, "topics"), newStatus(f)}
+	return []*cobra.Command{newClients(f), newSessions(f), newRoutes(f, "topics"), newStatus(f)}
 }
 
 func newStatus(f *command.Factory) *cobra.Command {
@@ -60,7 +60,11 @@ func newSessions(f *command.Factory) *cobra.Command {
 		}))
 }
 
-func newSubscriptions(f *command.Factory) *cobra.Command {
+// NewRoutes returns the command "routes".
+func NewRoutes(f *command.Factory) *cobra.Command { return newRoutes(f, "routes") }
+
+// NewSubscriptions returns the command "subscriptions".
+func NewSubscriptions(f *command.Factory) *cobra.Command {
 	return command.NewGroup("subscriptions", "Show and change subscriptions of clients",
 		"These commands list, add and remove subscriptions, with the syntax of EMQ's emqttd_ctl.",
 		"  mqadmin subscriptions list",

@@ -2,6 +2,8 @@ package list
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,26 +15,70 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
-// ParseFilters converts arguments such as user=ann for a command that changes the matching rows. It rejects
-// an empty value, which usually comes from an unset shell variable and might match every row.
-func ParseFilters(cmd *cobra.Command, columns []Column, words []string) ([]*pb.Filter, error) {
-	o := &Options{columns: columns}
+// Selection has the arguments of a command that changes the matching rows.
+type Selection struct {
+	Options
+	// Name is the bare word, if there is one.
+	Name string
+}
+
+// BindFilters lets a command take filters on the given columns, without flags for the columns.
+func (o *Selection) BindFilters(cmd *cobra.Command, columns []Column) {
+	o.columns = columns
+	fields := make([]string, len(columns))
+	for i, c := range columns {
+		fields[i] = c[0]
+	}
+	kv.BindFilters(cmd, fields)
+}
+
+// Parse sets Name and Filters from arguments such as user=ann. It rejects an empty value, which usually comes from an
+// unset shell variable and might match every row.
+func (o *Selection) Parse(cmd *cobra.Command, words []string) (err error) {
+	if o.Name, words, err = o.cutName(words); err != nil {
+		return err
+	}
 	for _, w := range words {
 		name, value, err := o.splitFilter(cmd, w)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if value != "=" && parseFilter(name, value).GetValue() == "" {
-			return nil, &kv.Error{Message: fmt.Sprintf("the filter %s has no value", w), Hint: "to match an empty field, write " + name + "=="}
+			return &kv.Error{Message: fmt.Sprintf("the filter %s has no value", w), Hint: "to match an empty field, write " + name + "=="}
 		}
 		if value == "=" { // the broker refuses an empty value too
 			value = "~^$"
 		}
-		if err := (&columnFlag{name, o}).Set(value); err != nil {
-			return nil, &kv.Error{Message: err.Error()}
+		if err := (&columnFlag{name, &o.Options}).Set(value); err != nil {
+			return &kv.Error{Message: err.Error()}
 		}
 	}
-	return o.Filters, nil
+	return nil
+}
+
+// IsSweeping reports whether the selection consists of patterns such as ^ or .+, which exclude next to nothing.
+func (o *Selection) IsSweeping() bool {
+	return o.Name == "" && o.Filters != nil && !slices.ContainsFunc(o.Filters, func(f *pb.Filter) bool {
+		pattern, err := regexp.Compile(f.GetValue())
+		return f.GetOperator() != pb.Filter_OPERATOR_MATCH || err != nil || !pattern.MatchString("q") || !pattern.MatchString("Z-7")
+	})
+}
+
+// explainAge returns a warning for a filter such as offline_since>30d, which reads like the opposite of what it selects.
+func explainAge(f *pb.Filter) []string {
+	age, isAge := command.ParseAge(f.GetValue())
+	if op := f.GetOperator(); !isAge || op != pb.Filter_OPERATOR_GREATER && op != pb.Filter_OPERATOR_GREATER_OR_EQUAL {
+		return nil
+	}
+	return []string{fmt.Sprintf("%[1]s>%[2]s selects times less than %[3]s ago; for older ones write '%[1]s<%[2]s', and to avoid this warning write '%[1]s>-%[2]s'",
+		f.GetField(), f.GetValue(), command.DescribeAge(age))}
+}
+
+// PrintWarnings warns about the filters that are easily misread.
+func (o *Options) PrintWarnings(f *command.Factory) {
+	for _, w := range o.warnings {
+		f.Note("warning: %s", w)
+	}
 }
 
 // parseFilter splits the operator off a filter's value.

@@ -62,7 +62,10 @@ type Options struct {
 	// Complete has the fields whose values the broker can list: those that begin
 	// with what was typed. It is set before Bind.
 	Complete map[string]func(ctx context.Context, typed string) []string
+	// NameField is the field that a bare word selects by. The default is client_id, topic or the first column. It is set before Bind.
+	NameField string
 
+	warnings []string
 	chosen   []string // the columns that were asked for
 	limit    uint32
 	token    string
@@ -80,17 +83,13 @@ func (o *Options) Bind(cmd *cobra.Command, columns []Column, defaults []string) 
 	o.columns, o.defaults = columns, defaults
 	fs := cmd.Flags()
 	for _, c := range columns {
-		letter := ""
-		if c[0] == nodeColumn {
-			letter = "n" // as with other commands, it names a member
-		}
-		kv.Optional(fs.VarPF(&columnFlag{c[0], o}, c[0], letter, c[1]), kv.Column)
+		kv.Optional(fs.VarPF(&columnFlag{c[0], o}, c[0], kv.Shorthand(c[0]), c[1]), kv.Column)
 		if c[0] != nodeColumn { // names of members are completed everywhere
 			kv.CompleteFlag(cmd, c[0], o.values(c))
 		}
 	}
 	o.bindPaging(cmd)
-	cmd.Use += " [--<field>]... [<field>=<value> | <field>=~<regular expression>]..."
+	cmd.Use += " [<" + o.nameField() + ">] [--<field>]... [<field>=<value> | <field>=~<regular expression>]..."
 	cmd.DisableFlagsInUseLine = true
 	cmd.Args = o.filterWords
 	cmd.ValidArgsFunction = o.completeWord
@@ -133,7 +132,8 @@ func (o *Options) bindPaging(cmd *cobra.Command) {
 	o.cmd = cmd
 	fs := cmd.Flags()
 	fs.Uint32Var(&o.limit, "limit", defaultLimit, "maximum number of rows")
-	fs.BoolVar(&o.all, "all", false, "print all rows, without a limit")
+	fs.BoolVar(&o.all, "no-limit", false, "print all rows")
+	fs.BoolVar(&o.all, "all", false, "the same as --no-limit")
 	fs.StringVar(&o.token, "page-token", "", "token for the next page, as printed at the end of the previous page")
 	fs.StringVar(&o.orderBy, "order-by", "", "comma-separated fields to sort by; prefix a field with - for descending order")
 	names := make([]string, 0, 2*len(o.columns))
@@ -177,6 +177,7 @@ func (c *columnFlag) Set(s string) error {
 	}
 	f := parseFilter(c.name, s)
 	if command.IsTimeField(c.name) {
+		c.o.warnings = append(c.o.warnings, explainAge(f)...)
 		filters, err := timeFilters(f, time.Now())
 		c.o.Filters = append(c.o.Filters, filters...)
 		return err
@@ -191,7 +192,7 @@ func (o *Options) Check() error {
 	case o.limit == 0:
 		return command.Usage("--limit must be a positive number of rows")
 	case o.all && o.cmd.Flags().Changed("limit"):
-		return command.Usage("--all and --limit cannot be used together")
+		return command.Usage("--no-limit (or --all) and --limit cannot be used together")
 	}
 	var sorted, known []string
 	for _, c := range o.columns {
@@ -297,6 +298,9 @@ func (t *listSummary) add(s Summary) {
 
 // Show prints rows as they arrive. If the broker returns fewer rows than requested, Show fetches further pages.
 func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, fetch Fetch[R]) error {
+	if !f.IsAPIFormat() {
+		o.PrintWarnings(f)
+	}
 	left := uint64(o.limit)
 	timeout := f.Context
 	if o.all {

@@ -2,6 +2,7 @@ package list
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,13 @@ import (
 
 // filterWords takes words for filters: client-id=X is --client_id=X.
 func (o *Options) filterWords(cmd *cobra.Command, words []string) error {
+	name, words, err := o.cutName(words)
+	if err != nil {
+		return err
+	}
+	if name != "" {
+		words = append(words, o.nameField()+"=="+name)
+	}
 	for _, w := range words {
 		name, value, err := o.splitFilter(cmd, w)
 		if err != nil {
@@ -23,13 +31,28 @@ func (o *Options) filterWords(cmd *cobra.Command, words []string) error {
 	return nil
 }
 
+// cutName separates the first bare word from the filters.
+func (o *Options) cutName(words []string) (name string, filters []string, err error) {
+	i := slices.IndexFunc(words, func(w string) bool { return !strings.ContainsAny(w, "=!<>") })
+	if i < 0 {
+		return "", words, nil
+	}
+	switch name = words[i]; {
+	case name == "":
+		return "", nil, &kv.Error{Message: o.nameField() + " has an empty value"}
+	case o.has(strings.ReplaceAll(name, "-", "_")):
+		return "", nil, &kv.Error{Message: fmt.Sprintf("%q is a field, but has no value", name), Hint: "write " + name + "=VALUE, or " + o.nameField() + "=" + name}
+	}
+	return name, slices.Concat(words[:i], words[i+1:]), nil
+}
+
 // splitFilter returns the field of a filter, and its value with the operator.
 func (o *Options) splitFilter(cmd *cobra.Command, word string) (name, value string, err error) {
 	at := strings.IndexAny(word, "=!<>")
 	if at < 0 {
 		return "", "", &kv.Error{
 			Message: fmt.Sprintf("unexpected argument %q", word),
-			Hint:    "filters are written field=value, such as " + o.example() + "=" + word,
+			Hint:    "filters are written field=value, such as " + o.nameField() + "=" + word,
 		}
 	}
 	if name = strings.ReplaceAll(word[:at], "-", "_"); !o.has(name) {
@@ -38,9 +61,9 @@ func (o *Options) splitFilter(cmd *cobra.Command, word string) (name, value stri
 	return name, strings.TrimPrefix(word[at:], "="), nil
 }
 
-// example is the field that people filter by most.
-func (o *Options) example() string {
-	for _, name := range []string{"client_id", "topic"} {
+// nameField returns the field that a bare word selects by.
+func (o *Options) nameField() string {
+	for _, name := range []string{o.NameField, "client_id", "topic"} {
 		if o.has(name) {
 			return name
 		}

@@ -79,7 +79,7 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesReques
 
 // request checks the options. For a named member the request is for that one only.
 func (o *showOptions) request(single bool) (*pb.ShowLossesRequest, error) {
-	since, err := time.ParseDuration(cmp.Or(o.since, "1h"))
+	since, err := kv.ParseDuration(cmp.Or(o.since, "1h"))
 	switch {
 	case err != nil || since <= 0 || since > 24*time.Hour:
 		return nil, command.Usage("since= must be a duration of at most 24h, such as 10m")

@@ -33,6 +33,9 @@ func NewPub(f *command.Factory) *cobra.Command {
 			"empty payload, use --stdin.",
 		Example: "  mqadmin pub topic=plant/oven message=21.5\n  mqadmin pub topic=plant/oven/limit message=250 --retain",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if !fromStdin && text == "" && req.GetMountpoint() != "" {
+				return &kv.Error{Message: "give either message= or --stdin", Hint: "-m is the mountpoint here, and not the message as in mosquitto_pub"}
+			}
 			if fromStdin == (text != "") {
 				return command.Usage("give either message= or --stdin")
 			}

@@ -52,10 +52,10 @@ func newShow(f *command.Factory) *cobra.Command {
 			"you give label values, the command shows only the series that have all of those values. With\n" +
 			"--format prometheus, the command prints the same text as the /metrics endpoint and ignores\n" +
 			"--aggregate.\n\n" +
-			"Use --all to print the values of each node, or --sum to print the total of all nodes. If a node does\n" +
+			"Use --all-nodes to print the values of each node, or --sum to print the total of all nodes. If a node does\n" +
 			"not respond, the command reports the name of the node and exits with code 3. Some gauges, such as\n" +
 			"retain_messages, count data that is replicated to every node. With --sum, replicated data is counted\n" +
-			"once for each node. In this command, -a means --aggregate, not --all.",
+			"once for each node. In this command, -a means --aggregate, not --all-nodes.",
 		Example: "  mqadmin metrics show\n" +
 			"  mqadmin metrics show mqtt_publish_received mqtt_publish_sent\n" +
 			"  mqadmin metrics show 'queue_message_*'\n" +
@@ -95,7 +95,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		return command.Usage("--format prometheus works for one node at a time; use --node NAME, or scrape each node")
 	}
 	if o.sum && (f.All || f.Node != "" || format == prometheus) {
-		return command.Usage("--sum cannot be used with --all, --node or --format prometheus")
+		return command.Usage("--sum cannot be used with --all-nodes, --node or --format prometheus")
 	}
 	req := &pb.ShowMetricsRequest{Aggregate: o.aggregate && format != prometheus}
 	for _, name := range labelNames() {

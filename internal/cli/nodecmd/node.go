@@ -15,11 +15,18 @@ import (
 
 // New returns the command "node".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("node", "Inspect, drain or stop a single node",
-		"These commands apply to the connected node, or to the node that you select with --node.",
+	cmd := command.NewGroup("node", "List, inspect, drain or stop nodes",
+		"These commands apply to the connected node, or to the node that you name or select with --node.",
 		"  mqadmin node status",
 		newStatus(f, nil), newPing(f, nil), newProfile(f, nil), newReport(f, nil), clustercmd.NewSafeToStop(f),
 		newVerify(f), newCordon(f), newUncordon(f), newDrain(f), newStop(f, nil), newStart(f, nil), newUpgrade(nil))
+	for _, verb := range cmd.Commands() {
+		if command.AsksBroker(verb) {
+			kv.BindName(verb, "node")
+		}
+	}
+	cmd.AddCommand(clustercmd.NewNodeList(f))
+	return cmd
 }
 
 // Status returns "status", which is also a command by itself.

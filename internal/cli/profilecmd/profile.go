@@ -107,7 +107,6 @@ func save(f *command.Factory, all *command.Profiles, countKey string) error {
 func newList(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
-		Aliases: []string{"ls"},
 		Short:   "List the contexts",
 		Long:    "Lists the contexts, sorted by name.",
 		Example: "  mqadmin context list",
@@ -206,9 +205,8 @@ func newUse(f *command.Factory) *cobra.Command {
 
 func newRemove(f *command.Factory) *cobra.Command {
 	cmd := named(f, &cobra.Command{
-		Use:     "remove",
-		Aliases: []string{"rm"},
-		Short:   "Remove a context",
+		Use:   "remove",
+		Short: "Remove a context",
 		Long: "Removes a context, but not its credential files. If you remove the current context, mqadmin does not\n" +
 			"select another context in its place.",
 		Example: "  mqadmin context remove prod",

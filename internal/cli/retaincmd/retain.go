@@ -128,6 +128,7 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 	fs := cmd.Flags()
 	fs.StringVarP(&o.topic, "topic", "t", "", "topic, or topic filter with wildcards")
 	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the topic")
+	kv.BindName(cmd, "topic")
 	kv.CompleteFlag(cmd, "mountpoint", cobra.NoFileCompletions)
 	kv.CompleteFlag(cmd, "topic", func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		return kv.Candidates(Topics(f)(cmd.Context(), typed)), cobra.ShellCompDirectiveNoFileComp

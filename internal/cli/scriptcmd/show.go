@@ -17,7 +17,7 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 		Long: "Prints a table for each script, in the order in which the scripts are called. The table shows the\n" +
 			"mean run time of each hook in microseconds. Hooks that have never been called are left out. The mean\n" +
 			"run time covers the last 100 calls and includes the wait for a free Lua interpreter.\n\n" +
-			"If you use --all or a machine-readable format, the output is a single table with one row per hook.",
+			"If you use --all-nodes or a machine-readable format, the output is a single table with one row per hook.",
 		Example: "  mqadmin script show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

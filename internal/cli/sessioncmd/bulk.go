@@ -37,29 +37,40 @@ const selectionHelp = "You can select sessions with the same filters as in \"ses
 
 // bulkOptions select the sessions of "session disconnect" and "session delete".
 type bulkOptions struct {
-	filters   []*pb.Filter
+	list.Selection
 	fromStdin bool
 	rate      uint32
 }
 
 func (o *bulkOptions) bind(cmd *cobra.Command) {
 	cmd.Flags().Uint32Var(&o.rate, "rate", 0, "maximum number of sessions per second on each node (default 2000)")
+	o.BindFilters(cmd, list.Columns[*pb.SessionRow]())
+	command.MarkNodeFilter(cmd)
 	command.MarkDestructive(cmd)
 }
 
 func (o *bulkOptions) parse(cmd *cobra.Command, words []string) (err error) {
 	o.fromStdin = slices.Contains(words, stdinWord)
 	words = slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w == stdinWord })
-	o.filters, err = list.ParseFilters(cmd, list.Columns[*pb.SessionRow](), words)
+	if err = o.Parse(cmd, words); o.Name != "" && o.fromStdin {
+		return command.Usage("a client id cannot be combined with a dash (-), which reads client ids from standard input")
+	}
 	return err
 }
 
 // run completes the request with the selection, and sends it.
 func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseSessionsRequest, mountpoint string) error {
-	req.Filters, req.Rate, req.DryRun = o.filters, o.rate, f.DryRun
-	isOneClient := req.GetClientIds() != nil && o.filters == nil // vmq-admin's form, which finds the client on any node
+	req.Filters, req.Rate, req.DryRun = o.Filters, o.rate, f.DryRun
+	isOneClient := req.GetClientIds() != nil && o.Filters == nil // vmq-admin's form, which finds the client on any node
 	req.LocalOnly = f.Node != "" && !isOneClient
-	namesMountpoint := slices.ContainsFunc(o.filters, func(f *pb.Filter) bool { return f.GetField() == "mountpoint" })
+	if o.Name != "" {
+		req.ClientIds = []string{o.Name}
+	}
+	o.PrintWarnings(f)
+	if o.IsSweeping() && !o.fromStdin && req.GetClientIds() == nil && req.GetOfflineFor() == nil && req.GetAction() != pb.CloseAction_CLOSE_ACTION_DISCONNECT {
+		f.WarnIfUnconfirmed("the pattern matches every session")
+	}
+	namesMountpoint := slices.ContainsFunc(o.Filters, func(f *pb.Filter) bool { return f.GetField() == "mountpoint" })
 	if cmd.Flags().Changed("mountpoint") || (o.fromStdin || req.GetClientIds() != nil) && !namesMountpoint {
 		req.Filters = append(req.Filters, &pb.Filter{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: mountpoint})
 	}
@@ -165,13 +176,13 @@ func newDelete(f *command.Factory) *cobra.Command {
 	var o bulkOptions
 	var offlineFor, mountpoint string
 	cmd := &cobra.Command{
-		Use:   "delete [<field>=<value>]... [-]",
+		Use:   "delete [<client id>] [<field>=<value>]... [-]",
 		Short: "Delete offline sessions",
 		Long: "Deletes offline sessions with their subscriptions and queued messages. Before a session is deleted,\n" +
 			"the node that owns it checks that it matches the conditions that you gave. A client that has just\n" +
 			"reconnected therefore keeps its session. To delete a session even if its client is connected, use\n" +
 			"\"session disconnect -c\".\n\n" + selectionHelp,
-		Example: "  mqadmin session delete --offline-for 30d --dry-run\n  mqadmin session delete --offline-for 12h user=ann",
+		Example: "  mqadmin session delete --offline-for 30d --dry-run\n  mqadmin session delete --offline-for 12h user=ann\n  mqadmin session delete sensor-17",
 		Args:    o.parse,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			req := &pb.CloseSessionsRequest{Action: pb.CloseAction_CLOSE_ACTION_DELETE_OFFLINE}
@@ -180,8 +191,8 @@ func newDelete(f *command.Factory) *cobra.Command {
 				req.OfflineFor = durationpb.New(age)
 			case cmd.Flags().Changed("offline-for"):
 				return command.Usage("--offline-for %q is not a positive duration such as 12h or 30d", offlineFor)
-			case o.filters == nil && !o.fromStdin:
-				return command.Usage("select sessions with --offline-for or a filter. To read client ids from standard input, give a dash (-)")
+			case o.Name == "" && o.Filters == nil && !o.fromStdin:
+				return command.Usage("select sessions with a client id, --offline-for or a filter. To read client ids from standard input, give a dash (-)")
 			}
 			return o.run(cmd, f, req, mountpoint)
 		},
@@ -199,7 +210,7 @@ func isClientIDWord(w string) bool { return strings.HasPrefix(w, "client-id=") }
 // bindSelection lets "session disconnect" take filters and - in addition to its key client-id.
 func (o *disconnectOptions) bindSelection(cmd *cobra.Command, bulk *bulkOptions) {
 	parseKey := cmd.Args
-	cmd.Use = strings.Replace(cmd.Use, " [flags]", " [<field>=<value>]... [-] [flags]", 1)
+	cmd.Use = strings.Replace(cmd.Use, "[client-id=<client id>] [flags]", "[[client-id=]<client id>] [<field>=<value>]... [-] [flags]", 1)
 	cmd.Args = func(cmd *cobra.Command, words []string) error {
 		others := slices.DeleteFunc(slices.Clone(words), isClientIDWord)
 		if err := parseKey(cmd, slices.DeleteFunc(slices.Clone(words), func(w string) bool { return !isClientIDWord(w) })); err != nil {
@@ -211,7 +222,11 @@ func (o *disconnectOptions) bindSelection(cmd *cobra.Command, bulk *bulkOptions)
 		case o.clientID != "" && slices.Contains(others, stdinWord):
 			return command.Usage("client-id cannot be combined with a dash (-), which reads client ids from standard input")
 		}
-		return bulk.parse(cmd, others)
+		err := bulk.parse(cmd, others)
+		if o.clientID != "" && bulk.Name != "" {
+			return command.Usage("client-id is given twice")
+		}
+		return err
 	}
 	bulk.bind(cmd)
 }

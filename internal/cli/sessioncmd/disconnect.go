@@ -37,7 +37,13 @@ func newDisconnect(f *command.Factory, runF func(context.Context, disconnectOpti
 			if runF != nil {
 				return runF(cmd.Context(), o)
 			}
-			if bulk.filters != nil || bulk.fromStdin || f.DryRun {
+			switch {
+			case bulk.Name != "" && f.Node == "": // with --node, only the selection can keep to that node
+				o.clientID, bulk.Name = bulk.Name, ""
+			case o.clientID != "" && bulk.Filters == nil:
+				f.WarnIfNodeIsNoLimit()
+			}
+			if bulk.Name != "" || bulk.Filters != nil || bulk.fromStdin || f.DryRun {
 				return bulk.run(cmd, f, o.request(), o.mountpoint)
 			}
 			return disconnect(cmd.Context(), f, o)

@@ -141,7 +141,7 @@ func TestDisconnectParsing(t *testing.T) {
 	if err := parse("client-id=a=b", "-cm", "mp"); err != nil || got != (disconnectOptions{"a=b", "mp", true}) {
 		t.Errorf("%+v, %v", got, err)
 	}
-	for _, args := range [][]string{{}, {"a"}, {"client-id="}, {"client=a"}, {"client-id=a", "b"}, {"client-id=a", "-"}, {"user="}} {
+	for _, args := range [][]string{{}, {"a", "b"}, {"client-id="}, {"client=a"}, {"client-id=a", "b"}, {"client-id=a", "-"}, {"user="}} {
 		if err := parse(args...); err == nil || command.Explain(t.Context(), err, "mqadmin", "").Code != command.ExitUsage {
 			t.Errorf("%q: %v", args, err)
 		}

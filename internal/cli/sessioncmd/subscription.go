@@ -73,7 +73,7 @@ func newReauthorize(f *command.Factory, runF func(context.Context, *pb.Reauthori
 	}
 	kv.Bind(cmd,
 		kv.Arg{Key: "username", Usage: "user name to check the permissions for", Value: &req.Username, Required: true},
-		kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &req.ClientId, Required: true, Search: ClientIDs(f)})
+		kv.Arg{Key: "client-id", Usage: "MQTT client id", Value: &req.ClientId, Required: true, Bare: true, Search: ClientIDs(f)})
 	cmd.Flags().StringVarP(&req.Mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	command.MarkDestructive(cmd)
 	command.MarkHTTP(cmd, "client-id", "mountpoint", "username")

@@ -51,7 +51,7 @@ func newConfigShow(f *command.Factory, runF func(context.Context, configOptions)
 		Long: "Lists the settings of the connected node. The column in which a value appears shows where the value comes from:\n\n" +
 			"  Env     the default, the configuration file, the environment or the command line\n" +
 			"  Node    \"set\" on this node\n" +
-			"  Global  \"set --all\"\n\n" +
+			"  Global  \"config set --persist\"\n\n" +
 			"The Origin column shows the exact source of each value, such as the file and line.",
 		Example: "  mqadmin config show\n" +
 			"  mqadmin config show app=vmq_acl\n" +
@@ -65,6 +65,7 @@ func newConfigShow(f *command.Factory, runF func(context.Context, configOptions)
 	}
 	kv.Bind(cmd, kv.Arg{Key: "app", Usage: "select the settings of the broker (vmq_server) or of one plugin", Value: &o.app, Complete: apps(f)})
 	cmd.Flags().StringVarP(&o.key, "key", "k", "", "select only this setting")
+	kv.BindName(cmd, "key")
 	kv.CompleteFlag(cmd, "key", keyNames(f))
 	command.MarkReading(cmd)
 	command.MarkPerNode(cmd)
@@ -121,8 +122,8 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 		Long: "Undoes changes made with \"set\", so that the values from the configuration file, the environment and\n" +
 			"the command line apply again.\n\n" +
 			"By default, the command resets only the per-node changes, not the cluster-wide changes. With\n" +
-			"--global, the command resets the cluster-wide changes that were made with \"set --all\". With --all,\n" +
-			"the command resets both the per-node changes and the cluster-wide changes on every node. With --all\n" +
+			"--global, the command resets the cluster-wide changes that were made with \"config set --persist\". With --all-nodes,\n" +
+			"the command resets both the per-node changes and the cluster-wide changes on every node. With --all-nodes\n" +
 			"--local, the command resets the per-node changes on every node and keeps the cluster-wide changes.",
 		Example: "  mqadmin config reset app=vmq_server\n" +
 			"  mqadmin config reset key=max_client_id_size --local\n" +
@@ -142,10 +143,10 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 	}
 	kv.Bind(cmd,
 		kv.Arg{Key: "app", Usage: "select the settings of the broker (vmq_server) or of one plugin", Value: &o.app, Complete: apps(f)},
-		kv.Arg{Key: "key", Usage: "select only this setting", Value: &o.key, Complete: completeKeys(f)})
+		kv.Arg{Key: "key", Usage: "select only this setting", Value: &o.key, Bare: true, Complete: completeKeys(f)})
 	fs := cmd.Flags()
 	fs.BoolVar(&o.local, "local", false, "reset only changes made on individual nodes")
-	fs.BoolVar(&o.global, "global", false, "reset only changes made with \"set --all\"")
+	fs.BoolVar(&o.global, "global", false, "reset only changes made with \"config set --persist\"")
 	o.bind(f, cmd)
 	command.MarkDestructive(cmd)
 	command.MarkPerNode(cmd)

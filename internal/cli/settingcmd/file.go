@@ -19,7 +19,7 @@ func newConfigDiff(f *command.Factory) *cobra.Command {
 		Long: "Lists the settings that differ between nodes, and the settings that differ from a node's\n" +
 			"configuration file. If a setting differs from the configuration file, the column \"needs\" shows how\n" +
 			"to apply the value in the file: \"config reload\", a restart, or \"config reset\". The command exits\n" +
-			"with code 8 if there are differences. A cluster-wide setting from \"apply\" or \"set --all\" is listed\n" +
+			"with code 8 if there are differences. A cluster-wide setting from \"apply\" or \"config set --persist\" is listed\n" +
 			"with \"reset --global\", but does not count as a difference.\n\n" +
 			"Secrets are not compared between nodes. To also compare node names, zones, listener addresses, paths\n" +
 			"and default values, add --node-specific.",
@@ -69,7 +69,7 @@ func newConfigReload(f *command.Factory) *cobra.Command {
 		Long: "Makes a node reload its configuration file, certificates, password files and ACL files. If the\n" +
 			"configuration file has a mistake, the command reports it and nothing changes. The command warns you\n" +
 			"if a changed setting needs a restart. Values changed with \"set\" stay in effect.",
-		Example: "  mqadmin config reload --dry-run\n  mqadmin config reload --all",
+		Example: "  mqadmin config reload --dry-run\n  mqadmin config reload --all-nodes",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return reloadConfig(cmd.Context(), f, req) },
 	}

@@ -28,16 +28,19 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 			"are rejected. A note tells you when a change applies only to new connections.\n\n" +
 			"By default, a change applies to one node and lasts until that node stops. To make a change\n" +
 			"permanent, also edit the configuration file.\n\n" +
-			"With --all, the change is stored in the cluster. A change made with --all survives restarts, and\n" +
-			"also reaches nodes that are down now or that join later. The stored value overrides the\n" +
-			"configuration file until you run \"config reset --global\".",
+			"With --persist, the change applies to all nodes and is stored in the cluster. It survives restarts,\n" +
+			"and also reaches nodes that are down now or that join later. The stored value overrides the\n" +
+			"configuration file until you run \"config reset --global\". Here, --all-nodes does the same.",
 		Example: "  mqadmin set max_client_id_size=50\n" +
-			"  mqadmin set allow_anonymous=off max_message_rate=100 --all\n" +
+			"  mqadmin set allow_anonymous=off max_message_rate=100 --persist\n" +
 			"  mqadmin set log.console.level=debug -n VerneMQ@192.168.100.124",
 		DisableFlagsInUseLine: true,
 		Args:                  func(_ *cobra.Command, words []string) (err error) { o.changes, err = parse(words); return err },
 		ValidArgsFunction:     changeWords(f),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.all && o.node != "" && cmd.Flags().Changed("persist") {
+				return command.Usage("--persist applies to all nodes and cannot be used with --node")
+			}
 			if err := o.check(); err != nil {
 				return err
 			}
@@ -48,9 +51,10 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 		},
 	}
 	o.bind(f, cmd)
+	cmd.Flags().BoolVar(&o.all, "persist", false, "store the change in the cluster, for all nodes")
 	command.MarkDestructive(cmd)
 	command.MarkPerNode(cmd)
-	command.MarkHTTP(cmd)
+	command.MarkHTTP(cmd, "persist")
 	return cmd
 }
 

@@ -14,16 +14,20 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
-// New returns the commands "set", "show", "describe" and "config".
-func New(f *command.Factory) []*cobra.Command {
-	return []*cobra.Command{
-		newSet(f, nil), newShow(f, nil), newDescribe(f, nil),
-		command.NewGroup("config", "Show, compare, reload and reset settings",
-			"A node takes its settings from the configuration file, the environment, the command line, and the\n"+
-				"\"set\" command. These commands list the settings and undo changes made with \"set\".",
-			"  mqadmin config show",
-			newConfigShow(f, nil), newConfigReset(f, nil), newConfigDiff(f), newConfigReload(f)),
-	}
+// New returns the command "config".
+func New(f *command.Factory) *cobra.Command {
+	return command.NewGroup("config", "Show, change, compare and reload settings",
+		"A node takes its settings from the configuration file, the environment, the command line, and\n"+
+			"\"config set\". vmq-admin's commands \"set\", \"show\" and \"describe\" work too.",
+		"  mqadmin config show",
+		command.Respell(newSet(f, nil), "set", "config set"), command.Respell(newShow(f, nil), "show", "config get"),
+		command.Respell(newDescribe(f, nil), "describe", "config describe"),
+		newConfigShow(f, nil), newConfigReset(f, nil), newConfigDiff(f), newConfigReload(f))
+}
+
+// NewVerbs returns vmq-admin's commands "set", "show" and "describe".
+func NewVerbs(f *command.Factory) []*cobra.Command {
+	return []*cobra.Command{newSet(f, nil), newShow(f, nil), newDescribe(f, nil)}
 }
 
 // scope has the flags that select the members.
@@ -41,7 +45,7 @@ func (s *scope) bind(f *command.Factory, cmd *cobra.Command) {
 
 func (s *scope) check() error {
 	if s.node != "" && s.all {
-		return command.Usage("--all and --node cannot be used together")
+		return command.Usage("--all-nodes and --node cannot be used together")
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			"value comes from: the default, a file and line, the environment, the command line, or the \"set\"\n" +
 			"command. Secrets are hidden.",
 		Example: "  mqadmin show max_client_id_size allow_anonymous\n" +
-			"  mqadmin show max_client_id_size --all --format json",
+			"  mqadmin show max_client_id_size --all-nodes --format json",
 		DisableFlagsInUseLine: true,
 		Args:                  someKeys,
 		ValidArgsFunction:     keyNames(f),

@@ -24,7 +24,7 @@ func newACL(f *command.Factory) *cobra.Command {
 }
 
 func userArg(f *command.Factory, user *string) kv.Arg {
-	return kv.Arg{Key: "user", Usage: "user name", Value: user, Complete: completeUsers(f)}
+	return kv.Arg{Key: "user", Usage: "user name", Value: user, Bare: true, Complete: completeUsers(f)}
 }
 
 func addAllClientsFlag(cmd *cobra.Command, all *bool) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +13,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
+
+// NewManifestVerbs returns the commands export, diff and apply.
+func NewManifestVerbs(f *command.Factory) []*cobra.Command {
+	return []*cobra.Command{newExport(f), newDiff(f), newApply(f)}
+}
 
 func newExport(f *command.Factory) *cobra.Command {
 	req := &pb.ExportManifestRequest{}
@@ -68,6 +74,7 @@ type applyOptions struct {
 func (o *applyOptions) addFlags(cmd *cobra.Command, pruneUsage string) {
 	cmd.Flags().StringVarP(&o.file, "file", "f", "", "the YAML or JSON file, or - for standard input")
 	cmd.Flags().BoolVar(&o.prune, "prune", false, pruneUsage)
+	kv.BindName(cmd, "file")
 	cmd.Args = func(cmd *cobra.Command, words []string) error {
 		if o.file == "" {
 			return command.Usage("no file was specified; use -f FILE")
@@ -79,7 +86,7 @@ func (o *applyOptions) addFlags(cmd *cobra.Command, pruneUsage string) {
 func newDiff(f *command.Factory) *cobra.Command {
 	o := applyOptions{dryRun: true}
 	cmd := &cobra.Command{
-		Use:   "diff -f FILE",
+		Use:   "diff [-f] FILE",
 		Short: "Compare the cluster with a YAML file",
 		Long: "Lists the entries that \"apply\" would add, update or delete, without showing hashes or secrets. The\n" +
 			"exit code is 0 if there are no differences, and 8 if there are differences.",
@@ -119,7 +126,7 @@ func diff(ctx context.Context, f *command.Factory, o applyOptions) error {
 func newApply(f *command.Factory) *cobra.Command {
 	var o applyOptions
 	cmd := &cobra.Command{
-		Use:   "apply -f FILE",
+		Use:   "apply [-f] FILE",
 		Short: "Make the cluster match a YAML file",
 		Long: "Adds and updates the users, ACL rules, bans, API keys and cluster-wide settings that a file lists.\n" +
 			"The file has the same format as the output of \"export\". The command makes either all of the changes\n" +
@@ -148,6 +155,9 @@ func apply(ctx context.Context, f *command.Factory, o applyOptions) error {
 	resp, err := sendManifest(ctx, f, o, parts)
 	if err != nil {
 		return err
+	}
+	if o.prune && slices.ContainsFunc(listCounts(resp.GetReport()), func(c kindCount) bool { return c.GetDeleted() > 0 }) {
+		f.WarnIfUnconfirmed("--prune has deleted entries")
 	}
 	noteUnlisted(f, resp)
 	return printReport(f, resp.GetReport())

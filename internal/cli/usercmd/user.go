@@ -18,9 +18,9 @@ import (
 // pageSize is the number of users or rules that one call returns.
 const pageSize = 10_000
 
-// New returns the commands at the top of the tree.
+// New returns the commands "user" and "acl".
 func New(f *command.Factory) []*cobra.Command {
-	return []*cobra.Command{newUser(f), newACL(f), newExport(f), newDiff(f), newApply(f)}
+	return []*cobra.Command{newUser(f), newACL(f)}
 }
 
 func newUser(f *command.Factory) *cobra.Command {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/broker/brokercmd"
 	"github.com/mqadmin/mqadmin/internal/cli"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
 // programs has the command trees by the name of their program.
@@ -56,7 +57,7 @@ func (p programs) checkSpan(span string) error {
 			return fmt.Errorf("no command has the flag --%s", name)
 		}
 	case len(words) == 2 || strings.Contains(span, " -") || strings.Contains(span, "="): // longer text is a quoted message
-		if group := findChild(p["mqadmin"], words[0]); group != nil && group.HasSubCommands() && checkCommand(p["broker"], words) != nil {
+		if group := findChild(p["mqadmin"], words[0]); group != nil && group.Name() == words[0] && group.HasSubCommands() && checkCommand(p["broker"], words) != nil {
 			return checkCommand(p["mqadmin"], words)
 		}
 	}
@@ -99,7 +100,7 @@ func checkCommand(cmd *cobra.Command, words []string) error {
 			if !hasValue && flag.NoOptDefVal == "" {
 				i++
 			}
-		case strings.HasSuffix(cmd.Use, " FILE") && findChild(cmd, word) == nil: // backup takes a file or a subcommand
+		case (strings.HasSuffix(cmd.Use, " FILE") || cmd.Name() == "disconnect" && !hasValue) && findChild(cmd, word) == nil: // a name or a subcommand
 		case cmd.HasSubCommands() && !hasValue:
 			parent := cmd
 			for name := range strings.SplitSeq(strings.ReplaceAll(word, `\|`, "|"), "|") {
@@ -107,7 +108,9 @@ func checkCommand(cmd *cobra.Command, words []string) error {
 					return fmt.Errorf("%s has no command %s", parent.CommandPath(), name)
 				}
 			}
-		case slices.Contains([]string{"mqadmin set", "mqadmin show", "mqadmin describe", "broker config describe"}, cmd.CommandPath()):
+		case slices.Contains([]string{
+			"mqadmin set", "mqadmin show", "mqadmin describe", "mqadmin config set", "mqadmin config get", "mqadmin config describe", "broker config describe",
+		}, cmd.CommandPath()):
 			if !isSetting(key) {
 				return fmt.Errorf("there is no setting %s", key)
 			}
@@ -120,7 +123,7 @@ func checkCommand(cmd *cobra.Command, words []string) error {
 
 // hasKey reports whether cmd accepts key=value. Commands that act on sessions accept the fields of "session show" as filters.
 func hasKey(cmd *cobra.Command, key string) bool {
-	if findFlag(cmd, "--"+key) != nil {
+	if kv.Lookup(cmd, key) != nil {
 		return true
 	}
 	takesFilters := slices.Contains([]string{"mqadmin session disconnect", "mqadmin session delete"}, cmd.CommandPath())
