@@ -356,7 +356,7 @@ func (b *Broker) openEngine() (err error) {
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.WithdrawWill(id, w) },
 		Banned:       b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 		StoresWillAuthors: b.meta.KeepsWillAuthors,
-		CheckReservation:  b.checkReservation,
+		CheckReservation:  b.newReservationCheck(),
 	})
 	b.bans = &cluster.Bans{Meta: b.meta, Events: b.events, Max: func() int { return b.live.Config().Int("max_bans") }}
 	b.tracer = trace.New(b.sessions)

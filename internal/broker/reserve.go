@@ -3,25 +3,42 @@ package broker
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// checkReservation is for the session manager, which is created before the cluster.
-func (b *Broker) checkReservation(ctx context.Context, id message.SessionID, u message.User) error {
-	return b.cluster.CheckReservation(ctx, id, u)
+// newReservationCheck returns session.Config.CheckReservation. It warns once about an older member, because a configuration
+// file can turn the setting on regardless.
+func (b *Broker) newReservationCheck() func(context.Context, message.SessionID, message.User) error {
+	var warned sync.Once
+	return func(ctx context.Context, id message.SessionID, u message.User) error {
+		if !b.meta.KeepsLogins() {
+			if err := b.checkMembersReserve(); err != nil {
+				warned.Do(func() { b.log.Warn("reserve_sessions does not apply on all nodes", "error", err) })
+			}
+		}
+		return b.cluster.CheckReservation(ctx, id, u)
+	}
+}
+
+// checkMembersReserve returns an error if the version of a member lacks reserve_sessions.
+func (b *Broker) checkMembersReserve() error {
+	for _, m := range b.meta.Members() {
+		if m.Level < state.LevelSeals {
+			return fmt.Errorf("%s runs version %s, which lets any user take a session; upgrade all nodes first", m.Name, m.Version)
+		}
+	}
+	return nil
 }
 
 // checkSettingsChange rejects a change of settings that would not have its effect.
 func (b *Broker) checkSettingsChange(before, after *config.Config) error {
 	if after.Flag(config.ReserveSessions) && !before.Flag(config.ReserveSessions) {
-		for _, m := range b.meta.Members() {
-			if m.Level < state.LevelSeals {
-				return fmt.Errorf("%s was not changed: %s runs version %s, which lets any user take a session; upgrade all nodes first",
-					config.ReserveSessions, m.Name, m.Version)
-			}
+		if err := b.checkMembersReserve(); err != nil {
+			return fmt.Errorf("%s was not changed: %w", config.ReserveSessions, err)
 		}
 	}
 	return b.checkPluginChange(before, after)

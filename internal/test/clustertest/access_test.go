@@ -125,7 +125,7 @@ func checkAccessLimits(t *testing.T, name string, a, b *clustertest.Node) {
 	}
 }
 
-// Each ACL file gives the deliveries that it gives in mosquitto, both as the file of the nodes and after an import.
+// Each ACL file gives the deliveries that it gives in mosquitto, both as the file of a node and after an import.
 func TestSystemDenyRulesMatchMosquitto(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("testdata/deny.acl")
@@ -135,11 +135,7 @@ func TestSystemDenyRulesMatchMosquitto(t *testing.T) {
 	nodes := startCluster(t, 2)
 	a, b := nodes[0], nodes[1]
 	noLines, noRules := writeAccessFile(t, ""), writeAccessFile(t, "rules: []")
-	useFile := func(path string) {
-		for _, n := range nodes {
-			runAdminLine(t, n, "set", "vmq_acl.acl_file="+path)
-		}
-	}
+	useFile := func(path string) { runAdminLine(t, b, "set", "vmq_acl.acl_file="+path) } // only root connects to a
 	for _, part := range strings.Split(string(text), "\n# subscribe ")[1:] {
 		filter, lines, _ := strings.Cut(part, "\n")
 		file := writeAccessFile(t, lines+"\npattern read end\nuser root\ntopic #\n")

@@ -48,6 +48,10 @@ func LevelOf(c *metapb.Command) uint32 {
 		return LevelWills
 	case *metapb.Command_Provision:
 		return LevelOfProvision(c.GetProvision())
+	case *metapb.Command_ChangeSettings:
+		if setsReservations(c.GetChangeSettings()) {
+			return LevelSeals
+		}
 	case *metapb.Command_PutKey:
 		if c.GetPutKey().GetKey().GetName() != "" {
 			return LevelAccounts

@@ -20,11 +20,11 @@ type AccountsChanged struct {
 // Accounts returns the users and ACL rules.
 func (v *View) Accounts() *account.Table { return v.accounts }
 
-// LevelOfProvision returns the level that p belongs to. An older node would store deny rules and client id patterns
-// without applying them.
+// LevelOfProvision returns the level that p belongs to. An older node would store deny rules, client id patterns
+// and reserve_sessions without applying them.
 func LevelOfProvision(p *metapb.Provision) uint32 {
 	if slices.ContainsFunc(p.GetRules(), func(r *metapb.Rule) bool { return r.GetAccess() == uint32(account.Deny) }) ||
-		slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) {
+		slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) || setsReservations(p.GetSettings()) {
 		return LevelSeals
 	}
 	return LevelAccounts

@@ -2,6 +2,7 @@ package state
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -59,4 +60,8 @@ func (s *State) setLogin(n *Session, u *message.User) {
 		u = nil
 	}
 	n.LastLogin = u
+}
+
+func setsReservations(c *metapb.ChangeSettings) bool {
+	return slices.ContainsFunc(c.GetSet(), func(s *metapb.Setting) bool { return s.GetKey() == "reserve_sessions" })
 }

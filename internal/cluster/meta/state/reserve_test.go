@@ -6,6 +6,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -27,8 +28,8 @@ func TestRegistrationKeepsSessionForItsUser(t *testing.T) {
 		epoch := register("ann").Registration.Epoch
 		m.apply(1, NewCommand(&metapb.NoteUser{Client: "c", Epoch: EpochToPB(epoch), User: &metapb.User{Name: "$unchecked"}}))
 		m.Restart()
-		for user, want := range map[string]error{"eve": ErrReserved, "": ErrReserved} {
-			if err := register(user).Err; !errors.Is(err, want) {
+		for _, user := range []string{"eve", ""} {
+			if err := register(user).Err; !errors.Is(err, ErrReserved) {
 				t.Errorf("durable %v, user %q: %v", isDurable, user, err)
 			}
 		}
@@ -72,5 +73,15 @@ func TestLimitsNeedTheirLevelAndOutlastNetsplits(t *testing.T) {
 	m.Restart()
 	if a := m.View().Accounts(); !a.HasDenyRules() || a.ClientID("ann") != "ann-*" {
 		t.Errorf("access %v, pattern %q", a.Access("ann", "a"), a.ClientID("ann"))
+	}
+}
+
+// A node that has the setting in its file sees no change in it, so the level has to refuse the cluster-wide value.
+func TestReserveSessionsNeedsItsLevel(t *testing.T) {
+	set := &metapb.ChangeSettings{Set: []*metapb.Setting{{Key: config.ReserveSessions, Value: "on"}}}
+	for _, c := range []*metapb.Command{NewCommand(set), NewCommand(&metapb.Provision{Settings: set})} {
+		if got := LevelOf(c); got != LevelSeals {
+			t.Errorf("%v has level %d", c, got)
+		}
 	}
 }
