@@ -160,7 +160,7 @@ func TestErrorsNameTheCause(t *testing.T) {
 		"is not a backup":  "users: []\n",
 		"gzip":             "\x1f\x8b\x08\x00",
 		"PowerShell":       "\xff\xfeM\x00Q\x00B\x00A\x00",
-		"a newer version":  magic + "\x02" + string(file[len(magic)+1:]),
+		"a newer version":  magic + "\x7f" + string(file[len(magic)+1:]),
 		"unknown session":  string(first(write(t, records{Queued: sample().Queued}))),
 		"out of order":     string(first(write(t, records{Sessions: []Session{sample().Sessions[1], sample().Sessions[0]}}))),
 		"it deletes users": string(first(write(t, records{Provision: []*metapb.Provision{{DropAccounts: []string{"ann"}}}}))),
