@@ -141,7 +141,6 @@ func mayFieldBeEmpty(field protoreflect.FieldDescriptor, isSet bool) bool {
 	request := string(field.Parent().Name())
 	isUnusedAlternative := strings.HasSuffix(request, "BanRequest") && !isSet
 	return isUnusedAlternative || request == "CreateApiKeyRequest" && field.Name() == "name" ||
-		request == "AddUserRequest" && field.Name() == "client_id" ||
 		slices.Contains([]protoreflect.Name{"mountpoint", "redirect", "secret", "key_password", "type"}, field.Name())
 }
 

@@ -11,6 +11,8 @@ import (
 // empty string as an absent one, so only this package can see that a script has sent an unset variable.
 func listOptionalSelectors(call protoreflect.MethodDescriptor) []string {
 	switch call.Name() {
+	case "AddUser":
+		return []string{"client_id"}
 	case "StartBridge":
 		return []string{"name"}
 	case "SetSettings":
