@@ -9,7 +9,7 @@ import (
 
 // NewNodeList returns "cluster show" as the command "node show".
 func NewNodeList(f *command.Factory) *cobra.Command {
-	return command.Respell(newShow(f, nil), "cluster show", "node show")
+	return command.Respell(newShow(f), "cluster show", "node show")
 }
 
 // New returns the command "cluster".
@@ -18,5 +18,5 @@ func New(f *command.Factory) *cobra.Command {
 		"The nodes of a cluster share sessions, subscriptions and retained messages. You can run most cluster\n"+
 			"commands on any node. The exception is \"cluster join\", which you must run on the joining node.",
 		"  mqadmin cluster show",
-		newShow(f, nil), newWait(f), newJoin(f, nil), newLeave(f, nil), newForceLeave(f), newRemove(f), newRebalance(f))
+		newShow(f), newWait(f), newJoin(f, nil), newLeave(f, nil), newForceLeave(f), newRemove(f), newRebalance(f))
 }

@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -28,7 +29,7 @@ func TestShow(t *testing.T) {
 	for _, format := range output.Formats() {
 		f, out, stderr := clitest.Factory(t, api)
 		f.Format = format
-		if err := clitest.Execute(t, newShow(f, nil)); err != nil {
+		if err := clitest.Execute(t, newShow(f)); err != nil {
 			t.Fatal(err)
 		}
 		clitest.Golden(t, "show."+format, out.String())
@@ -143,7 +144,11 @@ func TestLeaveStreamsProgress(t *testing.T) {
 		if out.String() != want {
 			t.Errorf("%s: stdout %q", outcome, out)
 		}
-		clitest.Golden(t, "leave.stderr", stderr.String())
+		progress, _, hasWarning := strings.Cut(stderr.String(), "warning: without -k, n stays in the cluster")
+		if hasWarning != (outcome == pb.LeaveOutcome_LEAVE_OUTCOME_CORDONED) {
+			t.Errorf("%v: %s", outcome, stderr)
+		}
+		clitest.Golden(t, "leave.stderr", progress)
 	}
 }
 
