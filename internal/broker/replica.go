@@ -12,6 +12,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
+// ErrCopyUsed is the ErrReopen of a node that continues from its second copy, because other nodes have used that copy.
+var ErrCopyUsed = fmt.Errorf("other nodes have continued from the second copy of the message store: %w", ErrReopen)
+
 // replicasDir is the subdirectory of message_store.directory with the replicas of other nodes.
 const replicasDir = "replicas"
 
@@ -25,6 +28,7 @@ func (b *Broker) openReplicas() (err error) {
 		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: b.replicasPath(),
 		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings, Stalls: &b.stalls,
 		OnFetched: b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
+		OnSuperseded:     func() { b.fail(ErrCopyUsed) },
 		KeepDamagedBytes: b.cfg.Bytes("disk.max_damaged_bytes"), Metrics: b.metrics, Logger: b.log.With("part", "replica"),
 	}
 	if b.holder, err = replica.NewHolder(cfg); err != nil {

@@ -23,6 +23,237 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Fence says that a replica was used, and follows its log no further than a position.
+type Fence struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Log           uint64                 `protobuf:"fixed64,1,opt,name=log,proto3" json:"log,omitempty"`
+	Position      uint64                 `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fence) Reset() {
+	*x = Fence{}
+	mi := &file_replica_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fence) ProtoMessage() {}
+
+func (x *Fence) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fence.ProtoReflect.Descriptor instead.
+func (*Fence) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Fence) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+func (x *Fence) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+type LeaveLogRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Log           uint64                 `protobuf:"fixed64,1,opt,name=log,proto3" json:"log,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaveLogRequest) Reset() {
+	*x = LeaveLogRequest{}
+	mi := &file_replica_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaveLogRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaveLogRequest) ProtoMessage() {}
+
+func (x *LeaveLogRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaveLogRequest.ProtoReflect.Descriptor instead.
+func (*LeaveLogRequest) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *LeaveLogRequest) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+type LeaveLogResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaveLogResponse) Reset() {
+	*x = LeaveLogResponse{}
+	mi := &file_replica_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaveLogResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaveLogResponse) ProtoMessage() {}
+
+func (x *LeaveLogResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaveLogResponse.ProtoReflect.Descriptor instead.
+func (*LeaveLogResponse) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *LeaveLogResponse) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+type FetchTailRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The call fails with NOT_FOUND unless the replica is in this state.
+	Fence         *Fence `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FetchTailRequest) Reset() {
+	*x = FetchTailRequest{}
+	mi := &file_replica_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FetchTailRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FetchTailRequest) ProtoMessage() {}
+
+func (x *FetchTailRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FetchTailRequest.ProtoReflect.Descriptor instead.
+func (*FetchTailRequest) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *FetchTailRequest) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+type FetchTailResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A msgstore.Tail.
+	Tail          []byte `protobuf:"bytes,1,opt,name=tail,proto3" json:"tail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FetchTailResponse) Reset() {
+	*x = FetchTailResponse{}
+	mi := &file_replica_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FetchTailResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FetchTailResponse) ProtoMessage() {}
+
+func (x *FetchTailResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FetchTailResponse.ProtoReflect.Descriptor instead.
+func (*FetchTailResponse) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *FetchTailResponse) GetTail() []byte {
+	if x != nil {
+		return x.Tail
+	}
+	return nil
+}
+
 type DescribeHolderRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -31,7 +262,7 @@ type DescribeHolderRequest struct {
 
 func (x *DescribeHolderRequest) Reset() {
 	*x = DescribeHolderRequest{}
-	mi := &file_replica_proto_msgTypes[0]
+	mi := &file_replica_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -43,7 +274,7 @@ func (x *DescribeHolderRequest) String() string {
 func (*DescribeHolderRequest) ProtoMessage() {}
 
 func (x *DescribeHolderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[0]
+	mi := &file_replica_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -56,7 +287,7 @@ func (x *DescribeHolderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeHolderRequest.ProtoReflect.Descriptor instead.
 func (*DescribeHolderRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{0}
+	return file_replica_proto_rawDescGZIP(), []int{5}
 }
 
 type DescribeHolderResponse struct {
@@ -69,7 +300,7 @@ type DescribeHolderResponse struct {
 
 func (x *DescribeHolderResponse) Reset() {
 	*x = DescribeHolderResponse{}
-	mi := &file_replica_proto_msgTypes[1]
+	mi := &file_replica_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -81,7 +312,7 @@ func (x *DescribeHolderResponse) String() string {
 func (*DescribeHolderResponse) ProtoMessage() {}
 
 func (x *DescribeHolderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[1]
+	mi := &file_replica_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -94,7 +325,7 @@ func (x *DescribeHolderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeHolderResponse.ProtoReflect.Descriptor instead.
 func (*DescribeHolderResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{1}
+	return file_replica_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DescribeHolderResponse) GetZone() string {
@@ -111,7 +342,7 @@ type HoldRequest struct {
 	Copied uint64 `protobuf:"varint,2,opt,name=copied,proto3" json:"copied,omitempty"`
 	// The log that the caller will send. With 0 the call only compares.
 	Log uint64 `protobuf:"fixed64,3,opt,name=log,proto3" json:"log,omitempty"`
-	// If the log begins at the seal of the caller's previous process, the position of that seal.
+	// If the log begins after the last group of the caller's previous process, the position of that group.
 	Seal          uint64 `protobuf:"varint,9,opt,name=seal,proto3" json:"seal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -119,7 +350,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_replica_proto_msgTypes[2]
+	mi := &file_replica_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -131,7 +362,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[2]
+	mi := &file_replica_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -144,7 +375,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{2}
+	return file_replica_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HoldRequest) GetStore() uint64 {
@@ -181,14 +412,15 @@ type HoldResponse struct {
 	// A store that still does not has lost messages.
 	Required uint64 `protobuf:"varint,1,opt,name=required,proto3" json:"required,omitempty"`
 	// A stand-in has used the replica since the log began, so the caller has to begin another log.
-	LogEnded      bool `protobuf:"varint,2,opt,name=log_ended,json=logEnded,proto3" json:"log_ended,omitempty"`
+	LogEnded      bool   `protobuf:"varint,2,opt,name=log_ended,json=logEnded,proto3" json:"log_ended,omitempty"`
+	Fence         *Fence `protobuf:"bytes,3,opt,name=fence,proto3" json:"fence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HoldResponse) Reset() {
 	*x = HoldResponse{}
-	mi := &file_replica_proto_msgTypes[3]
+	mi := &file_replica_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -200,7 +432,7 @@ func (x *HoldResponse) String() string {
 func (*HoldResponse) ProtoMessage() {}
 
 func (x *HoldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[3]
+	mi := &file_replica_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -213,7 +445,7 @@ func (x *HoldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldResponse.ProtoReflect.Descriptor instead.
 func (*HoldResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{3}
+	return file_replica_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HoldResponse) GetRequired() uint64 {
@@ -230,15 +462,24 @@ func (x *HoldResponse) GetLogEnded() bool {
 	return false
 }
 
+func (x *HoldResponse) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
 type FetchReplicaRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If set, the call fails with NOT_FOUND unless the replica is intact and in this state.
+	Fence         *Fence `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FetchReplicaRequest) Reset() {
 	*x = FetchReplicaRequest{}
-	mi := &file_replica_proto_msgTypes[4]
+	mi := &file_replica_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -250,7 +491,7 @@ func (x *FetchReplicaRequest) String() string {
 func (*FetchReplicaRequest) ProtoMessage() {}
 
 func (x *FetchReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[4]
+	mi := &file_replica_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -263,7 +504,14 @@ func (x *FetchReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchReplicaRequest.ProtoReflect.Descriptor instead.
 func (*FetchReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{4}
+	return file_replica_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *FetchReplicaRequest) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
 }
 
 type FetchReplicaResponse struct {
@@ -278,7 +526,7 @@ type FetchReplicaResponse struct {
 
 func (x *FetchReplicaResponse) Reset() {
 	*x = FetchReplicaResponse{}
-	mi := &file_replica_proto_msgTypes[5]
+	mi := &file_replica_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -290,7 +538,7 @@ func (x *FetchReplicaResponse) String() string {
 func (*FetchReplicaResponse) ProtoMessage() {}
 
 func (x *FetchReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[5]
+	mi := &file_replica_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -303,7 +551,7 @@ func (x *FetchReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchReplicaResponse.ProtoReflect.Descriptor instead.
 func (*FetchReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{5}
+	return file_replica_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FetchReplicaResponse) GetData() []byte {
@@ -332,7 +580,7 @@ type PullCopyRequest struct {
 
 func (x *PullCopyRequest) Reset() {
 	*x = PullCopyRequest{}
-	mi := &file_replica_proto_msgTypes[6]
+	mi := &file_replica_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -344,7 +592,7 @@ func (x *PullCopyRequest) String() string {
 func (*PullCopyRequest) ProtoMessage() {}
 
 func (x *PullCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[6]
+	mi := &file_replica_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -357,7 +605,7 @@ func (x *PullCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullCopyRequest.ProtoReflect.Descriptor instead.
 func (*PullCopyRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{6}
+	return file_replica_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PullCopyRequest) GetSource() uint64 {
@@ -397,7 +645,7 @@ type PullCopyResponse struct {
 
 func (x *PullCopyResponse) Reset() {
 	*x = PullCopyResponse{}
-	mi := &file_replica_proto_msgTypes[7]
+	mi := &file_replica_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -409,7 +657,7 @@ func (x *PullCopyResponse) String() string {
 func (*PullCopyResponse) ProtoMessage() {}
 
 func (x *PullCopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[7]
+	mi := &file_replica_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -422,7 +670,7 @@ func (x *PullCopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullCopyResponse.ProtoReflect.Descriptor instead.
 func (*PullCopyResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{7}
+	return file_replica_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PullCopyResponse) GetPart() *PullResponse {
@@ -488,7 +736,7 @@ type ReadSpoolRequest struct {
 
 func (x *ReadSpoolRequest) Reset() {
 	*x = ReadSpoolRequest{}
-	mi := &file_replica_proto_msgTypes[8]
+	mi := &file_replica_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -500,7 +748,7 @@ func (x *ReadSpoolRequest) String() string {
 func (*ReadSpoolRequest) ProtoMessage() {}
 
 func (x *ReadSpoolRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[8]
+	mi := &file_replica_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -513,7 +761,7 @@ func (x *ReadSpoolRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSpoolRequest.ProtoReflect.Descriptor instead.
 func (*ReadSpoolRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{8}
+	return file_replica_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReadSpoolRequest) GetNode() uint64 {
@@ -552,7 +800,7 @@ type ReadSpoolResponse struct {
 
 func (x *ReadSpoolResponse) Reset() {
 	*x = ReadSpoolResponse{}
-	mi := &file_replica_proto_msgTypes[9]
+	mi := &file_replica_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +812,7 @@ func (x *ReadSpoolResponse) String() string {
 func (*ReadSpoolResponse) ProtoMessage() {}
 
 func (x *ReadSpoolResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[9]
+	mi := &file_replica_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +825,7 @@ func (x *ReadSpoolResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSpoolResponse.ProtoReflect.Descriptor instead.
 func (*ReadSpoolResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{9}
+	return file_replica_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReadSpoolResponse) GetFrames() []*ReadSpoolResponse_Frame {
@@ -618,7 +866,7 @@ type ReadSpoolResponse_Frame struct {
 
 func (x *ReadSpoolResponse_Frame) Reset() {
 	*x = ReadSpoolResponse_Frame{}
-	mi := &file_replica_proto_msgTypes[11]
+	mi := &file_replica_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -630,7 +878,7 @@ func (x *ReadSpoolResponse_Frame) String() string {
 func (*ReadSpoolResponse_Frame) ProtoMessage() {}
 
 func (x *ReadSpoolResponse_Frame) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[11]
+	mi := &file_replica_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -643,7 +891,7 @@ func (x *ReadSpoolResponse_Frame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSpoolResponse_Frame.ProtoReflect.Descriptor instead.
 func (*ReadSpoolResponse_Frame) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{9, 0}
+	return file_replica_proto_rawDescGZIP(), []int{14, 0}
 }
 
 func (x *ReadSpoolResponse_Frame) GetSequence() uint64 {
@@ -664,7 +912,18 @@ var File_replica_proto protoreflect.FileDescriptor
 
 const file_replica_proto_rawDesc = "" +
 	"\n" +
-	"\rreplica.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"\x17\n" +
+	"\rreplica.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"5\n" +
+	"\x05Fence\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\x06R\x03log\x12\x1a\n" +
+	"\bposition\x18\x02 \x01(\x04R\bposition\"#\n" +
+	"\x0fLeaveLogRequest\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\x06R\x03log\"C\n" +
+	"\x10LeaveLogResponse\x12/\n" +
+	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"C\n" +
+	"\x10FetchTailRequest\x12/\n" +
+	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"'\n" +
+	"\x11FetchTailResponse\x12\x12\n" +
+	"\x04tail\x18\x01 \x01(\fR\x04tail\"\x17\n" +
 	"\x15DescribeHolderRequest\",\n" +
 	"\x16DescribeHolderResponse\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\"a\n" +
@@ -672,11 +931,13 @@ const file_replica_proto_rawDesc = "" +
 	"\x05store\x18\x01 \x01(\x06R\x05store\x12\x16\n" +
 	"\x06copied\x18\x02 \x01(\x04R\x06copied\x12\x10\n" +
 	"\x03log\x18\x03 \x01(\x06R\x03log\x12\x12\n" +
-	"\x04seal\x18\t \x01(\x04R\x04seal\"G\n" +
+	"\x04seal\x18\t \x01(\x04R\x04seal\"x\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +
-	"\tlog_ended\x18\x02 \x01(\bR\blogEnded\"\x15\n" +
-	"\x13FetchReplicaRequest\"@\n" +
+	"\tlog_ended\x18\x02 \x01(\bR\blogEnded\x12/\n" +
+	"\x05fence\x18\x03 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"F\n" +
+	"\x13FetchReplicaRequest\x12/\n" +
+	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"@\n" +
 	"\x14FetchReplicaResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x14\n" +
 	"\x05exact\x18\x02 \x01(\bR\x05exact\"y\n" +
@@ -706,11 +967,13 @@ const file_replica_proto_rawDesc = "" +
 	"\aapplied\x18\x04 \x01(\x04R\aapplied\x1a9\n" +
 	"\x05Frame\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
-	"\x05frame\x18\x02 \x01(\fR\x05frame2\xa9\x02\n" +
+	"\x05frame\x18\x02 \x01(\fR\x05frame2\xda\x03\n" +
 	"\x0eReplicaService\x12g\n" +
 	"\x0eDescribeHolder\x12).mqadmin.cluster.v1.DescribeHolderRequest\x1a*.mqadmin.cluster.v1.DescribeHolderResponse\x12I\n" +
 	"\x04Hold\x12\x1f.mqadmin.cluster.v1.HoldRequest\x1a .mqadmin.cluster.v1.HoldResponse\x12c\n" +
-	"\fFetchReplica\x12'.mqadmin.cluster.v1.FetchReplicaRequest\x1a(.mqadmin.cluster.v1.FetchReplicaResponse0\x012\xc1\x01\n" +
+	"\fFetchReplica\x12'.mqadmin.cluster.v1.FetchReplicaRequest\x1a(.mqadmin.cluster.v1.FetchReplicaResponse0\x01\x12U\n" +
+	"\bLeaveLog\x12#.mqadmin.cluster.v1.LeaveLogRequest\x1a$.mqadmin.cluster.v1.LeaveLogResponse\x12X\n" +
+	"\tFetchTail\x12$.mqadmin.cluster.v1.FetchTailRequest\x1a%.mqadmin.cluster.v1.FetchTailResponse2\xc1\x01\n" +
 	"\x0eStandInService\x12U\n" +
 	"\bPullCopy\x12#.mqadmin.cluster.v1.PullCopyRequest\x1a$.mqadmin.cluster.v1.PullCopyResponse\x12X\n" +
 	"\tReadSpool\x12$.mqadmin.cluster.v1.ReadSpoolRequest\x1a%.mqadmin.cluster.v1.ReadSpoolResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
@@ -727,43 +990,56 @@ func file_replica_proto_rawDescGZIP() []byte {
 	return file_replica_proto_rawDescData
 }
 
-var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_replica_proto_goTypes = []any{
-	(*DescribeHolderRequest)(nil),   // 0: mqadmin.cluster.v1.DescribeHolderRequest
-	(*DescribeHolderResponse)(nil),  // 1: mqadmin.cluster.v1.DescribeHolderResponse
-	(*HoldRequest)(nil),             // 2: mqadmin.cluster.v1.HoldRequest
-	(*HoldResponse)(nil),            // 3: mqadmin.cluster.v1.HoldResponse
-	(*FetchReplicaRequest)(nil),     // 4: mqadmin.cluster.v1.FetchReplicaRequest
-	(*FetchReplicaResponse)(nil),    // 5: mqadmin.cluster.v1.FetchReplicaResponse
-	(*PullCopyRequest)(nil),         // 6: mqadmin.cluster.v1.PullCopyRequest
-	(*PullCopyResponse)(nil),        // 7: mqadmin.cluster.v1.PullCopyResponse
-	(*ReadSpoolRequest)(nil),        // 8: mqadmin.cluster.v1.ReadSpoolRequest
-	(*ReadSpoolResponse)(nil),       // 9: mqadmin.cluster.v1.ReadSpoolResponse
-	nil,                             // 10: mqadmin.cluster.v1.PullCopyResponse.SpoolsEntry
-	(*ReadSpoolResponse_Frame)(nil), // 11: mqadmin.cluster.v1.ReadSpoolResponse.Frame
-	(*PullRequest)(nil),             // 12: mqadmin.cluster.v1.PullRequest
-	(*PullResponse)(nil),            // 13: mqadmin.cluster.v1.PullResponse
+	(*Fence)(nil),                   // 0: mqadmin.cluster.v1.Fence
+	(*LeaveLogRequest)(nil),         // 1: mqadmin.cluster.v1.LeaveLogRequest
+	(*LeaveLogResponse)(nil),        // 2: mqadmin.cluster.v1.LeaveLogResponse
+	(*FetchTailRequest)(nil),        // 3: mqadmin.cluster.v1.FetchTailRequest
+	(*FetchTailResponse)(nil),       // 4: mqadmin.cluster.v1.FetchTailResponse
+	(*DescribeHolderRequest)(nil),   // 5: mqadmin.cluster.v1.DescribeHolderRequest
+	(*DescribeHolderResponse)(nil),  // 6: mqadmin.cluster.v1.DescribeHolderResponse
+	(*HoldRequest)(nil),             // 7: mqadmin.cluster.v1.HoldRequest
+	(*HoldResponse)(nil),            // 8: mqadmin.cluster.v1.HoldResponse
+	(*FetchReplicaRequest)(nil),     // 9: mqadmin.cluster.v1.FetchReplicaRequest
+	(*FetchReplicaResponse)(nil),    // 10: mqadmin.cluster.v1.FetchReplicaResponse
+	(*PullCopyRequest)(nil),         // 11: mqadmin.cluster.v1.PullCopyRequest
+	(*PullCopyResponse)(nil),        // 12: mqadmin.cluster.v1.PullCopyResponse
+	(*ReadSpoolRequest)(nil),        // 13: mqadmin.cluster.v1.ReadSpoolRequest
+	(*ReadSpoolResponse)(nil),       // 14: mqadmin.cluster.v1.ReadSpoolResponse
+	nil,                             // 15: mqadmin.cluster.v1.PullCopyResponse.SpoolsEntry
+	(*ReadSpoolResponse_Frame)(nil), // 16: mqadmin.cluster.v1.ReadSpoolResponse.Frame
+	(*PullRequest)(nil),             // 17: mqadmin.cluster.v1.PullRequest
+	(*PullResponse)(nil),            // 18: mqadmin.cluster.v1.PullResponse
 }
 var file_replica_proto_depIdxs = []int32{
-	12, // 0: mqadmin.cluster.v1.PullCopyRequest.pull:type_name -> mqadmin.cluster.v1.PullRequest
-	13, // 1: mqadmin.cluster.v1.PullCopyResponse.part:type_name -> mqadmin.cluster.v1.PullResponse
-	10, // 2: mqadmin.cluster.v1.PullCopyResponse.spools:type_name -> mqadmin.cluster.v1.PullCopyResponse.SpoolsEntry
-	11, // 3: mqadmin.cluster.v1.ReadSpoolResponse.frames:type_name -> mqadmin.cluster.v1.ReadSpoolResponse.Frame
-	0,  // 4: mqadmin.cluster.v1.ReplicaService.DescribeHolder:input_type -> mqadmin.cluster.v1.DescribeHolderRequest
-	2,  // 5: mqadmin.cluster.v1.ReplicaService.Hold:input_type -> mqadmin.cluster.v1.HoldRequest
-	4,  // 6: mqadmin.cluster.v1.ReplicaService.FetchReplica:input_type -> mqadmin.cluster.v1.FetchReplicaRequest
-	6,  // 7: mqadmin.cluster.v1.StandInService.PullCopy:input_type -> mqadmin.cluster.v1.PullCopyRequest
-	8,  // 8: mqadmin.cluster.v1.StandInService.ReadSpool:input_type -> mqadmin.cluster.v1.ReadSpoolRequest
-	1,  // 9: mqadmin.cluster.v1.ReplicaService.DescribeHolder:output_type -> mqadmin.cluster.v1.DescribeHolderResponse
-	3,  // 10: mqadmin.cluster.v1.ReplicaService.Hold:output_type -> mqadmin.cluster.v1.HoldResponse
-	5,  // 11: mqadmin.cluster.v1.ReplicaService.FetchReplica:output_type -> mqadmin.cluster.v1.FetchReplicaResponse
-	7,  // 12: mqadmin.cluster.v1.StandInService.PullCopy:output_type -> mqadmin.cluster.v1.PullCopyResponse
-	9,  // 13: mqadmin.cluster.v1.StandInService.ReadSpool:output_type -> mqadmin.cluster.v1.ReadSpoolResponse
-	9,  // [9:14] is the sub-list for method output_type
-	4,  // [4:9] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	0,  // 0: mqadmin.cluster.v1.LeaveLogResponse.fence:type_name -> mqadmin.cluster.v1.Fence
+	0,  // 1: mqadmin.cluster.v1.FetchTailRequest.fence:type_name -> mqadmin.cluster.v1.Fence
+	0,  // 2: mqadmin.cluster.v1.HoldResponse.fence:type_name -> mqadmin.cluster.v1.Fence
+	0,  // 3: mqadmin.cluster.v1.FetchReplicaRequest.fence:type_name -> mqadmin.cluster.v1.Fence
+	17, // 4: mqadmin.cluster.v1.PullCopyRequest.pull:type_name -> mqadmin.cluster.v1.PullRequest
+	18, // 5: mqadmin.cluster.v1.PullCopyResponse.part:type_name -> mqadmin.cluster.v1.PullResponse
+	15, // 6: mqadmin.cluster.v1.PullCopyResponse.spools:type_name -> mqadmin.cluster.v1.PullCopyResponse.SpoolsEntry
+	16, // 7: mqadmin.cluster.v1.ReadSpoolResponse.frames:type_name -> mqadmin.cluster.v1.ReadSpoolResponse.Frame
+	5,  // 8: mqadmin.cluster.v1.ReplicaService.DescribeHolder:input_type -> mqadmin.cluster.v1.DescribeHolderRequest
+	7,  // 9: mqadmin.cluster.v1.ReplicaService.Hold:input_type -> mqadmin.cluster.v1.HoldRequest
+	9,  // 10: mqadmin.cluster.v1.ReplicaService.FetchReplica:input_type -> mqadmin.cluster.v1.FetchReplicaRequest
+	1,  // 11: mqadmin.cluster.v1.ReplicaService.LeaveLog:input_type -> mqadmin.cluster.v1.LeaveLogRequest
+	3,  // 12: mqadmin.cluster.v1.ReplicaService.FetchTail:input_type -> mqadmin.cluster.v1.FetchTailRequest
+	11, // 13: mqadmin.cluster.v1.StandInService.PullCopy:input_type -> mqadmin.cluster.v1.PullCopyRequest
+	13, // 14: mqadmin.cluster.v1.StandInService.ReadSpool:input_type -> mqadmin.cluster.v1.ReadSpoolRequest
+	6,  // 15: mqadmin.cluster.v1.ReplicaService.DescribeHolder:output_type -> mqadmin.cluster.v1.DescribeHolderResponse
+	8,  // 16: mqadmin.cluster.v1.ReplicaService.Hold:output_type -> mqadmin.cluster.v1.HoldResponse
+	10, // 17: mqadmin.cluster.v1.ReplicaService.FetchReplica:output_type -> mqadmin.cluster.v1.FetchReplicaResponse
+	2,  // 18: mqadmin.cluster.v1.ReplicaService.LeaveLog:output_type -> mqadmin.cluster.v1.LeaveLogResponse
+	4,  // 19: mqadmin.cluster.v1.ReplicaService.FetchTail:output_type -> mqadmin.cluster.v1.FetchTailResponse
+	12, // 20: mqadmin.cluster.v1.StandInService.PullCopy:output_type -> mqadmin.cluster.v1.PullCopyResponse
+	14, // 21: mqadmin.cluster.v1.StandInService.ReadSpool:output_type -> mqadmin.cluster.v1.ReadSpoolResponse
+	15, // [15:22] is the sub-list for method output_type
+	8,  // [8:15] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_replica_proto_init() }
@@ -778,7 +1054,7 @@ func file_replica_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replica_proto_rawDesc), len(file_replica_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -24,6 +24,8 @@ const (
 	ReplicaService_DescribeHolder_FullMethodName = "/mqadmin.cluster.v1.ReplicaService/DescribeHolder"
 	ReplicaService_Hold_FullMethodName           = "/mqadmin.cluster.v1.ReplicaService/Hold"
 	ReplicaService_FetchReplica_FullMethodName   = "/mqadmin.cluster.v1.ReplicaService/FetchReplica"
+	ReplicaService_LeaveLog_FullMethodName       = "/mqadmin.cluster.v1.ReplicaService/LeaveLog"
+	ReplicaService_FetchTail_FullMethodName      = "/mqadmin.cluster.v1.ReplicaService/FetchTail"
 )
 
 // ReplicaServiceClient is the client API for ReplicaService service.
@@ -38,6 +40,10 @@ type ReplicaServiceClient interface {
 	Hold(ctx context.Context, in *HoldRequest, opts ...grpc.CallOption) (*HoldResponse, error)
 	// FetchReplica returns the replica of the caller's store, which the caller has lost.
 	FetchReplica(ctx context.Context, in *FetchReplicaRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchReplicaResponse], error)
+	// LeaveLog announces that the caller will answer batches without its replica, unless that is fenced.
+	LeaveLog(ctx context.Context, in *LeaveLogRequest, opts ...grpc.CallOption) (*LeaveLogResponse, error)
+	// FetchTail returns the last writes of a fenced replica.
+	FetchTail(ctx context.Context, in *FetchTailRequest, opts ...grpc.CallOption) (*FetchTailResponse, error)
 }
 
 type replicaServiceClient struct {
@@ -87,6 +93,26 @@ func (c *replicaServiceClient) FetchReplica(ctx context.Context, in *FetchReplic
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ReplicaService_FetchReplicaClient = grpc.ServerStreamingClient[FetchReplicaResponse]
 
+func (c *replicaServiceClient) LeaveLog(ctx context.Context, in *LeaveLogRequest, opts ...grpc.CallOption) (*LeaveLogResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LeaveLogResponse)
+	err := c.cc.Invoke(ctx, ReplicaService_LeaveLog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *replicaServiceClient) FetchTail(ctx context.Context, in *FetchTailRequest, opts ...grpc.CallOption) (*FetchTailResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FetchTailResponse)
+	err := c.cc.Invoke(ctx, ReplicaService_FetchTail_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ReplicaServiceServer is the server API for ReplicaService service.
 // All implementations must embed UnimplementedReplicaServiceServer
 // for forward compatibility.
@@ -99,6 +125,10 @@ type ReplicaServiceServer interface {
 	Hold(context.Context, *HoldRequest) (*HoldResponse, error)
 	// FetchReplica returns the replica of the caller's store, which the caller has lost.
 	FetchReplica(*FetchReplicaRequest, grpc.ServerStreamingServer[FetchReplicaResponse]) error
+	// LeaveLog announces that the caller will answer batches without its replica, unless that is fenced.
+	LeaveLog(context.Context, *LeaveLogRequest) (*LeaveLogResponse, error)
+	// FetchTail returns the last writes of a fenced replica.
+	FetchTail(context.Context, *FetchTailRequest) (*FetchTailResponse, error)
 	mustEmbedUnimplementedReplicaServiceServer()
 }
 
@@ -117,6 +147,12 @@ func (UnimplementedReplicaServiceServer) Hold(context.Context, *HoldRequest) (*H
 }
 func (UnimplementedReplicaServiceServer) FetchReplica(*FetchReplicaRequest, grpc.ServerStreamingServer[FetchReplicaResponse]) error {
 	return status.Error(codes.Unimplemented, "method FetchReplica not implemented")
+}
+func (UnimplementedReplicaServiceServer) LeaveLog(context.Context, *LeaveLogRequest) (*LeaveLogResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LeaveLog not implemented")
+}
+func (UnimplementedReplicaServiceServer) FetchTail(context.Context, *FetchTailRequest) (*FetchTailResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FetchTail not implemented")
 }
 func (UnimplementedReplicaServiceServer) mustEmbedUnimplementedReplicaServiceServer() {}
 func (UnimplementedReplicaServiceServer) testEmbeddedByValue()                        {}
@@ -186,6 +222,42 @@ func _ReplicaService_FetchReplica_Handler(srv interface{}, stream grpc.ServerStr
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ReplicaService_FetchReplicaServer = grpc.ServerStreamingServer[FetchReplicaResponse]
 
+func _ReplicaService_LeaveLog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LeaveLogRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ReplicaServiceServer).LeaveLog(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ReplicaService_LeaveLog_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ReplicaServiceServer).LeaveLog(ctx, req.(*LeaveLogRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ReplicaService_FetchTail_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FetchTailRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ReplicaServiceServer).FetchTail(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ReplicaService_FetchTail_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ReplicaServiceServer).FetchTail(ctx, req.(*FetchTailRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ReplicaService_ServiceDesc is the grpc.ServiceDesc for ReplicaService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -200,6 +272,14 @@ var ReplicaService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Hold",
 			Handler:    _ReplicaService_Hold_Handler,
+		},
+		{
+			MethodName: "LeaveLog",
+			Handler:    _ReplicaService_LeaveLog_Handler,
+		},
+		{
+			MethodName: "FetchTail",
+			Handler:    _ReplicaService_FetchTail_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

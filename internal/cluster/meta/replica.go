@@ -44,6 +44,12 @@ func (s *Store) PutReplica(ctx context.Context, r state.Replica) error {
 	return err
 }
 
+// FenceReplica records r.Fenced. It needs a quorum, and fails with state.ErrSuperseded if the replica is no longer current.
+func (s *Store) FenceReplica(ctx context.Context, r state.Replica) error {
+	_, err := s.propose(ctx, &metapb.FenceReplica{Node: uint64(r.Node), Log: r.Log, Position: r.Fenced}, Options{})
+	return err
+}
+
 // DropReplica deletes a record, unless its node has begun another log.
 func (s *Store) DropReplica(ctx context.Context, r state.Replica) error {
 	_, err := s.propose(ctx, &metapb.DropReplica{Node: uint64(r.Node), Log: r.Log}, Options{})

@@ -13,3 +13,6 @@ func (p *Port) SetIsolated(isIsolated bool) {
 // StopSending fails all further frames with ErrClosed. It is for a process whose spool lacks frames that a later process will
 // send. After a newer frame, the receiver would take those for duplicates.
 func (p *Port) StopSending() { p.sendsNothing.Store(true) }
+
+// IsIsolated returns the value of SetIsolated.
+func (p *Port) IsIsolated() bool { return p.isIsolated.Load() }

@@ -1,11 +1,14 @@
 package replica
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
@@ -86,4 +89,18 @@ func removeDirectory(cfg *Config, path string) error {
 		return err
 	}
 	return cfg.FS.RemoveAll(deleted)
+}
+
+// writeLogID replaces a file with one that names a log.
+func writeLogID(disk vfs.FS, path string, log uint64) error {
+	return atomicfile.Replace(disk, path, binary.BigEndian.AppendUint64(nil, log))
+}
+
+// readLogID returns 0 if the file is missing or cannot be read.
+func readLogID(disk vfs.FS, path string) uint64 {
+	b, err := atomicfile.Read(disk, path)
+	if err != nil || len(b) != 8 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(b)
 }

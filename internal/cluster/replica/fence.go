@@ -2,10 +2,11 @@ package replica
 
 import (
 	"context"
-	"encoding/binary"
+	"errors"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
 // This file decides whether the replica of a node that may go on alone is recent enough to be used.
@@ -55,12 +56,11 @@ func (h *held) fence(accept func(Contents) bool) error {
 	}
 	if f := h.follower.Load(); f != nil {
 		h.endedLog = f.id
-	} else if h.endedLog == 0 {
-		h.endedLog = progress.Log
 	}
+	h.fencedLog = progress.Log
 	h.stopFollower()
 	if c.IsRecent && !isFenced { // without the file, a later process only waits for the owner
-		h.reportFailure(atomicfile.Replace(h.cfg.FS, h.fencePath(), binary.BigEndian.AppendUint64(nil, progress.Log)))
+		h.reportFailure(writeLogID(h.cfg.FS, h.fencePath(), progress.Log))
 	}
 	return nil
 }
@@ -68,20 +68,57 @@ func (h *held) fence(accept func(Contents) bool) error {
 func (h *held) fencePath() string { return replicaPath(h.cfg, h.node) + fencedSuffix }
 
 func (h *held) isFenced(log uint64) bool {
-	f, err := h.cfg.FS.Open(h.fencePath())
-	if err != nil {
-		return false
+	return log != 0 && readLogID(h.cfg.FS, h.fencePath()) == log
+}
+
+// describeFence returns nil if the replica is not fenced, or cannot be read. control is held.
+func (h *held) describeFence() *clusterpb.Fence {
+	defer lock(h.disk)()
+	if h.open() != nil {
+		return nil
 	}
-	defer func() { _ = f.Close() }()
-	var fenced uint64
-	return binary.Read(f, binary.BigEndian, &fenced) == nil && fenced == log
+	if log := h.replica.Progress().Log; log == h.fencedLog || h.isFenced(log) {
+		return &clusterpb.Fence{Log: log, Position: uint64(h.replica.Position())}
+	}
+	return nil
+}
+
+// recordFence commits the fence of a member that needs a majority to go alone. Either that member learns of the fence before it
+// answers a batch alone, or it has recorded Behind first, and the replica is not used. control is held.
+func (h *held) recordFence() error {
+	m := h.cfg.Metadata
+	record, ok := m.Replica(h.node)
+	if !ok || record.MayGoAlone || record.Fenced != 0 || !h.cfg.isMember(h.node) || !m.SupportsSeals() ||
+		h.cfg.Settings().ServesAlone && !m.Status().Quorum {
+		return nil
+	}
+	f := h.describeFence()
+	record.Log, record.Fenced = f.GetLog(), f.GetPosition()
+	if err := writeLogID(h.cfg.FS, h.fencePath(), record.Log); err != nil { // a later process must not continue the log
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	err := m.FenceReplica(ctx, record)
+	if errors.Is(err, state.ErrSuperseded) {
+		return ErrNoReplica
+	}
+	return err
+}
+
+// fenceForUse is fence before other nodes continue from the replica. control is held.
+func (h *held) fenceForUse(accept func(Contents) bool) error {
+	if err := h.fence(accept); err != nil {
+		return err
+	}
+	return h.recordFence()
 }
 
 // Fence is Freeze without a checkpoint.
 func (h *Holder) Fence(node message.NodeID, accept func(Contents) bool) error {
 	return h.use(node, func(replica *held) error {
 		defer lock(replica.control)()
-		return replica.fence(accept)
+		return replica.fenceForUse(accept)
 	})
 }
 

@@ -23,10 +23,11 @@ type held struct {
 	// control orders the starts and stops of followers. It is taken before disk, which a follower takes for each write.
 	control  *semaphore.Weighted
 	follower atomic.Pointer[follower]
-	// endedLog is the log that Freeze has ended, and frozen ends when another log begins. control guards them.
-	endedLog uint64
-	thaw     context.CancelFunc
-	frozen   context.Context
+	// At the last fence, the follower had endedLog and the replica had fencedLog; they differ during a snapshot. frozen ends
+	// when another log begins. control guards them.
+	endedLog, fencedLog uint64
+	thaw                context.CancelFunc
+	frozen              context.Context
 
 	disk    *semaphore.Weighted
 	damage  error             // why the replica cannot be opened until it is replaced
@@ -88,6 +89,7 @@ func (h *held) describe() (msgstore.StoreID, msgstore.Progress, error) {
 // hold answers a HoldRequest of the replica's node.
 func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error) {
 	defer lock(h.control)()
+	fence := h.describeFence()
 	store, progress, err := h.describe()
 	copied := msgstore.Position(req.GetCopied())
 	switch {
@@ -99,9 +101,9 @@ func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error)
 		return &clusterpb.HoldResponse{Required: uint64(progress.Copied)}, nil
 	case req.GetLog() == 0:
 		h.breakSeal()
-		return &clusterpb.HoldResponse{}, nil
-	case req.GetLog() == h.endedLog || h.isFenced(req.GetLog()):
-		return &clusterpb.HoldResponse{LogEnded: true}, nil
+		return &clusterpb.HoldResponse{Fence: fence}, nil
+	case req.GetLog() == h.endedLog || req.GetLog() == h.fencedLog || h.isFenced(req.GetLog()):
+		return &clusterpb.HoldResponse{LogEnded: true, Fence: fence}, nil
 	}
 	if err := h.cfg.Store.Err(); err != nil {
 		return nil, err
@@ -122,7 +124,7 @@ func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error)
 	f, err := startFollower(h, req.GetLog(), progress.Index, copied)
 	h.follower.Store(f)
 	h.isRemoved.Store(false)
-	return &clusterpb.HoldResponse{}, err
+	return &clusterpb.HoldResponse{Fence: fence}, err
 }
 
 // stopFollower stops the follower, if there is one. control is held.
@@ -198,10 +200,10 @@ type Frozen struct {
 // ErrNoReplica means that this node has no usable replica of a store.
 var ErrNoReplica = errors.New("this node has no current copy of the message store")
 
-// freeze implements Holder.Freeze.
-func (h *held) freeze(accept func(Contents) bool) (Frozen, error) {
+// freeze calls fence, and takes a checkpoint before another log can begin.
+func (h *held) freeze(fence func() error) (Frozen, error) {
 	defer lock(h.control)()
-	if err := h.fence(accept); err != nil {
+	if err := fence(); err != nil {
 		return Frozen{}, err
 	}
 	defer lock(h.disk)()

@@ -79,7 +79,7 @@ func (h *Holder) list() []*held {
 // or if accept returns false.
 func (h *Holder) Freeze(node message.NodeID, accept func(Contents) bool) (f Frozen, err error) {
 	err = h.use(node, func(replica *held) error {
-		f, err = replica.freeze(accept)
+		f, err = replica.freeze(func() error { return replica.fenceForUse(accept) })
 		return err
 	})
 	return f, err
@@ -193,6 +193,14 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (resp *cl
 		return err
 	})
 	return resp, err
+}
+
+func (s service) useCallersReplica(ctx context.Context, fn func(*held) error) error {
+	node, err := findCaller(ctx, &s.h.cfg)
+	if err != nil {
+		return err
+	}
+	return s.h.use(node, fn)
 }
 
 // findCaller returns the member that has made a call.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -30,6 +31,8 @@ type Owner struct {
 	isVerified atomic.Bool
 	// isOutdated: the holder has messages that the store has lost. The store answers no further batch.
 	isOutdated atomic.Bool
+	isSealed   atomic.Bool // Seal has succeeded, so the record must stay as it is
+	fences     fenceReports
 	pauses     *metrics.Counter
 	snapshots  *metrics.Counter
 
@@ -42,11 +45,22 @@ type Owner struct {
 	aloneUntil msgstore.Position
 	// comparedBy is the holder that has found the store not to be outdated.
 	comparedBy message.NodeID
-	// isMarkedAlone: aloneFile exists.
-	isMarkedAlone bool
+	// isUncompared: uncomparedFile exists.
+	isUncompared bool
 	// isLatest: current metadata has had no record, or has named the holder that found the store not to be outdated. Until
-	// then the store answers no batch alone without aloneFile.
+	// then the store answers no batch alone without uncomparedFile.
 	isLatest bool
+	// inStepLog is the log in inStepFile, or 0. isUnmarked says that the file is known not to exist.
+	inStepLog  uint64
+	isUnmarked bool
+	// sentLog is the last log that was current in this process.
+	sentLog uint64
+	// usedLog is the log of the last fence that was checked. unmatched is that fence if the node has to reopen because of it.
+	usedLog   uint64
+	unmatched *clusterpb.Fence
+	// stalls is the number of stalls at stalledAt.
+	stalls    uint64
+	stalledAt time.Time
 	// idleAt and flushedAt are explained at flushPosition.
 	idleAt, flushedAt msgstore.Position
 	placement         placement
@@ -62,9 +76,11 @@ func NewOwner(cfg Config) *Owner {
 	o.placement.cfg = &o.cfg
 	o.snapshots = cfg.Metrics.Counter("message_store_copy_snapshots", "Number of times that this node sent its whole message store to "+
 		"the node that holds the second copy. That happens after a crash, but not after a planned restart.")
-	_, err := cfg.FS.Stat(cfg.FS.PathJoin(cfg.Dir, aloneFile))
-	o.isMarkedAlone = !errors.Is(err, fs.ErrNotExist)
-	if record, ok := cfg.Metadata.Replica(cfg.Self); ok {
+	_, err := cfg.FS.Stat(cfg.FS.PathJoin(cfg.Dir, uncomparedFile))
+	o.isUncompared = !errors.Is(err, fs.ErrNotExist)
+	o.inStepLog = readLogID(cfg.FS, o.inStepPath())
+	o.updateFormat()
+	if record, ok := cfg.Metadata.Replica(cfg.Self); ok || !o.unmarkInStep() {
 		o.continueLog(record.Holder)
 		o.attach()
 	} else {
@@ -131,10 +147,8 @@ func (o *Owner) Release(ctx context.Context) (resume func(), err error) {
 func (o *Owner) Run(ctx context.Context) {
 	defer o.gate.update(func() { o.gate.isStopping = true })
 	for {
-		// The versions that can hold a replica are those that can read redo records. While another version is a member, this
-		// node may still be rolled back.
-		isSupported, _ := o.cfg.Metadata.SupportsReplicas()
-		o.cfg.Store.SetKeepFormat(!isSupported)
+		o.updateFormat()
+		o.noticeStall()
 		if o.update(ctx); o.isOutdated.Load() {
 			o.recoverStore(ctx)
 			<-ctx.Done()
@@ -150,6 +164,13 @@ func (o *Owner) Run(ctx context.Context) {
 	}
 }
 
+// updateFormat allows redo records once all members can hold a replica, because the same versions can read them. While another
+// version is a member, this node may still be rolled back.
+func (o *Owner) updateFormat() {
+	isSupported, _ := o.cfg.Metadata.SupportsReplicas()
+	o.cfg.Store.SetKeepFormat(!isSupported)
+}
+
 // Close ends the log. Run must have returned, if it was called.
 func (o *Owner) Close() {
 	o.gate.update(func() { o.gate.isStopping = true })
@@ -160,12 +181,12 @@ func (o *Owner) Close() {
 func (o *Owner) update(ctx context.Context) {
 	isCurrent := o.cfg.hasCurrentMetadata()
 	record, hasRecord := o.cfg.Metadata.Replica(o.cfg.Self)
-	if o.isOutdated.Load() || hasRecord && !o.checkStore(ctx, record) {
+	if o.isOutdated.Load() || o.isSealed.Load() || hasRecord && (!o.checkStore(ctx, record) || !o.checkFence(record)) {
 		return
 	}
 	if isCurrent && (!hasRecord || o.comparedBy == record.Holder) {
 		o.isLatest = true
-		o.unmarkAlone()
+		o.unmarkUncompared()
 	}
 	if !hasRecord {
 		o.openWithoutReplica()
@@ -196,23 +217,16 @@ func (o *Owner) isCopyWanted() bool {
 		o.cfg.isMember(o.cfg.Self) && !o.isLeaving.Load()
 }
 
-// mayGoAlone reports whether this node has to answer batches even if it can reach neither the holder nor a majority. Of two
-// members, neither has a majority without the other.
-func (o *Owner) mayGoAlone() bool {
-	return o.cfg.Settings().ServesAlone || len(o.cfg.Metadata.Members()) <= 2 || o.cfg.Metadata.IsGivenUp()
-}
-
 // giveUpReplica returns to one copy.
 func (o *Owner) giveUpReplica(ctx context.Context, record state.Replica, hasRecord bool) {
 	if hasRecord {
-		o.goAloneIfAllowed()
-		if o.commit(ctx, func(ctx context.Context) error { return o.cfg.Metadata.DropReplica(ctx, record) }) {
+		if o.leaveLog(ctx, record) && o.commit(ctx, func(ctx context.Context) error { return o.cfg.Metadata.DropReplica(ctx, record) }) {
 			o.Wake()
 		}
 		return
 	}
 	o.stopStream()
-	if o.isAttached {
+	if o.isAttached && o.isUnmarked {
 		o.cfg.Store.SetLog(nil)
 		o.isAttached = false
 	}
@@ -220,7 +234,9 @@ func (o *Owner) giveUpReplica(ctx context.Context, record state.Replica, hasReco
 
 // beginLog replaces the log. The holder keeps its replica until it has the snapshot of the new log.
 func (o *Owner) beginLog(ctx context.Context, record state.Replica, holder message.NodeID) {
-	o.goAloneIfAllowed()
+	if !o.leaveLog(ctx, record) {
+		return
+	}
 	record.Holder, record.Log = holder, newLogID()
 	if s := o.stream; s != nil && s.holder == holder && !s.isRecorded.Load() && !s.hasEnded.Load() { // see continueLog
 		record.Log = s.id
@@ -239,7 +255,7 @@ func newLogID() uint64 { return rand.Uint64() | 1 }
 
 // startStream connects a new log to the gate, and reports whether that has succeeded.
 func (o *Owner) startStream(holder message.NodeID, log uint64, seal msgstore.Position) bool {
-	s, err := startStream(&o.cfg, &o.gate, o.snapshots.Inc, holder, log, seal)
+	s, err := startStream(o, holder, log, seal)
 	if err != nil {
 		o.cfg.Logger.Error("could not begin to copy the message store", "error", err)
 		return false
@@ -256,8 +272,8 @@ func (o *Owner) followLog(ctx context.Context, record state.Replica) {
 		err = errors.New("the node has not answered within message_store.copy_timeout")
 	}
 	switch {
+	case err != nil && !o.leaveLog(ctx, record):
 	case err != nil:
-		o.goAloneIfAllowed()
 		if record.Behind && o.isBehind {
 			o.goAlone()
 		} else if o.recordBehind(ctx, record) && !record.Behind {
@@ -274,6 +290,8 @@ func (o *Owner) followLog(ctx context.Context, record state.Replica) {
 		o.recordCurrent(ctx, record)
 	case record.Behind || record.MayGoAlone != o.mayGoAlone():
 		o.recordCurrent(ctx, record)
+	case g.accepted >= o.aloneUntil:
+		o.markInStep()
 	}
 }
 
@@ -300,27 +318,6 @@ func (o *Owner) awaitAccepted(ctx context.Context, p msgstore.Position) bool {
 	return true
 }
 
-func (o *Owner) goAloneIfAllowed() {
-	if o.mayGoAlone() {
-		o.goAlone()
-	}
-}
-
-// goAlone opens the gate although the store has a replica.
-func (o *Owner) goAlone() {
-	if o.isLatest || o.markAlone() {
-		o.gate.open()
-	}
-}
-
-// openWithoutReplica opens the gate of a store for which the metadata has no record. Outdated metadata may get one later.
-func (o *Owner) openWithoutReplica() {
-	if !o.isLatest && len(o.cfg.Metadata.Members()) > 1 {
-		o.markAlone()
-	}
-	o.gate.open()
-}
-
 // recordBehind records that the replica is behind, and then opens the gate. In this order nobody takes the replica for exact
 // after a message was acknowledged without it.
 func (o *Owner) recordBehind(ctx context.Context, record state.Replica) bool {
@@ -336,6 +333,7 @@ func (o *Owner) recordCurrent(ctx context.Context, record state.Replica) {
 	if !o.awaitAccepted(ctx, o.aloneUntil) {
 		return
 	}
+	o.markInStep()
 	wasBehind := record.Behind
 	record.Behind, o.isBehind = false, false
 	if o.putRecord(ctx, record) && wasBehind {

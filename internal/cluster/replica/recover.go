@@ -23,9 +23,9 @@ import (
 const (
 	// FetchedDir is the replica of this node's own store, from the end of its transfer until it has replaced the store.
 	FetchedDir = "fetched"
-	// aloneFile exists while the store may have answered batches that no holder has been compared with. If such a store
+	// uncomparedFile exists while the store may have answered batches that no holder has been compared with. If such a store
 	// turns out to be outdated, replacing it would lose messages.
-	aloneFile = "alone"
+	uncomparedFile = "alone"
 )
 
 // fetchRetry is the pause after a failed transfer of the replica.
@@ -73,18 +73,23 @@ func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, 
 		cadence.Await(ctx, commitPoll, func() bool { return wasUp || o.cfg.Port.IsUp(holder) })
 		cadence.Await(ctx, commitPoll, func() bool { return !o.cfg.Port.IsUp(holder) })
 	}()
-	var conn *grpc.ClientConn
-	var err error
-	cadence.Await(ctx, commitPoll, func() bool { // the port learns the members while this node starts
-		conn, err = o.cfg.Port.Conn(ctx, holder)
-		return !errors.Is(err, peer.ErrUnknownNode) || !o.cfg.isMember(holder)
-	})
+	conn, err := o.awaitConn(ctx, holder)
 	if err != nil {
 		return false, err
 	}
 	l := o.cfg.Store.Lineage()
 	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, &clusterpb.HoldRequest{Store: uint64(l.Store), Copied: uint64(l.Copied)})
+	o.fences.record(resp.GetFence())
 	return isOutdated(o.cfg.Store, resp), err
+}
+
+// awaitConn is Port.Conn for a node that may be starting, whose port has not learned the members yet.
+func (o *Owner) awaitConn(ctx context.Context, holder message.NodeID) (conn *grpc.ClientConn, err error) {
+	cadence.Await(ctx, commitPoll, func() bool {
+		conn, err = o.cfg.Port.Conn(ctx, holder)
+		return !errors.Is(err, peer.ErrUnknownNode) || !o.cfg.isMember(holder)
+	})
+	return conn, err
 }
 
 // compareWithHolders is compareStore for a record. After a start during a change of holder, the new holder may have
@@ -97,22 +102,22 @@ func (o *Owner) compareWithHolders(ctx context.Context, record state.Replica) (b
 	return o.compareStore(ctx, record.FormerHolder)
 }
 
-// markAlone reports whether aloneFile is on the disk. If it cannot be written, neither can a batch.
-func (o *Owner) markAlone() bool {
-	if !o.isMarkedAlone {
+// markUncompared reports whether uncomparedFile is on the disk. If it cannot be written, neither can a batch.
+func (o *Owner) markUncompared() bool {
+	if !o.isUncompared {
 		err := atomicfile.MkdirAll(o.cfg.FS, o.cfg.Dir, 0o750)
-		o.isMarkedAlone = err == nil && atomicfile.Replace(o.cfg.FS, o.cfg.FS.PathJoin(o.cfg.Dir, aloneFile), nil) == nil
+		o.isUncompared = err == nil && atomicfile.Replace(o.cfg.FS, o.cfg.FS.PathJoin(o.cfg.Dir, uncomparedFile), nil) == nil
 	}
-	return o.isMarkedAlone
+	return o.isUncompared
 }
 
-// unmarkAlone ignores errors, because a file that stays only makes a later recovery ask for the operator.
-func (o *Owner) unmarkAlone() {
-	if o.isMarkedAlone {
-		_ = o.cfg.FS.Remove(o.cfg.FS.PathJoin(o.cfg.Dir, aloneFile))
+// unmarkUncompared ignores errors, because a file that stays only makes a later recovery ask for the operator.
+func (o *Owner) unmarkUncompared() {
+	if o.isUncompared {
+		_ = o.cfg.FS.Remove(o.cfg.FS.PathJoin(o.cfg.Dir, uncomparedFile))
 		_ = atomicfile.SyncDir(o.cfg.FS, o.cfg.Dir)
 	}
-	o.isMarkedAlone = false
+	o.isUncompared = false
 }
 
 // IsRecovering reports whether the store has lost messages, and is therefore about to be replaced.
@@ -121,11 +126,17 @@ func (o *Owner) IsRecovering() bool { return o.isOutdated.Load() }
 // recoverStore fetches the replica in place of an outdated store, unless the store has messages of its own. It tries until
 // ctx ends, because the holder has the only copy of some messages.
 func (o *Owner) recoverStore(ctx context.Context) {
-	o.stopStream()
+	if o.stopStream(); o.unmatched != nil {
+		o.matchFence(ctx)
+		return
+	}
+	if !cadence.Await(ctx, fetchRetry, o.unmarkInStep) { // the file describes the store that is lost
+		return
+	}
 	record, _ := o.cfg.Metadata.Replica(o.cfg.Self)
 	holder := o.cfg.nameOf(record.Holder)
 	if !o.cfg.Store.NeedsRepair() && o.mayHaveOwnMessages(record) {
-		o.markAlone() // the next process has to refuse too
+		o.markUncompared() // the next process has to refuse too
 		o.cfg.OnDiverged(holder)
 		return
 	}
@@ -143,7 +154,7 @@ func (o *Owner) recoverStore(ctx context.Context) {
 func (o *Owner) fetchFrom(ctx context.Context, holder message.NodeID) (isExact bool, err error) {
 	for o.cfg.isMember(holder) && !o.cfg.Metadata.IsGivenUp() {
 		pause := fetchRetry
-		switch isExact, err := fetchReplica(ctx, &o.cfg, holder); {
+		switch isExact, err := fetchReplica(ctx, &o.cfg, holder, nil); {
 		case err == nil:
 			return isExact, nil
 		case status.Code(err) == codes.NotFound:
@@ -163,7 +174,7 @@ func (o *Owner) fetchFrom(ctx context.Context, holder message.NodeID) (isExact b
 // mayHaveOwnMessages reports whether an outdated store may have acknowledged messages that the replica has never had. An
 // earlier state of the same store has none, unless it has been used since it was put back.
 func (o *Owner) mayHaveOwnMessages(record state.Replica) bool {
-	isUnchanged := !o.isMarkedAlone && !o.isLatest
+	isUnchanged := !o.isUncompared && !o.isLatest
 	if isUnchanged && record.Store == uint64(o.cfg.Store.Lineage().Store) {
 		return false
 	}
@@ -171,21 +182,21 @@ func (o *Owner) mayHaveOwnMessages(record state.Replica) bool {
 	return hasMessages || err != nil
 }
 
-// fetchReplica writes the replica of this node's store to FetchedDir.
-func fetchReplica(ctx context.Context, cfg *Config, holder message.NodeID) (isExact bool, err error) {
+// fetchReplica writes the replica of this node's store to FetchedDir. With a fence, it accepts only the replica in that state.
+func fetchReplica(ctx context.Context, cfg *Config, holder message.NodeID, fence *clusterpb.Fence) (isExact bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	conn, err := cfg.Port.Conn(ctx, holder)
 	if err != nil {
 		return false, err
 	}
-	stream, err := clusterpb.NewReplicaServiceClient(conn).FetchReplica(ctx, &clusterpb.FetchReplicaRequest{})
+	stream, err := clusterpb.NewReplicaServiceClient(conn).FetchReplica(ctx, &clusterpb.FetchReplicaRequest{Fence: fence})
 	if err != nil {
 		return false, err
 	}
 	r, dir := &fetchReader{stream: stream}, temporaryPath(cfg, "incoming")
 	if err = extractArchive(r, cfg.FS, dir, ctx.Err); err == nil {
-		err = checkOpens(cfg, dir)
+		err = prepareFetched(cfg, dir)
 	}
 	if err == nil {
 		err = replaceDirectory(cfg, cfg.FS.PathJoin(cfg.Dir, FetchedDir), dir)
@@ -196,13 +207,14 @@ func fetchReplica(ctx context.Context, cfg *Config, holder message.NodeID) (isEx
 	return r.isExact, nil
 }
 
-// checkOpens verifies the logs and the manifest of a received checkpoint.
-func checkOpens(cfg *Config, dir string) error {
+// prepareFetched verifies the logs and the manifest of a received checkpoint, and makes it a store without a tail.
+func prepareFetched(cfg *Config, dir string) error {
 	r, err := msgstore.OpenReplica(cfg.FS, dir, cfg.Logger)
-	if err == nil {
-		r.Close()
+	if err != nil {
+		return err
 	}
-	return err
+	defer r.Close()
+	return r.MarkComplete()
 }
 
 // fetchReader reads the archive in the responses of FetchReplica. It returns io.EOF only after the call has succeeded.
@@ -226,16 +238,13 @@ func (r *fetchReader) Read(p []byte) (int, error) {
 }
 
 // FetchReplica sends a checkpoint of the caller's replica. The replica stays until the caller has sent its store again.
-func (s service) FetchReplica(_ *clusterpb.FetchReplicaRequest, stream clusterpb.ReplicaService_FetchReplicaServer) error {
+func (s service) FetchReplica(req *clusterpb.FetchReplicaRequest, stream clusterpb.ReplicaService_FetchReplicaServer) error {
 	cfg := &s.h.cfg
 	node, err := findCaller(stream.Context(), cfg)
 	if err != nil {
 		return err
 	}
-	frozen, err := s.h.Freeze(node, func(Contents) bool { return true })
-	if errors.Is(err, ErrNoReplica) {
-		frozen, err = s.h.Salvage(node)
-	}
+	frozen, err := s.h.freezeForOwner(node, req.GetFence())
 	if errors.Is(err, ErrNoReplica) {
 		return status.Error(codes.NotFound, err.Error())
 	} else if err != nil {
@@ -252,6 +261,21 @@ func (s service) FetchReplica(_ *clusterpb.FetchReplicaRequest, stream clusterpb
 	}
 	r, _ := cfg.Metadata.Replica(node)
 	return stream.Send(&clusterpb.FetchReplicaResponse{Exact: cfg.hasCurrentMetadata() && r.Log == frozen.Log && !r.Behind && !r.MayGoAlone})
+}
+
+// freezeForOwner returns the checkpoint for FetchReplica. An owner that names no fence has lost its store, and takes whatever is left.
+func (h *Holder) freezeForOwner(node message.NodeID, fence *clusterpb.Fence) (f Frozen, err error) {
+	err = h.use(node, func(replica *held) error {
+		f, err = replica.freeze(func() error { return replica.fence(func(Contents) bool { return true }) })
+		return err
+	})
+	switch {
+	case fence == nil && errors.Is(err, ErrNoReplica):
+		return h.Salvage(node)
+	case fence != nil && err == nil && !isAtFence(fence, f.Log, f.Position):
+		return Frozen{}, errors.Join(ErrNoReplica, h.cfg.FS.RemoveAll(f.Dir))
+	}
+	return f, err
 }
 
 // fetchWriter sends each write as a response.

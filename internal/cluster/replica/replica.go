@@ -6,10 +6,11 @@
 // replica. DESIGN.md has the rules.
 //
 //	owner.go, placement.go   which node holds the replica, and what the metadata says about it
-//	gate.go                  when a batch is answered
+//	gate.go, alone.go        when a batch is answered
 //	stream.go, transport.go  the Raft instance of the owner, with log.go and snapshot.go
 //	holder.go, follower.go   the other side, with directory.go
 //	seal.go, fence.go        a planned restart, and whether a replica may be used
+//	tail.go                  the store continues from a replica that was used
 //	recover.go               an empty, outdated or damaged store is replaced by its replica
 //	damage.go                a damaged replica is replaced by a snapshot
 package replica
@@ -28,6 +29,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -47,6 +49,7 @@ type Metadata interface {
 	Replica(node message.NodeID) (state.Replica, bool)
 	Replicas() []state.Replica
 	PutReplica(ctx context.Context, r state.Replica) error
+	FenceReplica(ctx context.Context, r state.Replica) error
 	DropReplica(ctx context.Context, r state.Replica) error
 }
 
@@ -54,6 +57,9 @@ type Metadata interface {
 type Port interface {
 	IsUp(node message.NodeID) bool
 	Conn(ctx context.Context, node message.NodeID) (*grpc.ClientConn, error)
+	Address(node message.NodeID) (string, bool)
+	DialAddress(ctx context.Context, address string) (*grpc.ClientConn, peer.Identity, error)
+	IsIsolated() bool
 	DialReplica(ctx context.Context, holder message.NodeID) (net.Conn, error)
 	ListenReplicas() net.Listener
 	StopSending()
@@ -92,6 +98,12 @@ type Config struct {
 	// OnFetched is called when the replica has been fetched because Store has lost messages. The node has to be opened again
 	// with FetchedDir as the replacement of its store. Unless isExact is set, the replica may lack messages too.
 	OnFetched func(isExact bool)
+	// OnCopyUsed is called when this process learns that its replica was fenced, once for each fence. If the gate is closed, it
+	// stays so until the call returns, so the function must not wait for a batch. It may be nil.
+	OnCopyUsed func()
+	// OnSuperseded is called when the node has to be opened again to continue from its fenced replica. All unanswered
+	// batches then fail with queue.ErrClosed. No acknowledged write is lost.
+	OnSuperseded func()
 	// OnDiverged is called when Store and its replica each may have messages that the other lacks. The process has to end.
 	OnDiverged func(holder string)
 	// KeepDamagedBytes limits the damaged files that are kept.

@@ -42,6 +42,7 @@ func (o *Owner) Seal(ctx context.Context) error {
 	// The gate may have opened for a slow holder.
 	for err := o.AwaitCurrent(ctx); ; err = o.AwaitCurrent(ctx) {
 		if g := o.gate.state(); err != nil || g.accepted >= g.appended {
+			o.isSealed.Store(err == nil)
 			return err
 		}
 		if !cadence.Pause(ctx, commitPoll) {
@@ -50,19 +51,20 @@ func (o *Owner) Seal(ctx context.Context) error {
 	}
 }
 
-// continueLog begins a log that follows the seal of the previous process. It collects all changes until beginLog has
-// recorded it, so the holder needs no snapshot.
+// continueLog begins a log that follows the last group of the previous process. It collects all changes until beginLog has
+// recorded it, so a holder that has the same group needs no snapshot. A store that is neither sealed nor in step may have been
+// repaired, or written by an older version.
 func (o *Owner) continueLog(holder message.NodeID) {
-	if seal := o.cfg.Store.SealedAt(); seal != 0 {
-		o.startStream(holder, newLogID(), seal)
+	if at := o.cfg.Store.OpenedAt(); at != 0 && (o.inStepLog != 0 || o.cfg.Store.SealedAt() != 0) {
+		o.startStream(holder, newLogID(), at)
 	}
 }
 
-// followSeal lets a replica follow a log that begins at its seal. control is held.
+// followSeal lets a replica follow a log that begins at its position. control is held.
 func (h *held) followSeal(req *clusterpb.HoldRequest) error {
 	defer lock(h.disk)()
 	r := h.replica
-	if r == nil || r.Progress().Log == req.GetLog() || uint64(r.Store()) != req.GetStore() || uint64(r.Position()) != req.GetSeal() {
+	if r == nil || r.Progress().Log == req.GetLog() || uint64(r.Store()) != req.GetStore() || uint64(r.Position()) != req.GetSeal() || !r.IsComplete() {
 		return nil
 	}
 	return r.Apply(nil, msgstore.Progress{Log: req.GetLog(), Index: 1, Copied: r.Progress().Copied})

@@ -22,6 +22,7 @@ import (
 type stream struct {
 	cfg    *Config
 	gate   *gate
+	fences *fenceReports
 	id     uint64 // of the log
 	holder message.NodeID
 	// seal is the position that the first entry follows. With 0 the log begins with a snapshot.
@@ -51,8 +52,9 @@ type stream struct {
 }
 
 // startStream starts a log. The caller connects it to the gate.
-func startStream(cfg *Config, g *gate, onSnapshot func(), holder message.NodeID, id uint64, seal msgstore.Position) (_ *stream, err error) {
-	s := &stream{cfg: cfg, gate: g, onSnapshot: onSnapshot, id: id, holder: holder, seal: seal, last: seal}
+func startStream(o *Owner, holder message.NodeID, id uint64, seal msgstore.Position) (_ *stream, err error) {
+	cfg := &o.cfg
+	s := &stream{cfg: cfg, gate: &o.gate, fences: &o.fences, onSnapshot: o.snapshots.Inc, id: id, holder: holder, seal: seal, last: seal}
 	s.log = &ownerLog{
 		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: func() int64 { return cfg.Settings().MaxLogBytes }, logger: cfg.Logger, last: 1,
 		isKeeping: seal != 0,

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -143,13 +144,16 @@ func (t *transport) awaitHolder() error {
 			break
 		}
 		t.CloseStreams() // they may lead to a former process of the holder
-		switch resp, err := callHold(ctx, s.cfg, s.holder, s.id, s.seal); {
+		resp, err := callHold(ctx, s.cfg, s.holder, s.id, s.seal)
+		s.fences.record(resp.GetFence())
+		switch {
 		case err != nil:
 			t.fail(errors.New(status.Convert(err).Message()))
 		case isOutdated(s.cfg.Store, resp):
 			s.isOutdated.Store(true)
 			s.end()
 		case resp.GetLogEnded():
+			s.fences.record(cmp.Or(resp.GetFence(), &clusterpb.Fence{Log: s.id})) // an older holder names no position
 			s.end()
 		case resp.GetRequired() == 0: // otherwise the request was overtaken by the log
 			t.isHeld.Store(true)

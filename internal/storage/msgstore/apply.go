@@ -110,6 +110,9 @@ func (in *instance) flushRecords() {
 
 // writeBatch applies a batch to the database, and adds it to the changes for the replica.
 func (in *instance) writeBatch(pb *pebble.Batch, sync bool) error {
+	if err := in.markChanged(pb); err != nil {
+		in.db.Fail(err)
+	}
 	if in.changes != nil {
 		if err := in.changes.Apply(pb, nil); err != nil {
 			in.db.Fail(err)

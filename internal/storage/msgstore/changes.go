@@ -99,6 +99,9 @@ type copying struct {
 	previous Position      // see Changes.Previous
 	changes  *pebble.Batch // the writes since previous; nil without a Log
 	refuses  bool          // see Log.Begin
+	// isMarked: storeChanged names lastGroup.
+	isMarked  bool
+	lastGroup groupEnd
 }
 
 // loadLineage reads the lineage, and chooses a position above all that a replica or a record may have.
@@ -115,7 +118,7 @@ func (in *instance) loadLineage() error {
 		l.Store = StoreID(rand.Uint64() | 1)
 	}
 	in.s.lineage.Store(&l)
-	return nil
+	return in.resumeChanges()
 }
 
 // firstPosition skips the group after the stored one, which may have been written in part. The clock keeps a store
@@ -125,11 +128,11 @@ func firstPosition(stored Position) Position { return max(stored+2, Position(tim
 // beginGroup returns the Log of the next group, or nil, and the position that its replica has.
 func (in *instance) beginGroup() (log Log, copied Position) {
 	l := in.s.changeLog.Load()
-	if l == nil { // the changes since a seal are kept for the first Log
+	if l == nil { // the changes since the opening are kept for the first Log
 		return nil, 0
 	}
 	if log = *l; log == nil {
-		in.copying = copying{position: in.position}
+		in.previous, in.changes, in.refuses = 0, nil, false
 		return nil, 0
 	}
 	if in.position == 0 {
@@ -155,6 +158,7 @@ func (in *instance) copyGroup(log Log, copied Position) error {
 	}
 	log.Append(appendNumbers(in.changes.Repr(), uint64(in.position), uint64(in.previous), uint64(stored.Copied)))
 	in.changes, in.previous = new(pebble.Batch), in.position
+	in.lastGroup, in.isMarked = groupEnd{in.position, in.records.LastRedo()}, false
 	in.position++
 	if err := in.syncLog(); err != nil {
 		return err

@@ -22,8 +22,12 @@ func (s *Store) SetKeepFormat(keep bool) {
 	}
 }
 
-// recoverRecords checks the format, and moves the content of the redo records to their own keys.
+// recoverRecords checks the format, and moves the content of the redo records to their own keys. A store that continues
+// its log keeps them instead, and so stays equal to its replica.
 func (in *instance) recoverRecords() error {
+	if err := in.applyTail(); err != nil {
+		return err
+	}
 	key := appendName(nil, keyStore, storeFormat)
 	format, err := value(writebuf.Direct{Reader: in.db}, key)
 	switch in.format = formatStore; {
@@ -33,6 +37,9 @@ func (in *instance) recoverRecords() error {
 		return ErrFormat
 	case format != nil && format[0] == formatStore:
 		return nil
+	case format != nil && in.s.c.ContinuesLog:
+		in.format = formatStoreRedo
+		return in.records.Load()
 	}
 	pb := in.db.NewBatch()
 	defer func() { _ = pb.Close() }()
@@ -51,7 +58,7 @@ func (in *instance) updateFormat() {
 	if in.s.keepsFormat.Load() {
 		wanted = formatStore
 	}
-	if in.format != wanted {
+	if in.format != wanted && !in.s.isAwaitingLog() {
 		in.format = wanted
 		in.records.Set(appendName(nil, keyStore, storeFormat), []byte{wanted})
 		in.flushRecords()

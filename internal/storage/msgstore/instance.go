@@ -26,6 +26,8 @@ type instance struct {
 	exited chan struct{} // the committer has returned
 	wg     sync.WaitGroup
 
+	changedAtOpening groupEnd // see storeChanged
+
 	// mu guards group, disowned and snapshots.
 	mu        sync.Mutex
 	group     []*Batch // being committed
@@ -150,6 +152,10 @@ func (in *instance) run() {
 func (in *instance) commit(group []*Batch) {
 	if in.s.isSealed.Load() {
 		in.s.finish(group, ErrClosed, nil)
+		return
+	}
+	if err := in.s.halted.Load(); err != nil {
+		in.s.finish(group, *err, nil)
 		return
 	}
 	if !in.own(group) {

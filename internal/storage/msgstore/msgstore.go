@@ -93,7 +93,7 @@ type Config struct {
 	RetryInterval time.Duration
 	// KeepFormat keeps the store readable for versions that do not know redo records. Writes then cost more.
 	KeepFormat bool
-	// ContinuesLog makes a sealed store collect its changes until SetLog, which has to follow soon.
+	// ContinuesLog makes the store collect its changes until SetLog, which has to follow soon.
 	ContinuesLog bool
 	Logger       *slog.Logger
 	Metrics      *metrics.Registry

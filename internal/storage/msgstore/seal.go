@@ -5,8 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
@@ -27,8 +25,7 @@ func (s *Store) Seal(ctx context.Context) error {
 // first Changes of this process then follow that position.
 func (s *Store) SealedAt() Position { return s.sealedAt }
 
-// sealIfRequested adds the seal to a group that asks for it. It leaves no redo record, because the next process would
-// replay it outside the Log.
+// sealIfRequested adds the seal to a group that asks for it. It leaves no redo record.
 func (in *instance) sealIfRequested(group []*Batch) {
 	if !slices.ContainsFunc(group, func(b *Batch) bool { return b.seals }) {
 		return
@@ -48,8 +45,8 @@ func (in *instance) unseal() error {
 	if isSealed, err := hasSeal(in.records, position); !isSealed {
 		return err
 	}
-	if in.s.c.ContinuesLog && in.s.changeLog.Load() == nil {
-		in.s.sealedAt, in.previous, in.changes = position, position, new(pebble.Batch)
+	if !in.s.isOpen.Load() {
+		in.s.sealedAt = in.s.openedAt
 	}
 	in.records.Delete(appendName(nil, keyStore, storeSealed))
 	in.flushRecords()

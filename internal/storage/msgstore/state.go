@@ -72,10 +72,10 @@ func (in *instance) reset() {
 
 // load reads the state of the committer.
 func (in *instance) load() (err error) {
+	in.records, in.isSynced = writebuf.New(in.db.DB, keyRedo), true
 	if err := in.recoverRecords(); err != nil {
 		return err
 	}
-	in.records, in.isSynced = writebuf.New(in.db.DB, keyRedo), true
 	in.reset()
 	in.busy = make(chan struct{})
 	close(in.busy)

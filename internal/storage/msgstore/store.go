@@ -43,6 +43,9 @@ type Store struct {
 	lineage     atomic.Pointer[Lineage]
 	sealedAt    Position    // see SealedAt
 	isSealed    atomic.Bool // by this process
+	openedAt    Position    // see OpenedAt
+
+	halted atomic.Pointer[error] // see Halt
 
 	latest      atomic.Pointer[pebbledb.DB] // see Database
 	damage      atomic.Pointer[error]       // see Damage

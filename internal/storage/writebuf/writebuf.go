@@ -5,7 +5,6 @@ package writebuf
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"sync"
@@ -29,8 +28,9 @@ type Buffer struct {
 	// work has all writes since the last flush, and redo has those since the last commit.
 	work layer
 	redo pebble.Batch
-	// redoCount is the number of redo records in the database.
-	redoCount uint64
+	// hasRedo: the database has redo records. lastRedo is the number of the last one that was written.
+	hasRedo  bool
+	lastRedo uint64
 
 	mu        sync.RWMutex // guards committed
 	committed layer
@@ -69,7 +69,7 @@ func newLayer() layer { return layer{records: btree.NewMap[string, record](degre
 // clone takes constant time: both trees share their nodes until they change them.
 func (l layer) clone() layer { return layer{l.records.Copy(), slices.Clip(l.deleted), l.bytes} }
 
-// New returns an empty buffer. The database must have no redo records; see Recover. No other key may begin with prefix.
+// New returns an empty buffer. Redo records in the database require Load or Recover. No other key may begin with prefix.
 func New(db *pebble.DB, prefix byte) *Buffer {
 	return &Buffer{db: db, prefix: prefix, work: newLayer(), committed: newLayer()}
 }
@@ -159,10 +159,9 @@ func (b *Buffer) Commit(write func(*pebble.Batch) error) error {
 		return nil
 	}
 	b.work.bytes += size
-	b.redoCount++
 	pb := b.db.NewBatch()
 	defer func() { _ = pb.Close() }()
-	_ = pb.Set(binary.BigEndian.AppendUint64([]byte{b.prefix}, b.redoCount), b.redo.Repr(), nil)
+	_ = pb.Set(b.nextRedoKey(), b.redo.Repr(), nil)
 	b.publish()
 	return write(pb)
 }
@@ -172,7 +171,7 @@ func (b *Buffer) Flush(write func(*pebble.Batch) error) error {
 	pb := b.db.NewBatch()
 	defer func() { _ = pb.Close() }()
 	b.work.appendTo(pb)
-	if b.redoCount > 0 {
+	if b.hasRedo {
 		_ = pb.DeleteRange([]byte{b.prefix}, []byte{b.prefix + 1}, nil)
 	}
 	b.publish() // first, because an older layer would hide a part of the batch
@@ -181,7 +180,7 @@ func (b *Buffer) Flush(write func(*pebble.Batch) error) error {
 			return err
 		}
 	}
-	b.work, b.redoCount = newLayer(), 0
+	b.work, b.hasRedo = newLayer(), false
 	b.publish()
 	return nil
 }

@@ -315,7 +315,7 @@ func hangLeader(c *simulation.Cluster, dir string) {
 	r.publishSome(r.other())
 	r.expectAll(r.other())
 	release()
-	time.Sleep(10 * time.Second)
+	reopenAfterFence(c, r.home)
 	r.publishSome(r.home)
 	r.expectAll(r.home)
 }

@@ -313,7 +313,10 @@ func TestCopyAtALowRateCompletes(t *testing.T) {
 		incompressible := make([]byte, 400<<10)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(incompressible)
 		publish(c, f.pub, "large", string(incompressible), 1, false)
-		f.home.Kill() // after a crash a node sends its whole store
+		r := tailRun{f, holder}
+		r.pause(true)
+		r.write("tail", 1)
+		f.home.Kill() // a node that is ahead of its copy sends its whole store
 		startNode(c, f.home)
 		time.Sleep(time.Second)
 		if f.home.Parts().Replica.IsCurrent() {

@@ -1,12 +1,14 @@
 package simulation_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
@@ -178,11 +180,13 @@ func (w *workload) hadDiskFault(n *simulation.Node, since time.Time) bool {
 
 // supervise restarts brokers that end by themselves, until the faults have ended.
 func (w *workload) supervise() {
-	for last := false; !last; time.Sleep(time.Second) {
-		last = w.ended.Load()
+	for left := 8; left > 0; time.Sleep(time.Second) { // a node learns of a fence some seconds after the last cut
+		if w.ended.Load() {
+			left--
+		}
 		for _, n := range w.nodes() {
 			if ended, err := n.Ended(); ended && w.tryReserve(n) {
-				if !w.hadDiskFault(n, time.Now()) {
+				if !w.hadDiskFault(n, time.Now()) && !errors.Is(err, broker.ErrCopyUsed) {
 					w.fail(record.KindStart, "%s has ended by itself: %v", n.Name, err)
 				}
 				end := w.timeline.begin(faultKill, fmt.Sprint("ended by itself: ", err), n)

@@ -57,6 +57,7 @@ func moveIsCut(c *simulation.Cluster, cut time.Duration, on string) {
 	sub.Drop()
 	c.Net.SetDelay(time.Millisecond)
 	c.Heal()
+	time.Sleep(8 * time.Second) // the first node reopens if its copy was used
 	if strings.HasPrefix(on, "first") {
 		third = first
 	}

@@ -126,6 +126,14 @@ func (n *Node) system(host *endpoint, disk *Disk) *broker.System {
 
 // Start starts the broker with the present disk, and returns when it serves clients.
 func (n *Node) Start() error {
+	err := n.startOnce()
+	for i := 0; i < 2 && errors.Is(err, broker.ErrCopyUsed); i++ { // for the tail of the copy, and for all of it
+		err = n.startOnce()
+	}
+	return err
+}
+
+func (n *Node) startOnce() error {
 	if n.Running() {
 		return errors.New("it runs already")
 	}
@@ -282,4 +290,16 @@ func (n *Node) settled() error {
 		return fmt.Errorf("sees %d of %d nodes", running, want)
 	}
 	return nil
+}
+
+// reopenFenced restarts the brokers that have ended because their copy was used, as the broker program does. A workload that
+// collects evidence does that itself, because it has to record the restart.
+func (c *Cluster) reopenFenced() {
+	for _, n := range c.Nodes {
+		if _, err := n.Ended(); errors.Is(err, broker.ErrCopyUsed) && !c.o.CollectsEvidence {
+			if err := n.Start(); err != nil {
+				c.T.Fatalf("reopening %s: %v\n%s", n.Name, err, c.History.About(60))
+			}
+		}
+	}
 }

@@ -139,6 +139,7 @@ const patience = 2 * time.Minute
 func (c *Cluster) Await(what string, cond func() error) {
 	c.T.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+		c.reopenFenced()
 		err := cond()
 		if err == nil {
 			return

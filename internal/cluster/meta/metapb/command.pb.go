@@ -173,6 +173,7 @@ type Command struct {
 	//	*Command_SetRestore
 	//	*Command_PutReplica
 	//	*Command_DropReplica
+	//	*Command_FenceReplica
 	//	*Command_CopySource
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
@@ -564,6 +565,15 @@ func (x *Command) GetDropReplica() *DropReplica {
 	return nil
 }
 
+func (x *Command) GetFenceReplica() *FenceReplica {
+	if x != nil {
+		if x, ok := x.Op.(*Command_FenceReplica); ok {
+			return x.FenceReplica
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetCopySource() *CopySource {
 	if x != nil {
 		if x, ok := x.Op.(*Command_CopySource); ok {
@@ -720,6 +730,10 @@ type Command_DropReplica struct {
 	DropReplica *DropReplica `protobuf:"bytes,62,opt,name=drop_replica,json=dropReplica,proto3,oneof"`
 }
 
+type Command_FenceReplica struct {
+	FenceReplica *FenceReplica `protobuf:"bytes,70,opt,name=fence_replica,json=fenceReplica,proto3,oneof"` // since level 16
+}
+
 type Command_CopySource struct {
 	CopySource *CopySource `protobuf:"bytes,63,opt,name=copy_source,json=copySource,proto3,oneof"`
 }
@@ -791,6 +805,8 @@ func (*Command_SetRestore) isCommand_Op() {}
 func (*Command_PutReplica) isCommand_Op() {}
 
 func (*Command_DropReplica) isCommand_Op() {}
+
+func (*Command_FenceReplica) isCommand_Op() {}
 
 func (*Command_CopySource) isCommand_Op() {}
 
@@ -4040,6 +4056,7 @@ type Replica struct {
 	Behind        bool                   `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`
 	MayGoAlone    bool                   `protobuf:"varint,7,opt,name=may_go_alone,json=mayGoAlone,proto3" json:"may_go_alone,omitempty"`
 	FormerHolder  uint64                 `protobuf:"fixed64,12,opt,name=former_holder,json=formerHolder,proto3" json:"former_holder,omitempty"`
+	Fenced        uint64                 `protobuf:"varint,13,opt,name=fenced,proto3" json:"fenced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4130,6 +4147,13 @@ func (x *Replica) GetFormerHolder() uint64 {
 	return 0
 }
 
+func (x *Replica) GetFenced() uint64 {
+	if x != nil {
+		return x.Fenced
+	}
+	return 0
+}
+
 // PutReplica replaces the record of the proposing node.
 type PutReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4175,6 +4199,67 @@ func (x *PutReplica) GetReplica() *Replica {
 	return nil
 }
 
+// FenceReplica records that the proposing node uses the replica of a node. It fails unless the record names this log as current.
+type FenceReplica struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          uint64                 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
+	Log           uint64                 `protobuf:"fixed64,2,opt,name=log,proto3" json:"log,omitempty"`
+	Position      uint64                 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FenceReplica) Reset() {
+	*x = FenceReplica{}
+	mi := &file_command_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FenceReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FenceReplica) ProtoMessage() {}
+
+func (x *FenceReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FenceReplica.ProtoReflect.Descriptor instead.
+func (*FenceReplica) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *FenceReplica) GetNode() uint64 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *FenceReplica) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+func (x *FenceReplica) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
 // DropReplica deletes the record of a node if it still names this log.
 type DropReplica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4188,7 +4273,7 @@ type DropReplica struct {
 
 func (x *DropReplica) Reset() {
 	*x = DropReplica{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4285,7 @@ func (x *DropReplica) String() string {
 func (*DropReplica) ProtoMessage() {}
 
 func (x *DropReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4298,7 @@ func (x *DropReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropReplica.ProtoReflect.Descriptor instead.
 func (*DropReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{50}
+	return file_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DropReplica) GetNode() uint64 {
@@ -4252,7 +4337,7 @@ type CopiedQueue struct {
 
 func (x *CopiedQueue) Reset() {
 	*x = CopiedQueue{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4264,7 +4349,7 @@ func (x *CopiedQueue) String() string {
 func (*CopiedQueue) ProtoMessage() {}
 
 func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4277,7 +4362,7 @@ func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue.ProtoReflect.Descriptor instead.
 func (*CopiedQueue) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{51}
+	return file_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CopiedQueue) GetNode() uint64 {
@@ -4336,7 +4421,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4433,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4446,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{52}
+	return file_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CopySource) GetMountpoint() string {
@@ -4402,7 +4487,7 @@ type CopiedQueue_Spool struct {
 
 func (x *CopiedQueue_Spool) Reset() {
 	*x = CopiedQueue_Spool{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4414,7 +4499,7 @@ func (x *CopiedQueue_Spool) String() string {
 func (*CopiedQueue_Spool) ProtoMessage() {}
 
 func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4427,7 +4512,7 @@ func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue_Spool.ProtoReflect.Descriptor instead.
 func (*CopiedQueue_Spool) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{51, 0}
+	return file_command_proto_rawDescGZIP(), []int{52, 0}
 }
 
 func (x *CopiedQueue_Spool) GetSender() uint64 {
@@ -4450,7 +4535,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fmqadmin.meta\"#\n" +
 	"\x05Batch\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xeb\x11\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xae\x12\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
@@ -4498,7 +4583,8 @@ const file_command_proto_rawDesc = "" +
 	"setRestore\x12;\n" +
 	"\vput_replica\x18= \x01(\v2\x18.mqadmin.meta.PutReplicaH\x00R\n" +
 	"putReplica\x12>\n" +
-	"\fdrop_replica\x18> \x01(\v2\x19.mqadmin.meta.DropReplicaH\x00R\vdropReplica\x12;\n" +
+	"\fdrop_replica\x18> \x01(\v2\x19.mqadmin.meta.DropReplicaH\x00R\vdropReplica\x12A\n" +
+	"\rfence_replica\x18F \x01(\v2\x1a.mqadmin.meta.FenceReplicaH\x00R\ffenceReplica\x12;\n" +
 	"\vcopy_source\x18? \x01(\v2\x18.mqadmin.meta.CopySourceH\x00R\n" +
 	"copySourceB\x04\n" +
 	"\x02op\"0\n" +
@@ -4792,7 +4878,7 @@ const file_command_proto_rawDesc = "" +
 	"\rreset_pending\x18\x1f \x01(\bR\fresetPending\x121\n" +
 	"\x06copied\x18  \x03(\v2\x19.mqadmin.meta.CopiedQueueR\x06copied\x121\n" +
 	"\n" +
-	"last_login\x18( \x01(\v2\x12.mqadmin.meta.UserR\tlastLogin\"\xd4\x01\n" +
+	"last_login\x18( \x01(\v2\x12.mqadmin.meta.UserR\tlastLogin\"\xec\x01\n" +
 	"\aReplica\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\x06R\x06holder\x12\x14\n" +
@@ -4802,10 +4888,15 @@ const file_command_proto_rawDesc = "" +
 	"\x06behind\x18\x06 \x01(\bR\x06behind\x12 \n" +
 	"\fmay_go_alone\x18\a \x01(\bR\n" +
 	"mayGoAlone\x12#\n" +
-	"\rformer_holder\x18\f \x01(\x06R\fformerHolder\"=\n" +
+	"\rformer_holder\x18\f \x01(\x06R\fformerHolder\x12\x16\n" +
+	"\x06fenced\x18\r \x01(\x04R\x06fenced\"=\n" +
 	"\n" +
 	"PutReplica\x12/\n" +
-	"\areplica\x18\x01 \x01(\v2\x15.mqadmin.meta.ReplicaR\areplica\"V\n" +
+	"\areplica\x18\x01 \x01(\v2\x15.mqadmin.meta.ReplicaR\areplica\"P\n" +
+	"\fFenceReplica\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x10\n" +
+	"\x03log\x18\x02 \x01(\x06R\x03log\x12\x1a\n" +
+	"\bposition\x18\x03 \x01(\x04R\bposition\"V\n" +
 	"\vDropReplica\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x10\n" +
 	"\x03log\x18\x02 \x01(\x06R\x03log\x12!\n" +
@@ -4846,7 +4937,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_command_proto_goTypes = []any{
 	(Absence)(0),              // 0: mqadmin.meta.Absence
 	(*Batch)(nil),             // 1: mqadmin.meta.Batch
@@ -4899,10 +4990,11 @@ var file_command_proto_goTypes = []any{
 	(*Session)(nil),           // 48: mqadmin.meta.Session
 	(*Replica)(nil),           // 49: mqadmin.meta.Replica
 	(*PutReplica)(nil),        // 50: mqadmin.meta.PutReplica
-	(*DropReplica)(nil),       // 51: mqadmin.meta.DropReplica
-	(*CopiedQueue)(nil),       // 52: mqadmin.meta.CopiedQueue
-	(*CopySource)(nil),        // 53: mqadmin.meta.CopySource
-	(*CopiedQueue_Spool)(nil), // 54: mqadmin.meta.CopiedQueue.Spool
+	(*FenceReplica)(nil),      // 51: mqadmin.meta.FenceReplica
+	(*DropReplica)(nil),       // 52: mqadmin.meta.DropReplica
+	(*CopiedQueue)(nil),       // 53: mqadmin.meta.CopiedQueue
+	(*CopySource)(nil),        // 54: mqadmin.meta.CopySource
+	(*CopiedQueue_Spool)(nil), // 55: mqadmin.meta.CopiedQueue.Spool
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
@@ -4938,57 +5030,58 @@ var file_command_proto_depIdxs = []int32{
 	41, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
 	28, // 31: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
 	50, // 32: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
-	51, // 33: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
-	53, // 34: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
-	4,  // 35: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
-	7,  // 36: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
-	7,  // 37: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
-	3,  // 38: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	29, // 39: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
-	4,  // 40: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 41: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 42: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 43: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 44: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
-	4,  // 45: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 46: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 47: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	5,  // 48: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 49: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 50: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 51: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	48, // 52: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 53: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	29, // 54: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	47, // 55: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	46, // 56: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 57: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	45, // 58: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	44, // 59: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	42, // 60: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
-	42, // 61: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
-	43, // 62: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
-	45, // 63: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
-	44, // 64: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
-	47, // 65: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
-	34, // 66: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
-	36, // 67: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
-	44, // 68: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 69: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 70: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 71: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 72: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	52, // 73: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
-	3,  // 74: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
-	49, // 75: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
-	54, // 76: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
-	4,  // 77: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
-	52, // 78: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
-	79, // [79:79] is the sub-list for method output_type
-	79, // [79:79] is the sub-list for method input_type
-	79, // [79:79] is the sub-list for extension type_name
-	79, // [79:79] is the sub-list for extension extendee
-	0,  // [0:79] is the sub-list for field type_name
+	52, // 33: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
+	51, // 34: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
+	54, // 35: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
+	4,  // 36: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
+	7,  // 37: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
+	7,  // 38: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
+	3,  // 39: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
+	29, // 40: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
+	4,  // 41: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 42: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 43: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 44: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 45: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
+	4,  // 46: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 47: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 48: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
+	5,  // 49: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 50: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 51: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 52: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	48, // 53: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 54: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	29, // 55: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	47, // 56: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	46, // 57: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 58: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	45, // 59: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	44, // 60: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	42, // 61: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	42, // 62: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	43, // 63: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	45, // 64: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	44, // 65: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	47, // 66: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	34, // 67: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
+	36, // 68: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
+	44, // 69: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 70: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 71: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 72: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 73: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	53, // 74: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
+	3,  // 75: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
+	49, // 76: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
+	55, // 77: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
+	4,  // 78: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
+	53, // 79: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
+	80, // [80:80] is the sub-list for method output_type
+	80, // [80:80] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5031,6 +5124,7 @@ func file_command_proto_init() {
 		(*Command_SetRestore)(nil),
 		(*Command_PutReplica)(nil),
 		(*Command_DropReplica)(nil),
+		(*Command_FenceReplica)(nil),
 		(*Command_CopySource)(nil),
 	}
 	file_command_proto_msgTypes[41].OneofWrappers = []any{}
@@ -5040,7 +5134,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

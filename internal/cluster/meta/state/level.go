@@ -63,6 +63,8 @@ func LevelOf(c *metapb.Command) uint32 {
 			return LevelSeals
 		}
 		return LevelReplicas
+	case *metapb.Command_FenceReplica:
+		return LevelSeals
 	case *metapb.Command_SetHalf:
 		if c.GetSetHalf().GetConfirmed() {
 			return levelResets

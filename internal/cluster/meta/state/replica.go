@@ -19,6 +19,8 @@ type Replica struct {
 	Store, Log uint64
 	// Copied is a position of the store that its node and a holder have both had. A store that lacks it is outdated.
 	Copied uint64
+	// Fenced is the position at which Holder has begun to use an exact replica, or 0.
+	Fenced uint64
 	// Behind: the node acknowledges messages without waiting for Holder.
 	Behind bool
 	// MayGoAlone: the node does so without setting Behind if it cannot reach a majority.
@@ -97,11 +99,29 @@ func (v *View) Replicas() []Replica { return v.replicas.Values() }
 // WasCreatedWithReplicas reports whether the cluster has had LevelReplicas from its beginning.
 func (v *View) WasCreatedWithReplicas() bool { return v.firstLevel >= LevelReplicas }
 
-func (s *State) putReplica(c *metapb.Command, p *metapb.Replica) {
+// putReplica refuses the record of a node that has not seen the fence. That node would acknowledge writes that it has to drop.
+func (s *State) putReplica(c *metapb.Command, p *metapb.Replica) Result {
 	r := replicaFromPB(p)
 	r.Node = message.NodeID(c.GetOrigin())
+	if old, _ := s.replicas.Get(r.Node); old.Fenced != 0 && old.Fenced != r.Fenced {
+		return Result{Err: ErrSuperseded}
+	}
+	if r.Behind {
+		r.Fenced = 0
+	}
 	r.FormerHolder = s.chooseFormerHolder(r)
 	s.replicas.Set(r.Node, r)
+	return Result{}
+}
+
+func (s *State) fenceReplica(f *metapb.FenceReplica) Result {
+	r, ok := s.replicas.Get(message.NodeID(f.GetNode()))
+	if !ok || r.Log != f.GetLog() || r.Behind {
+		return Result{Err: ErrSuperseded}
+	}
+	r.Fenced = f.GetPosition()
+	s.replicas.Set(r.Node, r)
+	return Result{}
 }
 
 // chooseFormerHolder returns the FormerHolder of a new record. After several changes in a row, it is the holder that was current last.
@@ -186,14 +206,14 @@ func (s *State) copySource(c *metapb.Command, r *metapb.CopySource) Result {
 func ReplicaToPB(r Replica) *metapb.Replica {
 	return &metapb.Replica{
 		Node: uint64(r.Node), Holder: uint64(r.Holder), Store: r.Store, Log: r.Log, Copied: r.Copied, Behind: r.Behind, MayGoAlone: r.MayGoAlone,
-		FormerHolder: uint64(r.FormerHolder),
+		FormerHolder: uint64(r.FormerHolder), Fenced: r.Fenced,
 	}
 }
 
 func replicaFromPB(p *metapb.Replica) Replica {
 	return Replica{
 		Node: message.NodeID(p.GetNode()), Holder: message.NodeID(p.GetHolder()), Store: p.GetStore(), Log: p.GetLog(), Copied: p.GetCopied(),
-		Behind: p.GetBehind(), MayGoAlone: p.GetMayGoAlone(), FormerHolder: message.NodeID(p.GetFormerHolder()),
+		Behind: p.GetBehind(), MayGoAlone: p.GetMayGoAlone(), FormerHolder: message.NodeID(p.GetFormerHolder()), Fenced: p.GetFenced(),
 	}
 }
 

@@ -230,8 +230,9 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 	case *metapb.Command_SetRestore:
 		return s.setRestore(op.SetRestore), nil
 	case *metapb.Command_PutReplica:
-		s.putReplica(c, op.PutReplica.GetReplica())
-		return Result{}, nil
+		return s.putReplica(c, op.PutReplica.GetReplica()), nil
+	case *metapb.Command_FenceReplica:
+		return s.fenceReplica(op.FenceReplica), nil
 	case *metapb.Command_DropReplica:
 		s.dropReplica(op.DropReplica)
 		return Result{}, nil

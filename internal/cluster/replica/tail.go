@@ -1,0 +1,137 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// This file makes the store equal to a replica that was fenced. Clients may have repeated their unanswered requests on other
+// nodes, so the store must have exactly those requests that the replica had.
+
+// fenceReports has the last fence that a holder has reported.
+type fenceReports struct {
+	last atomic.Pointer[clusterpb.Fence]
+}
+
+func (r *fenceReports) record(f *clusterpb.Fence) {
+	if f != nil {
+		r.last.Store(f)
+	}
+}
+
+// checkFence reports whether this process may continue with its store, as far as the known fences show.
+func (o *Owner) checkFence(record state.Replica) bool {
+	f := o.fences.last.Swap(nil)
+	if record.Fenced != 0 {
+		f = &clusterpb.Fence{Log: record.Log, Position: record.Fenced}
+	}
+	if f == nil || f.GetLog() == o.usedLog {
+		return true
+	}
+	if o.usedLog = f.GetLog(); o.cfg.OnCopyUsed != nil {
+		o.cfg.OnCopyUsed()
+	}
+	switch at := msgstore.Position(f.GetPosition()); {
+	case f.GetLog() != o.inStepLog: // the store may have been alone
+	case at < max(o.cfg.Store.Lineage().Copied, o.gate.state().accepted): // the holder has lost groups that it had confirmed
+	case at == o.cfg.Store.OpenedAt() && f.GetLog() != o.sentLog:
+	default: // a process that was serving ends even without a tail, because requests may be waiting in its sockets
+		o.unmatched = f
+		o.markOutdated()
+	}
+	return o.unmatched == nil
+}
+
+// matchFence prepares the store for the next opening, and ends this one. The next process compares the positions again, so
+// a step that fails here is repeated there.
+func (o *Owner) matchFence(ctx context.Context) {
+	record, _ := o.cfg.Metadata.Replica(o.cfg.Self)
+	o.cfg.Logger.Warn("the second copy of the message store was used while this node was unreachable; continuing from the state of the copy",
+		"holder", o.cfg.nameOf(record.Holder))
+	if o.unmatched.GetLog() == o.sentLog { // connected clients must not wait for a long transfer
+		fetching, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		_ = o.replaceTail(fetching, record.Holder)
+	} else if !o.fetchFenced(ctx, record.Holder) {
+		return
+	}
+	o.cfg.OnSuperseded()
+	o.cfg.Store.Halt(errStopping)
+	o.gate.update(func() { o.gate.isStopping = true })
+}
+
+// fetchFenced fetches the tail of the replica, or all of it if that is not enough. If the replica is lost, the store stays as
+// it is. It returns false if ctx has ended.
+func (o *Owner) fetchFenced(ctx context.Context, holder message.NodeID) bool {
+	for o.cfg.isMember(holder) && !o.cfg.Metadata.IsGivenUp() {
+		err := o.replaceTail(ctx, holder)
+		if errors.Is(err, msgstore.ErrOtherBase) {
+			o.cfg.Logger.Warn("fetching the whole second copy of the message store", "reason", err)
+			_, err = fetchReplica(ctx, &o.cfg, holder, o.unmatched)
+		}
+		if err == nil || ctx.Err() != nil {
+			return err == nil
+		}
+		if status.Code(err) == codes.NotFound {
+			break
+		}
+		o.cfg.Logger.Warn("could not fetch the second copy of the message store; retrying", "holder", o.cfg.nameOf(holder), "error", err)
+		if !cadence.Pause(ctx, fetchRetry) {
+			return false
+		}
+		if o.mayGoAlone() && !o.cfg.Port.IsUp(holder) {
+			break
+		}
+	}
+	o.cfg.Logger.Warn("the second copy of the message store is not available, so messages that were in flight may be delivered twice")
+	o.unmarkInStep()
+	return true
+}
+
+// replaceTail asks the holder only if the store cannot go back to the fence by itself.
+func (o *Owner) replaceTail(ctx context.Context, holder message.NodeID) error {
+	if o.cfg.Store.DropTail(msgstore.Position(o.unmatched.GetPosition())) == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	conn, err := o.awaitConn(ctx, holder)
+	if err != nil {
+		return err
+	}
+	resp, err := clusterpb.NewReplicaServiceClient(conn).FetchTail(ctx, &clusterpb.FetchTailRequest{Fence: o.unmatched})
+	if err != nil {
+		return err
+	}
+	return o.cfg.Store.ReplaceTail(resp.GetTail())
+}
+
+// FetchTail returns the last writes of the caller's replica.
+func (s service) FetchTail(ctx context.Context, req *clusterpb.FetchTailRequest) (*clusterpb.FetchTailResponse, error) {
+	resp := &clusterpb.FetchTailResponse{}
+	return resp, s.useCallersReplica(ctx, func(h *held) (err error) {
+		if _, _, err := h.describe(); err != nil {
+			return err
+		}
+		defer lock(h.disk)()
+		if h.replica == nil || !isAtFence(req.GetFence(), h.replica.Progress().Log, h.replica.Position()) {
+			return status.Error(codes.NotFound, ErrNoReplica.Error())
+		}
+		resp.Tail, err = h.replica.ReadTail()
+		return err
+	})
+}
+
+func isAtFence(f *clusterpb.Fence, log uint64, p msgstore.Position) bool {
+	return f.GetLog() == log && f.GetPosition() == uint64(p)
+}

@@ -1,0 +1,67 @@
+package writebuf
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Base identifies the flush that the redo records of a database follow. A database and a copy of it that have the same
+// Base differ only in their redo records. It is the number of the first redo record, or 0 if it is unknown.
+type Base uint64
+
+// ReadBase returns the Base of a database.
+func ReadBase(db Reader, prefix byte) (base Base, err error) {
+	err = db.Scan([]byte{prefix}, []byte{prefix + 1}, false, func(key, _ []byte) (bool, error) {
+		if n := binary.BigEndian.Uint64(key[1:]); n > 1 { // older versions begin with 1 after every flush
+			base = Base(n)
+		}
+		return false, nil
+	})
+	return base, err
+}
+
+// nextRedoKey returns the key for a new redo record. The clock keeps a later process from using a Base again.
+func (b *Buffer) nextRedoKey() []byte {
+	if b.lastRedo++; !b.hasRedo {
+		b.hasRedo, b.lastRedo = true, max(b.lastRedo, uint64(time.Now().UnixNano()))
+	}
+	return binary.BigEndian.AppendUint64([]byte{b.prefix}, b.lastRedo)
+}
+
+// Load reads the redo records of the database into an empty buffer. Unlike Recover, it writes nothing.
+func (b *Buffer) Load() error {
+	defer b.publish()
+	return Direct{b.db}.Scan([]byte{b.prefix}, []byte{b.prefix + 1}, false, func(key, value []byte) (bool, error) {
+		b.hasRedo, b.lastRedo = true, binary.BigEndian.Uint64(key[1:])
+		b.work.bytes += len(value)
+		if err := b.replay(value); err != nil {
+			return false, fmt.Errorf("redo record %x: %w", key[1:], err)
+		}
+		return true, nil
+	})
+}
+
+func (b *Buffer) replay(redo []byte) error {
+	var writes pebble.Batch
+	if err := writes.SetRepr(redo); err != nil {
+		return err
+	}
+	for r := writes.Reader(); ; {
+		switch kind, key, value, ok, err := r.Next(); {
+		case !ok:
+			return err
+		case kind == pebble.InternalKeyKindSet:
+			b.Set(key, value)
+		case kind == pebble.InternalKeyKindDelete:
+			b.Delete(key)
+		default:
+			return pebble.ErrInvalidBatch
+		}
+	}
+}
+
+// LastRedo returns the number of the last redo record. It is below the Base once that record has been flushed.
+func (b *Buffer) LastRedo() uint64 { return b.lastRedo }

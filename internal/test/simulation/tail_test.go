@@ -1,0 +1,196 @@
+package simulation_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/broker"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// tailRun writes to the store of a node whose copy is about to be used.
+type tailRun struct {
+	*failover
+	holder *simulation.Node
+}
+
+func newTailRun(c *simulation.Cluster) tailRun {
+	holder, _ := holderOf(c, c.Nodes[0])
+	r := tailRun{newFailover(c, holder), holder}
+	time.Sleep(2 * time.Second)
+	return r
+}
+
+// write commits a batch that sets a key, and returns its future result.
+func (r tailRun) write(key string, size int) <-chan error {
+	s, result := r.home.Parts().Store, make(chan error, 1)
+	b := s.NewBatch()
+	b.PutMeta(key, make([]byte, size))
+	s.Commit(b, func(err error) { result <- err })
+	time.Sleep(50 * time.Millisecond)
+	return result
+}
+
+func (r tailRun) expectKey(key string, want bool) {
+	r.c.T.Helper()
+	if v, err := r.home.Parts().Store.Meta(key); (v != nil) != want || err != nil {
+		r.c.T.Fatalf("the store has %q: %v, %v\n%s", key, !want, err, r.c.History.About(60))
+	}
+}
+
+// pause cuts the node off in a way that it knows to be its own fault, as it does after a stall.
+func (r tailRun) pause(on bool) { r.home.Parts().Port.SetIsolated(on) }
+
+// reopenAfterFence waits until a node has learned that its copy was used, and starts it again as the broker program does.
+func reopenAfterFence(c *simulation.Cluster, n *simulation.Node) {
+	c.T.Helper()
+	time.Sleep(15 * time.Second)
+	if _, err := n.Ended(); !errors.Is(err, broker.ErrCopyUsed) {
+		c.T.Fatalf("the node has ended with %v\n%s", err, c.History.About(60))
+	}
+	startNode(c, n)
+}
+
+func (r tailRun) killWithOwnTail(size int) {
+	r.pause(true)
+	r.write("tail", size)
+	r.expectKey("tail", true)
+	r.home.Kill()
+	r.reconnect(r.holder)
+	startNode(r.c, r.home)
+	r.expectKey("tail", false)
+}
+
+func (r tailRun) killWithCopiedTail() {
+	before := r.home.Backup()
+	r.write("tail", 1)
+	r.home.Kill()
+	r.home.Restore(before)
+	r.reconnect(r.holder)
+	startNode(r.c, r.home)
+	r.expectKey("tail", true)
+}
+
+func (r tailRun) pauseWithOwnTail() {
+	r.pause(true)
+	tail, waiting := r.write("tail", 1), r.write("waiting", 1)
+	r.reconnect(r.holder)
+	r.pause(false)
+	reopenAfterFence(r.c, r.home)
+	if <-tail == nil || <-waiting == nil {
+		r.c.T.Error("a dropped batch has succeeded")
+	}
+	r.expectKey("tail", false)
+	r.expectKey("waiting", false)
+}
+
+func (r tailRun) pauseWithCopiedTail() {
+	release := r.home.HangDisk("messages")
+	defer release()
+	r.write("tail", 1)
+	waiting := r.write("waiting", 1)
+	time.Sleep(15 * time.Second)
+	r.reconnect(r.holder)
+	release()
+	reopenAfterFence(r.c, r.home)
+	if <-waiting == nil {
+		r.c.T.Error("a dropped batch has succeeded")
+	}
+	r.expectKey("tail", true)
+	r.expectKey("waiting", false)
+}
+
+func TestStoreContinuesFromItsFencedCopy(t *testing.T) {
+	t.Parallel()
+	const large = "kill, flushed tail in the store"
+	for name, fault := range map[string]func(tailRun){
+		"kill, tail in the store":  func(r tailRun) { r.killWithOwnTail(1) },
+		large:                      func(r tailRun) { r.killWithOwnTail(1 << 20) },
+		"kill, tail in the copy":   tailRun.killWithCopiedTail,
+		"pause, tail in the store": tailRun.pauseWithOwnTail,
+		"pause, tail in the copy":  tailRun.pauseWithCopiedTail,
+	} {
+		for _, o := range []simulation.Options{pairWith(), {Seed: 1, Nodes: 3}} {
+			t.Run(fmt.Sprintf("%s/nodes=%d", name, o.Nodes), func(t *testing.T) {
+				bubble(t, o, func(c *simulation.Cluster) { newTailRun(c).check(fault, name == large) })
+			})
+		}
+	}
+}
+
+func (r tailRun) check(fault func(tailRun), needsWholeCopy bool) {
+	c, publisher := r.c, subID
+	publisher.ClientID = "open exchange"
+	connect(c, publisher.ClientID, 5, true, r.home).Disconnect()
+	time.Sleep(time.Second)
+	b := r.home.Parts().Store.NewBatch()
+	b.PutInbound(publisher, 7, msgstore.Inbound{Routed: true})
+	r.home.Parts().Store.Commit(b, nil)
+	time.Sleep(2 * time.Second)
+
+	fault(r)
+	c.AwaitSettled()
+	awaitCopies(c)
+	p := r.home.Parts()
+	if ids, err := p.Store.Inbound(publisher); len(ids) != 1 || len(p.Losses.Disks(loss.MaxSince)) > 0 {
+		c.T.Errorf("inbound records: %v, %v; lost disks: %v", ids, err, p.Losses.Disks(loss.MaxSince))
+	}
+	if history := c.History.About(1000); strings.Contains(history, "fetching the whole second copy") != needsWholeCopy {
+		c.T.Errorf("the whole copy should be fetched: %v\n%s", needsWholeCopy, history)
+	}
+	for _, s := range p.Metrics.Samples() {
+		if s.Name == "message_store_copy_snapshots" && s.Value != 0 {
+			c.T.Error("the node has sent a snapshot of a store that equals its copy")
+		}
+	}
+	r.publish(1)
+	r.reconnect(r.home)
+}
+
+func TestStoreThatWasAloneDropsNothing(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		r := newTailRun(c)
+		c.Split(c.Nodes[:1], c.Nodes[1:])
+		if err := <-r.write("alone", 1); err != nil {
+			c.T.Fatal(err)
+		}
+		r.home.PowerOff()
+		r.reconnect(r.holder)
+		c.Heal()
+		startNode(c, r.home)
+		c.AwaitSettled()
+		awaitCopies(c)
+		r.expectKey("alone", true)
+	})
+}
+
+// The node regains a majority without its holder, so only the metadata can tell it of the fence.
+func TestFenceExcludesBehind(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		r := newTailRun(c)
+		record, _ := r.home.Parts().Meta.Replica(r.home.Parts().Node)
+		c.Split(c.Nodes[:1], c.Nodes[1:])
+		tail := r.write("tail", 1)
+		r.reconnect(r.holder)
+		r.holder.Kill()
+		c.Heal()
+		if <-tail == nil {
+			c.T.Fatal("the tail was answered")
+		}
+		reopenAfterFence(c, r.home)
+		startNode(c, r.holder)
+		c.AwaitSettled()
+		awaitCopies(c)
+		r.expectKey("tail", false)
+		if record.Fenced = 1; r.holder.Parts().Meta.FenceReplica(c.T.Context(), record) == nil {
+			c.T.Error("a log that the node has left was fenced")
+		}
+	})
+}
