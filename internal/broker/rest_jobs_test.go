@@ -73,6 +73,7 @@ func TestJobsOverREST(t *testing.T) {
 		{"admin", "POST /config/reload", `{"dry_run":true}`, `"dry_run":true`},
 		{"admin", "POST /users", `{"name":"ann","password":"first-secret"}`, `"added":1`},
 		{"admin", "POST /users/password", `{"name":"ann","password":"second-secret"}`, `"updated":1`},
+		{"admin", "POST /users/set", `{"name":"ann","client_id":"ann-*"}`, `"updated":1`},
 		{"viewer", "GET /users", "", `"name":"ann"`},
 		{"admin", "POST /acl", `{"user":"ann","topic":"a/#","access":"read"}`, `"added":1`},
 		{"viewer", "GET /acl?user=ann", "", `"topic":"a/#"`},
