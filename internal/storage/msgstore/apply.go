@@ -38,6 +38,8 @@ func (in *instance) apply(batches []*Batch, errs []error, sync bool) {
 		}
 	case errors.Is(err, ErrCorrupt) || errors.Is(err, ErrFormat) || errors.Is(err, errLogName):
 		errs[0] = err
+	case batches[0].isSubmitted(): // no later batch may succeed before it
+		in.db.Fail(err)
 	default:
 		errs[0] = unavailable(err)
 	}
@@ -47,7 +49,7 @@ func (in *instance) apply(batches []*Batch, errs []error, sync bool) {
 func (in *instance) build(batches []*Batch, errs []error) error {
 	queues := in.nextQueue
 	for i, b := range batches {
-		if errs[i] == nil && b.grows {
+		if errs[i] == nil && b.grows && !b.isSubmitted() {
 			errs[i] = in.checkRoom()
 		}
 		if errs[i] != nil {

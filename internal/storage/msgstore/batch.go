@@ -32,12 +32,14 @@ const (
 	opPutSubscriptions
 	opDeleteSubscriptions
 	opKeepQueue
+	opPutNote
 )
 
 // op is one operation; which fields count depends on kind.
 type op struct {
 	kind  opKind
-	flags byte // of an inbound record
+	flags byte   // of an inbound record
+	sum   uint32 // of an inbound record
 	sid   message.SessionID
 	seq   uint64 // sequence, or packet id
 	msg   *message.Message
@@ -61,7 +63,8 @@ type Batch struct {
 	grows bool // adds data: refused while the disk is nearly full
 	// isLazy: see SetLazy.
 	isLazy bool
-	seals  bool // see Store.Seal
+	seals  bool   // see Store.Seal
+	number uint64 // counts the calls of Store.Submit; 0 for Commit
 	done   func(error)
 	at     time.Time // of Commit
 }
@@ -129,7 +132,7 @@ func (b *Batch) KeepQueue(sid message.SessionID) { b.add(op{kind: opKeepQueue, s
 // PutInbound notes that the client has sent a QoS 2 PUBLISH under packetID,
 // until DeleteInbound.
 func (b *Batch) PutInbound(sid message.SessionID, packetID uint16, in Inbound) {
-	b.add(op{kind: opPutInbound, sid: sid, seq: uint64(packetID), id: in.ID, flags: in.flags()}, 0, false)
+	b.add(op{kind: opPutInbound, sid: sid, seq: uint64(packetID), id: in.ID, flags: in.flags(), sum: in.Sum}, 0, false)
 }
 
 // DeleteInbound forgets packetID: PUBREL was received.

@@ -73,7 +73,7 @@ func (s *Store) reopen() *instance {
 				return nil
 			}
 		case <-retry.C:
-			in, err := s.openInstance()
+			in, err := s.openAndReplay()
 			if err == nil {
 				s.mu.Lock()
 				s.in = in
@@ -96,6 +96,9 @@ func (s *Store) reopen() *instance {
 func (s *Store) finish(batches []*Batch, err error, errs []error) {
 	if len(batches) == 0 {
 		return
+	}
+	if errors.Is(err, ErrUnavailable) {
+		s.unwritten.keep(batches)
 	}
 	now := time.Now()
 	for i, b := range batches {

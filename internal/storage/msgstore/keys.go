@@ -23,6 +23,7 @@ import (
 //	r message-id queue seq    reference to a shared message
 //	s mountpoint NUL client   session record
 //	t queue filter            subscription of the session, for when the metadata is lost
+//	u queue key                note, see Batch.PutNote
 //	w mountpoint NUL client   will
 //	x queue                   queue of a deleted session, not yet emptied
 //
@@ -42,6 +43,7 @@ const (
 	keyRef         = 'r'
 	keySession     = 's'
 	keyFilter      = 't'
+	keyNote        = 'u'
 	keyWill        = 'w'
 	keyPurge       = 'x'
 )

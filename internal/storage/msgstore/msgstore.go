@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -150,6 +151,13 @@ type Entry struct {
 	// empty otherwise.
 	Group  string
 	Filter string
+	// Ticket identifies the entry on all nodes.
+	Ticket ticket.Ticket
+	// InDoubt says that a former owner of the session may have delivered the message.
+	InDoubt bool
+	Job     Job
+	// To is set only in an outbox.
+	To Address
 }
 
 // Stored is one message of a queue as read back.
@@ -169,6 +177,8 @@ type Inbound struct {
 	// HasDestinationList: each destination that has the message was recorded with
 	// Batch.PutDestination, so any other has never had it. It is false in records of the first format.
 	HasDestinationList bool
+	// Sum is a hash of the topic and the payload. It is 0 in the records of earlier versions.
+	Sum uint32
 }
 
 // DedupKey identifies a message that a queue has received: an incarnation of a node, and a mark that

@@ -17,6 +17,8 @@ func (in *instance) operation(o *op) error {
 		return in.dequeue(o)
 	case opSetEntry:
 		return in.setEntry(o)
+	case opPutNote:
+		return in.putNote(o)
 	case opKeepQueue:
 		return in.keepQueue(o.sid)
 	case opPutInbound, opDeleteInbound:
@@ -199,7 +201,9 @@ func (in *instance) inbound(o *op) error {
 		in.records.Delete(in.key)
 		return nil
 	}
-	in.val = appendInbound(in.val[:0], o.flags, o.id)
+	if in.val = appendInbound(in.val[:0], o.flags, o.id); o.sum != 0 {
+		in.val = binary.BigEndian.AppendUint32(in.val, o.sum)
+	}
 	in.records.Set(in.key, in.val)
 	return nil
 }

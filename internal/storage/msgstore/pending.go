@@ -44,7 +44,7 @@ func (p *pending) init(limit int64) {
 func (p *pending) put(b *Batch) (blocked, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for !p.closed && !p.isStalled && p.limit >= 0 && p.bytes > 0 && b.bytes > 0 && p.bytes+b.bytes > p.limit {
+	for !b.isSubmitted() && p.isFull(b.bytes) {
 		blocked = true
 		latch.Signal(p.wake) // lazy batches may hold the space
 		p.space.Wait()
@@ -199,4 +199,9 @@ func (p *pending) size() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.bytes
+}
+
+// isFull reports whether n more bytes have to wait. p.mu is held.
+func (p *pending) isFull(n int64) bool {
+	return !p.closed && !p.isStalled && p.limit >= 0 && p.bytes > 0 && n > 0 && p.bytes+n > p.limit
 }

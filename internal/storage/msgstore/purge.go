@@ -47,7 +47,7 @@ func (in *instance) purgeQueue(queue uint64) (n int, err error) {
 	}
 	in.records.DeleteRange(prefix, end)
 	if isLast {
-		for _, kind := range []byte{keyInbound, keyDedup, keyFilter} {
+		for _, kind := range []byte{keyInbound, keyDedup, keyFilter, keyNote} {
 			keys := appendQueueRange(nil, kind, queue)
 			in.records.DeleteRange(keys, after(keys))
 		}

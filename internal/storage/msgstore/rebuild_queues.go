@@ -31,7 +31,7 @@ func (r *rebuild) restoreQueues() error {
 		queues[h.queue], next = true, max(next, h.queue+1)
 		return true, r.restoreQueue(sid, h)
 	})
-	for _, kind := range []byte{keyInbound, keyDedup, keyQueue, keyFilter} {
+	for _, kind := range []byte{keyInbound, keyDedup, keyQueue, keyFilter, keyNote} {
 		err = firstError(err, each(r.db, []byte{kind}, []byte{kind + 1}, func(key, _ []byte) (bool, error) {
 			if queues[keySeq(key[:9])] {
 				return true, nil

@@ -54,7 +54,7 @@ func (r *record) appendBinary(b []byte) []byte {
 	set(len(e.SubscriptionIDs) > 0, recordSubs)
 	set(e.Group != "" || e.Filter != "", recordGroup)
 	set(e.Order != 0, recordOrder)
-	b = append(appendFormat(b, formatRecord, r.position), flags, byte(e.State))
+	b = e.appendState(append(appendFormat(b, formatRecord, r.position), flags))
 	if e.PacketID != 0 {
 		b = binary.BigEndian.AppendUint16(b, e.PacketID)
 	}
@@ -87,7 +87,7 @@ func decodeRecord(b []byte) (record, error) {
 	e := &r.entry
 	e.QoS = flags & recordQoS
 	e.Retain = flags&recordRetain != 0
-	e.State = State(d.byte())
+	e.decodeState(&d)
 	if e.QoS > 2 || e.State > Released {
 		d.fail()
 	}
@@ -189,6 +189,9 @@ func decodeInbound(b []byte) (Inbound, error) {
 		d.fail()
 	}
 	in := Inbound{Routed: flags&inboundRouted != 0, HasDestinationList: flags&inboundHasList != 0, ID: d.id()}
+	if len(d.b) == 4 {
+		in.Sum = binary.BigEndian.Uint32(d.take(4))
+	}
 	d.end()
 	if d.err != nil {
 		return Inbound{}, fmt.Errorf("inbound record: %w", d.err)

@@ -32,6 +32,7 @@ type Store struct {
 	in *instance // nil while unavailable
 
 	pending   pending
+	unwritten unwritten
 	pauses    chan pause     // to the committer
 	callbacks serial.Tasks   // of finished groups, in their order; the next fsync begins while they run, and one that waits in Commit for room does not delay it
 	calling   sync.WaitGroup // the goroutine of callbacks

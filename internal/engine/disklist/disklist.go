@@ -1,0 +1,214 @@
+// Package disklist keeps a list of messages whose front is in memory and whose rest is only on disk. Outboxes and the partitions
+// of shared groups consist of such lists. A list may be used only inside a journal transaction.
+package disklist
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/engine/journal"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Store reads lists. Implemented by msgstore.Store.
+type Store interface {
+	Queues(fn func(message.SessionID, msgstore.QueueInfo) bool) error
+	ReadQueue(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
+	Notes(name message.SessionID, fn func(key uint64, value *fields.Reader)) error
+}
+
+// The limits of the front, and the number of items in one read.
+const (
+	maxLoaded      = 8192
+	maxLoadedBytes = 4 << 20
+	pageSize       = 256
+)
+
+// Item is a message in a list.
+type Item struct {
+	msgstore.Stored
+	// Done is the publisher's callback while it waits until the message is safe.
+	Done journal.Done
+	// IsStored says that the item is on disk, or in a batch.
+	IsStored bool
+
+	isUnsynced bool
+	size       int
+}
+
+// IsReady reports whether the item may leave the node. A stored item has to be durable first.
+func (it *Item) IsReady() bool { return !it.isUnsynced }
+
+// TakeDone returns Done, which the caller now has to call.
+func (it *Item) TakeDone() (done journal.Done) {
+	done, it.Done = it.Done, nil
+	return done
+}
+
+// List is a list of messages under one name in a store.
+type List struct {
+	Name message.SessionID
+
+	store     Store
+	onDurable func(*journal.Tx)
+
+	front         fifo.Queue[*Item]
+	frontBytes    int
+	unread        int    // number of items behind the front
+	position      uint64 // the unread items have higher sequence numbers
+	durable       uint64 // unread items up to this sequence number can be read
+	last          uint64 // the highest sequence number
+	count, stored int
+	bytes         int64
+}
+
+// New returns the list that on describes. onDurable is called when further items have become ready or readable.
+func New(store Store, name message.SessionID, on msgstore.QueueInfo, onDurable func(*journal.Tx)) *List {
+	last := max(on.Next, 1) - 1
+	return &List{
+		Name: name, store: store, onDurable: onDurable,
+		unread: on.Messages, count: on.Messages, stored: on.Messages, bytes: on.Bytes, last: last, durable: last,
+	}
+}
+
+// Len returns the number of items, including those that are taken and not yet deleted.
+func (l *List) Len() int { return l.count }
+
+// Bytes returns the approximate size of the items.
+func (l *List) Bytes() int64 { return l.bytes }
+
+// Last returns the highest sequence number that was ever in the list.
+func (l *List) Last() uint64 { return l.last }
+
+// CountStored returns the number of items that are on disk.
+func (l *List) CountStored() int { return l.stored }
+
+// HasUnread reports whether items follow the front.
+func (l *List) HasUnread() bool { return l.unread > 0 }
+
+// Front returns the items in memory. The slice is valid until the list changes.
+func (l *List) Front() []*Item { return l.front.All() }
+
+func (l *List) isFull() bool { return l.front.Len() >= maxLoaded || l.frontBytes >= maxLoadedBytes }
+
+// Append adds an item, and stores it if IsStored is set. If the front has no room, it calls Spill instead.
+func (l *List) Append(tx *journal.Tx, it *Item) {
+	if l.unread > 0 || l.isFull() {
+		l.Spill(tx, it)
+		return
+	}
+	l.countNew(it)
+	l.position = it.Seq
+	l.push(it)
+	if it.IsStored {
+		l.write(tx, it)
+	}
+}
+
+// Spill adds an item to the disk only, and answers its publisher.
+func (l *List) Spill(tx *journal.Tx, it *Item) {
+	if l.countNew(it); l.unread == 0 {
+		l.position = it.Seq - 1
+	}
+	l.unread++
+	l.write(tx, it)
+	tx.Answer(it.TakeDone())
+}
+
+func (l *List) countNew(it *Item) {
+	l.last++
+	it.Seq, it.size = l.last, it.Message.Size()
+	l.count++
+	l.bytes += int64(it.size)
+}
+
+func (l *List) push(it *Item) {
+	l.front.Push(it)
+	l.frontBytes += it.size
+}
+
+func (l *List) write(tx *journal.Tx, it *Item) {
+	it.IsStored, it.isUnsynced = true, true
+	l.stored++
+	tx.Batch().Enqueue(l.Name, it.Seq, it.Message, it.Entry)
+	tx.OnDurable(func(tx *journal.Tx) {
+		it.isUnsynced, l.durable = false, max(l.durable, it.Seq)
+		l.onDurable(tx)
+	})
+}
+
+// Secure stores an item that is only in memory, and answers its publisher.
+func (l *List) Secure(tx *journal.Tx, it *Item) {
+	if !it.IsStored {
+		l.write(tx, it)
+	}
+	if it.Done != nil {
+		tx.Confirm()
+		tx.Answer(it.TakeDone())
+	}
+}
+
+// SecureAll calls Secure for the whole front.
+func (l *List) SecureAll(tx *journal.Tx) {
+	for _, it := range l.Front() {
+		l.Secure(tx, it)
+	}
+}
+
+// Load reads another page into the front if there is room, and reports whether it has read any item.
+func (l *List) Load() (bool, error) {
+	if l.unread == 0 || l.isFull() || l.position >= l.durable {
+		return false, nil
+	}
+	page, err := l.store.ReadQueue(l.Name, l.position+1, pageSize)
+	if err != nil {
+		return false, err
+	}
+	before := l.unread
+	for _, s := range page {
+		if s.Seq <= l.durable {
+			l.push(&Item{Stored: s, IsStored: true, size: s.Message.Size()})
+			l.position = s.Seq
+			l.unread--
+		}
+	}
+	return l.unread < before, nil
+}
+
+// Take removes an item from the front. It stays on disk and in the counts until Delete.
+func (l *List) Take(it *Item) {
+	front := l.Front()
+	copy(front[1:], front[:slices.Index(front, it)])
+	l.front.PopFront()
+	l.frontBytes -= it.size
+}
+
+// PutBack returns taken items to the beginning of the front.
+func (l *List) PutBack(items []*Item) {
+	all := slices.Concat(items, l.Front())
+	l.front.Clear()
+	l.frontBytes = 0
+	for _, it := range all {
+		l.push(it)
+	}
+}
+
+// Delete deletes a taken item.
+func (l *List) Delete(tx *journal.Tx, it *Item) {
+	if l.Uncount(it); it.IsStored {
+		tx.LazyBatch().Dequeue(l.Name, it.Seq)
+	}
+}
+
+// Uncount is Delete for a list in another node's store, which must not be changed.
+func (l *List) Uncount(it *Item) {
+	if it.IsStored {
+		l.stored--
+	}
+	if l.count--; l.count == 0 {
+		l.bytes = 0
+	}
+	l.bytes = max(l.bytes-int64(it.size), 0)
+}

@@ -1,0 +1,135 @@
+// Package journal orders all changes to the stored queues of a node. A change is made in memory and added to a batch under one
+// lock, so a batch may span any number of queues, and the disk always holds an earlier state of the memory.
+package journal
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Store writes batches. Implemented by msgstore.Store.
+type Store interface {
+	NewBatch() *msgstore.Batch
+	Submit(b *msgstore.Batch, done func(error)) bool
+	Admit() error
+	IsCongested() bool
+	AwaitRoom()
+}
+
+// Done receives the outcome of a request, once and without the lock. w belongs to the calling goroutine.
+type Done func(err error, w wake.Waker)
+
+// Journal hands out one transaction at a time. Its methods may be called from any goroutine that is not inside a transaction.
+type Journal struct {
+	store Store
+
+	mu     sync.Mutex // held from Begin to Commit
+	issuer *ticket.Issuer[message.SessionID]
+	// overdue are the OnDurable functions of failed batches. The next batch that succeeds makes those durable too.
+	overdue   []func(*Tx)
+	willRetry bool
+}
+
+// New returns a Journal with a new run. With a nil store, transactions must not write.
+func New(store Store) *Journal {
+	return &Journal{store: store, issuer: ticket.NewIssuer[message.SessionID](ticket.Run(rand.Uint64()>>8 | 1))}
+}
+
+// Run identifies this process.
+func (j *Journal) Run() ticket.Run { return j.issuer.Run() }
+
+// Admit returns the reason why no new message can be stored at present, or nil.
+func (j *Journal) Admit() error {
+	if j.store == nil {
+		return nil
+	}
+	return j.store.Admit()
+}
+
+// AwaitRoom slows a producer of new messages down to the speed of the disk.
+func (j *Journal) AwaitRoom(w wake.Waker) {
+	if j.store != nil && j.store.IsCongested() {
+		w.BeforeWait()
+		j.store.AwaitRoom()
+	}
+}
+
+// Do runs fn in a transaction.
+func (j *Journal) Do(fn func(*Tx)) {
+	tx := j.Begin(wake.Waker{})
+	defer tx.Commit()
+	fn(tx)
+}
+
+// DoAndWait runs fn in a transaction. Unless fn fails, it then waits until this and all earlier transactions are durable.
+func (j *Journal) DoAndWait(ctx context.Context, fn func(*Tx) error) error {
+	done := make(chan error, 1)
+	j.Do(func(tx *Tx) {
+		if err := fn(tx); err != nil {
+			done <- err
+			return
+		}
+		tx.Sync()
+		tx.Answer(func(err error, _ wake.Waker) { done <- err })
+	})
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Flush waits until all earlier transactions are durable.
+func (j *Journal) Flush(ctx context.Context) error {
+	return j.DoAndWait(ctx, func(*Tx) error { return nil })
+}
+
+// Observe makes all further tickets later than a time of another node, and returns the time that this node has reached.
+func (j *Journal) Observe(t ticket.Time) ticket.Time {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.issuer.Observe(t)
+}
+
+// retryPause is the time between two attempts to make a failed batch durable.
+const retryPause = 500 * time.Millisecond
+
+// onStored runs the callbacks of a transaction whose batch the store has answered.
+func (j *Journal) onStored(stored *Tx, err error) {
+	j.Do(func(tx *Tx) {
+		if err != nil {
+			j.postpone(stored.onDurable, err)
+			return
+		}
+		for _, list := range [...][]func(*Tx){j.overdue, stored.onDurable} {
+			for _, fn := range list {
+				fn(tx)
+			}
+		}
+		j.overdue = nil
+	})
+	stored.finish(err, wake.Waker{})
+}
+
+func (j *Journal) postpone(callbacks []func(*Tx), cause error) {
+	j.overdue = append(j.overdue, callbacks...)
+	if j.willRetry || len(j.overdue) == 0 || errors.Is(cause, msgstore.ErrClosed) {
+		return
+	}
+	j.willRetry = true
+	time.AfterFunc(retryPause, func() {
+		j.Do(func(tx *Tx) {
+			j.willRetry = false
+			tx.Sync()
+		})
+	})
+}

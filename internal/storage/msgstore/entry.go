@@ -1,0 +1,95 @@
+package msgstore
+
+import (
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Job has the fields that only a message of a shared group needs.
+type Job struct {
+	// Since is the time at which the group accepted the job. It is 0 for any other message.
+	Since ticket.Time
+	// Policy is the publisher's shared_subscription_policy.
+	Policy string
+	// Loan identifies the present attempt to deliver the job.
+	Loan ticket.ID
+	// Refusers are the hashes of the members that may not read the job's topic.
+	Refusers []uint64
+}
+
+// Address says for whom an entry waits in an outbox.
+type Address struct {
+	ClientID string
+	// Stamp distinguishes the receiver from a later one with the same name.
+	Stamp uint64
+	// Cluster is the cluster to which the sender belonged.
+	Cluster message.ClusterID
+}
+
+// Bits of the state byte of a record.
+const (
+	stateMask    = 0x03
+	stateTicket  = 0x04
+	stateInDoubt = 0x08
+	stateJob     = 0x10
+	stateAddress = 0x20
+	stateUnused  = 0xC0
+)
+
+// appendState appends the state byte, and the fields that it announces.
+func (e *Entry) appendState(b []byte) []byte {
+	at := len(b)
+	b = append(b, byte(e.State))
+	if e.InDoubt {
+		b[at] |= stateInDoubt
+	}
+	if !e.Ticket.IsZero() {
+		b[at] |= stateTicket
+		b = e.Ticket.AppendBinary(b)
+	}
+	if j := &e.Job; j.Since != 0 {
+		b[at] |= stateJob
+		b = j.Loan.AppendBinary(fields.AppendStrings(fields.AppendNumbers(b, uint64(j.Since)), j.Policy))
+		b = fields.AppendNumbers(fields.AppendNumbers(b, uint64(len(j.Refusers))), j.Refusers...)
+	}
+	if e.To != (Address{}) {
+		b[at] |= stateAddress
+		b = fields.AppendNumbers(fields.AppendStrings(b, e.To.ClientID), e.To.Stamp, uint64(e.To.Cluster))
+	}
+	return b
+}
+
+func (e *Entry) decodeState(d *decoder) {
+	bits := d.byte()
+	r := fields.Reader{Rest: d.b}
+	e.State, e.InDoubt = State(bits&stateMask), bits&stateInDoubt != 0
+	if bits&stateTicket != 0 {
+		e.Ticket = ticket.Read(&r)
+	}
+	if bits&stateJob != 0 {
+		e.Job = Job{Since: ticket.Time(r.Number()), Policy: r.Text(), Loan: ticket.ReadID(&r)}
+		for range r.Count() {
+			e.Job.Refusers = append(e.Job.Refusers, r.Number())
+		}
+	}
+	if bits&stateAddress != 0 {
+		e.To = Address{r.Text(), r.Number(), message.ClusterID(r.Number())}
+	}
+	isEmpty := bits&stateTicket != 0 && e.Ticket.IsZero() || bits&stateJob != 0 && e.Job.Since == 0
+	if d.b = r.Rest; r.Err != nil || isEmpty || bits&stateUnused != 0 {
+		d.fail()
+	}
+}
+
+// AppendEntry appends an entry without its message, for another node.
+func AppendEntry(b []byte, e *Entry) []byte { return (&record{entry: *e}).appendBinary(b) }
+
+// ReadEntry reads what AppendEntry has written.
+func ReadEntry(r *fields.Reader) Entry {
+	decoded, err := decodeRecord(r.Rest)
+	if r.Rest = decoded.body; err != nil || decoded.shared {
+		r.Fail()
+	}
+	return decoded.entry
+}

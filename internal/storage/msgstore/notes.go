@@ -1,0 +1,49 @@
+package msgstore
+
+import (
+	"encoding/binary"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+)
+
+// A note is a small record in the caller's format that belongs to a queue, and is deleted with it.
+
+// PutNote writes a note of a queue. A nil value deletes it.
+func (b *Batch) PutNote(sid message.SessionID, key uint64, value []byte) {
+	b.add(op{kind: opPutNote, sid: sid, seq: key, data: value}, len(value), false)
+}
+
+func (in *instance) putNote(o *op) error {
+	h, err := in.header(o.sid, o.data != nil)
+	if err != nil || h == nil {
+		return err
+	}
+	if in.key = binary.BigEndian.AppendUint64(appendQueueRange(in.key[:0], keyNote, h.queue), o.seq); o.data == nil {
+		in.records.Delete(in.key)
+	} else {
+		in.records.Set(in.key, o.data)
+	}
+	return nil
+}
+
+// Notes calls fn with each note of a queue, in the order of the keys. It fails if fn reads past the end of a note.
+func (s *Store) Notes(sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
+	return s.read("reading the notes of a queue", func(db writebuf.Reader) error { return readNotes(db, sid, fn) })
+}
+
+func readNotes(db writebuf.Reader, sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
+	h, ok, err := readHeader(db, sid)
+	if err != nil || !ok {
+		return err
+	}
+	lower := appendQueueRange(nil, keyNote, h.queue)
+	return each(db, lower, after(lower), func(key, v []byte) (bool, error) {
+		r := fields.Reader{Rest: v}
+		if fn(keySeq(key), &r); r.Err != nil {
+			return false, ErrCorrupt
+		}
+		return true, nil
+	})
+}

@@ -1,0 +1,116 @@
+package msgstore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+)
+
+// Submit is Commit for a caller that has already made the same changes in its memory. It never blocks, and the store never
+// refuses the batch, so the caller has to use Admit and AwaitRoom before it accepts new messages.
+//
+// An error means only that the batch is not durable yet. The store keeps it, and writes it before any later batch or read
+// succeeds. Submit returns false, and does not call done, if the store is closed.
+func (s *Store) Submit(b *Batch, done func(error)) bool {
+	b.done, b.at, b.number = done, time.Now(), s.unwritten.last.Add(1)
+	_, ok := s.pending.put(b)
+	return ok
+}
+
+// Admit returns the reason why the store takes no new messages at present, or nil.
+func (s *Store) Admit() error {
+	if s.isSealed.Load() {
+		return ErrClosed
+	}
+	if err := s.Err(); err != nil {
+		if errors.Is(err, errFull) {
+			s.n.refused.Inc()
+		}
+		return err
+	}
+	if log := s.changeLog.Load(); log != nil && *log != nil {
+		if _, refuses := (*log).Begin(); refuses {
+			return ErrNoCopy
+		}
+	}
+	return nil
+}
+
+// AwaitRoom blocks while Config.PendingBytes wait for the disk.
+func (s *Store) AwaitRoom() {
+	p := &s.pending
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.isFull(1) {
+		s.n.blocked.Inc()
+	}
+	for p.isFull(1) {
+		latch.Signal(p.wake) // lazy batches may hold the space
+		p.space.Wait()
+	}
+}
+
+// RequireCopy makes the batch fail with ErrNoCopy whenever a batch with new messages would.
+func (b *Batch) RequireCopy() { b.grows = true }
+
+func (b *Batch) isSubmitted() bool { return b.number != 0 }
+
+// unwritten has the submitted batches that have failed with their instance.
+type unwritten struct {
+	last atomic.Uint64 // see Batch.number
+
+	mu      sync.Mutex
+	batches []*Batch
+}
+
+func (u *unwritten) keep(failed []*Batch) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, b := range failed {
+		if b.isSubmitted() && b.Len() > 0 {
+			u.batches = append(u.batches, &Batch{ops: slices.Clone(b.ops), bytes: b.bytes, number: b.number})
+		}
+	}
+}
+
+// openAndReplay opens another instance, and writes the batches that have failed. The first ones may be on the disk already,
+// which does no harm, because all later ones are repeated too.
+func (s *Store) openAndReplay() (*instance, error) {
+	in, err := s.openInstance()
+	u := &s.unwritten
+	u.mu.Lock()
+	batches := slices.SortedFunc(slices.Values(u.batches), func(a, b *Batch) int { return cmp.Compare(a.number, b.number) })
+	u.mu.Unlock()
+	if err != nil || len(batches) == 0 {
+		return in, err
+	}
+	if err := in.replay(batches); err != nil {
+		in.db.Detach()
+		go in.abandon()
+		return nil, err
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.batches = nil
+	return in, nil
+}
+
+func (in *instance) replay(batches []*Batch) (err error) {
+	defer func() {
+		if r := recover(); r != nil { // Pebble panics on some failed writes
+			err = fmt.Errorf("%v", r)
+			in.db.Fail(err)
+		}
+	}()
+	in.applyGroup(batches, make([]error, len(batches)), false)
+	if err := in.db.Err(); err != nil {
+		return err
+	}
+	return in.syncLog()
+}
