@@ -170,6 +170,7 @@ type Command struct {
 	//	*Command_DropBan
 	//	*Command_DropWill
 	//	*Command_Provision
+	//	*Command_PutGroup
 	//	*Command_SetRestore
 	//	*Command_PutReplica
 	//	*Command_DropReplica
@@ -538,6 +539,15 @@ func (x *Command) GetProvision() *Provision {
 	return nil
 }
 
+func (x *Command) GetPutGroup() *PutGroup {
+	if x != nil {
+		if x, ok := x.Op.(*Command_PutGroup); ok {
+			return x.PutGroup
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSetRestore() *SetRestore {
 	if x != nil {
 		if x, ok := x.Op.(*Command_SetRestore); ok {
@@ -716,6 +726,11 @@ type Command_Provision struct {
 	Provision *Provision `protobuf:"bytes,50,opt,name=provision,proto3,oneof"`
 }
 
+type Command_PutGroup struct {
+	// Since level 16.
+	PutGroup *PutGroup `protobuf:"bytes,55,opt,name=put_group,json=putGroup,proto3,oneof"`
+}
+
 type Command_SetRestore struct {
 	// At the level of restores.
 	SetRestore *SetRestore `protobuf:"bytes,60,opt,name=set_restore,json=setRestore,proto3,oneof"`
@@ -799,6 +814,8 @@ func (*Command_DropBan) isCommand_Op() {}
 func (*Command_DropWill) isCommand_Op() {}
 
 func (*Command_Provision) isCommand_Op() {}
+
+func (*Command_PutGroup) isCommand_Op() {}
 
 func (*Command_SetRestore) isCommand_Op() {}
 
@@ -3276,9 +3293,12 @@ type Provision struct {
 	PutBans  []*Ban       `protobuf:"bytes,5,rep,name=put_bans,json=putBans,proto3" json:"put_bans,omitempty"`
 	DropBans []*BanTarget `protobuf:"bytes,6,rep,name=drop_bans,json=dropBans,proto3" json:"drop_bans,omitempty"`
 	// Unlike PutKey, these replace existing keys.
-	PutKeys       []*Key          `protobuf:"bytes,7,rep,name=put_keys,json=putKeys,proto3" json:"put_keys,omitempty"`
-	DropKeys      []*DropKey      `protobuf:"bytes,8,rep,name=drop_keys,json=dropKeys,proto3" json:"drop_keys,omitempty"`
-	Settings      *ChangeSettings `protobuf:"bytes,9,opt,name=settings,proto3" json:"settings,omitempty"`
+	PutKeys  []*Key          `protobuf:"bytes,7,rep,name=put_keys,json=putKeys,proto3" json:"put_keys,omitempty"`
+	DropKeys []*DropKey      `protobuf:"bytes,8,rep,name=drop_keys,json=dropKeys,proto3" json:"drop_keys,omitempty"`
+	Settings *ChangeSettings `protobuf:"bytes,9,opt,name=settings,proto3" json:"settings,omitempty"`
+	// Since level 16. Of a dropped group, only the mountpoint, name and filter are read.
+	PutGroups     []*Group `protobuf:"bytes,20,rep,name=put_groups,json=putGroups,proto3" json:"put_groups,omitempty"`
+	DropGroups    []*Group `protobuf:"bytes,21,rep,name=drop_groups,json=dropGroups,proto3" json:"drop_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3376,6 +3396,207 @@ func (x *Provision) GetSettings() *ChangeSettings {
 	return nil
 }
 
+func (x *Provision) GetPutGroups() []*Group {
+	if x != nil {
+		return x.PutGroups
+	}
+	return nil
+}
+
+func (x *Provision) GetDropGroups() []*Group {
+	if x != nil {
+		return x.DropGroups
+	}
+	return nil
+}
+
+// Group is a declared group. See groupinfo.Declaration for the fields. Times are in milliseconds.
+type Group struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mountpoint    string                 `protobuf:"bytes,1,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Filter        string                 `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
+	MaxMessages   int64                  `protobuf:"varint,4,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
+	MaxBytes      int64                  `protobuf:"varint,5,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	Overflow      string                 `protobuf:"bytes,6,opt,name=overflow,proto3" json:"overflow,omitempty"`
+	DeliveryLimit uint32                 `protobuf:"varint,7,opt,name=delivery_limit,json=deliveryLimit,proto3" json:"delivery_limit,omitempty"`
+	AckTimeout    int64                  `protobuf:"varint,8,opt,name=ack_timeout,json=ackTimeout,proto3" json:"ack_timeout,omitempty"`
+	MessageExpiry int64                  `protobuf:"varint,9,opt,name=message_expiry,json=messageExpiry,proto3" json:"message_expiry,omitempty"`
+	Window        uint32                 `protobuf:"varint,10,opt,name=window,proto3" json:"window,omitempty"`
+	Policy        string                 `protobuf:"bytes,11,opt,name=policy,proto3" json:"policy,omitempty"`
+	Paused        bool                   `protobuf:"varint,12,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Group) Reset() {
+	*x = Group{}
+	mi := &file_command_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Group) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Group) ProtoMessage() {}
+
+func (x *Group) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Group.ProtoReflect.Descriptor instead.
+func (*Group) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *Group) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *Group) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Group) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
+func (x *Group) GetMaxMessages() int64 {
+	if x != nil {
+		return x.MaxMessages
+	}
+	return 0
+}
+
+func (x *Group) GetMaxBytes() int64 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
+}
+
+func (x *Group) GetOverflow() string {
+	if x != nil {
+		return x.Overflow
+	}
+	return ""
+}
+
+func (x *Group) GetDeliveryLimit() uint32 {
+	if x != nil {
+		return x.DeliveryLimit
+	}
+	return 0
+}
+
+func (x *Group) GetAckTimeout() int64 {
+	if x != nil {
+		return x.AckTimeout
+	}
+	return 0
+}
+
+func (x *Group) GetMessageExpiry() int64 {
+	if x != nil {
+		return x.MessageExpiry
+	}
+	return 0
+}
+
+func (x *Group) GetWindow() uint32 {
+	if x != nil {
+		return x.Window
+	}
+	return 0
+}
+
+func (x *Group) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *Group) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+// PutGroup declares or changes a group.
+type PutGroup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The command has no effect unless this is the present declaration. Absent: the group must be new.
+	Former        *Group `protobuf:"bytes,2,opt,name=former,proto3" json:"former,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutGroup) Reset() {
+	*x = PutGroup{}
+	mi := &file_command_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutGroup) ProtoMessage() {}
+
+func (x *PutGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutGroup.ProtoReflect.Descriptor instead.
+func (*PutGroup) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *PutGroup) GetGroup() *Group {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *PutGroup) GetFormer() *Group {
+	if x != nil {
+		return x.Former
+	}
+	return nil
+}
+
 // Account is an MQTT user with the hash of the password.
 type Account struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3389,7 +3610,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3401,7 +3622,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3414,7 +3635,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Account) GetName() string {
@@ -3452,7 +3673,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3685,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3698,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Rule) GetUser() string {
@@ -3514,7 +3735,7 @@ type BanTarget struct {
 
 func (x *BanTarget) Reset() {
 	*x = BanTarget{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +3747,7 @@ func (x *BanTarget) String() string {
 func (*BanTarget) ProtoMessage() {}
 
 func (x *BanTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +3760,7 @@ func (x *BanTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BanTarget.ProtoReflect.Descriptor instead.
 func (*BanTarget) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *BanTarget) GetKind() uint32 {
@@ -3577,7 +3798,7 @@ type Ban struct {
 
 func (x *Ban) Reset() {
 	*x = Ban{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3589,7 +3810,7 @@ func (x *Ban) String() string {
 func (*Ban) ProtoMessage() {}
 
 func (x *Ban) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3602,7 +3823,7 @@ func (x *Ban) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ban.ProtoReflect.Descriptor instead.
 func (*Ban) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Ban) GetTarget() *BanTarget {
@@ -3650,7 +3871,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3662,7 +3883,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3675,7 +3896,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Setting) GetKey() string {
@@ -3711,7 +3932,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3723,7 +3944,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3736,7 +3957,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Key) GetHash() []byte {
@@ -3835,7 +4056,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3847,7 +4068,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3860,7 +4081,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{47}
+	return file_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Session) GetMountpoint() string {
@@ -4063,7 +4284,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4075,7 +4296,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4088,7 +4309,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{48}
+	return file_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Replica) GetNode() uint64 {
@@ -4164,7 +4385,7 @@ type PutReplica struct {
 
 func (x *PutReplica) Reset() {
 	*x = PutReplica{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4176,7 +4397,7 @@ func (x *PutReplica) String() string {
 func (*PutReplica) ProtoMessage() {}
 
 func (x *PutReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4189,7 +4410,7 @@ func (x *PutReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReplica.ProtoReflect.Descriptor instead.
 func (*PutReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{49}
+	return file_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PutReplica) GetReplica() *Replica {
@@ -4211,7 +4432,7 @@ type FenceReplica struct {
 
 func (x *FenceReplica) Reset() {
 	*x = FenceReplica{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4223,7 +4444,7 @@ func (x *FenceReplica) String() string {
 func (*FenceReplica) ProtoMessage() {}
 
 func (x *FenceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4236,7 +4457,7 @@ func (x *FenceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReplica.ProtoReflect.Descriptor instead.
 func (*FenceReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{50}
+	return file_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FenceReplica) GetNode() uint64 {
@@ -4273,7 +4494,7 @@ type DropReplica struct {
 
 func (x *DropReplica) Reset() {
 	*x = DropReplica{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4285,7 +4506,7 @@ func (x *DropReplica) String() string {
 func (*DropReplica) ProtoMessage() {}
 
 func (x *DropReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4298,7 +4519,7 @@ func (x *DropReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropReplica.ProtoReflect.Descriptor instead.
 func (*DropReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{51}
+	return file_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DropReplica) GetNode() uint64 {
@@ -4337,7 +4558,7 @@ type CopiedQueue struct {
 
 func (x *CopiedQueue) Reset() {
 	*x = CopiedQueue{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4349,7 +4570,7 @@ func (x *CopiedQueue) String() string {
 func (*CopiedQueue) ProtoMessage() {}
 
 func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4362,7 +4583,7 @@ func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue.ProtoReflect.Descriptor instead.
 func (*CopiedQueue) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{52}
+	return file_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CopiedQueue) GetNode() uint64 {
@@ -4421,7 +4642,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4433,7 +4654,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4446,7 +4667,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{53}
+	return file_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CopySource) GetMountpoint() string {
@@ -4487,7 +4708,7 @@ type CopiedQueue_Spool struct {
 
 func (x *CopiedQueue_Spool) Reset() {
 	*x = CopiedQueue_Spool{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4720,7 @@ func (x *CopiedQueue_Spool) String() string {
 func (*CopiedQueue_Spool) ProtoMessage() {}
 
 func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4733,7 @@ func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue_Spool.ProtoReflect.Descriptor instead.
 func (*CopiedQueue_Spool) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{52, 0}
+	return file_command_proto_rawDescGZIP(), []int{54, 0}
 }
 
 func (x *CopiedQueue_Spool) GetSender() uint64 {
@@ -4535,7 +4756,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fmqadmin.meta\"#\n" +
 	"\x05Batch\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xae\x12\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xe5\x12\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
@@ -4578,7 +4799,8 @@ const file_command_proto_rawDesc = "" +
 	"\aput_ban\x18+ \x01(\v2\x14.mqadmin.meta.PutBanH\x00R\x06putBan\x122\n" +
 	"\bdrop_ban\x18, \x01(\v2\x15.mqadmin.meta.DropBanH\x00R\adropBan\x125\n" +
 	"\tdrop_will\x18- \x01(\v2\x16.mqadmin.meta.DropWillH\x00R\bdropWill\x127\n" +
-	"\tprovision\x182 \x01(\v2\x17.mqadmin.meta.ProvisionH\x00R\tprovision\x12;\n" +
+	"\tprovision\x182 \x01(\v2\x17.mqadmin.meta.ProvisionH\x00R\tprovision\x125\n" +
+	"\tput_group\x187 \x01(\v2\x16.mqadmin.meta.PutGroupH\x00R\bputGroup\x12;\n" +
 	"\vset_restore\x18< \x01(\v2\x18.mqadmin.meta.SetRestoreH\x00R\n" +
 	"setRestore\x12;\n" +
 	"\vput_replica\x18= \x01(\v2\x18.mqadmin.meta.PutReplicaH\x00R\n" +
@@ -4799,7 +5021,7 @@ const file_command_proto_rawDesc = "" +
 	"\aDropBan\x12/\n" +
 	"\x06target\x18\x01 \x01(\v2\x17.mqadmin.meta.BanTargetR\x06target\x12\x1d\n" +
 	"\n" +
-	"expired_at\x18\x02 \x01(\x03R\texpiredAt\"\xca\x03\n" +
+	"expired_at\x18\x02 \x01(\x03R\texpiredAt\"\xb4\x04\n" +
 	"\tProvision\x124\n" +
 	"\n" +
 	"if_account\x18\x01 \x01(\v2\x15.mqadmin.meta.AccountR\tifAccount\x128\n" +
@@ -4810,7 +5032,31 @@ const file_command_proto_rawDesc = "" +
 	"\tdrop_bans\x18\x06 \x03(\v2\x17.mqadmin.meta.BanTargetR\bdropBans\x12,\n" +
 	"\bput_keys\x18\a \x03(\v2\x11.mqadmin.meta.KeyR\aputKeys\x122\n" +
 	"\tdrop_keys\x18\b \x03(\v2\x15.mqadmin.meta.DropKeyR\bdropKeys\x128\n" +
-	"\bsettings\x18\t \x01(\v2\x1c.mqadmin.meta.ChangeSettingsR\bsettings\"a\n" +
+	"\bsettings\x18\t \x01(\v2\x1c.mqadmin.meta.ChangeSettingsR\bsettings\x122\n" +
+	"\n" +
+	"put_groups\x18\x14 \x03(\v2\x13.mqadmin.meta.GroupR\tputGroups\x124\n" +
+	"\vdrop_groups\x18\x15 \x03(\v2\x13.mqadmin.meta.GroupR\n" +
+	"dropGroups\"\xe6\x02\n" +
+	"\x05Group\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x01 \x01(\tR\n" +
+	"mountpoint\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06filter\x18\x03 \x01(\tR\x06filter\x12!\n" +
+	"\fmax_messages\x18\x04 \x01(\x03R\vmaxMessages\x12\x1b\n" +
+	"\tmax_bytes\x18\x05 \x01(\x03R\bmaxBytes\x12\x1a\n" +
+	"\boverflow\x18\x06 \x01(\tR\boverflow\x12%\n" +
+	"\x0edelivery_limit\x18\a \x01(\rR\rdeliveryLimit\x12\x1f\n" +
+	"\vack_timeout\x18\b \x01(\x03R\n" +
+	"ackTimeout\x12%\n" +
+	"\x0emessage_expiry\x18\t \x01(\x03R\rmessageExpiry\x12\x16\n" +
+	"\x06window\x18\n" +
+	" \x01(\rR\x06window\x12\x16\n" +
+	"\x06policy\x18\v \x01(\tR\x06policy\x12\x16\n" +
+	"\x06paused\x18\f \x01(\bR\x06paused\"b\n" +
+	"\bPutGroup\x12)\n" +
+	"\x05group\x18\x01 \x01(\v2\x13.mqadmin.meta.GroupR\x05group\x12+\n" +
+	"\x06former\x18\x02 \x01(\v2\x13.mqadmin.meta.GroupR\x06former\"a\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12 \n" +
@@ -4937,7 +5183,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_command_proto_goTypes = []any{
 	(Absence)(0),              // 0: mqadmin.meta.Absence
 	(*Batch)(nil),             // 1: mqadmin.meta.Batch
@@ -4981,20 +5227,22 @@ var file_command_proto_goTypes = []any{
 	(*PutBan)(nil),            // 39: mqadmin.meta.PutBan
 	(*DropBan)(nil),           // 40: mqadmin.meta.DropBan
 	(*Provision)(nil),         // 41: mqadmin.meta.Provision
-	(*Account)(nil),           // 42: mqadmin.meta.Account
-	(*Rule)(nil),              // 43: mqadmin.meta.Rule
-	(*BanTarget)(nil),         // 44: mqadmin.meta.BanTarget
-	(*Ban)(nil),               // 45: mqadmin.meta.Ban
-	(*Setting)(nil),           // 46: mqadmin.meta.Setting
-	(*Key)(nil),               // 47: mqadmin.meta.Key
-	(*Session)(nil),           // 48: mqadmin.meta.Session
-	(*Replica)(nil),           // 49: mqadmin.meta.Replica
-	(*PutReplica)(nil),        // 50: mqadmin.meta.PutReplica
-	(*FenceReplica)(nil),      // 51: mqadmin.meta.FenceReplica
-	(*DropReplica)(nil),       // 52: mqadmin.meta.DropReplica
-	(*CopiedQueue)(nil),       // 53: mqadmin.meta.CopiedQueue
-	(*CopySource)(nil),        // 54: mqadmin.meta.CopySource
-	(*CopiedQueue_Spool)(nil), // 55: mqadmin.meta.CopiedQueue.Spool
+	(*Group)(nil),             // 42: mqadmin.meta.Group
+	(*PutGroup)(nil),          // 43: mqadmin.meta.PutGroup
+	(*Account)(nil),           // 44: mqadmin.meta.Account
+	(*Rule)(nil),              // 45: mqadmin.meta.Rule
+	(*BanTarget)(nil),         // 46: mqadmin.meta.BanTarget
+	(*Ban)(nil),               // 47: mqadmin.meta.Ban
+	(*Setting)(nil),           // 48: mqadmin.meta.Setting
+	(*Key)(nil),               // 49: mqadmin.meta.Key
+	(*Session)(nil),           // 50: mqadmin.meta.Session
+	(*Replica)(nil),           // 51: mqadmin.meta.Replica
+	(*PutReplica)(nil),        // 52: mqadmin.meta.PutReplica
+	(*FenceReplica)(nil),      // 53: mqadmin.meta.FenceReplica
+	(*DropReplica)(nil),       // 54: mqadmin.meta.DropReplica
+	(*CopiedQueue)(nil),       // 55: mqadmin.meta.CopiedQueue
+	(*CopySource)(nil),        // 56: mqadmin.meta.CopySource
+	(*CopiedQueue_Spool)(nil), // 57: mqadmin.meta.CopiedQueue.Spool
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
@@ -5028,60 +5276,65 @@ var file_command_proto_depIdxs = []int32{
 	40, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
 	30, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
 	41, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
-	28, // 31: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
-	50, // 32: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
-	52, // 33: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
-	51, // 34: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
-	54, // 35: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
-	4,  // 36: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
-	7,  // 37: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
-	7,  // 38: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
-	3,  // 39: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	29, // 40: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
-	4,  // 41: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 42: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 43: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 44: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 45: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
-	4,  // 46: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 47: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 48: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	5,  // 49: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 50: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 51: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 52: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	48, // 53: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 54: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	29, // 55: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	47, // 56: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	46, // 57: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 58: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	45, // 59: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	44, // 60: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	42, // 61: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
-	42, // 62: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
-	43, // 63: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
-	45, // 64: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
-	44, // 65: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
-	47, // 66: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
-	34, // 67: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
-	36, // 68: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
-	44, // 69: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 70: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 71: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 72: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 73: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	53, // 74: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
-	3,  // 75: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
-	49, // 76: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
-	55, // 77: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
-	4,  // 78: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
-	53, // 79: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	43, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
+	28, // 32: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
+	52, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
+	54, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
+	53, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
+	56, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
+	4,  // 37: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
+	7,  // 38: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
+	7,  // 39: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
+	3,  // 40: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
+	29, // 41: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
+	4,  // 42: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 43: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 44: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 45: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 46: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
+	4,  // 47: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 48: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 49: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
+	5,  // 50: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 51: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 52: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 53: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	50, // 54: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 55: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	29, // 56: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	49, // 57: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	48, // 58: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 59: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	47, // 60: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	46, // 61: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	44, // 62: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	44, // 63: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	45, // 64: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	47, // 65: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	46, // 66: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	49, // 67: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	34, // 68: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
+	36, // 69: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
+	42, // 70: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
+	42, // 71: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
+	42, // 72: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
+	42, // 73: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
+	46, // 74: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 75: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 76: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 77: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 78: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	55, // 79: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
+	3,  // 80: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
+	51, // 81: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
+	57, // 82: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
+	4,  // 83: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
+	55, // 84: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
+	85, // [85:85] is the sub-list for method output_type
+	85, // [85:85] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5121,20 +5374,21 @@ func file_command_proto_init() {
 		(*Command_DropBan)(nil),
 		(*Command_DropWill)(nil),
 		(*Command_Provision)(nil),
+		(*Command_PutGroup)(nil),
 		(*Command_SetRestore)(nil),
 		(*Command_PutReplica)(nil),
 		(*Command_DropReplica)(nil),
 		(*Command_FenceReplica)(nil),
 		(*Command_CopySource)(nil),
 	}
-	file_command_proto_msgTypes[41].OneofWrappers = []any{}
+	file_command_proto_msgTypes[43].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   55,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -268,6 +268,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Account
 	//	*SnapshotRecord_Rule
 	//	*SnapshotRecord_Replica
+	//	*SnapshotRecord_Group
 	Value         isSnapshotRecord_Value `protobuf_oneof:"value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -463,6 +464,15 @@ func (x *SnapshotRecord) GetReplica() *Replica {
 	return nil
 }
 
+func (x *SnapshotRecord) GetGroup() *GroupRecord {
+	if x != nil {
+		if x, ok := x.Value.(*SnapshotRecord_Group); ok {
+			return x.Group
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Value interface {
 	isSnapshotRecord_Value()
 }
@@ -536,6 +546,11 @@ type SnapshotRecord_Replica struct {
 	Replica *Replica `protobuf:"bytes,22,opt,name=replica,proto3,oneof"`
 }
 
+type SnapshotRecord_Group struct {
+	// Since level 16.
+	Group *GroupRecord `protobuf:"bytes,30,opt,name=group,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Member) isSnapshotRecord_Value() {}
 
 func (*SnapshotRecord_Session) isSnapshotRecord_Value() {}
@@ -569,6 +584,8 @@ func (*SnapshotRecord_Account) isSnapshotRecord_Value() {}
 func (*SnapshotRecord_Rule) isSnapshotRecord_Value() {}
 
 func (*SnapshotRecord_Replica) isSnapshotRecord_Value() {}
+
+func (*SnapshotRecord_Group) isSnapshotRecord_Value() {}
 
 // PackedRoutes are routes in the order of their keys, so many that a message for
 // each would be most of the work. They are numbered from 0 through all records.
@@ -987,6 +1004,66 @@ func (x *RetainedRecord) GetStampNode() uint64 {
 	return 0
 }
 
+type GroupRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Stamp         uint64                 `protobuf:"fixed64,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	StampNode     uint64                 `protobuf:"fixed64,3,opt,name=stamp_node,json=stampNode,proto3" json:"stamp_node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupRecord) Reset() {
+	*x = GroupRecord{}
+	mi := &file_snapshot_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupRecord) ProtoMessage() {}
+
+func (x *GroupRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_snapshot_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupRecord.ProtoReflect.Descriptor instead.
+func (*GroupRecord) Descriptor() ([]byte, []int) {
+	return file_snapshot_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *GroupRecord) GetGroup() *Group {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *GroupRecord) GetStamp() uint64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
+func (x *GroupRecord) GetStampNode() uint64 {
+	if x != nil {
+		return x.StampNode
+	}
+	return 0
+}
+
 type Tombstone struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -999,7 +1076,7 @@ type Tombstone struct {
 
 func (x *Tombstone) Reset() {
 	*x = Tombstone{}
-	mi := &file_snapshot_proto_msgTypes[8]
+	mi := &file_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1088,7 @@ func (x *Tombstone) String() string {
 func (*Tombstone) ProtoMessage() {}
 
 func (x *Tombstone) ProtoReflect() protoreflect.Message {
-	mi := &file_snapshot_proto_msgTypes[8]
+	mi := &file_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1101,7 @@ func (x *Tombstone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tombstone.ProtoReflect.Descriptor instead.
 func (*Tombstone) Descriptor() ([]byte, []int) {
-	return file_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Tombstone) GetKey() []byte {
@@ -1069,7 +1146,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_snapshot_proto_msgTypes[9]
+	mi := &file_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1158,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_snapshot_proto_msgTypes[9]
+	mi := &file_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1171,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Origin) GetNode() uint64 {
@@ -1165,7 +1242,7 @@ const file_snapshot_proto_rawDesc = "" +
 	"\arestore\x18\x14 \x01(\x06R\arestore\x12\x1f\n" +
 	"\vfirst_level\x18\x15 \x01(\rR\n" +
 	"firstLevel\x12#\n" +
-	"\rrestored_file\x18Z \x01(\fR\frestoredFile\"\xa8\a\n" +
+	"\rrestored_file\x18Z \x01(\fR\frestoredFile\"\xdb\a\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x06member\x18\x01 \x01(\v2\x14.mqadmin.meta.MemberH\x00R\x06member\x121\n" +
 	"\asession\x18\x02 \x01(\v2\x15.mqadmin.meta.SessionH\x00R\asession\x12F\n" +
@@ -1184,7 +1261,8 @@ const file_snapshot_proto_rawDesc = "" +
 	"\x04will\x18\x0e \x01(\v2\x12.mqadmin.meta.WillH\x00R\x04will\x121\n" +
 	"\aaccount\x18\x14 \x01(\v2\x15.mqadmin.meta.AccountH\x00R\aaccount\x12(\n" +
 	"\x04rule\x18\x15 \x01(\v2\x12.mqadmin.meta.RuleH\x00R\x04rule\x121\n" +
-	"\areplica\x18\x16 \x01(\v2\x15.mqadmin.meta.ReplicaH\x00R\areplicaB\a\n" +
+	"\areplica\x18\x16 \x01(\v2\x15.mqadmin.meta.ReplicaH\x00R\areplica\x121\n" +
+	"\x05group\x18\x1e \x01(\v2\x19.mqadmin.meta.GroupRecordH\x00R\x05groupB\a\n" +
 	"\x05value\"Y\n" +
 	"\fPackedRoutes\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x12\x14\n" +
@@ -1225,6 +1303,11 @@ const file_snapshot_proto_rawDesc = "" +
 	"\amessage\x18\x01 \x01(\fR\amessage\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x06R\x05stamp\x12\x1d\n" +
 	"\n" +
+	"stamp_node\x18\x03 \x01(\x06R\tstampNode\"m\n" +
+	"\vGroupRecord\x12)\n" +
+	"\x05group\x18\x01 \x01(\v2\x13.mqadmin.meta.GroupR\x05group\x12\x14\n" +
+	"\x05stamp\x18\x02 \x01(\x06R\x05stamp\x12\x1d\n" +
+	"\n" +
 	"stamp_node\x18\x03 \x01(\x06R\tstampNode\"h\n" +
 	"\tTombstone\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
@@ -1251,7 +1334,7 @@ func file_snapshot_proto_rawDescGZIP() []byte {
 	return file_snapshot_proto_rawDescData
 }
 
-var file_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_snapshot_proto_goTypes = []any{
 	(*SnapshotHeader)(nil),      // 0: mqadmin.meta.SnapshotHeader
 	(*SnapshotRecord)(nil),      // 1: mqadmin.meta.SnapshotRecord
@@ -1261,46 +1344,50 @@ var file_snapshot_proto_goTypes = []any{
 	(*RouteRecord)(nil),         // 5: mqadmin.meta.RouteRecord
 	(*SharedRecord)(nil),        // 6: mqadmin.meta.SharedRecord
 	(*RetainedRecord)(nil),      // 7: mqadmin.meta.RetainedRecord
-	(*Tombstone)(nil),           // 8: mqadmin.meta.Tombstone
-	(*Origin)(nil),              // 9: mqadmin.meta.Origin
-	(*Parting)(nil),             // 10: mqadmin.meta.Parting
-	(*Member)(nil),              // 11: mqadmin.meta.Member
-	(*Session)(nil),             // 12: mqadmin.meta.Session
-	(*Key)(nil),                 // 13: mqadmin.meta.Key
-	(*Setting)(nil),             // 14: mqadmin.meta.Setting
-	(*Ban)(nil),                 // 15: mqadmin.meta.Ban
-	(*Will)(nil),                // 16: mqadmin.meta.Will
-	(*Account)(nil),             // 17: mqadmin.meta.Account
-	(*Rule)(nil),                // 18: mqadmin.meta.Rule
-	(*Replica)(nil),             // 19: mqadmin.meta.Replica
-	(*Subscription)(nil),        // 20: mqadmin.meta.Subscription
+	(*GroupRecord)(nil),         // 8: mqadmin.meta.GroupRecord
+	(*Tombstone)(nil),           // 9: mqadmin.meta.Tombstone
+	(*Origin)(nil),              // 10: mqadmin.meta.Origin
+	(*Parting)(nil),             // 11: mqadmin.meta.Parting
+	(*Member)(nil),              // 12: mqadmin.meta.Member
+	(*Session)(nil),             // 13: mqadmin.meta.Session
+	(*Key)(nil),                 // 14: mqadmin.meta.Key
+	(*Setting)(nil),             // 15: mqadmin.meta.Setting
+	(*Ban)(nil),                 // 16: mqadmin.meta.Ban
+	(*Will)(nil),                // 17: mqadmin.meta.Will
+	(*Account)(nil),             // 18: mqadmin.meta.Account
+	(*Rule)(nil),                // 19: mqadmin.meta.Rule
+	(*Replica)(nil),             // 20: mqadmin.meta.Replica
+	(*Subscription)(nil),        // 21: mqadmin.meta.Subscription
+	(*Group)(nil),               // 22: mqadmin.meta.Group
 }
 var file_snapshot_proto_depIdxs = []int32{
-	10, // 0: mqadmin.meta.SnapshotHeader.partings:type_name -> mqadmin.meta.Parting
-	11, // 1: mqadmin.meta.SnapshotRecord.member:type_name -> mqadmin.meta.Member
-	12, // 2: mqadmin.meta.SnapshotRecord.session:type_name -> mqadmin.meta.Session
+	11, // 0: mqadmin.meta.SnapshotHeader.partings:type_name -> mqadmin.meta.Parting
+	12, // 1: mqadmin.meta.SnapshotRecord.member:type_name -> mqadmin.meta.Member
+	13, // 2: mqadmin.meta.SnapshotRecord.session:type_name -> mqadmin.meta.Session
 	4,  // 3: mqadmin.meta.SnapshotRecord.subscription:type_name -> mqadmin.meta.SubscriptionRecord
 	5,  // 4: mqadmin.meta.SnapshotRecord.route:type_name -> mqadmin.meta.RouteRecord
 	6,  // 5: mqadmin.meta.SnapshotRecord.shared:type_name -> mqadmin.meta.SharedRecord
 	7,  // 6: mqadmin.meta.SnapshotRecord.retained:type_name -> mqadmin.meta.RetainedRecord
-	8,  // 7: mqadmin.meta.SnapshotRecord.tombstone:type_name -> mqadmin.meta.Tombstone
-	9,  // 8: mqadmin.meta.SnapshotRecord.origin:type_name -> mqadmin.meta.Origin
-	13, // 9: mqadmin.meta.SnapshotRecord.key:type_name -> mqadmin.meta.Key
-	14, // 10: mqadmin.meta.SnapshotRecord.setting:type_name -> mqadmin.meta.Setting
+	9,  // 7: mqadmin.meta.SnapshotRecord.tombstone:type_name -> mqadmin.meta.Tombstone
+	10, // 8: mqadmin.meta.SnapshotRecord.origin:type_name -> mqadmin.meta.Origin
+	14, // 9: mqadmin.meta.SnapshotRecord.key:type_name -> mqadmin.meta.Key
+	15, // 10: mqadmin.meta.SnapshotRecord.setting:type_name -> mqadmin.meta.Setting
 	2,  // 11: mqadmin.meta.SnapshotRecord.packed_routes:type_name -> mqadmin.meta.PackedRoutes
 	3,  // 12: mqadmin.meta.SnapshotRecord.packed_subscriptions:type_name -> mqadmin.meta.PackedSubscriptions
-	15, // 13: mqadmin.meta.SnapshotRecord.ban:type_name -> mqadmin.meta.Ban
-	16, // 14: mqadmin.meta.SnapshotRecord.will:type_name -> mqadmin.meta.Will
-	17, // 15: mqadmin.meta.SnapshotRecord.account:type_name -> mqadmin.meta.Account
-	18, // 16: mqadmin.meta.SnapshotRecord.rule:type_name -> mqadmin.meta.Rule
-	19, // 17: mqadmin.meta.SnapshotRecord.replica:type_name -> mqadmin.meta.Replica
-	20, // 18: mqadmin.meta.SubscriptionRecord.subscription:type_name -> mqadmin.meta.Subscription
-	20, // 19: mqadmin.meta.SharedRecord.subscription:type_name -> mqadmin.meta.Subscription
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	16, // 13: mqadmin.meta.SnapshotRecord.ban:type_name -> mqadmin.meta.Ban
+	17, // 14: mqadmin.meta.SnapshotRecord.will:type_name -> mqadmin.meta.Will
+	18, // 15: mqadmin.meta.SnapshotRecord.account:type_name -> mqadmin.meta.Account
+	19, // 16: mqadmin.meta.SnapshotRecord.rule:type_name -> mqadmin.meta.Rule
+	20, // 17: mqadmin.meta.SnapshotRecord.replica:type_name -> mqadmin.meta.Replica
+	8,  // 18: mqadmin.meta.SnapshotRecord.group:type_name -> mqadmin.meta.GroupRecord
+	21, // 19: mqadmin.meta.SubscriptionRecord.subscription:type_name -> mqadmin.meta.Subscription
+	21, // 20: mqadmin.meta.SharedRecord.subscription:type_name -> mqadmin.meta.Subscription
+	22, // 21: mqadmin.meta.GroupRecord.group:type_name -> mqadmin.meta.Group
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_snapshot_proto_init() }
@@ -1327,6 +1414,7 @@ func file_snapshot_proto_init() {
 		(*SnapshotRecord_Account)(nil),
 		(*SnapshotRecord_Rule)(nil),
 		(*SnapshotRecord_Replica)(nil),
+		(*SnapshotRecord_Group)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1334,7 +1422,7 @@ func file_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_snapshot_proto_rawDesc), len(file_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

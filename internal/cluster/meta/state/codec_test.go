@@ -55,6 +55,10 @@ func samples() map[string]*metapb.Command {
 		"raise-level":     {Op: &metapb.Command_RaiseLevel{RaiseLevel: &metapb.RaiseLevel{Level: 2}}},
 		"change-settings": {Op: &metapb.Command_ChangeSettings{ChangeSettings: &metapb.ChangeSettings{Set: []*metapb.Setting{{Key: "k", Value: "v"}}, Drop: []string{"l"}}}},
 		"trim-tombstones": {Op: &metapb.Command_TrimTombstones{TrimTombstones: &metapb.TrimTombstones{Index: 9}}},
+		"put-group": NewCommand(&metapb.PutGroup{Former: &metapb.Group{Name: "g"}, Group: &metapb.Group{
+			Mountpoint: "m", Name: "g", Filter: "t/#", MaxMessages: 1, MaxBytes: 2, Overflow: "refuse", DeliveryLimit: 3, AckTimeout: 4,
+			MessageExpiry: 5, Window: 6, Policy: "random", Paused: true,
+		}}),
 		"put-ban": {Op: &metapb.Command_PutBan{PutBan: &metapb.PutBan{Ban: &metapb.Ban{
 			Target: &metapb.BanTarget{Kind: 1, Mountpoint: "m", Name: "c"}, Reason: "r", Expires: 1, Created: 2, CreatedBy: "b",
 		}}}},

@@ -39,6 +39,9 @@ const (
 
 // LevelOf returns the level that a command belongs to.
 func LevelOf(c *metapb.Command) uint32 {
+	if c.GetPutGroup() != nil || hasGroups(c.GetProvision()) {
+		return LevelSeals
+	}
 	switch c.GetOp().(type) {
 	case *metapb.Command_BeginGeneration:
 		return LevelGenerations

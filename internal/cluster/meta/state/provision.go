@@ -32,7 +32,8 @@ func LevelOfProvision(p *metapb.Provision) uint32 {
 
 // provision applies all changes of the command, or none if its condition does not hold. The result has one
 // element in Existed, which distinguishes it from the result of a command that arrived within a snapshot.
-func (s *State) provision(p *metapb.Provision) Result {
+func (s *State) provision(c *metapb.Command) Result {
+	p := s.limitProvision(c)
 	if u := p.GetIfAccount(); u != nil && s.accounts.Hash(u.GetName()) != u.GetHash() {
 		return Result{Err: ErrUserChanged}
 	}
@@ -50,6 +51,7 @@ func (s *State) provision(p *metapb.Provision) Result {
 		s.keys.Set(keyOf(k.GetHash(), k.GetScope()), k)
 	}
 	s.changeSettings(p.GetSettings())
+	s.provisionGroups(c)
 	return Result{Existed: []bool{true}}
 }
 

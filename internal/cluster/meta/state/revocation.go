@@ -21,7 +21,7 @@ func (v *View) IsRevocation(p *metapb.Provision) bool {
 	addsAccess := slices.ContainsFunc(p.GetRules(), func(r *metapb.Rule) bool {
 		return r.GetAccess() != 0 && v.level < LevelSeals || v.limitAccess(p, r) != r.GetAccess()
 	})
-	return !addsUser && !addsAccess && len(p.GetPutKeys())+len(p.GetDropBans())+proto.Size(p.GetSettings()) == 0
+	return !addsUser && !hasGroups(p) && !addsAccess && len(p.GetPutKeys())+len(p.GetDropBans())+proto.Size(p.GetSettings()) == 0
 }
 
 // limitAccess returns the part of the access of r that the stored rule gives too. A deny rule stays, unless p deletes its user.

@@ -154,6 +154,7 @@ func (v *View) writeRecords(w *recordWriter) {
 		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Replica{Replica: ReplicaToPB(r)}})
 	})
 	v.writeAccounts(w)
+	v.writeDeclarations(w)
 }
 
 func subRecord(e subEntry) *metapb.SnapshotRecord {

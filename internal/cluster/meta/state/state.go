@@ -76,6 +76,7 @@ func New(payloads message.PayloadStore) *State {
 		orphanedWills: sorted.NewMap[string, *Will](),
 		bans:          sorted.NewMap[string, *ban.Ban](),
 		replicas:      sorted.NewMap[message.NodeID, Replica](),
+		declared:      sorted.NewMap[string, declared](),
 		accounts:      &account.Table{},
 	}}
 }
@@ -88,6 +89,7 @@ func (s *State) Copy() *State {
 	c.tombstones, c.origins, c.keys = s.tombstones.Copy(), s.origins.Copy(), s.keys.Copy()
 	c.settings, c.bans, c.events = s.settings.Copy(), s.bans.Copy(), nil
 	c.wills, c.orphanedWills, c.replicas = s.wills.Copy(), s.orphanedWills.Copy(), s.replicas.Copy()
+	c.declared = s.declared.Copy()
 	return &c
 }
 
@@ -226,7 +228,9 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 	case *metapb.Command_DropBan:
 		return s.dropBan(op.DropBan), nil
 	case *metapb.Command_Provision:
-		return s.provision(s.limitProvision(c)), nil
+		return s.provision(c), nil
+	case *metapb.Command_PutGroup:
+		return s.putGroup(c, op.PutGroup), nil
 	case *metapb.Command_SetRestore:
 		return s.setRestore(op.SetRestore), nil
 	case *metapb.Command_PutReplica:

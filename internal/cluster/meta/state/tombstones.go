@@ -13,6 +13,7 @@ const (
 	tombSession  = "s"
 	tombSub      = "u"
 	tombRetained = "r"
+	tombGroup    = "g"
 	// tombEpoch is for sessions that were deleted in the log entry that registered them.
 	tombEpoch = "e"
 )

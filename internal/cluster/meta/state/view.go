@@ -45,6 +45,7 @@ type View struct {
 	wills, orphanedWills sorted.Map[string, *Will]
 	bans                 sorted.Map[string, *ban.Ban] // Target.Key
 	replicas             sorted.Map[message.NodeID, Replica]
+	declared             sorted.Map[string, declared] // declarationKey
 	// accounts is replaced as a whole, so copies of the state share it.
 	accounts *account.Table
 }

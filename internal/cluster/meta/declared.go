@@ -1,0 +1,31 @@
+package meta
+
+import (
+	"context"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+// PutGroup replaces the declaration former, which is nil for a new group, with d. It needs no quorum, so that the survivor
+// of two nodes can pause a group or raise its limit. It returns state.ErrGroupChanged if former is out of date or the outcome is
+// unknown; the caller then has to read the group again.
+func (s *Store) PutGroup(ctx context.Context, former, d *groupinfo.Declaration) error {
+	put := &metapb.PutGroup{Former: state.DeclarationToPB(former), Group: state.DeclarationToPB(d)}
+	res, err := s.propose(ctx, put, Options{WithoutQuorum: true})
+	if err == nil && len(res.Existed) == 0 { // the command arrived within a snapshot
+		return state.ErrGroupChanged
+	}
+	return err
+}
+
+// DropGroup deletes a declaration. It needs a quorum: otherwise it could delete, days later, the jobs that another
+// node has accepted in the meantime.
+func (s *Store) DropGroup(ctx context.Context, k groupinfo.Key) error {
+	_, err := s.Provision(ctx, &metapb.Provision{DropGroups: []*metapb.Group{state.DeclarationToPB(&groupinfo.Declaration{Key: k})}})
+	return err
+}
+
+// Declarations returns the declared groups, ordered by key. The caller must not change them.
+func (s *Store) Declarations() []*groupinfo.Declaration { return s.View().Declarations() }

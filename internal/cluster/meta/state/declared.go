@@ -1,0 +1,108 @@
+package state
+
+import (
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+// ErrGroupChanged is the result of a PutGroup command whose condition does not hold.
+var ErrGroupChanged = errors.New("another request changed the same group concurrently")
+
+// DeclarationChanged reports that a group was declared (Old is nil), changed, or deleted (New is nil).
+type DeclarationChanged struct{ Old, New *groupinfo.Declaration }
+
+// declared is a declaration with the stamp of its last change.
+type declared struct {
+	group *groupinfo.Declaration
+	stamp Stamp
+}
+
+func declarationKey(k groupinfo.Key) string {
+	return k.Mountpoint + "\x00" + k.Name + "\x00" + k.Filter
+}
+
+// Declaration returns a declared group, or nil. The caller must not change it.
+func (v *View) Declaration(k groupinfo.Key) *groupinfo.Declaration {
+	d, _ := v.declared.Get(declarationKey(k))
+	return d.group
+}
+
+// Declarations returns the declared groups, ordered by key. The caller must not change them.
+func (v *View) Declarations() (out []*groupinfo.Declaration) {
+	for _, d := range v.declared.Scan {
+		out = append(out, d.group)
+	}
+	return out
+}
+
+// putGroup applies a PutGroup command. After a netsplit the stamps decide, because the operator was already told that the
+// condition held.
+func (s *State) putGroup(c *metapb.Command, p *metapb.PutGroup) Result {
+	d := DeclarationFromPB(p.GetGroup())
+	key := declarationKey(d.Key)
+	old, had := s.declared.Get(key)
+	if s.isOverlayMerge(c) {
+		if old.stamp.After(stampOf(c)) || s.isDeletedAfter(tombGroup, key, stampOf(c)) {
+			return Result{Err: ErrSuperseded}
+		}
+	} else if had != (p.GetFormer() != nil) || had && *old.group != *DeclarationFromPB(p.GetFormer()) {
+		return Result{Err: ErrGroupChanged}
+	}
+	s.setDeclaration(c, d)
+	return Result{Existed: []bool{had}}
+}
+
+func (s *State) setDeclaration(c *metapb.Command, d *groupinfo.Declaration) {
+	key := declarationKey(d.Key)
+	old, _ := s.declared.Get(key)
+	s.declared.Set(key, declared{group: d, stamp: s.changeStamp(c, old.stamp)})
+	s.emit(DeclarationChanged{Old: old.group, New: d})
+}
+
+// provisionGroups applies the part of a Provision command that concerns groups.
+func (s *State) provisionGroups(c *metapb.Command) {
+	for _, g := range c.GetProvision().GetDropGroups() {
+		key := declarationKey(DeclarationFromPB(g).Key)
+		if old, had := s.declared.Delete(key); had {
+			s.addTombstone(tombGroup, key, s.changeStamp(c, old.stamp))
+			s.emit(DeclarationChanged{Old: old.group})
+		}
+	}
+	for _, g := range c.GetProvision().GetPutGroups() {
+		s.setDeclaration(c, DeclarationFromPB(g))
+	}
+}
+
+func hasGroups(p *metapb.Provision) bool { return len(p.GetPutGroups())+len(p.GetDropGroups()) > 0 }
+
+// writeDeclarations writes the declared groups to a snapshot.
+func (v *View) writeDeclarations(w *recordWriter) {
+	v.declared.Scan(func(_ string, d declared) bool {
+		r := &metapb.GroupRecord{Group: DeclarationToPB(d.group), Stamp: d.stamp.Time, StampNode: uint64(d.stamp.Node)}
+		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Group{Group: r}})
+	})
+}
+
+// DeclarationToPB returns the encoding of a declaration, or nil for nil.
+func DeclarationToPB(d *groupinfo.Declaration) *metapb.Group {
+	if d == nil {
+		return nil
+	}
+	return &metapb.Group{
+		Mountpoint: d.Mountpoint, Name: d.Name, Filter: d.Filter, MaxMessages: d.MaxMessages, MaxBytes: d.MaxBytes,
+		Overflow: string(d.Overflow), DeliveryLimit: uint32(d.DeliveryLimit), AckTimeout: d.AckTimeout.Milliseconds(),
+		MessageExpiry: d.MessageExpiry.Milliseconds(), Window: uint32(d.Window), Policy: d.Policy, Paused: d.Paused,
+	}
+}
+
+// DeclarationFromPB decodes a declaration.
+func DeclarationFromPB(p *metapb.Group) *groupinfo.Declaration {
+	return &groupinfo.Declaration{
+		Key:         groupinfo.Key{Mountpoint: p.GetMountpoint(), Name: p.GetName(), Filter: p.GetFilter()},
+		MaxMessages: p.GetMaxMessages(), MaxBytes: p.GetMaxBytes(), Overflow: groupinfo.Overflow(p.GetOverflow()),
+		DeliveryLimit: int(p.GetDeliveryLimit()), AckTimeout: groupinfo.FromMillis(p.GetAckTimeout()),
+		MessageExpiry: groupinfo.FromMillis(p.GetMessageExpiry()), Window: int(p.GetWindow()), Policy: p.GetPolicy(), Paused: p.GetPaused(),
+	}
+}

@@ -1,0 +1,123 @@
+// Package groupinfo has the types that describe shared groups. The delivery engine, the metadata and the admin API all use
+// them, so the package depends on none of these.
+package groupinfo
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// Key identifies a group. Its members subscribe to $share/Name/Filter.
+type Key struct{ Mountpoint, Name, Filter string }
+
+// Subscription returns the filter that members subscribe to.
+func (k Key) Subscription() string { return "$share/" + k.Name + "/" + k.Filter }
+
+// String names the group for operators.
+func (k Key) String() string {
+	if k.Mountpoint == "" {
+		return k.Subscription()
+	}
+	return k.Subscription() + " in mountpoint " + k.Mountpoint
+}
+
+// Compare orders keys by mountpoint, name and filter.
+func (k Key) Compare(o Key) int {
+	return cmp.Or(strings.Compare(k.Mountpoint, o.Mountpoint), strings.Compare(k.Name, o.Name), strings.Compare(k.Filter, o.Filter))
+}
+
+// Overflow is the action that a full partition takes when a job arrives.
+type Overflow string
+
+// The values of Overflow.
+const (
+	// Refuse does not acknowledge the PUBLISH.
+	Refuse Overflow = "refuse"
+	// DropNew acknowledges the new job and drops it.
+	DropNew Overflow = "drop_new"
+	// DropOld drops the oldest waiting job.
+	DropOld Overflow = "drop_old"
+)
+
+// Overflows returns the names of all values of Overflow.
+func Overflows() []string { return []string{string(Refuse), string(DropNew), string(DropOld)} }
+
+// Policies returns the values of the setting shared_subscription_policy.
+func Policies() []string {
+	return []string{"prefer_local", "random", "local_only", "prefer_online_before_local", "by_topic"}
+}
+
+// Declaration is a group that an operator has added. It collects jobs even without members. A limit of 0 is off.
+type Declaration struct {
+	Key
+	// MaxMessages and MaxBytes limit each node's partition.
+	MaxMessages, MaxBytes int64
+	Overflow              Overflow
+	// DeliveryLimit is the number of failed deliveries after which a job becomes a dead letter.
+	DeliveryLimit int
+	// AckTimeout is the time in which a member must acknowledge a job.
+	AckTimeout time.Duration
+	// MessageExpiry is the longest time that a job waits.
+	MessageExpiry time.Duration
+	// Window is the number of jobs that a member may hold. With 0 it adapts to the member's speed.
+	Window int
+	// Policy replaces shared_subscription_policy, unless it is empty.
+	Policy string
+	// Paused: the group accepts jobs, but sends none.
+	Paused bool
+}
+
+// NewDeclaration returns a declaration with the default settings.
+func NewDeclaration(k Key) Declaration {
+	return Declaration{Key: k, Overflow: Refuse, DeliveryLimit: 20}
+}
+
+// FromMillis converts a stored duration. It exists for the state machine, which may not import package time.
+func FromMillis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+// FieldError reports an invalid field of a declaration.
+type FieldError struct{ Field, Rule string }
+
+// Error implements error.
+func (e *FieldError) Error() string { return e.Field + " " + e.Rule }
+
+// Validate returns a *FieldError if a field is invalid.
+func (d Declaration) Validate() error {
+	isText := func(s string) bool {
+		return utf8.ValidString(s) && !strings.Contains(s, "\x00") && len(s) <= topic.MaxLength
+	}
+	isTime := func(t time.Duration) bool { return t >= 0 && t%time.Millisecond == 0 }
+	const textRule, timeRule = "must be UTF-8 text of at most 65535 bytes without U+0000", "must be a whole number of milliseconds, or 0"
+	filterErr := cmp.Or(topic.ValidateFilter(d.Filter, 0), topic.ValidateFilter(d.Subscription(), 0))
+	for _, c := range []struct {
+		isValid     bool
+		field, rule string
+	}{
+		{isText(d.Mountpoint), "mountpoint", textRule},
+		{isText(d.Name), "name", textRule},
+		{d.Name != "" && !strings.ContainsAny(d.Name, "/+#"), "name", "must not be empty or contain /, + or #"},
+		{isText(d.Filter), "topic", textRule},
+		{!topic.IsShared(d.Filter), "topic", "must be the filter without $share/NAME/"},
+		{filterErr == nil, "topic", fmt.Sprintf("is not a valid filter: %v", filterErr)},
+		{d.MaxMessages >= 0, "max_messages", "must not be negative"},
+		{d.MaxBytes >= 0, "max_bytes", "must not be negative"},
+		{slices.Contains(Overflows(), string(d.Overflow)), "overflow", "must be one of " + strings.Join(Overflows(), ", ")},
+		{d.DeliveryLimit >= 0 && d.DeliveryLimit <= math.MaxUint16, "delivery_limit", "must be between 0 and 65535"},
+		{isTime(d.AckTimeout), "ack_timeout", timeRule},
+		{isTime(d.MessageExpiry), "message_expiry", timeRule},
+		{d.Window >= 0 && d.Window <= math.MaxUint16, "window", "must be between 0 and 65535"},
+		{d.Policy == "" || slices.Contains(Policies(), d.Policy), "policy", "must be one of " + strings.Join(Policies(), ", ")},
+	} {
+		if !c.isValid {
+			return &FieldError{Field: c.field, Rule: c.rule}
+		}
+	}
+	return nil
+}
